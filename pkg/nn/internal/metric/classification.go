@@ -7,7 +7,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/numerics/detmath"
 )
 
-// mean has the statistics of a weighted mean: the sum of the weights, and the weighted sum.
+// mean is embedded in metrics that are a weighted mean. Its two statistics are the sum of the weights and the weighted
+// sum of the values.
 type mean struct{}
 
 // Size returns 2.
@@ -16,7 +17,7 @@ func (mean) Size() int { return 2 }
 // Value returns the mean.
 func (mean) Value(stats []float64) float64 { return stats[1] / stats[0] }
 
-// Accuracy is the fraction of rows whose class is predicted.
+// Accuracy is the weighted fraction of rows whose class is predicted correctly.
 type Accuracy struct{ mean }
 
 // Add implements Metric.
@@ -29,8 +30,8 @@ func (Accuracy) Add(stats []float64, b *Batch, from, to int) {
 	}
 }
 
-// TopK is the fraction of rows whose class is among the K largest logits. Of equal logits the
-// first ranks highest, as in Predicted.
+// TopK is the weighted fraction of rows whose true class is among the K largest logits. Ties go to the class with the
+// lower index, as in [Batch.Predicted].
 type TopK struct {
 	mean
 	K int
@@ -53,21 +54,24 @@ func (t TopK) Add(stats []float64, b *Batch, from, to int) {
 	}
 }
 
-// Counts holds the total weights of the rows that are of a class, that are predicted to be, and both.
+// Counts holds three weighted row counts for one class: the rows that belong to the class, the rows that are predicted
+// as the class, and the rows for which both is true.
 type Counts struct{ Actual, Predicted, Correct float64 }
 
-// Precision is NaN if the class is never predicted.
+// Precision returns the fraction of predictions of the class that are correct. It is NaN if the class is never
+// predicted.
 func (c Counts) Precision() float64 { return c.Correct / c.Predicted }
 
-// Recall is NaN if no row is of the class.
+// Recall returns the fraction of the class's rows that are predicted correctly. It is NaN if no row belongs to the
+// class.
 func (c Counts) Recall() float64 { return c.Correct / c.Actual }
 
-// F1 is NaN if the class neither occurs nor is predicted.
+// F1 returns the harmonic mean of precision and recall. It is NaN if the class neither occurs nor is predicted.
 func (c Counts) F1() float64 { return 2 * c.Correct / (c.Actual + c.Predicted) }
 
-// ClassScore is the precision, recall or F1 of one class, or their macro average. That covers the
-// classes that occur or are predicted, and counts an undefined score among them as 0. The
-// statistics are the Counts of every class.
+// ClassScore is the precision, recall or F1 score of one class, or its macro average over the classes. The macro
+// average includes every class that occurs or is predicted, and treats an undefined score as 0. The statistics are the
+// [Counts] of every class.
 type ClassScore struct {
 	Classes int
 	Class   int // -1 for the macro average
@@ -111,8 +115,8 @@ func (m ClassScore) Value(stats []float64) float64 {
 // Perplexity is exp of the mean negative log-likelihood of the classes.
 type Perplexity struct {
 	mean
-	// CrossEntropy says that Batch.Loss is the softmax cross-entropy with label smoothing
-	// Smoothing, which saves computing the softmax again.
+	// CrossEntropy means that Batch.Loss already holds the softmax cross-entropy, with the label smoothing given by
+	// Smoothing. The metric then does not have to compute the softmax again.
 	CrossEntropy bool
 	Smoothing    float64
 }

@@ -1,12 +1,13 @@
-// Package metric computes metrics from sufficient statistics, so that a result does not depend on
-// how the rows are divided into batches. The definitions are those of scikit-learn with
-// sample_weight. A metric that is undefined on its rows is NaN.
+// Package metric computes evaluation metrics from sufficient statistics, so that a result does not depend on how the
+// rows are divided into batches. The metrics are defined as in scikit-learn with sample_weight. A metric that is
+// undefined for the given rows is NaN.
 //
 // # Statistics
 //
-// A Metric adds the rows of a Batch to a few float64s and computes its value from them. The
-// statistics of two sets of rows are combined by addition, except those of R2, which has Merge.
+// A [Metric] accumulates the rows of a [Batch] into a few float64 statistics, and computes its value from those. The
+// statistics of two sets of rows are combined by adding them. The exception is [R2], which has a Merge method.
 //
-// ROC AUC has no statistics of fixed size. A Ranking keeps 8 bytes for every row and is exact. A
-// Histogram has a bounded size, and is exact up to MaxBins distinct scores.
+// ROC AUC cannot be computed exactly from statistics of fixed size, so there are two implementations. A [Ranking] is
+// exact, but keeps 8 bytes for every row. A [Histogram] has a bounded size, and is exact for up to MaxBins distinct
+// scores.
 package metric

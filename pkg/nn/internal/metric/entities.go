@@ -7,18 +7,19 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/domain/entity"
 )
 
-// Entities is the precision, recall or F1 of the entities in sequences of tags, micro-averaged as
-// seqeval does: 0 where it would divide by 0. Rows of weight 0 are passed over, other weights do not
-// count. The statistics are the words and the Counts of entities. They are integers, so their sums are exact.
+// Entities is the entity-level precision, recall or F1 score for sequence tagging. As in seqeval, it is micro-averaged,
+// and is 0 where the formula would divide by 0. Rows with weight 0 are skipped, and all other rows count equally.
+//
+// The statistics are the number of words and the [Counts] of entities. They are integers, so their sums are exact.
 type Entities struct {
-	Tags []entity.Tag // of the classes
+	Tags []entity.Tag // Tags maps each class index to its tag.
 	Of   func(Counts) float64
 }
 
 // Size implements Metric.
 func (Entities) Size() int { return 4 }
 
-// Add implements Metric. The rows must be whole records.
+// Add implements [Metric]. The range of rows must start and end at record boundaries.
 func (m Entities) Add(stats []float64, b *Batch, from, to int) {
 	var c entity.Counter
 	next, _ := slices.BinarySearch(b.Offsets, from)

@@ -7,19 +7,21 @@ import (
 	"slices"
 )
 
-// MaxBins is the number of distinct scores that a Histogram tells apart.
+// MaxBins is the largest number of distinct scores that a [Histogram] can distinguish.
 const MaxBins = 1 << 14
 
-// Histogram computes the ROC AUC of any number of samples in bounded memory. It has a bin for
-// every score that occurs. When there are more than MaxBins, it drops the lowest bit of all scores
-// until they fit, so the resolution follows the scores wherever they lie. Samples in one bin count
-// as tied: the error is at most half the fraction of positive-negative pairs that share a bin.
+// Histogram computes the ROC AUC of any number of samples in bounded memory. It has one bin for every distinct score.
+// When there are more than MaxBins bins, it repeatedly drops the lowest bit of all scores until the bins fit. The
+// resolution therefore adapts to the range of the scores.
+//
+// Samples in the same bin count as ties. The error is at most half the fraction of positive-negative pairs that share a
+// bin.
 type Histogram struct {
-	dropped int   // low bits of the scores
-	bins    []bin // fewer than 2*MaxBins; those since the last compaction are single samples
+	dropped int   // dropped is the number of low bits that have been removed from the scores.
+	bins    []bin // bins has fewer than 2*MaxBins entries. Each entry added since the last compaction is a single sample.
 }
 
-// NewHistogram returns an empty histogram to which Add allocates nothing.
+// NewHistogram returns an empty histogram. Its memory is preallocated, so Add never allocates.
 func NewHistogram() *Histogram { return &Histogram{bins: make([]bin, 0, 2*MaxBins)} }
 
 // Reset removes all samples.
@@ -38,7 +40,7 @@ func (h *Histogram) Add(r Ranking) {
 
 // compact sorts the bins and merges them into at most MaxBins.
 func (h *Histogram) compact() {
-	// The order is total, so that the sums do not depend on the sorting algorithm.
+	// Break ties by weight. With a total order, the floating-point sums do not depend on the sorting algorithm.
 	slices.SortFunc(h.bins, func(a, b bin) int {
 		if a.score != b.score {
 			return cmp.Compare(a.score, b.score)
@@ -50,7 +52,8 @@ func (h *Histogram) compact() {
 	}
 }
 
-// merge drops more bits of the sorted scores, and merges the bins that are then equal.
+// merge drops the given number of low bits from every score, and merges bins whose scores become equal. The bins must
+// be sorted.
 func (h *Histogram) merge(bits int) {
 	merged := h.bins[:0]
 	for _, b := range h.bins {
@@ -75,10 +78,10 @@ func (h *Histogram) AUC() float64 {
 	return c.area()
 }
 
-// binWords is the size of an encoded bin: its score and two float64s.
+// binWords is the number of int32 words in an encoded bin: one for the score, and two for each of its float64 weights.
 const binWords = 5
 
-// Encode appends h to words. It takes less than 640 KiB.
+// Encode appends the encoding of h to words and returns the result. The encoding is smaller than 640 KiB.
 func (h *Histogram) Encode(words []int32) []int32 {
 	words = append(words, int32(h.dropped), int32(len(h.bins)))
 	for _, b := range h.bins {

@@ -1,10 +1,10 @@
 package metric
 
-// Metric computes a number from the statistics of rows.
+// Metric computes an evaluation metric from statistics that it accumulates over the rows of batches.
 type Metric interface {
-	// Size returns the number of statistics. All are 0 for no rows.
+	// Size returns the number of statistics. All statistics start at 0.
 	Size() int
-	// Add adds rows from to to, exclusive, of b to the statistics.
+	// Add accumulates the rows in [from, to) of b into stats.
 	Add(stats []float64, b *Batch, from, to int)
 	// Value computes the metric, or NaN if it is undefined.
 	Value(stats []float64) float64
@@ -19,15 +19,20 @@ type Batch struct {
 	Y       []float32 // (rows, Cols), the targets of regression
 	Weight  []float32 // (rows), 0 for rows that are masked
 	Loss    []float32 // (rows), not weighted
-	Ranks   []float32 // (rows), in retrieval: the number of candidates that rank before the match
-	Offsets []int     // the first row of each record and then the end, if records have variable lengths
-	// Scaling (rows, Scaled, 2) holds the scale and the shift of column c % Scaled, unless Scaled is 0.
+	// Ranks is set only for retrieval. For each row, it holds the number of candidates that rank ahead of the correct
+	// one.
+	Ranks []float32
+	// Offsets is set if records have variable lengths. It holds the first row of each record, followed by the total
+	// number of rows.
+	Offsets []int
+	// Scaling undoes the per-record normalization of regression targets. It has the shape (rows, Scaled, 2), and entry
+	// c % Scaled of a row holds the scale and the shift for column c. Scaled is 0 if there is no such normalization.
 	Scaling []float32
 	Scaled  int
 }
 
-// compare returns a target of regression and the error of its output, both without the row's scaling.
-// A missing target is NaN.
+// compare returns the regression target y and the error d = output - y for one element, after undoing the row's
+// normalization. y is NaN if the target is missing.
 func (b *Batch) compare(row, col int) (y, d float64) {
 	y = float64(b.Y[row*b.Cols+col])
 	d = float64(b.Output[row*b.Cols+col]) - y
@@ -40,8 +45,8 @@ func (b *Batch) compare(row, col int) (y, d float64) {
 
 func (b *Batch) logits(row int) []float32 { return b.Logits[row*b.Cols:][:b.Cols] }
 
-// Predicted returns the first class with the largest logit of a row. A single logit predicts
-// class 1 if it is positive.
+// Predicted returns the class with the largest logit in a row. Ties go to the class with the lower index. If a row has
+// a single logit, Predicted returns class 1 if that logit is positive and class 0 otherwise.
 func (b *Batch) Predicted(row int) int {
 	x, best := b.logits(row), 0
 	if len(x) == 1 && x[0] > 0 {

@@ -5,11 +5,12 @@ import (
 	"slices"
 )
 
-// Sample is a row of a binary classification. Samples sort by their scores: the score is in the
-// high half, and the weight, with the class as its sign, in the low half. No sample is 0.
+// Sample packs the score, the class and the weight of one binary classification into an integer that sorts by score.
+// The high 32 bits encode the score. The low 32 bits hold the float32 weight, with the class in its sign bit. A valid
+// Sample is never 0.
 type Sample uint64
 
-// sample returns the Sample of a row. A score that is NaN ranks lowest.
+// sample encodes a row as a Sample. A NaN score ranks lowest.
 func (b *Batch) sample(row int) Sample {
 	x := b.logits(row)
 	score := x[len(x)-1]
@@ -17,7 +18,8 @@ func (b *Batch) sample(row int) Sample {
 		score -= x[0]
 	}
 	var order uint32
-	if bits := math.Float32bits(score + 0); score < 0 { // + 0 turns -0 into 0
+	// Map the score to an unsigned integer with the same sort order. Adding 0 turns -0 into +0.
+	if bits := math.Float32bits(score + 0); score < 0 {
 		order = ^bits
 	} else if score >= 0 {
 		order = bits | 1<<31
@@ -31,10 +33,10 @@ func (s Sample) bin() bin {
 	return b
 }
 
-// Ranking lists samples, from which it computes the exact ROC AUC.
+// Ranking is a list of samples from which the exact ROC AUC can be computed.
 type Ranking []Sample
 
-// Add appends those rows from to to, exclusive, that have a weight, until r has limit samples.
+// Add appends the rows in [from, to) of b that have a positive weight. It stops when r holds limit samples.
 func (r *Ranking) Add(b *Batch, from, to, limit int) {
 	for row := from; row < to && len(*r) < limit; row++ {
 		if b.Weight[row] > 0 {
@@ -43,14 +45,15 @@ func (r *Ranking) Add(b *Batch, from, to, limit int) {
 	}
 }
 
-// Put stores every sample in two words.
+// Put encodes the samples into words, using two int32 words per sample.
 func (r Ranking) Put(words []int32) {
 	for i, s := range r {
 		words[2*i], words[2*i+1] = int32(s), int32(s>>32)
 	}
 }
 
-// Take appends the samples that Put stored. It skips words that are 0.
+// Take decodes the samples that [Ranking.Put] stored in words, and appends them to r. It skips unused entries, which
+// are 0.
 func (r *Ranking) Take(words []int32) {
 	for i := 0; i < len(words); i += 2 {
 		if s := join(words[i:]); s != 0 {
@@ -75,7 +78,8 @@ func (r Ranking) AUC() float64 {
 	return c.area()
 }
 
-// bin holds the total weight of either class at one score.
+// bin holds the total weight of the negative samples (index 0) and of the positive samples (index 1) that have a given
+// score.
 type bin struct {
 	score  uint32
 	weight [2]float64
@@ -86,8 +90,8 @@ func (b *bin) add(other bin) {
 	b.weight[1] += other.weight[1]
 }
 
-// curve integrates a ROC curve over bins of ascending scores. The area is the fraction of the
-// pairs of a positive and a negative in which the positive scores higher. Ties count half.
+// curve computes the area under a ROC curve from bins that are added in ascending order of score. The area equals the
+// fraction of positive-negative pairs in which the positive has the higher score. Ties count as one half.
 type curve struct{ negatives, positives, ordered float64 }
 
 func (c *curve) add(b bin) {

@@ -49,12 +49,12 @@ func (RMSE) Add(stats []float64, b *Batch, from, to int) {
 // Value implements Metric.
 func (m RMSE) Value(stats []float64) float64 { return m.Unit * math.Sqrt(m.mean.Value(stats)) }
 
-// R2 is the coefficient of determination, averaged over the columns whose target varies. It
-// leaves out rows with a missing target.
+// R2 is the coefficient of determination, averaged over the columns whose target is not constant. It skips rows with a
+// missing target.
 //
-// Its statistics are the total weight and, for every column, the target's mean, its sum of squared
-// deviations, and the sum of squared errors. Unlike a sum of squares, these lose no digits when
-// the mean is large, and the deviations of a constant are exactly 0.
+// Its statistics are the total weight and three values per column: the mean of the target, the sum of squared
+// deviations from that mean, and the sum of squared errors. Unlike a plain sum of squares, this form loses no precision
+// when the mean is large, and it gives exactly 0 for a constant target.
 type R2 struct{ Cols int }
 
 // Size implements Metric.
@@ -75,7 +75,7 @@ func (m R2) Add(stats []float64, b *Batch, from, to int) {
 	}
 }
 
-// Merge adds the statistics of other rows to stats.
+// Merge combines other, the statistics of a different set of rows, into stats.
 func (m R2) Merge(stats, other []float64) {
 	for c := 0; other[0] > 0 && c < m.Cols; c++ {
 		o := other[1+3*c:]
@@ -84,8 +84,9 @@ func (m R2) Merge(stats, other []float64) {
 	stats[0] += other[0]
 }
 
-// mergeColumn is the pairwise update of a variance. column covers rows of total weight had, and
-// the other arguments describe rows of total weight w, which is above 0.
+// mergeColumn merges two sets of statistics for one column, using the pairwise update formula for a variance. column
+// holds the statistics of rows with the total weight had, and receives the result. The other arguments describe the
+// rows to add, whose total weight w must be positive.
 func mergeColumn(column []float64, had, w, mean, deviations, errors float64) {
 	delta := mean - column[0]
 	shift := float64(delta * (w / (had + w)))

@@ -1,9 +1,9 @@
 package metric
 
-// Retrieval is the weighted fraction of rows whose match is among the K best candidates.
+// Retrieval is the weighted fraction of rows whose correct candidate is among the K highest-ranked candidates.
 type Retrieval struct{ K int }
 
-// Size implements Metric: the weight of all rows, and that of the hits.
+// Size implements [Metric]. The two statistics are the total weight of all rows and the total weight of the hits.
 func (Retrieval) Size() int { return 2 }
 
 // Add implements Metric.
