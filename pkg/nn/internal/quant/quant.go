@@ -1,14 +1,17 @@
-// Package quant quantizes the vectors that lanes sum in an all-reduce.
+// Package quant quantizes the vectors, such as gradients, that are summed in an all-reduce.
 //
-// Each lane rounds its own vector to integer multiples of a unit that all ranks know, so the sum does
-// not depend on which rank computes a lane. In 32 bits lanes round to nearest, and the unit is as small as
-// the largest element allows.
+// Each lane (a fixed slice of the global batch) rounds its own vector to integer multiples of a unit that all workers
+// agree on. The integer sum therefore does not depend on which worker computes which lane.
 //
-// With a width of 16, 8 or 4 bits, lanes use stochastic rounding, which is unbiased. The unit is such that a
-// typical block of a lane has about that width. Nothing is clipped: larger blocks and partial sums take more
-// bits in the ring (package bitpack). At the end each block of the sum is rounded to the width once (Rounder).
-// The rounding errors of V lanes grow with the root of V, and their sum at least as fast, so the relative
-// error does not grow with the lanes.
+// At a width of 32 bits, lanes round to the nearest integer, and the unit is as small as the largest element allows.
+//
+// At a width of 16, 8 or 4 bits, lanes use stochastic rounding, which is unbiased. The unit is chosen so that a typical
+// block of a lane's vector needs about that many bits per element. A block is a run of bitpack.Block consecutive
+// elements. Nothing is clipped: blocks with larger values, and partial sums, simply take more bits on the wire (see
+// package bitpack). At the end, [Rounder] rounds each block of the sum to the target width once.
+//
+// With V lanes, the total rounding error grows with sqrt(V), and the sum grows at least as fast. The relative error
+// therefore does not grow with the number of lanes.
 package quant
 
 import (
@@ -20,13 +23,17 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// BucketSize is the largest number of elements in a bucket, which then has 1 MiB at 32 bits.
+// BucketSize is the largest number of gradient elements that are sent to the all-reduce together. At 32 bits per
+// element, that is 1 MiB.
 const BucketSize = 1 << 18
 
-// Limit is the largest term of a sum with stochastic rounding, which needs the other bits for the fraction.
+// Limit is the largest magnitude of an integer that stochastic rounding may produce. The remaining bits of an int32 are
+// needed for the fractional part before rounding.
 const Limit = 1 << (30 - tensor.RoundingBits)
 
-// Shift returns the logarithm of the magnitude that each of several terms may have. Their sum is at most 2^30.
+// Shift returns the base-2 logarithm of the largest magnitude that each quantized term may have, so that a sum of all
+// the terms stays within 2^30. For widths below 32 bits, the result also leaves space for the fractional bits of
+// stochastic rounding.
 func Shift(width, terms int) int {
 	spare := bits.Len(uint(terms - 1))
 	if width < 32 {
@@ -35,8 +42,8 @@ func Shift(width, terms int) int {
 	return 30 - spare
 }
 
-// Unit returns what 1 stands for in a sum of terms whose Range is at most top, which is above 0.
-// For 32 bits it is a power of two.
+// Unit returns the quantization step, which is the real value of the integer 1, for a sum of the given number of terms.
+// top must be positive and at least the [Range] of every term. At a width of 32 bits, the step is a power of two.
 func Unit(top float64, width, terms int) float64 {
 	if width == 32 {
 		_, e := math.Frexp(top)
@@ -45,47 +52,54 @@ func Unit(top float64, width, terms int) float64 {
 	return math.Ldexp(top, -Shift(width, terms))
 }
 
-// Range returns the magnitude that the largest integer stands for if x is one of several terms of a sum.
-// That is the maximum of x, or more if its typical block would then be wider than the width.
+// Range returns the real value that the largest allowed integer should represent when x is quantized as one of several
+// terms of a sum. It is at least the largest magnitude in x. It is larger if a typical block of x would otherwise need
+// more than width bits per element.
 func Range(eng *tensor.Engine, x []float32, width, terms int) float32 {
 	top := eng.MaxAbs(x)
 	if width == 32 {
 		return top
 	}
-	// The bits of a float are about its logarithm, so their mean is the geometric mean of the blocks' maxima.
+	// Estimate the typical magnitude as the geometric mean of the blocks' maxima. The bit pattern of a float is roughly
+	// proportional to its logarithm, so averaging the bit patterns gives that mean.
 	var s sample
 	maxima := s.take(len(x), func(from, to int) int { return int(math.Float32bits(eng.MaxAbs(x[from:to]))) })
 	typical := meanAbove(maxima, 0)
-	for range 3 { // blocks below half a unit take no fewer bits for being smaller still
+	// Refine the mean by ignoring blocks below half a quantization step. They round to about zero, so being even
+	// smaller saves no further bits.
+	for range 3 {
 		typical = meanAbove(maxima, max(int(typical)-(width-1)<<23, 0))
 	}
 	return max(top, float32(math.Ldexp(float64(math.Float32frombits(uint32(typical))), Shift(width, terms)-(width-2))))
 }
 
-// Excess returns by how many bits the typical block of a sum over some lanes is wider than it should be.
+// Excess returns how many more bits per element a typical block of sum needs than was intended. sum is the total over
+// the given number of lanes, before its final rounding to width bits.
 func Excess(sum []int32, width, lanes int) float64 {
 	var s sample
 	return meanAbove(s.take(len(sum), func(from, to int) int { return bitpack.Width(sum[from:to]) }), 0) - sumWidth(width, lanes)
 }
 
-// sumWidth returns the width of the typical block of a sum before it is rounded.
+// sumWidth returns the expected bits per element of a typical block of a sum over the lanes, before the final rounding.
 func sumWidth(width, lanes int) float64 {
 	return float64(width) - 0.5 + float64(detmath.Log(float64(lanes))*(0.5/math.Ln2))
 }
 
-// sample has room for as many blocks as their mean needs.
+// sample is a buffer for measurements of up to 512 blocks of a vector, which is enough to estimate their mean.
 type sample [512]int32
 
-// take measures evenly spaced blocks of n elements.
+// take calls measure for evenly spaced blocks of a vector of n elements, and returns the results.
 func (s *sample) take(n int, measure func(from, to int) int) []int32 {
-	taken, stride := s[:0], (n/bitpack.Block/len(s)+1)|1 // odd, because rows often have a power of two of blocks
+	// The stride is odd because matrix rows often have a power-of-two number of blocks. An even stride could sample the
+	// same columns in every row.
+	taken, stride := s[:0], (n/bitpack.Block/len(s)+1)|1
 	for from := 0; from < n; from += stride * bitpack.Block {
 		taken = append(taken, int32(measure(from, min(from+bitpack.Block, n))))
 	}
 	return taken
 }
 
-// meanAbove returns the mean of the values above a floor, or 0 if there are none.
+// meanAbove returns the mean of the values that are greater than floor, or 0 if there are none.
 func meanAbove(values []int32, floor int) float64 {
 	sum, count := 0, 0
 	for _, v := range values {
@@ -96,20 +110,22 @@ func meanAbove(values []int32, floor int) float64 {
 	return float64(sum) / float64(max(count, 1))
 }
 
-// Rounder rounds sums on the threads of an engine.
+// Rounder rounds the result of a quantized all-reduce to its final bit width, using the threads of an engine.
 type Rounder struct {
 	sum   []int32
 	width int
 }
 
 const (
-	// roundWork is the number of multiply-adds that take as long as the check of an element.
+	// roundWork is the cost of checking one element, expressed in multiply-adds.
 	roundWork = 32
-	// roundPiece is the number of elements in a task: whole blocks, and few enough that a small network has tasks for all threads.
+	// roundPiece is the number of elements per parallel task. It is a multiple of the block size, and small enough that
+	// even a small network keeps all threads busy.
 	roundPiece = 1 << 13
 )
 
-// Round rounds the blocks of a sum over all lanes to a width. It changes nothing if the ring has done so.
+// Round rounds each block of sum, the total over all lanes, to width bits per element. Blocks that the all-reduce has
+// already rounded do not change.
 func (r *Rounder) Round(eng *tensor.Engine, sum []int32, width int) {
 	if r.sum, r.width = sum, width; width < 32 {
 		eng.Parallel(r, (len(sum)+roundPiece-1)/roundPiece, roundWork*len(sum))
