@@ -1,11 +1,15 @@
-// Package record describes the records that a network reads, and holds them in batches.
+// Package record describes the records (training examples) that a network reads, and stores them in batches.
 //
-// A record has named features and targets, each a Column of a Batch. A feature of variable length
-// is packed, so padding costs no computation and no result depends on the maximum length.
-// The deprecated fields of Input and Batch, for records without names, are translated in unnamed.go.
+// A record has named features and targets. Each of them is one [Column] of a [Batch]. A feature of variable length is
+// packed: the positions of all records are stored one after another. Padding therefore costs no computation, and no
+// result depends on the maximum length.
 //
-// Layers find a sequence by its first position and its length, so a fixed length is a special case
-// of a packed one. A text without a name in data.inputs fills a window of fixed length, and flatten or
-// batch_norm see its padding. Padding says which positions are real, and the engine packs those for
-// pooling and recurrent layers.
+// Layers locate a sequence by its first position and its length, so a fixed length is just a special case of packing.
+//
+// A text that has no name in data.inputs is not packed, but padded to a fixed length. Layers such as flatten and
+// batch_norm see that padding. [Padding] records which positions are real, so that pooling and recurrent layers can
+// skip the others.
+//
+// [Input] and [Batch] also have deprecated fields for records with a single unnamed input and target. The code in
+// unnamed.go translates those fields.
 package record

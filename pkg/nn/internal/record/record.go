@@ -2,18 +2,18 @@ package record
 
 import "github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 
-// Input describes the records of a dataset as a network reads them: their named features and
-// targets. Read them with AllFeatures and AllTargets, which also translate the deprecated fields.
+// Input describes the named features and targets of a dataset's records, as a network sees them. Read them with
+// AllFeatures and AllTargets, which also translate the deprecated fields.
 type Input struct {
 	// Shape is the shape of a single, unnamed input.
 	//
 	// Deprecated: use Features, which replace it.
 	Shape []int
-	// Tokens is the size of the vocabulary of that input, 0 if it is float32.
+	// Tokens is the vocabulary size of the unnamed input, or 0 if the input is float32.
 	//
 	// Deprecated: use Features.
 	Tokens int
-	// Padded means that records shorter than Shape end in tokens 0.
+	// Padded means that records shorter than Shape are padded at the end with token 0.
 	//
 	// Deprecated: use a feature of variable length, or one with PaddedTokens as its Padding.
 	Padded bool
@@ -22,76 +22,81 @@ type Input struct {
 	// Deprecated: use Targets, which replace it.
 	Target Target
 
-	// Features are what the network reads. Their data are in Batch.Inputs.
+	// Features describes the inputs of the network. Their data are in Batch.Inputs.
 	Features []Feature
-	// Targets are what it predicts. Their data are in Batch.Targets. A single one needs no name.
+	// Targets describes what the network predicts. Their data are in Batch.Targets. If there is only one target, it
+	// needs no name.
 	Targets []Target
 }
 
-// Feature is a named input of a record. Layers read it with from.
+// Feature is a named input of a record. A layer reads it by listing the name in its "from" field.
 type Feature struct {
 	Name string
 	Value
-	// Unpooled is the number of first positions that sequence_pool leaves out, such as those of a prompt.
+	// Unpooled is the number of leading positions that sequence_pool skips, such as the tokens of a prompt.
 	Unpooled int
 	// Unknown lists the tokens that stand for text outside the vocabulary.
 	Unknown []int32
 }
 
-// Column holds one input or target for all records of a batch: (rows, shape of a record), or
-// (positions of all records, shape of a position) if its length is variable.
+// Column holds one input or target for all records of a batch. Its shape is (records, shape of a record). If the length
+// is variable, the shape is (positions of all records, shape of a position).
 type Column struct {
-	// F32 holds numbers, I32 tokens or classes.
+	// F32 holds the data of a numeric column. I32 holds token ids or class indices.
 	F32 []float32
 	I32 []int32
-	// Offsets separates the records of an input of variable length: record r has positions
-	// Offsets[r] to Offsets[r+1], exclusive. Offsets[0] is 0.
+	// Offsets holds the record boundaries of an input of variable length. Record r has the positions from Offsets[r] up
+	// to, but not including, Offsets[r+1]. Offsets[0] is 0.
 	Offsets []int
-	// Mask holds the weights of a target in its loss and metrics, one for each record or, with
-	// Target.Along, for each position, or for each class of an Incomplete target. 0 leaves a target
-	// out; it must still be finite and a valid class. nil means 1 for each.
+	// Mask holds the weights of a target in the loss and the metrics. There is normally one weight per record. With
+	// Target.Along there is one per position, and an Incomplete class target has one per class label.
+	//
+	// A weight of 0 excludes the target, but the target must still be a finite number or a valid class. If Mask is nil,
+	// all weights are 1.
 	Mask []float32
 }
 
-// TargetKind tells classes from numbers.
+// TargetKind specifies whether a target consists of classes or of numbers.
 type TargetKind string
 
 // The kinds of targets.
 const (
-	TargetNone  TargetKind = ""      // nothing
-	TargetClass TargetKind = "class" // integers below Classes
+	TargetNone  TargetKind = ""      // no target
+	TargetClass TargetKind = "class" // class indices below Target.Classes
 	TargetValue TargetKind = "value" // float32 numbers
 )
 
 // Target describes the target of one record.
 type Target struct {
 	Kind TargetKind
-	// Classes is the number of classes of TargetClass.
+	// Classes is the number of classes if Kind is TargetClass.
 	Classes int
 	// Names are the names of the classes, nil if they have none.
 	Names []string
 	// Shape is the shape of one record's target: empty for one class or one number, (T)
 	// for a class at each position, (F) for F numbers.
 	Shape []int
-	// Mixed means that training records are mixtures of two: see Batch.Shares.
+	// Mixed means that each training record is a mixture of two records, as in mixup. See Batch.Shares.
 	Mixed bool
-	// Scale converts numbers back to the units of the data: a difference of 1 is Scale
-	// units. 0 counts as 1. Metrics that measure distances use those units.
+	// Scale converts normalized targets back to the units of the data: a difference of 1 corresponds to Scale units. 0
+	// is treated as 1. Metrics that measure distances are reported in the units of the data.
 	Scale float64
-	// Low and High are the smallest and the largest number, as the network sees them;
-	// both are 0 if they are unknown.
+	// Low and High are the smallest and the largest target value after normalization. Both are 0 if the range is
+	// unknown.
 	Low, High float64
-	// Scaled, unless it is 0, is the number of columns that each record scales in its own way: see
-	// Batch.Scaling. Number i of a record is in column i % Scaled.
+	// Scaled is the number of target columns that are normalized separately for each record, or 0 if there is no such
+	// normalization. Element i of a record's target belongs to column i % Scaled. Batch.Scaling holds the scales and
+	// shifts.
 	Scaled int
-	// Incomplete means that numbers may be NaN, which is missing: they add nothing to the loss, and
-	// metrics leave them out. For classes it means that Column.Mask has a weight for each, which is 0 if it is missing.
+	// Incomplete means that parts of the target may be missing. A missing number is NaN. It adds nothing to the loss,
+	// and metrics skip it. For a class target, Column.Mask has one weight per label, which is 0 if the label is
+	// missing.
 	Incomplete bool
 
-	// Name identifies one of Input.Targets.
+	// Name identifies the target among Input.Targets.
 	Name string
-	// Along names a feature of variable length if the target has a value for each of its
-	// positions. Shape then begins with the maximum length, as that of the feature does.
+	// Along is set if the target has one value for each position of a variable-length feature, and holds the name of
+	// that feature. The first axis of Shape is then the feature's maximum length.
 	Along string
 }
 
@@ -103,21 +108,25 @@ func (t Target) Size() int {
 	return shapes.Size(t.Shape)
 }
 
-// MasksClasses reports whether Column.Mask has a weight for each class of a target.
+// MasksClasses reports whether t is a class target with missing labels, in which case Column.Mask has one weight per
+// label.
 func MasksClasses(t Target) bool { return t.Kind == TargetClass && t.Incomplete }
 
-// Batch holds the micro-batches of some lanes for one step, merged.
+// Batch holds the records that a worker computes together in one step. It concatenates the micro-batches of one or more
+// lanes, which are fixed slices of the global batch.
 type Batch struct {
-	// Epoch and Step are the cursor of the batch.
+	// Epoch and Step identify the training step that the batch belongs to.
 	Epoch, Step int
-	// EpochOffset and StepOffset are added to the cursor for random numbers, in a job that continues another.
+	// EpochOffset and StepOffset are added to Epoch and Step when random numbers are derived from them. They are set in
+	// a job that continues an earlier job.
 	EpochOffset, StepOffset int
 	// Lanes lists the lanes in the batch, in ascending order.
 	Lanes []int
 	// Rows has len(Lanes)+1 entries: the records of Lanes[i] are rows Rows[i] to
 	// Rows[i+1], exclusive. Rows[0] is 0. A lane may have no records.
 	Rows []int
-	// X repeats the numbers of an unnamed input. If it is set, networks read it instead of Inputs[0].
+	// X holds a second reference to the numbers of an unnamed input. If it is set, networks read it instead of
+	// Inputs[0].
 	//
 	// Deprecated: use Inputs[0].F32.
 	X []float32
@@ -125,7 +134,8 @@ type Batch struct {
 	//
 	// Deprecated: use Inputs[0].I32.
 	Tokens []int32
-	// Classes repeats the classes of an unnamed target. If it is set, losses read it instead of Targets[0].
+	// Classes holds a second reference to the classes of an unnamed target. If it is set, losses read it instead of
+	// Targets[0].
 	//
 	// Deprecated: use Targets[0].I32.
 	Classes []int32
@@ -133,21 +143,22 @@ type Batch struct {
 	//
 	// Deprecated: use Targets[0].F32.
 	Y []float32
-	// Shares is set if every record is a mixture of two: it holds the share, from 0 to 1,
-	// of the record whose classes are in Targets[0]. Others, of the same shape, holds the
-	// classes of the other records.
+	// Shares and Others are set if every record is a mixture of two records, as in mixup. Targets[0] holds the classes
+	// of the first record of each pair, and Others, which has the same shape, holds the classes of the second. Shares
+	// holds the first record's fraction of the mixture, from 0 to 1.
 	Shares []float32
 	Others []int32
 	// Weights holds one weight per record; nil means 1 for each.
 	Weights []float32
-	// Scaling (rows, Target.Scaled, 2) holds a scale and a shift for each column of a record's target.
-	// Metrics compare y*scale + shift; the loss does not read it.
+	// Scaling holds a scale and a shift for each column of each record's target, with the shape (rows, Target.Scaled,
+	// 2). Metrics are computed on y*scale + shift. The loss does not use Scaling.
 	Scaling []float32
 	// Records holds the record ids, for audits and for KeepFeatures. The network does not
 	// read them.
 	Records []int64
 
-	// Inputs holds the columns of Input.AllFeatures, Targets those of Input.AllTargets.
+	// Inputs holds one column per feature in Input.AllFeatures. Targets holds one column per target in
+	// Input.AllTargets.
 	Inputs, Targets []Column
 }
 
@@ -159,7 +170,7 @@ func (b *Batch) Len() int {
 	return b.Rows[len(b.Rows)-1]
 }
 
-// Value describes the data on one edge of the graph.
+// Value describes a tensor that flows through a network: an input feature or the output of a layer.
 type Value struct {
 	// Shape is the shape of one record.
 	Shape []int
@@ -167,24 +178,26 @@ type Value struct {
 	Tokens int
 	// Variable means that records differ in the length of the first axis; Shape[0] is the maximum.
 	Variable bool
-	// Padding is set if the value derives from padded records.
+	// Padding describes which positions are padding. It is nil unless the value is computed from padded records.
 	Padding *Padding
 }
 
-// Padding says which positions of a value of fixed size are real, if the records are padded: see
-// Input.Padded. The real positions come first.
+// Padding describes which positions of a fixed-size value hold real data when the records are padded (see
+// Input.Padded). The real positions always come before the padding.
 type Padding struct {
-	// Axis is the axis of the positions. It is -1 if a layer has mixed padding with real positions.
+	// Axis is the axis along which the positions run. It is -1 if a layer has mixed the padding with the real
+	// positions.
 	Axis int
-	// Lengths[n] is the number of real positions for a record with n tokens besides padding.
-	// Convolutions make it differ from n.
+	// Lengths[n] is the number of real positions for a record that has n tokens without its padding. It differs from n
+	// after a convolution that changes the length.
 	Lengths []int
 
-	// MixedBy is the kind of layer that made Axis -1, unless a warning has named it.
+	// MixedBy is the kind of the layer that mixed the padding with the real positions. It is empty if a warning about
+	// that layer has already been issued.
 	MixedBy string
 }
 
-// PaddedTokens returns the Padding of an input with this number of tokens.
+// PaddedTokens returns the Padding for a network input that is padded to steps tokens.
 func PaddedTokens(steps int) *Padding {
 	p := &Padding{Lengths: make([]int, steps+1)}
 	for n := range p.Lengths {
@@ -193,7 +206,7 @@ func PaddedTokens(steps int) *Padding {
 	return p
 }
 
-// Along returns Lengths if the positions run along an axis, otherwise nil. p may be nil.
+// Along returns p.Lengths if the positions run along the given axis, and nil otherwise. p may be nil.
 func (p *Padding) Along(axis int) []int {
 	if p == nil || p.Axis != axis {
 		return nil

@@ -1,9 +1,9 @@
 package record
 
-// This file translates the deprecated form of records, which have one input and one target without
-// names, into the named form. No other file reads the deprecated fields of Input and Batch.
+// This file supports the deprecated record format, which has one unnamed input and one unnamed target, by translating
+// it to named features and targets. No other file reads the deprecated fields of Input and Batch.
 
-// InputName is the name of an unnamed input in the from of layers.
+// InputName is the name by which a layer's "from" field refers to an unnamed input.
 const InputName = "input"
 
 // AllFeatures returns Features or, for an unnamed input, one feature called "input".
@@ -18,7 +18,7 @@ func (in Input) AllFeatures() []Feature {
 	return []Feature{{Name: InputName, Value: v}}
 }
 
-// AllTargets returns Targets or, if there are none, Target alone.
+// AllTargets returns Targets. If that is empty, it returns a list that holds only the deprecated field Target.
 func (in Input) AllTargets() []Target {
 	if len(in.Targets) > 0 {
 		return in.Targets
@@ -35,8 +35,9 @@ func (b *Batch) Input(i int) Column { return column(b.Inputs, i, b.X, b.Tokens) 
 // Target returns the column of target i.
 func (b *Batch) Target(i int) Column { return column(b.Targets, i, b.Y, b.Classes) }
 
-// column returns named[i]. The deprecated fields take precedence over a single column of fixed size,
-// because programs replace them in batches that have both.
+// column returns named[i], with its data replaced by the deprecated fields f32 and i32 if those are set and the batch
+// has at most one column, of fixed size. The deprecated fields take precedence because older programs modify them in
+// batches that have both forms.
 func column(named []Column, i int, f32 []float32, i32 []int32) (c Column) {
 	if i < len(named) {
 		c = named[i]
