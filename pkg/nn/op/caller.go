@@ -8,7 +8,8 @@ import (
 	"strings"
 )
 
-// caller returns where the user's program has called this package, as "main.go:23: ".
+// caller returns the source location at which the user's program called this package, formatted as an error prefix such
+// as "main.go:23: ".
 func caller() string {
 	self := reflect.TypeFor[node]().PkgPath() + "."
 	var pcs [16]uintptr

@@ -3,7 +3,7 @@ package op
 // ReLU returns max(x, 0).
 func ReLU(x Value) Value { return apply("relu", x) }
 
-// GELU returns x times the normal distribution function of x.
+// GELU returns x times the cumulative distribution function of the standard normal distribution at x.
 func GELU(x Value) Value { return apply("gelu", x) }
 
 // SiLU returns x times Sigmoid(x).
@@ -24,8 +24,8 @@ func Softmax(x Value) Value { return apply("softmax", x) }
 // LogSoftmax returns the logarithm of Softmax.
 func LogSoftmax(x Value) Value { return apply("log_softmax", x) }
 
-// Dense multiplies the last axis by trained weights and adds a bias. In the last layer units may be
-// 0, and then follows from the target.
+// Dense multiplies the last axis of x by trained weights and adds a bias. In the last layer of a model, units may be 0,
+// in which case it is inferred from the target.
 func Dense(x Value, units int, options ...Option) Value {
 	if units == 0 {
 		return apply("dense", x, options...)
@@ -48,7 +48,8 @@ func Attention(x Value, heads int, options ...Option) Value {
 	return apply("attention", x, append([]Option{Set("heads", heads)}, options...)...)
 }
 
-// SequencePool averages over the positions of a sequence; the option kind chooses max, first or last.
+// SequencePool averages over the positions of a sequence. Use Set("kind", …) with "max", "first" or "last" for another
+// kind of pooling.
 func SequencePool(x Value, options ...Option) Value { return apply("sequence_pool", x, options...) }
 
 // LayerNorm normalizes the last axis, with a trained scale and bias.

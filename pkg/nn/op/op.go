@@ -1,4 +1,4 @@
-// Package op defines layers and losses as Go functions of values, forward only:
+// Package op lets you define layers and losses as Go functions. You write only the forward pass:
 //
 //	func gated(x op.Value) op.Value {
 //		return op.Mul(op.SiLU(op.Dense(x, 128)), op.Dense(x, 128))
@@ -6,15 +6,17 @@
 //
 //	model, err := op.Model(op.Dense(gated(op.Input("input")), 10))
 //
-// Nothing is computed here. [Model] and [Loss] turn the calls into layers of the job file, which
-// become the fields Model and Loss of a lockstep.Job. Any worker can therefore train
-// the job, and predict, serve and export need no code of yours. Gradients follow from the
-// operations, and are bit-identical on any cluster.
+// The functions of this package only record a graph and compute nothing. [Model] and [Loss] convert that graph into
+// ordinary job file layers, which you assign to the fields Model and Loss of a lockstep.Job. Any worker can therefore
+// train the job, and the commands predict, serve and export need none of your code. Gradients are derived
+// automatically, and are bit-identical on any cluster.
 //
-// A [Value] stands for one record, so shapes have no batch axis; the axis -1 is the last. A sequence
-// of variable length has its positions on axis 0, and operations apply to each position. Elementwise
-// operations broadcast as in NumPy. Shapes follow from the data, so mistakes in them are reported
-// when the job is checked against its data. `lockstep layers` lists all layers and their fields.
+// A [Value] represents a single record, so shapes have no batch axis. Axis -1 is the last axis. A sequence of variable
+// length has its positions on axis 0, and operations apply to each position. Elementwise operations broadcast as in
+// NumPy.
+//
+// Shapes are inferred from the data, so shape errors are not reported until the job is checked against its data.
+// `lockstep layers` lists all layers and their fields.
 package op
 
 import (
@@ -28,8 +30,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// Value is an input or the result of an operation. It may be used any number of times; each call
-// of a layer with parameters creates new ones. The zero Value is an error.
+// Value is a model input or the result of an operation. It may be used any number of times. Each call of a function
+// that has trained parameters, such as [Dense], creates new parameters. The zero Value is invalid.
 type Value struct{ *node }
 
 type node struct {
@@ -38,10 +40,10 @@ type node struct {
 	fields map[string]any
 	in     []Value
 	err    error
-	caller string // "main.go:23: "
+	caller string // caller is the source location that created the node, such as "main.go:23: ", for error messages.
 }
 
-// Input returns an input of the model: "input", or one of the names in data.inputs.
+// Input returns the model input with the given name, which is "input" or one of the names in the job's data.inputs.
 func Input(name string) Value { return Value{&node{name: name}} }
 
 // Option sets a field of a layer.
@@ -50,15 +52,16 @@ type Option struct {
 	value any
 }
 
-// Set returns the option that gives a field of the job file a value: Set("bias", false).
+// Set returns an option that sets one of a layer's job file fields, for example Set("bias", false).
 func Set[T bool | int | float64 | string | []int | []float64](field string, value T) Option {
 	return Option{field, value}
 }
 
-// Name names a layer, and with it its tensors. Other layers are named by their kind: dense, dense_1.
+// Name returns an option that sets the name of a layer, which is also the prefix of its tensor names. Layers without a
+// name are named after their kind: dense, dense_1, and so on.
 func Name(name string) Option { return Option{"name", name} }
 
-// Layer applies any layer of the job file, also one that has no function here.
+// Layer applies a layer of any kind that a job file supports, including kinds for which this package has no function.
 func Layer(kind string, inputs []Value, options ...Option) Value {
 	n := &node{kind: kind, in: slices.Clone(inputs), fields: map[string]any{}, caller: caller()}
 	for _, o := range options {
@@ -74,8 +77,8 @@ func Layer(kind string, inputs []Value, options ...Option) Value {
 	return Value{n}
 }
 
-// Model returns the layers that compute the outputs, for the field model of a job. If there are
-// several, give them a [Name], by which the job's outputs refer to them.
+// Model returns the layers that compute the given outputs, for use as the model of a job. If there are several outputs,
+// give each a [Name], so that the job's outputs section can refer to it.
 func Model(outputs ...Value) ([]nn.Node, error) {
 	var order []*node
 	seen := map[*node]bool{}
@@ -102,7 +105,7 @@ func Model(outputs ...Value) ([]nn.Node, error) {
 	return layers(order)
 }
 
-// layers writes nodes that are in the order of computation.
+// layers converts graph nodes, which must be in topological order, to the layers of a job file.
 func layers(order []*node) (model []nn.Node, err error) {
 	names, previous := nameAll(order), ""
 	for _, n := range order {
@@ -124,7 +127,8 @@ func layers(order []*node) (model []nn.Node, err error) {
 	return model, nil
 }
 
-// nameAll names the nodes that have no name of their own by their kind and a count.
+// nameAll returns a name for every node. A node without an explicit name is named after its kind, with a counter to
+// make it unique.
 func nameAll(order []*node) map[*node]string {
 	names, taken, counts := map[*node]string{}, map[string]bool{"input": true}, map[string]int{}
 	for _, n := range order {
@@ -143,24 +147,26 @@ func nameAll(order []*node) map[*node]string {
 	return names
 }
 
-// Task says what a loss compares, and so how the model's outputs become predictions.
+// Task specifies what kind of output and target a loss compares. It also determines how the model's outputs are
+// converted to predictions.
 type Task string
 
 const (
-	// Classes is the task of cross_entropy: the output has a logit for each class, and the target
-	// is the number of a class, with the shape (1).
+	// Classes is classification, as with the loss cross_entropy. The output has one logit per class. The target is a
+	// class index with the shape (1).
 	Classes Task = "cross_entropy"
-	// Binary is the task of binary_cross_entropy: the output has a logit for each target, which
-	// lies between 0 and 1.
+	// Binary is binary or multi-label classification, as with the loss binary_cross_entropy. The output has one logit
+	// per target value, and each target value lies between 0 and 1.
 	Binary Task = "binary_cross_entropy"
-	// Numbers is the task of mse: the target is numbers, normalized unless data.normalise_target is
-	// none. The output has the same shape or, with K numbers for each of T, (K, T); for one that is (K).
+	// Numbers is regression, as with the loss mse. The target is normalized unless data.normalise_target is none. The
+	// output normally has the shape of the target. If the model predicts K values for each of T target numbers, the
+	// output has the shape (K, T), or (K) if T is 1.
 	Numbers Task = "mse"
 )
 
-// Loss returns a loss for the field loss of a job, or of one of its outputs. f gets the output and
-// the target of one record or position, and may use activations and operations without parameters.
-// Training minimizes the mean of the result, with the weights and masks of the data.
+// Loss returns a custom loss for a job or for one of its outputs. f receives the output and the target of one record or
+// position. It may use activations and operations that have no parameters. Training minimizes the mean of f's result,
+// taking the weights and masks of the data into account.
 func Loss(name string, task Task, f func(output, target Value) Value) (nn.Node, error) {
 	if f == nil {
 		return nn.Node{}, fmt.Errorf("op: the function of the loss %s is nil", name)

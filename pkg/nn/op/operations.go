@@ -10,7 +10,8 @@ type Operand interface{ Value | float64 | int }
 
 func apply(kind string, x Value, options ...Option) Value { return Layer(kind, []Value{x}, options...) }
 
-// valuesOf returns operands as values. At least one must be a Value already.
+// valuesOf converts operands to Values, turning each constant into a "values" layer. At least one operand must already
+// be a Value, because that layer needs an input.
 func valuesOf(kind string, operands ...any) []Value {
 	i := slices.IndexFunc(operands, func(o any) bool { _, ok := o.(Value); return ok })
 	if i < 0 {
@@ -112,7 +113,7 @@ func reduce(kind string, x Value, axis int) Value {
 	return apply("reduce", x, Set("kind", kind), Set("axis", axis))
 }
 
-// Sum adds up along an axis. Like all reductions, it keeps the axis with length 1.
+// Sum returns the sum of x along an axis. Like all reductions, it keeps that axis with length 1.
 func Sum(x Value, axis int) Value { return reduce("sum", x, axis) }
 
 // Mean averages along an axis.
@@ -124,13 +125,14 @@ func Max(x Value, axis int) Value { return reduce("max", x, axis) }
 // LogSumExp returns log(sum(exp(x))) along an axis, without overflow.
 func LogSumExp(x Value, axis int) Value { return reduce("logsumexp", x, axis) }
 
-// Gather picks the elements at an index (…, m) from the last axis of x.
+// Gather selects elements from the last axis of x. index has the shape (…, m), and so does the result.
 func Gather(x, index Value) Value { return Layer("gather", []Value{x, index}) }
 
-// MatMul multiplies matrices (…, m, k) and (…, k, n); with Set("transposed", true), b is (…, n, k).
+// MatMul multiplies the matrices a (…, m, k) and b (…, k, n). With Set("transposed", true), b has the shape (…, n, k).
 func MatMul(a, b Value, options ...Option) Value { return Layer("matmul", []Value{a, b}, options...) }
 
-// Reshape gives x another shape, in which 0 keeps an axis and one -1 follows from the others.
+// Reshape returns x with a new shape. An entry of 0 keeps the length of that axis. One entry may be -1, and is then
+// inferred from the others.
 func Reshape(x Value, shape ...int) Value {
 	return apply("reshape", x, Set("shape", slices.Clone(shape)))
 }
@@ -146,7 +148,8 @@ func Permute(x Value, order ...int) Value {
 	return apply("permute", x, Set("order", slices.Clone(order)))
 }
 
-// Expand repeats the axes of length 1 to give a shape of the same rank, in which 0 keeps an axis.
+// Expand broadcasts the axes of x that have length 1 to the given shape, which must have the same rank as x. An entry
+// of 0 keeps the length of that axis.
 func Expand(x Value, shape ...int) Value {
 	return apply("expand", x, Set("shape", slices.Clone(shape)))
 }
@@ -159,11 +162,12 @@ func Slice(x Value, axis, start, end int) Value {
 // Concat joins values along an axis.
 func Concat(axis int, x ...Value) Value { return Layer("concat", x, Set("axis", axis)) }
 
-// Constant returns a vector for each record or position of like, whose elements it does not read.
+// Constant returns a constant vector with the given elements. like only determines whether there is one copy per record
+// or one per sequence position. Its values are not read.
 func Constant(like Value, elements ...float64) Value {
 	return apply("values", like, Set("of", slices.Clone(elements)))
 }
 
-// Parameter returns a trained vector as long as the last axis of like, whose elements it does not
-// read. It starts at 0; the options shape, initial and deviation change that.
+// Parameter returns a trained vector that is as long as the last axis of like. The values of like are not read. The
+// vector is initialized to 0. The options "shape", "initial" and "deviation" change its shape and its initialization.
 func Parameter(like Value, options ...Option) Value { return apply("parameter", like, options...) }
