@@ -8,8 +8,8 @@ type adapter struct {
 	inner Layer
 	// x and y describe the copies of the input and the output. y.move is nil if the inner layer writes directly to Y.
 	x, y staging
-	// show updates the pass so that its row counts and offsets describe the rearranged copy. It may be nil.
-	show func(p *Pass)
+	// updatePass updates the pass so that its row counts and offsets describe the rearranged copy. It may be nil.
+	updatePass func(p *Pass)
 }
 
 // staging describes the buffers for an adapter's rearranged copy of an input or output, and for the gradient of that
@@ -89,8 +89,8 @@ func (a adapter) run(p *Pass, method func(Layer, *Pass), x, dx, y, dy []float32)
 	if node.X[0], p.v.Y, p.v.DY = x, y, dy; outerDX != nil {
 		node.DX[0] = dx
 	}
-	if a.show != nil {
-		a.show(p)
+	if a.updatePass != nil {
+		a.updatePass(p)
 	}
 	method(a.inner, p)
 	p.v, node.X[0], node.DX[0] = outer, outerX, outerDX

@@ -138,7 +138,7 @@ func (l batchNorm) Forward(p *Pass) {
 			if from, to := p.Lane(i); from < to {
 				n := l.norm(p, i, from, to)
 				p.Engine().ChannelNormForward(l.rows(p.Y(), from, to), n)
-				l.describe(p.Words(i), n.Mean, n.Variance, to-from)
+				l.encodeLane(p.Words(i), n.Mean, n.Variance, to-from)
 			}
 		}
 	default:
@@ -146,9 +146,9 @@ func (l batchNorm) Forward(p *Pass) {
 	}
 }
 
-// describe encodes the means, the variances and the element count of one lane as int32 words, so that they can be sent
+// encodeLane encodes the means, the variances and the element count of one lane as int32 words, so that they can be sent
 // to the other workers.
-func (l batchNorm) describe(words []int32, mean, variance []float32, records int) {
+func (l batchNorm) encodeLane(words []int32, mean, variance []float32, records int) {
 	for c, v := range variance {
 		words[c], words[l.channels+c] = int32(math.Float32bits(mean[c])), int32(math.Float32bits(v))
 	}

@@ -35,13 +35,13 @@ func (l batchNorm) terms(p *Pass, i int) (first, second []float32) {
 }
 
 // gather sends the per-channel values of the local lanes (see terms) to all workers, and returns the values of all
-// lanes in the encoding of describe.
+// lanes in the encoding of encodeLane.
 func (l batchNorm) gather(p *Pass) sharedWords {
 	shared := p.sharedWords()
 	for i := range p.LaneCount() {
 		if from, to := p.Lane(i); from < to {
 			first, second := l.terms(p, i)
-			l.describe(shared.local(p, i), first, second, to-from)
+			l.encodeLane(shared.local(p, i), first, second, to-from)
 		}
 	}
 	p.v.Exchange(shared.words)

@@ -78,8 +78,8 @@ func (l causalConv) run(b causalConvBatch) {
 func (b *causalConvBatch) Run(eng *tensor.Engine, i int) {
 	first := i * convFeatures
 	n, k := min(convFeatures, b.features-first), b.kernel
-	room := eng.Scratch((2*k + 1) * n)
-	f := causalFilters{eng: eng, stride: b.features, n: n, kernel: k, w: room[:k*n], dw: room[k*n:][:k*n], product: room[2*k*n:][:n]}
+	scratch := eng.Scratch((2*k + 1) * n)
+	f := causalFilters{eng: eng, stride: b.features, n: n, kernel: k, w: scratch[:k*n], dw: scratch[k*n:][:k*n], product: scratch[2*k*n:][:n]}
 	eng.Transpose(f.w, b.p.Param(0)[first*k:], n, k)
 	clear(f.dw)
 	for r := b.from; r < b.to; r++ {

@@ -44,7 +44,7 @@ func fitTiles(w window, c tensor.Conv, bias bool, f Fitted) Fitted {
 	}
 	// Every lane starts a new tile, so reserve space for the worst case, in which each lane has a single record.
 	columns := tileCount(steps) * tileWidth
-	return adapter{x: staging{size: columns * c.InC * w.kernel, move: t.moveX}, y: staging{size: columns * c.OutC, move: t.moveY}, show: t.show}.wrap(f)
+	return adapter{x: staging{size: columns * c.InC * w.kernel, move: t.moveX}, y: staging{size: columns * c.OutC, move: t.moveY}, updatePass: t.updatePass}.wrap(f)
 }
 
 func tileCount(outputs int) int { return (outputs + tileWidth - 1) / tileWidth }
@@ -58,9 +58,9 @@ func (t tiles) outputs(p *Pass, lane int) (sum int) {
 	return sum
 }
 
-// show updates the row count and the lane boundaries of the pass, so that the inner convolution sees each tile as one
+// updatePass updates the row count and the lane boundaries of the pass, so that the inner convolution sees each tile as one
 // record.
-func (t tiles) show(p *Pass) {
+func (t tiles) updatePass(p *Pass) {
 	bounds := append(p.v.Room.LaneRows[:0], 0)
 	for lane := range p.LaneCount() {
 		bounds = append(bounds, bounds[lane]+tileCount(t.outputs(p, lane)))

@@ -46,13 +46,13 @@ type deltaHead struct {
 	free                     []float32 // free is the part of the engine's scratch memory that has not been assigned yet.
 }
 
-// lines rounds n up to a multiple of 16 float32s, which is one cache line.
-func lines(n int) int { return (n + 15) / 16 * 16 }
+// roundToCacheLine rounds n up to a multiple of 16 float32s, which is one cache line.
+func roundToCacheLine(n int) int { return (n + 15) / 16 * 16 }
 
 // memorySize returns the number of elements that one head carries over to later positions: the buffers s, k, u and
 // latest of deltaHead.
 func (l DeltaRule) memorySize() int {
-	return lines(l.keyWidth*l.valueWidth) + deltaChunk*(l.keyWidth+l.valueWidth+2)
+	return roundToCacheLine(l.keyWidth*l.valueWidth) + deltaChunk*(l.keyWidth+l.valueWidth+2)
 }
 
 // Scratch returns the number of scratch elements that one thread needs for a record of n positions. The backward pass
@@ -60,7 +60,7 @@ func (l DeltaRule) memorySize() int {
 func (l DeltaRule) Scratch(n int, back bool) int {
 	size := l.memorySize() + deltaChunk*(3*l.keyWidth+4*l.valueWidth+3*deltaChunk+7)
 	if back {
-		size += (2+n/deltaChunk)*lines(l.keyWidth*l.valueWidth) + deltaChunk*(2*l.keyWidth+l.valueWidth+2*deltaChunk+2) + lines(l.keyWidth)
+		size += (2+n/deltaChunk)*roundToCacheLine(l.keyWidth*l.valueWidth) + deltaChunk*(2*l.keyWidth+l.valueWidth+2*deltaChunk+2) + roundToCacheLine(l.keyWidth)
 	}
 	return size
 }
@@ -68,14 +68,14 @@ func (l DeltaRule) Scratch(n int, back bool) int {
 // take allocates n elements for each buffer from the scratch memory in h.free.
 func (h *deltaHead) take(n int, buffers ...*[]float32) {
 	for _, b := range buffers {
-		*b, h.free = h.free[:n], h.free[lines(n):]
+		*b, h.free = h.free[:n], h.free[roundToCacheLine(n):]
 	}
 }
 
 func (h *deltaHead) allocate() {
 	const c = deltaChunk
-	room, size := h.eng.Scratch(h.Scratch(h.n, h.back)), h.memorySize()
-	if h.free = room; h.p.v.Cache != nil {
+	scratch, size := h.eng.Scratch(h.Scratch(h.n, h.back)), h.memorySize()
+	if h.free = scratch; h.p.v.Cache != nil {
 		h.free = h.p.v.Cache[h.head*size:]
 	}
 	if h.p.past() == 0 {
@@ -85,7 +85,7 @@ func (h *deltaHead) allocate() {
 	h.take(c*h.keyWidth, &h.k)
 	h.take(c*h.valueWidth, &h.u)
 	h.take(2*c, &h.latest)
-	h.free = room[size:]
+	h.free = scratch[size:]
 	h.take(c*h.keyWidth, &h.q, &h.wk, &h.raw)
 	h.take(c*h.valueWidth, &h.kS, &h.qS, &h.e, &h.y)
 	h.take(c*c, &h.d, &h.a, &h.b)

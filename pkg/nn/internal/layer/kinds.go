@@ -21,9 +21,9 @@ type LayerKind struct {
 // Kinds lists the layers and activations.
 func Kinds() []LayerKind {
 	return slices.Concat(
-		trained(Positionwise(denseKind()), conv2dKind(), skipsPadding(1, zeroed, conv1dKind()), convTransposeKind()),
-		[]LayerKind{maxPoolKind(), avgPoolKind(), skipsPadding(1, packed, globalAvgPoolKind()), skipsPadding(1, packed, globalMaxPoolKind())},
-		[]LayerKind{skipsPadding(0, packed, sequencePoolKind()), packKind(), unpackKind(), upsampleKind()},
+		trained(Positionwise(denseKind()), conv2dKind(), skipsPadding(1, zeroPadding, conv1dKind()), convTransposeKind()),
+		[]LayerKind{maxPoolKind(), avgPoolKind(), skipsPadding(1, removePadding, globalAvgPoolKind()), skipsPadding(1, removePadding, globalMaxPoolKind())},
+		[]LayerKind{skipsPadding(0, removePadding, sequencePoolKind()), packKind(), unpackKind(), upsampleKind()},
 		[]LayerKind{flattenKind(), reshapeKind(), transposeKind(), Positionwise(permuteKind()), Positionwise(expandKind())},
 		[]LayerKind{Positionwise(padKind()), Positionwise(sliceKind()), shuffleKind()},
 		[]LayerKind{Positionwise(dropoutKind()), spatialDropoutKind(), Positionwise(noiseKind()), sampleKind()},
@@ -32,7 +32,7 @@ func Kinds() []LayerKind {
 		trained(Positionwise(parameterKind())),
 		trained(batchNormKind(), Positionwise(layerNormKind()), Positionwise(rmsNormKind()), groupNormKind(), Positionwise(scaleKind())),
 		trained(Positionwise(embeddingKind()), Positionwise(tokenTypesKind()), classTokenKind(), positionsKind(), patchPositionsKind(), relativeBiasKind()),
-		trained(skipsPadding(0, hidden, attentionKind())),
+		trained(skipsPadding(0, maskPadding, attentionKind())),
 		[]LayerKind{sdpaKind(), Positionwise(l2NormKind())},
 		trained(deltaRuleKind(), causalConvKind()),
 		trained(recurrentKinds()...),

@@ -65,22 +65,22 @@ func (s *Site) normParams(n int) []Param {
 
 // normWeight returns the weight of a normalization layer. If the layer has no weight, it fills fallback with ones and
 // returns that.
-func (p *Pass) normWeight(room []float32) []float32 {
+func (p *Pass) normWeight(fallback []float32) []float32 {
 	if len(p.v.Node.Params) > 0 {
 		return p.Param(0)
 	}
-	p.Engine().Fill(room, 1)
-	return room
+	p.Engine().Fill(fallback, 1)
+	return fallback
 }
 
 // normBias returns the bias of a normalization layer. If the layer has no bias, it fills fallback with zeros and
 // returns that.
-func (p *Pass) normBias(room []float32) []float32 {
+func (p *Pass) normBias(fallback []float32) []float32 {
 	if len(p.v.Node.Params) > 1 {
 		return p.Param(1)
 	}
-	clear(room)
-	return room
+	clear(fallback)
+	return fallback
 }
 
 // normGrad returns the gradient accumulator of parameter j. If the layer lacks that parameter, it returns an empty
@@ -201,12 +201,12 @@ func (l groupNorm) Backward(p *Pass) {
 // backwardParams accumulates the gradients of the weight (dy times the normalized input) and of the bias (dy). It sums
 // first over the plane of each channel and then over the records.
 func (l groupNorm) backwardParams(p *Pass) {
-	n, share := p.Rows()*l.channels, l.channels/l.groups
+	n, perGroup := p.Rows()*l.channels, l.channels/l.groups
 	dw, db := p.Scratch()[:n], p.Scratch()[n:2*n]
-	p.Engine().PlaneDots(db, dw, p.DY(), p.X(0), p.Keep(0), l.plane, share)
+	p.Engine().PlaneDots(db, dw, p.DY(), p.X(0), p.Keep(0), l.plane, perGroup)
 	for i, v := range p.Keep(1) {
 		root := 1 / float32(math.Sqrt(float64(v+l.epsilon)))
-		for c := i * share; c < (i+1)*share; c++ {
+		for c := i * perGroup; c < (i+1)*perGroup; c++ {
 			dw[c] *= root
 		}
 	}

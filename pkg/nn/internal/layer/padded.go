@@ -31,14 +31,14 @@ type mask struct {
 	token   int // token is the padding token from the layer's "padding" field, or -1 if that is not set.
 }
 
-// translation adapts f, a layer that was set up for sequences without padding, so that it skips the padding described
+// paddingStrategy adapts f, a layer that was set up for sequences without padding, so that it skips the padding described
 // by m.
-type translation func(s *Site, k LayerKind, m mask, f Fitted) Fitted
+type paddingStrategy func(s *Site, k LayerKind, m mask, f Fitted) Fitted
 
-// skipsPadding wraps the layer kind k so that it skips the padding along the given axis of its input. translate adapts
+// skipsPadding wraps the layer kind k so that it skips the padding along the given axis of its input. adapt modifies
 // the layer if the input is padded. If axis is 0 and the layer has a "padding" field, that field can select a token to
 // treat as padding instead.
-func skipsPadding(axis int, translate translation, k LayerKind) LayerKind {
+func skipsPadding(axis int, adapt paddingStrategy, k LayerKind) LayerKind {
 	return LayerKind{Entry: k.Entry, Fit: func(s *Site) Fitted {
 		f := k.Fit(s)
 		if f.Layer == nil {
@@ -59,7 +59,7 @@ func skipsPadding(axis int, translate translation, k LayerKind) LayerKind {
 		if m.lengths == nil && m.token < 0 {
 			return f
 		}
-		return translate(s, k, m, f)
+		return adapt(s, k, m, f)
 	}}
 }
 
@@ -101,23 +101,23 @@ func (m mask) real(p *Pass, r, i, n int) bool {
 	return int(p.Tokens()[r*m.steps+i]) != m.token
 }
 
-// packed adapts a layer to a padded input by removing the padding, so that the layer sees sequences of variable length.
-func packed(s *Site, k LayerKind, m mask, f Fitted) Fitted {
+// removePadding adapts a layer to a padded input by removing the padding, so that the layer sees sequences of variable length.
+func removePadding(s *Site, k LayerKind, m mask, f Fitted) Fitted {
 	if m.axis == 1 {
 		site := *s
 		site.In, site.at.Transposed = []record.Value{{Shape: []int{m.steps, m.dim}, Variable: true}}, 1
 		f = k.Fit(&site)
 		f.Work = m.steps * m.dim
 	}
-	a := adapter{x: staging{size: m.steps * m.dim, move: m.pack}, show: m.showOffsets}
+	a := adapter{x: staging{size: m.steps * m.dim, move: m.pack}, updatePass: m.setOffsets}
 	if f.Sequence == KeepsLength {
-		h := holder{mask: m, width: f.Out[1], forward: s.Int("units")}
+		h := stateHolder{mask: m, width: f.Out[1], forward: s.Int("units")}
 		a.y = staging{size: shapes.Size(f.Out), move: h.unpack}
 	}
 	return a.wrap(f)
 }
 
-func (m mask) showOffsets(p *Pass) {
+func (m mask) setOffsets(p *Pass) {
 	offsets := append(p.v.Room.Offsets[:0], 0)
 	for r := range p.Rows() {
 		offsets = append(offsets, offsets[r]+m.length(p, r))
@@ -153,17 +153,17 @@ func (m mask) pack(p *Pass, inner, x []float32, back bool) {
 	}
 }
 
-// holder restores the padding in the output of a recurrent layer, by holding the most recent state at each padded
+// stateHolder restores the padding in the output of a recurrent layer, by holding the most recent state at each padded
 // position. Of the width features of a position, the first forward features belong to the forward direction and the
 // rest to the reverse direction.
-type holder struct {
+type stateHolder struct {
 	mask
 	width, forward int
 }
 
 // unpack fills each position of y with the most recent state of each direction, or with zeros if that direction has not
 // read a token yet. If back is set, it sums the gradients in y into inner instead.
-func (h holder) unpack(p *Pass, inner, y []float32, back bool) {
+func (h stateHolder) unpack(p *Pass, inner, y []float32, back bool) {
 	if back {
 		clear(inner)
 	} else {
@@ -194,9 +194,9 @@ func (h holder) unpack(p *Pass, inner, y []float32, back bool) {
 	}
 }
 
-// zeroed adapts a convolution to a padded input by replacing the padding with zeros. At its real positions, each text
+// zeroPadding adapts a convolution to a padded input by replacing the padding with zeros. At its real positions, each text
 // then gets the same outputs as it would without padding.
-func zeroed(s *Site, _ LayerKind, m mask, f Fitted) Fitted {
+func zeroPadding(s *Site, _ LayerKind, m mask, f Fitted) Fitted {
 	f.Padding = &record.Padding{Axis: 1, Lengths: s.window().lengths(m.lengths)}
 	return adapter{x: staging{size: m.steps * m.dim, move: m.zero}}.wrap(f)
 }
@@ -216,8 +216,8 @@ func (m mask) zero(p *Pass, to, from []float32, back bool) {
 	}
 }
 
-// hidden adapts an attention layer to a padded input, so that no other position attends to the padding.
-func hidden(_ *Site, _ LayerKind, m mask, f Fitted) Fitted {
+// maskPadding adapts an attention layer to a padded input, so that no other position attends to the padding.
+func maskPadding(_ *Site, _ LayerKind, m mask, f Fitted) Fitted {
 	f.Layer, f.KeepInts = maskedAttention{f.Layer.(Attention), m}, []int{m.steps}
 	return f
 }

@@ -15,7 +15,7 @@ type pool struct {
 	// edgeFactors corrects average pooling at the edges of the image. The kernel always divides by the full window
 	// size, and these factors turn that into the mean over the elements that count. There is one factor per element of
 	// an output plane or, in channels-last layout, of a whole output image. It is nil if all windows are full.
-	share []float32
+	edgeFactors []float32
 }
 
 func poolFields(more ...schema.Field) []schema.Field {
@@ -114,12 +114,12 @@ func fitPool(s *Site, kind string, takeMax bool) Fitted {
 	if takeMax {
 		return Fitted{Layer: pool{c: c, max: true}, Out: out, KeepInts: []int{shapes.Size(out)}}
 	}
-	return Fitted{Layer: pool{c: c, share: meanShares(c, s.Bool("count_include_pad"))}, Out: out}
+	return Fitted{Layer: pool{c: c, edgeFactors: meanEdgeFactors(c, s.Bool("count_include_pad"))}, Out: out}
 }
 
 // meanEdgeFactors returns the factors that correct average pooling for partial windows, or nil if all windows are full.
 // padding selects whether padded elements count towards the mean. Elements beyond the padding never count.
-func meanShares(c tensor.Pool, padding bool) []float32 {
+func meanEdgeFactors(c tensor.Pool, padding bool) []float32 {
 	counted := func(i, kernel, stride, pad, in int) int {
 		from, end := i*stride-pad, in
 		if padding {
@@ -129,23 +129,23 @@ func meanShares(c tensor.Pool, padding bool) []float32 {
 		}
 		return min(i*stride-pad+kernel, end) - from
 	}
-	share, full := make([]float32, c.OutH()*c.OutW()), true
-	for i := range share {
+	edgeFactors, full := make([]float32, c.OutH()*c.OutW()), true
+	for i := range edgeFactors {
 		n := counted(i/c.OutW(), c.KH, c.StrideH, c.PadH, c.H) * counted(i%c.OutW(), c.KW, c.StrideW, c.PadW, c.W)
-		share[i], full = float32(c.KH*c.KW)/float32(n), full && n == c.KH*c.KW
+		edgeFactors[i], full = float32(c.KH*c.KW)/float32(n), full && n == c.KH*c.KW
 	}
 	if full {
 		return nil
 	}
-	return share
+	return edgeFactors
 }
 
 func (l pool) ChannelsLast() Layer {
-	if l.c.Last = true; l.share != nil {
-		planar := l.share
-		l.share = make([]float32, len(planar)*l.c.C)
-		for i := range l.share {
-			l.share[i] = planar[i/l.c.C]
+	if l.c.Last = true; l.edgeFactors != nil {
+		planar := l.edgeFactors
+		l.edgeFactors = make([]float32, len(planar)*l.c.C)
+		for i := range l.edgeFactors {
+			l.edgeFactors[i] = planar[i/l.c.C]
 		}
 	}
 	return l
@@ -164,8 +164,8 @@ func (l pool) Forward(p *Pass) {
 
 // scale multiplies the output or its gradient by edgeFactors, which corrects the means of partial windows.
 func (l pool) scale(p *Pass, y []float32) {
-	for n := len(l.share); n > 0 && len(y) > 0; y = y[n:] {
-		p.Engine().Mul(y[:n], y[:n], l.share)
+	for n := len(l.edgeFactors); n > 0 && len(y) > 0; y = y[n:] {
+		p.Engine().Mul(y[:n], y[:n], l.edgeFactors)
 	}
 }
 

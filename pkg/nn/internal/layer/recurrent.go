@@ -63,7 +63,7 @@ func (s cellStep) row(x tensor.Strided, r, n int) []float32 { return x.X[r*x.Ste
 
 // recurrentKind returns the kind of layer that runs the cell c.
 func recurrentKind(name, summary string, c cell) LayerKind {
-	return skipsPadding(0, packed, LayerKind{
+	return skipsPadding(0, removePadding, LayerKind{
 		Entry: schema.Entry{Name: name, Class: schema.ClassLayer, Shapes: "(t, n) -> (t, units); (units) if output is last; twice as many if bidirectional", Summary: summary,
 			Fields: []schema.Field{
 				schema.Integer("units", 0, "hidden size").Needed().AtLeast(1).AtMost(1 << 16).Nameless(),

@@ -15,7 +15,7 @@ func (l recurrent) Backward(p *Pass) {
 		clear(d.dstate)
 		p.Engine().Pack(p.Packed(), d.weightHH, tensor.Gemm{N: h, K: l.gates * h})
 		d.run((*direction).backwardSteps, d.byRecords())
-		d.run((*direction).copyBefores, true)
+		d.run((*direction).copyPrevOutputs, true)
 		d.backwardWeights(k)
 	}
 }
@@ -47,9 +47,9 @@ func (d *direction) backward(i int) {
 	}
 }
 
-// copyBefores fills d.vectors so that each position holds the output of the preceding time step. The gradient of
+// copyPrevOutputs fills d.vectors so that each position holds the output of the preceding time step. The gradient of
 // weight_hh is computed from those outputs.
-func (d *direction) copyBefores() {
+func (d *direction) copyPrevOutputs() {
 	for i := range d.longest {
 		d.eachRun(i, func(r stepRun) { copyRows(d.vectors.of(r, r.now), d.step(r).before, r.rows, d.hidden) })
 	}
@@ -57,11 +57,11 @@ func (d *direction) copyBefores() {
 
 // backwardWeights computes the parameter gradients of direction k, and its contribution to the input gradient.
 func (d *direction) backwardWeights(k int) {
-	p, n, befores := d.p, d.gates*d.hidden, d.vectors
+	p, n, prevOutputs := d.p, d.gates*d.hidden, d.vectors
 	eng, lanes := p.Engine(), p.LanePositions()
 	eng.ColSumLanes(p.Grad(4*k+3), d.b.x, n, lanes)
 	eng.ColSumLanes(p.Grad(4*k+2), d.a.x, n, lanes)
-	eng.GemmLanes(p.Grad(4*k+1), d.b.x, befores.x, n, d.hidden, lanes)
+	eng.GemmLanes(p.Grad(4*k+1), d.b.x, prevOutputs.x, n, d.hidden, lanes)
 	eng.GemmLanes(p.Grad(4*k), d.a.x, p.X(0), n, d.in, lanes)
 	if dx := p.DX(0); dx != nil {
 		eng.Gemm(dx, d.a.x, d.weightIH, tensor.Gemm{M: p.positions(), N: d.in, K: n, Accumulate: k > 0})

@@ -162,8 +162,8 @@ func (d *direction) step(r stepRun) cellStep {
 // result c and the left operand a for a run of equally long records. If there are several runs, their rows are first
 // gathered so that a single matrix product covers them all.
 func (d *direction) multiply(i int, g tensor.Gemm, operands func(stepRun) (c, a tensor.Strided)) {
-	eng, rows, room := d.eng, d.to-d.from, d.gathered[d.from*(g.K+g.N):]
-	allA, allC := tensor.Strided{X: room[:rows*g.K], Step: g.K}, tensor.Strided{X: room[rows*g.K:], Step: g.N}
+	eng, rows, scratch := d.eng, d.to-d.from, d.gathered[d.from*(g.K+g.N):]
+	allA, allC := tensor.Strided{X: scratch[:rows*g.K], Step: g.K}, tensor.Strided{X: scratch[rows*g.K:], Step: g.N}
 	d.eachRun(i, func(r stepRun) {
 		c, a := operands(r)
 		if r.rows == rows {

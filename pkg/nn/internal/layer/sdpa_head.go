@@ -126,7 +126,7 @@ func (h *sdpaHead) loadKeys() {
 		h.transpose(h.kT, h.k)
 		return
 	}
-	h.remember()
+	h.appendToCache()
 }
 
 // transpose writes the transpose of x, (keys, W), to dst, (W, ld). The columns after the last key are zeros.

@@ -54,16 +54,16 @@ func (h *sdpaHead) maskedSoftmax(scores []float32, head, query, key, m int) {
 		run := scores[i*n:][:n]
 		h.eng.Add(run, run, mask[h.maskAt(head, query+i)+key:][:n])
 	}
-	var blind [QueryBlock]bool
+	var allMasked [QueryBlock]bool
 	for i := range m {
 		row := scores[i*seen:][:min(prefix+i, seen)]
 		// Find the queries whose keys are all masked. Most queries can see their own position or the first key, so
 		// checking those first avoids a scan of the row.
-		blind[i] = !isVisible(row[min(query+i-key, len(row)-1)]) && !slices.ContainsFunc(row, isVisible)
+		allMasked[i] = !isVisible(row[min(query+i-key, len(row)-1)]) && !slices.ContainsFunc(row, isVisible)
 	}
 	h.eng.RowSoftmaxPrefix(scores, scores, m, seen, prefix)
 	for i := range m {
-		if blind[i] {
+		if allMasked[i] {
 			clear(scores[i*seen:][:seen])
 		}
 	}

@@ -85,13 +85,13 @@ func (m R2) Merge(stats, other []float64) {
 }
 
 // mergeColumn merges two sets of statistics for one column, using the pairwise update formula for a variance. column
-// holds the statistics of rows with the total weight had, and receives the result. The other arguments describe the
+// holds the statistics of rows with the total weight oldWeight, and receives the result. The other arguments describe the
 // rows to add, whose total weight w must be positive.
-func mergeColumn(column []float64, had, w, mean, deviations, errors float64) {
+func mergeColumn(column []float64, oldWeight, w, mean, deviations, errors float64) {
 	delta := mean - column[0]
-	shift := float64(delta * (w / (had + w)))
+	shift := float64(delta * (w / (oldWeight + w)))
 	column[0] += shift
-	column[1] += deviations + float64(float64(delta*shift)*had)
+	column[1] += deviations + float64(float64(delta*shift)*oldWeight)
 	column[2] += errors
 }
 

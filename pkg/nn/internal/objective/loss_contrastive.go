@@ -188,9 +188,9 @@ func (l Contrastive) write(p *LossPass, g *globalBatch) error {
 	return nil
 }
 
-// unreadable is the special hash for a text in which more than a quarter of the tokens are unknown. Different texts of
+// unknownTextHash is the special hash for a text in which more than a quarter of the tokens are unknown. Different texts of
 // that kind often have identical tokens, so they are never treated as duplicates.
-const unreadable = 1
+const unknownTextHash = 1
 
 // hashRecord returns a hash of the tokens or numbers of record r of a column.
 func hashRecord(v record.Feature, c record.Column, r int) uint64 {
@@ -210,7 +210,7 @@ func hashRecord(v record.Feature, c record.Column, r int) uint64 {
 		hash = (hash ^ hash>>29) * 0x9e3779b97f4a7c15
 	}
 	if 4*unknown > to-from {
-		return unreadable
+		return unknownTextHash
 	}
 	return hash
 }
@@ -252,7 +252,7 @@ const maskedScore = -1e6
 // negatives, which pad short lists of negatives and have the hash 0.
 func (g *globalBatch) maskDuplicates(candidates int) {
 	b := g.records
-	same := func(x, y uint64) bool { return x == y && x != unreadable }
+	same := func(x, y uint64) bool { return x == y && x != unknownTextHash }
 	for i, anchor := range g.hashes[:b] {
 		for j, hash := range g.hashes[b:][:candidates] {
 			if j != i && (same(hash, anchor) || same(hash, g.hashes[b+i]) || j < b && same(g.hashes[j], anchor) || j >= b && hash == 0) {

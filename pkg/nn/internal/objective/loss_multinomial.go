@@ -127,9 +127,9 @@ func (TopList) Size() int { return 2 }
 
 // Add implements metric.Metric.
 func (m TopList) Add(stats []float64, b *metric.Batch, from, to int) {
-	var room [ranking.Cutoff]int32
+	var buf [ranking.Cutoff]int32
 	for r := from; r < to; r++ {
-		top, relevant := ranking.Top(room[:], b.Logits[r*b.Cols:][:b.Cols]), ranking.Relevant(b.Classes[r*m.length:][:m.length])
+		top, relevant := ranking.Top(buf[:], b.Logits[r*b.Cols:][:b.Cols]), ranking.Relevant(b.Classes[r*m.length:][:m.length])
 		value, w := ranking.Recall(top, relevant), float64(b.Weight[r])
 		if m.ndcg {
 			value = ranking.NDCG(top, relevant)

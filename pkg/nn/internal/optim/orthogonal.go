@@ -72,16 +72,16 @@ func (m Matrix) ScratchSize() int { return m.Size() + 4*m.side()*m.side() }
 
 // Orthogonalize applies the Newton-Schulz iterations in place to x, which has the shape (Rows, Columns). It overwrites
 // scratch and product, which serve as temporary memory.
-func (m Matrix) Orthogonalize(eng *tensor.Engine, x, scratch []float32, room *Symmetric) {
+func (m Matrix) Orthogonalize(eng *tensor.Engine, x, scratch []float32, product *Symmetric) {
 	n := m.side()
 	take := func(size int) (part []float32) {
 		part, scratch = scratch[:size], scratch[size:]
 		return part
 	}
 	from, to := x, take(m.Size())
-	it := iteration{eng: eng, n: n, r: take(n * n), z: take(n * n), q: take(n * n), spare: take(n * n), product: room}
-	room.divide(n, m.stripe(), eng.Threads())
-	defer func() { *room = Symmetric{} }() // Drop the references to the scratch memory, so that it can be garbage collected.
+	it := iteration{eng: eng, n: n, r: take(n * n), z: take(n * n), q: take(n * n), spare: take(n * n), product: product}
+	product.divide(n, m.stripe(), eng.Threads())
+	defer func() { *product = Symmetric{} }() // Drop the references to the scratch memory, so that it can be garbage collected.
 	// The iteration requires singular values of at most 1, so divide by the Frobenius norm.
 	eng.Scale(x, float32(1/max(math.Sqrt(eng.SumSquares(x)), minNorm)))
 	for _, iterations := range m.runs() {
