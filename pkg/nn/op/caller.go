@@ -16,7 +16,8 @@ func caller() string {
 	frames := runtime.CallersFrames(pcs[:runtime.Callers(1, pcs[:])])
 	for more := true; more; {
 		var f runtime.Frame
-		if f, more = frames.Next(); !strings.HasPrefix(f.Function, self) {
+		f, more = frames.Next()
+		if !strings.HasPrefix(f.Function, self) {
 			return fmt.Sprintf("%s:%d: ", path.Base(f.File), f.Line)
 		}
 	}

@@ -67,7 +67,10 @@ func Layer(kind string, inputs []Value, options ...Option) Value {
 	for _, o := range options {
 		if name, ok := o.value.(string); ok && o.field == "name" {
 			n.name = name
-		} else if n.fields[o.field] = o.value; o.field == "from" || o.field == "name" {
+			continue
+		}
+		n.fields[o.field] = o.value
+		if o.field == "from" || o.field == "name" {
 			n.err = fmt.Errorf("op: %s: %s cannot be set to %v; pass the inputs as values, and the name as text", kind, o.field, o.value)
 		}
 	}

@@ -20,7 +20,8 @@ func valuesOf(kind string, operands ...any) []Value {
 	values := make([]Value, len(operands))
 	for j, o := range operands {
 		var ok bool
-		if values[j], ok = o.(Value); !ok {
+		values[j], ok = o.(Value)
+		if !ok {
 			values[j] = apply("values", operands[i].(Value), Option{"of", o})
 		}
 	}

@@ -39,7 +39,8 @@ func (a adapter) wrap(f Fitted) Fitted {
 
 func (s *staging) reserve(f *Fitted, saved bool) {
 	s.keep, s.scratch = -1, f.Scratch
-	if f.Scratch += s.size; saved && s.move != nil {
+	f.Scratch += s.size
+	if saved && s.move != nil {
 		s.keep, f.Keep = len(f.Keep), append(f.Keep, s.size)
 	}
 }
@@ -86,7 +87,8 @@ func (a adapter) Backward(p *Pass) {
 func (a adapter) run(p *Pass, method func(Layer, *Pass), x, dx, y, dy []float32) {
 	outer, node := p.v, p.v.Node
 	outerX, outerDX := node.X[0], node.DX[0]
-	if node.X[0], p.v.Y, p.v.DY = x, y, dy; outerDX != nil {
+	node.X[0], p.v.Y, p.v.DY = x, y, dy
+	if outerDX != nil {
 		node.DX[0] = dx
 	}
 	if a.updatePass != nil {

@@ -57,7 +57,8 @@ func (b *laneTermsBatch) Run(eng *tensor.Engine, task int) {
 		return
 	}
 	n.Channels, n.X, n.Plus = b.shape(to-from), b.rows(n.X, from, to), b.rows(n.Plus, from, to)
-	if first, second := b.terms(p, lane); b.back {
+	first, second := b.terms(p, lane)
+	if b.back {
 		eng.ChannelNormSums(first, second, b.rows(p.DY(), from, to), b.rows(p.Y(), from, to), n)
 	} else {
 		eng.ChannelMoments(first, second, n.X, n.Channels)

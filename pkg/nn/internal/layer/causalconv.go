@@ -47,10 +47,12 @@ func (l causalConv) Forward(p *Pass) { l.run(causalConvBatch{p: p, to: p.Rows()}
 func (l causalConv) Backward(p *Pass) {
 	for lane := range p.LaneCount() {
 		b := causalConvBatch{p: p, back: true}
-		if b.from, b.to = p.Lane(lane); p.Training() {
+		b.from, b.to = p.Lane(lane)
+		if p.Training() {
 			b.dw = p.Work()
 		}
-		if l.run(b); b.dw != nil {
+		l.run(b)
+		if b.dw != nil {
 			p.Engine().AddLane(p.Grad(0), lane, b.dw)
 		}
 	}

@@ -55,7 +55,8 @@ func (l composition) Program() *autodiff.Program { return l.program }
 func (l composition) Apply(x []autodiff.Value) autodiff.Value { return l.program.Apply(x...) }
 
 func (l composition) ChannelsLast() Layer {
-	if l.last = true; !l.program.AnyLayout() {
+	l.last = true
+	if !l.program.AnyLayout() {
 		return nil
 	}
 	return l
@@ -81,13 +82,15 @@ func (l composition) Backward(p *Pass) {
 	f := l.bind(p)
 	f.DY = p.DY()
 	for i := range p.Inputs() {
-		if f.DX = append(f.DX, p.DX(i)); p.adds(i) {
+		f.DX = append(f.DX, p.DX(i))
+		if p.adds(i) {
 			f.DX[i] = nil
 		}
 	}
 	at := 0
 	for j, w := range f.W {
-		if f.DW = append(f.DW, nil); p.Training() {
+		f.DW = append(f.DW, nil)
+		if p.Training() {
 			f.DW[j], at = p.Scratch()[at:][:f.Rows*len(w)], at+f.Rows*len(w)
 		}
 	}
@@ -141,7 +144,8 @@ func shapesString(x []autodiff.Value) string {
 // input has the axis given in the layer's "axis" field. It returns the input and that axis.
 func (s *Site) along(kind string) (x autodiff.Value, axis int, ok bool) {
 	in, ok := s.one(kind)
-	if axis = s.axis(kind, len(in)); ok && (axis < 0 || axis >= len(in)) {
+	axis = s.axis(kind, len(in))
+	if ok && (axis < 0 || axis >= len(in)) {
 		s.Fail("axis", "the input %s has no axis %d", shapes.String(in), axis)
 		ok = false
 	}

@@ -89,7 +89,8 @@ func (t tiles) moveX(p *Pass, inner, x []float32, back bool) {
 				at.start, at.n = p.span(r)
 				at.count = min(t.length(at.n)-at.first, tileWidth-at.column)
 				t.movePiece(eng, at, taps, x, back)
-				if at.first += at.count; at.first == t.length(at.n) {
+				at.first += at.count
+				if at.first == t.length(at.n) {
 					r, at.first = r+1, 0
 				}
 			}
@@ -136,8 +137,11 @@ func (t tiles) moveY(p *Pass, inner, y []float32, back bool) {
 			}
 			if back {
 				eng.Transpose(inner, rows, tileWidth, t.out)
-			} else if eng.Transpose(rows, inner, t.out, tileWidth); n < size {
-				copy(y[:n], rows)
+			} else {
+				eng.Transpose(rows, inner, t.out, tileWidth)
+				if n < size {
+					copy(y[:n], rows)
+				}
 			}
 			inner, y = inner[size:], y[n:]
 		}

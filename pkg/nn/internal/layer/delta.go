@@ -133,12 +133,14 @@ func (l DeltaRule) run(b deltaBatch) {
 // Run implements tensor.Tasks.
 func (b *deltaBatch) Run(eng *tensor.Engine, i int) {
 	h := deltaHead{deltaBatch: b, eng: eng, keyHead: i % b.keyHeads}
-	if h.first, h.n = b.p.span(i / b.keyHeads); h.n == 0 {
+	h.first, h.n = b.p.span(i / b.keyHeads)
+	if h.n == 0 {
 		return
 	}
 	group := b.heads / b.keyHeads
 	for h.head = h.keyHead * group; h.head < (h.keyHead+1)*group; h.head++ {
-		if h.allocate(); b.back {
+		h.allocate()
+		if b.back {
 			h.backward()
 		} else {
 			h.forward()

@@ -28,7 +28,8 @@ func (h *deltaHead) backward() {
 	clear(d.s)
 	last, states := (h.n-1)/c, h.free
 	for i := range last + 1 {
-		if copy(rowOf(states, i, len(h.s)), h.s); i < last {
+		copy(rowOf(states, i, len(h.s)), h.s)
+		if i < last {
 			h.seek(i * c)
 			h.write()
 			h.advance()

@@ -75,7 +75,8 @@ func (h *deltaHead) take(n int, buffers ...*[]float32) {
 func (h *deltaHead) allocate() {
 	const c = deltaChunk
 	scratch, size := h.eng.Scratch(h.Scratch(h.n, h.back)), h.memorySize()
-	if h.free = scratch; h.p.v.Cache != nil {
+	h.free = scratch
+	if h.p.v.Cache != nil {
 		h.free = h.p.v.Cache[h.head*size:]
 	}
 	if h.p.past() == 0 {
@@ -167,7 +168,8 @@ func (h *deltaHead) gates() {
 	for t := lo; t < hi; t++ {
 		alpha := h.alpha[t]
 		for j, decay := range h.latest[:t+1] {
-			if h.latest[j] = decay * alpha; h.latest[j] < minDecay {
+			h.latest[j] = decay * alpha
+			if h.latest[j] < minDecay {
 				h.latest[j] = 0
 			}
 		}
@@ -201,7 +203,8 @@ func (h *deltaHead) write() {
 	h.eng.CopyStrided(h.dense(h.e, w), h.operand(h.p.X(deltaQKV), operandV), h.hi-h.lo, w)
 	for t := h.lo; t < h.hi; t++ {
 		e := rowOf(h.e, t, w)
-		if h.eng.Axpy(e, -h.gamma[t], rowOf(h.kS, t, w)); t > 0 {
+		h.eng.Axpy(e, -h.gamma[t], rowOf(h.kS, t, w))
+		if t > 0 {
 			h.eng.Gemm(e, h.a[t*deltaChunk:], h.u, tensor.Gemm{M: 1, N: w, K: t, Accumulate: true})
 		}
 		copy(rowOf(h.u, t, w), e)

@@ -67,7 +67,8 @@ func fitDense(s *Site) Fitted {
 // rows is the number of rows per record. It stores the result in the layer's fields and returns it.
 func (s *Site) inferUnits(rows int) int {
 	n, byRow := s.at.OutputSize()
-	if rows *= max(s.positions, 1); !byRow && n%rows == 0 {
+	rows *= max(s.positions, 1)
+	if !byRow && n%rows == 0 {
 		n /= rows
 	}
 	if n == 0 {
@@ -101,7 +102,8 @@ func (d Dense) Project(p *Pass, y, x []float32, rows int) {
 	if d.Bias {
 		g.Bias = p.Param(1)
 	}
-	if p.gemm(y, x, 0, g); d.Softcap > 0 {
+	p.gemm(y, x, 0, g)
+	if d.Softcap > 0 {
 		y = y[:rows*d.Out]
 		p.Engine().Scale(y, 1/d.Softcap)
 		p.Engine().ActForward(y, y, tensor.ActTanh)
@@ -122,7 +124,8 @@ func (d Dense) SoftcapBackward(dy, y []float32) {
 // Backward implements Layer.
 func (d Dense) Backward(p *Pass) {
 	dy := p.DY()
-	if d.act.backwardInPlace(p, dy); d.Softcap > 0 {
+	d.act.backwardInPlace(p, dy)
+	if d.Softcap > 0 {
 		d.SoftcapBackward(dy, p.Y())
 	}
 	rows := p.LaneRows(d.Each)

@@ -120,7 +120,8 @@ func tokenTypesKind() LayerKind {
 			if s.positions == 0 && len(position) > 0 {
 				l.Each, out, position = position[0], []int{position[0], l.dim}, position[1:]
 			}
-			if l.Columns, l.size = shapes.Size(position), l.types*l.dim; len(s.In) != 1 || in.Tokens == 0 || l.Columns > 2 {
+			l.Columns, l.size = shapes.Size(position), l.types*l.dim
+			if len(s.In) != 1 || in.Tokens == 0 || l.Columns > 2 {
 				s.Fail("", "token_types reads the tokens of a text or of a pair of texts; name them with from")
 			}
 			return Fitted{Layer: l, Out: out, KeepInts: []int{l.Each},
@@ -132,7 +133,8 @@ func tokenTypesKind() LayerKind {
 func (l tokenTypes) Forward(p *Pass) {
 	types, tokens := p.KeepInts(0), p.Tokens()
 	for i := range types {
-		if types[i] = 0; l.Columns == 2 {
+		types[i] = 0
+		if l.Columns == 2 {
 			types[i] = min(tokens[2*i+1], int32(l.types-1))
 		}
 	}

@@ -210,7 +210,8 @@ func constantValueKind() LayerKind {
 			}},
 		Fit: func(s *Site) Fitted {
 			values := s.Floats("of")
-			if s.single("values"); len(values) == 0 {
+			s.single("values")
+			if len(values) == 0 {
 				s.Fail("of", "is empty; give at least one number")
 			}
 			if s.Has("runs") {
@@ -261,7 +262,8 @@ func fitParameter(s *Site) Fitted {
 		w.Shape = []int{shapes.Size(in[max(len(in)-1, 0):])}
 	}
 	if w.Init.Deviation > 0 {
-		if w.Init.Kind = "normal"; w.Init.Value != 0 {
+		w.Init.Kind = "normal"
+		if w.Init.Value != 0 {
 			s.Fail("initial", "cannot be combined with deviation; choose one, and add a constant with the layer add")
 		}
 	}

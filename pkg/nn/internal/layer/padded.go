@@ -133,7 +133,8 @@ func (m mask) pack(p *Pass, inner, x []float32, back bool) {
 		own, n := x[r*size:][:size], m.length(p, r)
 		rows := own
 		if m.axis == 1 {
-			if rows = p.Work(); !back {
+			rows = p.Work()
+			if !back {
 				p.Engine().Transpose(rows, own, m.dim, m.steps)
 			}
 		}

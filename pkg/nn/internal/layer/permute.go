@@ -41,7 +41,8 @@ func expandKind() LayerKind {
 				return Fitted{}
 			}
 			for i, d := range s.In[0].Shape {
-				if shape[i] = cmp.Or(shape[i], d); d != 1 && d != shape[i] {
+				shape[i] = cmp.Or(shape[i], d)
+				if d != 1 && d != shape[i] {
 					s.Fail("shape", "would change an axis of length %d to %d; only axes of length 1 are repeated", d, shape[i])
 					return Fitted{}
 				}

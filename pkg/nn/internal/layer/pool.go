@@ -141,7 +141,8 @@ func meanEdgeFactors(c tensor.Pool, padding bool) []float32 {
 }
 
 func (l pool) ChannelsLast() Layer {
-	if l.c.Last = true; l.edgeFactors != nil {
+	l.c.Last = true
+	if l.edgeFactors != nil {
 		planar := l.edgeFactors
 		l.edgeFactors = make([]float32, len(planar)*l.c.C)
 		for i := range l.edgeFactors {

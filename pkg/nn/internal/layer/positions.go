@@ -45,7 +45,8 @@ func fitCountedPositions(s *Site) Fitted {
 		return Fitted{}
 	}
 	l := positions{steps: in[0], dim: in[1], offset: s.Int("offset")}
-	if l.size = cmp.Or(s.Int("size"), l.offset+l.steps); l.size < l.offset+l.steps {
+	l.size = cmp.Or(s.Int("size"), l.offset+l.steps)
+	if l.size < l.offset+l.steps {
 		s.Fail("size", "has room for %d positions, but the input may have %d; lower the maximum length", l.size-l.offset, l.steps)
 		return Fitted{}
 	}

@@ -6,7 +6,8 @@ func (l recurrent) Backward(p *Pass) {
 	h := l.hidden
 	for k := range l.dirs {
 		d := l.direction(p, k)
-		if d.dh = d.vectors; l.last {
+		d.dh = d.vectors
+		if l.last {
 			p.Engine().Fill(d.dh.x, 0)
 			d.eachFinal(func(r, at int) { copy(d.dh.at(at, h), p.DY()[(r*l.dirs+k)*h:]) })
 		} else {

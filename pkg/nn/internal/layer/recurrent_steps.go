@@ -170,7 +170,8 @@ func (d *direction) multiply(i int, g tensor.Gemm, operands func(stepRun) (c, a 
 			eng.GemmPacked(c.X, a.X, d.p.Packed(), tensor.Gemm{M: rows, Accumulate: g.Accumulate, Bias: g.Bias, Lda: a.Step, Ldc: c.Step})
 			return
 		}
-		if copyRows(allA.From(g.M*g.K), a, r.rows, g.K); g.Accumulate {
+		copyRows(allA.From(g.M*g.K), a, r.rows, g.K)
+		if g.Accumulate {
 			copyRows(allC.From(g.M*g.N), c, r.rows, g.N)
 		}
 		g.M += r.rows

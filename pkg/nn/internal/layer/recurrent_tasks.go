@@ -46,7 +46,8 @@ type recurrentBatch struct {
 // Otherwise method is called once, and its kernels use all threads.
 func (d *direction) run(method func(*direction), byRecords bool) {
 	b, n := &d.p.v.Room.recurrent, min(d.eng.Threads(), d.to)
-	if b.all, b.method = *d, method; !byRecords || n < 2 {
+	b.all, b.method = *d, method
+	if !byRecords || n < 2 {
 		method(&b.all)
 		return
 	}

@@ -68,12 +68,14 @@ func fitSDPA(s *Site) Fitted {
 	}
 	in := s.In
 	if s.Bool("mask") {
-		if in = in[:len(in)-1]; len(in) != 1 && len(in) != 3 {
+		in = in[:len(in)-1]
+		if len(in) != 1 && len(in) != 3 {
 			s.Fail("from", "with mask, dot_product_attention needs from: [queries, keys, values, mask], or the first three side by side and the mask")
 			return Fitted{}
 		}
 	}
-	if l.fused, l.biased = len(in) == 1, len(in) == biasInput+1; !l.fitOperands(s, in) {
+	l.fused, l.biased = len(in) == 1, len(in) == biasInput+1
+	if !l.fitOperands(s, in) {
 		return Fitted{}
 	}
 	l.rope, l.window, l.factor = fitRope(s, l.width), min(s.Int("window"), l.Steps), float32(s.Float("scale"))

@@ -263,7 +263,8 @@ func (h *sdpaHead) drops() bool { return h.keep < 1 && h.p.Training() }
 //
 //	dV += Pᵀ dY      dK += dSᵀ Q
 func (h *sdpaHead) backwardKeys(b queryBlock, from, to int) {
-	if from, to = max(from, b.key), min(to, b.key+b.seen); from >= to {
+	from, to = max(from, b.key), min(to, b.key+b.seen)
+	if from >= to {
 		return
 	}
 	g := tensor.Gemm{M: to - from, N: h.width, K: b.m, TransA: true, Accumulate: true, Lda: b.seen, Ldb: h.columns(), Ldc: h.columns()}
@@ -291,7 +292,8 @@ func (h *sdpaHead) run() {
 		h.clearMaskGradient()
 	}
 	for i := range h.blocks() {
-		if b := h.block(i); h.dy != nil {
+		b := h.block(i)
+		if h.dy != nil {
 			h.backwardQueries(b)
 			h.backwardKeys(b, 0, h.keysFor(h.n))
 		} else {

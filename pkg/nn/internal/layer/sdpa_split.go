@@ -57,7 +57,8 @@ func (s *sdpaSplit) blocks() int { return (s.longest + QueryBlock - 1) / QueryBl
 // forward pass.
 func (s *sdpaSplit) run(work int) {
 	eng, heads := s.b.p.Engine(), s.b.p.Rows()*s.b.kvHeads
-	if s.stage, s.first = stageForward, 0; s.b.dy == nil {
+	s.stage, s.first = stageForward, 0
+	if s.b.dy == nil {
 		eng.Parallel(s, heads*s.cuts, work)
 		return
 	}
@@ -94,7 +95,8 @@ func (s *sdpaSplit) Run(eng *tensor.Engine, task int) {
 	if h.n == 0 {
 		return
 	}
-	switch h.allocate(); {
+	h.allocate()
+	switch {
 	case s.stage == stageKeys:
 		s.addToKeys(&h, i, cut)
 	case s.first+cut >= h.blocks():
@@ -119,7 +121,8 @@ func (s *sdpaSplit) addToKeys(h *sdpaHead, i, cut int) {
 	step := min((keys+s.cuts*keyAlignment-1)/(s.cuts*keyAlignment)*keyAlignment, QueryBlock)
 	for from := cut * step; from < keys; from += s.cuts * step {
 		to := min(from+step, keys)
-		if s.share(h, i, 0); s.first == 0 {
+		s.share(h, i, 0)
+		if s.first == 0 {
 			clear(h.dk[from*w : to*w])
 			clear(h.dv[from*w : to*w])
 		}

@@ -31,7 +31,8 @@ func Positionwise(k LayerKind) LayerKind {
 			return fit(s)
 		}
 		position := *s
-		if position.In = nil; slices.ContainsFunc(s.In, func(v record.Value) bool { return !v.Variable }) {
+		position.In = nil
+		if slices.ContainsFunc(s.In, func(v record.Value) bool { return !v.Variable }) {
 			s.Fail("from", "%s cannot combine a sequence of variable length with a value of fixed size; pool the sequence with sequence_pool", k.Name)
 			return Fitted{}
 		}

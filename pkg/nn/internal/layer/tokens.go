@@ -62,7 +62,8 @@ func (l computedEmbedding) Forward(p *Pass) {
 	for i := range ids {
 		v := x[i*(l.Columns/l.Each)]
 		id, ok := autodiff.Index(v, tokens)
-		if ids[i] = int32(id); ok {
+		ids[i] = int32(id)
+		if ok {
 			continue
 		}
 		if *p.v.Err == nil {

@@ -19,7 +19,8 @@ func FitMarked(s *Site, k LayerKind) (f Fitted, transposed bool) {
 		s.Fail("from", "%s cannot combine a transposed sequence with other values; transpose it back first", k.Name)
 		return f, false
 	}
-	if f = fitAt(s, k); k.Name == "transpose" && s.variable() {
+	f = fitAt(s, k)
+	if k.Name == "transpose" && s.variable() {
 		return f, s.at.Transposed == 0
 	}
 	return f, s.at.Transposed > 0 && f.Sequence != PoolsLength

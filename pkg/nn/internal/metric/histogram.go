@@ -32,7 +32,8 @@ func (h *Histogram) Add(r Ranking) {
 	for _, s := range r {
 		b := s.bin()
 		b.score >>= h.dropped
-		if h.bins = append(h.bins, b); len(h.bins) == 2*MaxBins {
+		h.bins = append(h.bins, b)
+		if len(h.bins) == 2*MaxBins {
 			h.compact()
 		}
 	}

@@ -9,7 +9,8 @@ func (Retrieval) Size() int { return 2 }
 // Add implements Metric.
 func (m Retrieval) Add(stats []float64, b *Batch, from, to int) {
 	for r := from; r < to; r++ {
-		if stats[0] += float64(b.Weight[r]); int(b.Ranks[r]) < m.K {
+		stats[0] += float64(b.Weight[r])
+		if int(b.Ranks[r]) < m.K {
 			stats[1] += float64(b.Weight[r])
 		}
 	}

@@ -58,7 +58,8 @@ func fitOfBatch(s *LossSite) Loss {
 		return nil
 	}
 	l := OfBatch{whole: map[int]*autodiff.Program{}, laneRecords: s.at.LaneRecords}
-	if l.each = s.compile(s.Nodes("layers"), atLeastVector(s.Out), atLeastVector(s.Target.Shape)); l.each == nil {
+	l.each = s.compile(s.Nodes("layers"), atLeastVector(s.Out), atLeastVector(s.Target.Shape))
+	if l.each == nil {
 		return nil
 	}
 	l.features = shapes.Size(l.each.Shape)
@@ -73,7 +74,8 @@ func fitOfBatch(s *LossSite) Loss {
 		if records != anySize {
 			shape = []int{records, l.features}
 		}
-		if l.whole[records] = second.compile(entry.Nodes("layers"), shape, []int{1}); l.whole[records] == nil {
+		l.whole[records] = second.compile(entry.Nodes("layers"), shape, []int{1})
+		if l.whole[records] == nil {
 			return nil
 		}
 		if out := l.whole[records].Shape; shapes.Size(out) != 1 {
@@ -137,16 +139,19 @@ func (l OfBatch) Compute(p *LossPass) {
 			own: mem.Float32(n), dOwn: mem.Float32(n), all: mem.Float32(n), dAll: mem.Float32(n)}
 	}
 	g := v.Room.Kept.(*gathered)
-	if *v.Err = cmp.Or(*v.Err, l.check(p)); *v.Err != nil {
+	*v.Err = cmp.Or(*v.Err, l.check(p))
+	if *v.Err != nil {
 		return
 	}
 	// Compute the features of the local records, and gather the features of all workers.
 	l.each.Forward(g.bindOwn(p))
 	l.write(p, g)
-	if v.Exchange(g.words); *v.Err != nil {
+	v.Exchange(g.words)
+	if *v.Err != nil {
 		return
 	}
-	switch l.read(g); {
+	l.read(g)
+	switch {
 	case g.records > 0 && cmp.Or(l.whole[g.records], l.whole[anySize]) == nil:
 		// The loss is not defined for this batch size. That is an error in training. Evaluation leaves the batch out of
 		// the loss.
@@ -158,7 +163,8 @@ func (l OfBatch) Compute(p *LossPass) {
 		clear(p.Weight)
 	case p.Rows() > 0:
 		l.computeWhole(p, g)
-		if p.Engine().Fill(p.Loss, g.loss[0]); p.DX != nil {
+		p.Engine().Fill(p.Loss, g.loss[0])
+		if p.DX != nil {
 			l.backward(p, g)
 		}
 	}
@@ -232,7 +238,8 @@ func (l OfBatch) computeWhole(p *LossPass, g *gathered) {
 	g.size[0] = float32(g.records)
 	f := layer.ViewOf(p.Pass).NewFrame()
 	f.Rows, f.X, f.Y, f.DY, f.DX = 1, append(f.X, g.all, g.size[:]), g.loss[:], g.size[:], append(f.DX, g.dAll, nil)
-	if program.Forward(f); p.DX == nil {
+	program.Forward(f)
+	if p.DX == nil {
 		return
 	}
 	program.Backward(f)

@@ -67,14 +67,16 @@ func (l composedLoss) FrameWork() int { return 4*LossChunk + l.program.Work() }
 func (l composedLoss) Compute(p *LossPass) {
 	for from := 0; from < len(p.Loss); from += LossChunk {
 		f := l.bind(p, from, min(LossChunk, len(p.Loss)-from))
-		if l.program.Forward(f); p.DX != nil {
+		l.program.Forward(f)
+		if p.DX != nil {
 			f.DX = append(f.DX, p.DX[from*l.x:], nil, nil, nil)
 			l.program.Backward(f)
 		}
 	}
 	for r, w := range p.Weight {
 		if w == 0 && l.partial {
-			if p.Loss[r] = 0; p.DX != nil {
+			p.Loss[r] = 0
+			if p.DX != nil {
 				clear(p.DX[r*l.x:][:l.x])
 			}
 		}
@@ -91,7 +93,8 @@ func (l composedLoss) bind(p *LossPass, from, n int) *autodiff.Frame {
 	}
 	for i := 0; l.class && i < n; i++ {
 		r := from + i
-		if target[i], other[i], share[i] = float32(p.Classes[r]), float32(p.Classes[r]), 1; p.Shares != nil {
+		target[i], other[i], share[i] = float32(p.Classes[r]), float32(p.Classes[r]), 1
+		if p.Shares != nil {
 			other[i], share[i] = float32(p.Others[r]), p.Shares[r/l.rows]
 		}
 	}

@@ -131,7 +131,8 @@ func (l Contrastive) Compute(p *LossPass) {
 	g := v.Room.Kept.(*globalBatch)
 	// Gather the embeddings of all workers.
 	*v.Err = cmp.Or(*v.Err, l.write(p, g))
-	if v.Exchange(g.words); *v.Err != nil || p.Rows() == 0 {
+	v.Exchange(g.words)
+	if *v.Err != nil || p.Rows() == 0 {
 		return
 	}
 	l.read(eng, g)
@@ -201,7 +202,8 @@ func hashRecord(v record.Feature, c record.Column, r int) uint64 {
 	hash, unknown := uint64(to-from), 0
 	for i := from; i < to; i++ {
 		if v.Tokens > 0 {
-			if hash ^= uint64(c.I32[i]) << 32; slices.Contains(v.Unknown, c.I32[i]) {
+			hash ^= uint64(c.I32[i]) << 32
+			if slices.Contains(v.Unknown, c.I32[i]) {
 				unknown++
 			}
 		} else {

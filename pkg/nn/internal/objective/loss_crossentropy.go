@@ -128,7 +128,8 @@ func (l CrossEntropy) Compute(p *LossPass) {
 		l.mix(p, classes)
 	}
 	for r, c := range classes {
-		if p.Weight[r] *= l.Weigh(c); int(c) == l.ignore {
+		p.Weight[r] *= l.Weigh(c)
+		if int(c) == l.ignore {
 			p.Counts[r] = 0
 		}
 	}

@@ -128,7 +128,8 @@ func (s *LossSite) expand(layers []schema.Node) []schema.Node {
 		}
 	}
 	layers, errs := schema.Expand(layers)
-	if *s.at.Errs = append(*s.at.Errs, errs...); len(errs) > 0 {
+	*s.at.Errs = append(*s.at.Errs, errs...)
+	if len(errs) > 0 {
 		return nil
 	}
 	if len(layers) == 0 {
@@ -140,7 +141,8 @@ func (s *LossSite) expand(layers []schema.Node) []schema.Node {
 // applyLayers builds a new autodiff graph from the layers of a custom loss. It returns the result of the last layer.
 // For a loss with `like: raw`, it also returns the value that the "divisor" field selects, which defaults to 1.
 func (s *LossSite) applyLayers(layers []schema.Node, x, y []int) (last, divisor autodiff.Value, ok bool) {
-	if layers = s.expand(layers); len(layers) == 0 {
+	layers = s.expand(layers)
+	if len(layers) == 0 {
 		return last, divisor, false
 	}
 	g := autodiff.NewGraph()
@@ -158,7 +160,8 @@ func (s *LossSite) applyLayers(layers []schema.Node, x, y []int) (last, divisor 
 		if operands == nil {
 			return last, divisor, false
 		}
-		if last, ok = s.applyLayer(n, operands); !ok {
+		last, ok = s.applyLayer(n, operands)
+		if !ok {
 			return last, divisor, false
 		}
 		names, values = append(names, n.Name), append(values, last)
@@ -214,7 +217,8 @@ func (s *LossSite) applyLayer(n schema.Node, x []autodiff.Value) (y autodiff.Val
 	}
 	_, f, errs := layer.Fit(n, record.Value{}, in)
 	l, isOperation := f.Layer.(operation)
-	switch *s.at.Errs = append(*s.at.Errs, errs...); {
+	*s.at.Errs = append(*s.at.Errs, errs...)
+	switch {
 	case len(errs) > 0:
 	case f.Alias:
 		return x[0].Reshape(f.Out...), true

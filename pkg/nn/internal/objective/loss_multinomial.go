@@ -85,7 +85,8 @@ func (l Multinomial) Compute(p *LossPass) {
 		p.Engine().SoftmaxCrossEntropy(dx, p.Loss[r:r+1], x, classes, 1, l.classes)
 		part := 1 / float32(len(classes))
 		for _, c := range classes[1:] {
-			if p.Loss[r] += float32(part * (x[classes[0]] - x[c])); dx != nil {
+			p.Loss[r] += float32(part * (x[classes[0]] - x[c]))
+			if dx != nil {
 				dx[classes[0]] += part
 				dx[c] -= part
 			}

@@ -42,7 +42,8 @@ func quantileKind() lossKind {
 func fitPinball(s *LossSite) Loss {
 	l := Pinball{size: s.Target.Size(), levels: s.Floats("quantiles")}
 	outputs := "quantiles"
-	if l.width = len(l.levels); s.Bool("mean") {
+	l.width = len(l.levels)
+	if s.Bool("mean") {
 		l.width, outputs = l.width+1, "quantiles and the mean"
 	}
 	switch {

@@ -56,7 +56,8 @@ func fitRaw(s *LossSite) Loss {
 	case (l.Sum || divides) && !s.at.Single:
 		s.Fail("divisor and reduction: sum are for the only loss of a supervised job; remove them, or use loss without outputs and recipe")
 	default:
-		if l.program = s.compileRaw(); l.program != nil {
+		l.program = s.compileRaw()
+		if l.program != nil {
 			return l
 		}
 	}
@@ -135,7 +136,8 @@ func (l Raw) Compute(p *LossPass) {
 		switch loss := float64(p.Loss[r]); {
 		// Clear the results of rows that do not count, because the user's formula may be undefined for them.
 		case p.Weight[r] == 0 || divisor == 0 && (math.IsNaN(loss) || math.IsInf(loss, 0)):
-			if p.Loss[r], p.divisors[r] = 0, 0; p.DX != nil {
+			p.Loss[r], p.divisors[r] = 0, 0
+			if p.DX != nil {
 				clear(p.DX[r*l.x:][:l.x])
 			}
 		// The divisor is negative or not finite. Make the step fail with a NaN loss, instead of letting it pass without

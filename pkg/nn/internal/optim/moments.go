@@ -60,7 +60,8 @@ func (m Moments) Denormalize(slots [][]float32) {
 		second := float32(root * root)
 		if m.First >= 0 {
 			first := float32(slots[m.First][i] * root)
-			if slots[m.First][i] = first; m.Centred {
+			slots[m.First][i] = first
+			if m.Centred {
 				second += float32(first * first)
 			}
 		}

@@ -46,8 +46,10 @@ func (s *Symmetric) tile(i int) (t tile, tiles int) {
 		// different order.
 		across := max((end+s.cols-tileUnit/2)/s.cols, 1)
 		for t.row = t.top; t.row < end; t.row += s.rows {
-			if t.rows = min(s.rows, end-t.row); i >= tiles && i < tiles+across {
-				if t.col, t.cols = (i-tiles)*s.cols, s.cols; i == tiles+across-1 {
+			t.rows = min(s.rows, end-t.row)
+			if i >= tiles && i < tiles+across {
+				t.col, t.cols = (i-tiles)*s.cols, s.cols
+				if i == tiles+across-1 {
 					t.cols = end - t.col
 				}
 				return t, 0

@@ -127,7 +127,8 @@ const (
 // Round rounds each block of sum, the total over all lanes, to width bits per element. Blocks that the all-reduce has
 // already rounded do not change.
 func (r *Rounder) Round(eng *tensor.Engine, sum []int32, width int) {
-	if r.sum, r.width = sum, width; width < 32 {
+	r.sum, r.width = sum, width
+	if width < 32 {
 		eng.Parallel(r, (len(sum)+roundPiece-1)/roundPiece, roundWork*len(sum))
 	}
 }
@@ -144,7 +145,8 @@ func Underflow(x []float32, threshold float32) float64 {
 		if v == 0 {
 			continue
 		}
-		if nonzero++; -threshold < v && v < threshold {
+		nonzero++
+		if -threshold < v && v < threshold {
 			small++
 		}
 	}
