@@ -58,8 +58,8 @@ func (t tiles) outputs(p *Pass, lane int) (sum int) {
 	return sum
 }
 
-// updatePass updates the row count and the lane boundaries of the pass, so that the inner convolution sees each tile as one
-// record.
+// updatePass sets the row count and the lane boundaries of the pass, so that the inner convolution sees each tile as
+// one record.
 func (t tiles) updatePass(p *Pass) {
 	bounds := append(p.v.Room.LaneRows[:0], 0)
 	for lane := range p.LaneCount() {

@@ -101,7 +101,8 @@ func (m mask) real(p *Pass, r, i, n int) bool {
 	return int(p.Tokens()[r*m.steps+i]) != m.token
 }
 
-// removePadding adapts a layer to a padded input by removing the padding, so that the layer sees sequences of variable length.
+// removePadding adapts a layer to a padded input by removing the padding, so that the layer sees sequences of variable
+// length.
 func removePadding(s *Site, k LayerKind, m mask, f Fitted) Fitted {
 	if m.axis == 1 {
 		site := *s
@@ -195,8 +196,8 @@ func (h stateHolder) unpack(p *Pass, inner, y []float32, back bool) {
 	}
 }
 
-// zeroPadding adapts a convolution to a padded input by replacing the padding with zeros. At its real positions, each text
-// then gets the same outputs as it would without padding.
+// zeroPadding adapts a convolution to a padded input by replacing the padding with zeros. At its real positions, each
+// text then gets the same outputs as it would without padding.
 func zeroPadding(s *Site, _ LayerKind, m mask, f Fitted) Fitted {
 	f.Padding = &record.Padding{Axis: 1, Lengths: s.window().lengths(m.lengths)}
 	return adapter{x: staging{size: m.steps * m.dim, move: m.zero}}.wrap(f)

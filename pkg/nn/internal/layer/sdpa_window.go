@@ -71,8 +71,8 @@ func (h *sdpaHead) cache() (kT, v []float32) {
 	return both[:size/2], both[size/2:]
 }
 
-// appendToCache appends the new keys and values to the KV cache. It then points h at the cache, so that the queries attend
-// to the earlier positions too.
+// appendToCache appends the new keys and values to the KV cache. It then points h at the cache, so that the queries
+// attend to the earlier positions too.
 func (h *sdpaHead) appendToCache() {
 	kT, v := h.cache()
 	h.ld, h.base = len(kT)/h.width, h.firstKey(h.past)

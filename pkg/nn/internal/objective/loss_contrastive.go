@@ -189,8 +189,8 @@ func (l Contrastive) write(p *LossPass, g *globalBatch) error {
 	return nil
 }
 
-// unknownTextHash is the special hash for a text in which more than a quarter of the tokens are unknown. Different texts of
-// that kind often have identical tokens, so they are never treated as duplicates.
+// unknownTextHash is the special hash for a text in which more than a quarter of the tokens are unknown. Different
+// texts of that kind often have identical tokens, so they are never treated as duplicates.
 const unknownTextHash = 1
 
 // hashRecord returns a hash of the tokens or numbers of record r of a column.
