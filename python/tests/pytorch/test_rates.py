@@ -1,6 +1,9 @@
 """A learning rate that the script sets by hand is followed as scheduler=, and refused anywhere else."""
 
+import itertools
 import math
+import operator
+import sys
 import warnings
 from collections.abc import Callable, Iterator
 from typing import Any
@@ -14,6 +17,7 @@ import lockstep.torch
 
 BATCHES = list(zip(X.split(16), Y.split(16), strict=True))
 RATES = [0.02 * min((step + 1) / 3, 1 + math.cos(math.pi * step / 12)) for step in range(12)]  # there is none for a 13th step
+THIS_MODULE = sys.modules[__name__]
 REMEDY = "changes the optimizer's lr.*a function from the step to the rate.*scheduler="
 
 
@@ -24,6 +28,11 @@ def adamw(script: Script) -> torch.optim.Optimizer:
 def set_rate(optimizer: torch.optim.Optimizer, rate: float) -> None:
     for group in optimizer.param_groups:
         group["lr"] = rate
+
+
+def set_rate_indirectly(optimizer: torch.optim.Optimizer, rate: float) -> None:
+    """The search of the source does not recognize this, so only a call shows the change."""
+    operator.setitem(optimizer.param_groups[0], "lr", rate)
 
 
 def loop(script: Script, rates: list[float]) -> None:
@@ -98,13 +107,82 @@ def test_a_step_that_sets_the_rate_is_refused(first: int) -> None:
     def step(batch: Batch) -> Tensor:
         nonlocal count
         count += 1
-        set_rate(script.optimizer, 0.1 if count < first else 0.01)
+        set_rate_indirectly(script.optimizer, 0.1 if count < first else 0.01)
         return script.loss(batch)
 
     script, count = Script(), 0
     with refused(f"the step {REMEDY}"):
         script.save(step=step)
     assert script.optimizer.param_groups[0]["lr"] == 0.1
+
+
+class Manual:
+    """Each of these steps changes the rate only in its ninth call, which no trial reaches."""
+
+    def __init__(self) -> None:
+        self.script, self.counter = Script(), itertools.count()
+        self.first = self.script.optimizer.param_groups[0]
+        self.halving = torch.optim.lr_scheduler.StepLR(torch.optim.SGD(self.script.module.parameters()), 1)
+        self.logs: dict[str, float] = {}
+
+    def by_helper(self, batch: Batch) -> Tensor:
+        if next(self.counter) == 8:
+            set_rate(self.script.optimizer, 1e-5)
+        return self.script.loss(batch)
+
+    def by_module(self, batch: Batch) -> Tensor:
+        if next(self.counter) == 8:
+            THIS_MODULE.set_rate(self.script.optimizer, 1e-5)
+        return self.script.loss(batch)
+
+    def by_state(self, batch: Batch) -> Tensor:
+        if self.script.optimizer.state.get(self.script.module.weight, {}).get("step") == 8:
+            for i, group in enumerate(self.script.optimizer.param_groups):
+                group["lr"] *= 0.1**i
+        return self.script.loss(batch)
+
+    def by_update(self, batch: Batch) -> Tensor:
+        if next(self.counter) == 8:
+            self.first.update(lr=1e-5)
+        return self.script.loss(batch)
+
+    def by_scheduler(self, batch: Batch) -> Tensor:
+        if next(self.counter) == 8:
+            self.halving.step()
+        return self.script.loss(batch)
+
+    def only_logs(self, batch: Batch) -> Tensor:
+        for row, group in zip([self.logs], self.script.optimizer.param_groups, strict=True):
+            row["lr"] = group["lr"]
+            self.logs.update(lr=group["lr"])
+        return self.script.loss(batch)
+
+
+@pytest.mark.parametrize("name", ["by_helper", "by_module", "by_state", "by_update", "by_scheduler"])
+def test_a_step_that_sets_the_rate_in_one_later_call_is_refused(name: str) -> None:
+    manual = Manual()
+    with refused(f"the step {REMEDY}\n  at .*test_rates.py"):
+        manual.script.save(step=getattr(manual, name))
+
+
+@pytest.mark.filterwarnings("ignore:each call changes")
+def test_a_step_may_log_the_rate_beside_methods_that_set_it() -> None:
+    manual, want = Manual(), Script()
+    loop(want, [0.1] * 12)
+    manual.script.fit(step=lambda batch: manual.only_logs(batch))
+    assert_same_weights(manual.script, want)
+    assert manual.logs == {"lr": 0.1}
+
+
+def test_the_warning_about_a_counter_mentions_the_rate() -> None:
+    def step(batch: Batch) -> Tensor:
+        nonlocal count
+        count += 1
+        return script.loss(batch)
+
+    script, count = Script(), 0
+    with pytest.warns(UserWarning, match="each call changes count.*learning rate.*scheduler="):
+        script.save(step=step)
 
 
 def test_a_step_that_sets_another_setting_is_refused() -> None:
@@ -119,7 +197,7 @@ def test_a_step_that_sets_another_setting_is_refused() -> None:
 
 def test_a_step_that_sets_the_rate_after_a_callback_is_refused() -> None:
     def step(batch: Batch) -> Tensor:
-        set_rate(script.optimizer, 0.1 / (1 + state["epoch"]))
+        set_rate_indirectly(script.optimizer, 0.1 / (1 + state["epoch"]))
         return script.loss(batch)
 
     script, state = Script(), {"epoch": 0}

@@ -79,7 +79,7 @@ class Step(nn.Module):
     def __init__(self, module: nn.Module, loss: Loss, optimizer: torch.optim.Optimizer | None = None) -> None:
         super().__init__()
         self.module, self.loss = module, loss
-        self._optimizer = optimizer  # a call must not change its settings
+        self.optimizer = optimizer  # a call must not change its settings
         self.remedies: Remedies | None = None  # during a capture
         self._names = {id(parameter): name for name, parameter in self.named_parameters()}
         self.autocasts = False  # some call has asked for less precision
@@ -127,8 +127,8 @@ class Step(nn.Module):
         with contextlib.ExitStack() as undo:
             for variable in () if self._keeps or self.remedies is not None else self._saved():
                 undo.callback(variable.undo)
-            if self._optimizer is not None and self.remedies is None:  # a capture cannot read a rate that is a tensor
-                undo.enter_context(constant_settings(self._optimizer, "the step"))
+            if self.optimizer is not None and self.remedies is None:  # a capture cannot read a rate that is a tensor
+                undo.enter_context(constant_settings(self.optimizer, "the step"))
             with mode:
                 loss = run_step(self._compute, batch, mode)
         mode.check_size()

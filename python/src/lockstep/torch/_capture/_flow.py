@@ -39,7 +39,7 @@ class Source:
         for code, line in stack:
             if code.co_name in _COMPREHENSIONS:
                 continue
-            if (function := self._definition(code)) is None:
+            if (function := self.definition(code)) is None:
                 return True
 
             flow = _Flow(function, shared, line, tainted, code is self._entry)
@@ -55,7 +55,7 @@ class Source:
         if names & self._attributes or not all(map(self._functions, self._files)):
             return True
 
-        entry = self._definition(self._entry) if self._entry else None
+        entry = self.definition(self._entry) if self._entry else None
         flows = [_Flow(function, names, 0, False, function is entry) for function in self._called(entry)]
         more = names.union(*(flow.shared for flow in flows))
         return any(flow.returned for flow in flows) or (more != names and self.names_reach_loss(more))
@@ -77,7 +77,7 @@ class Source:
                 self._parsed[file] = [node for node in ast.walk(tree) if isinstance(node, _Function)]
         return self._parsed[file]
 
-    def _definition(self, code: CodeType) -> _Function | None:
+    def definition(self, code: CodeType) -> _Function | None:
         for function in self._functions(code.co_filename):
             first = min(node.lineno for node in (function, *getattr(function, "decorator_list", ())))
             if (getattr(function, "name", "<lambda>"), first) == (code.co_name, code.co_firstlineno):

@@ -159,8 +159,8 @@ def _visible(kind: type) -> frozenset[str] | None:
     return frozenset({"optimizer", "lr_scheduler", "args", *(name for x in methods for name in x.__code__.co_names)} - {"state", "control"})
 
 
-def is_installed(kind: type) -> bool:
-    """Report whether a class belongs to Python or to a package."""
+def is_installed(kind: type | FunctionType) -> bool:
+    """Report whether a class or a function belongs to Python or to a package."""
     file = getattr(sys.modules.get(kind.__module__), "__file__", None) or ""
     return kind.__module__.partition(".")[0] in sys.stdlib_module_names or "-packages" in file or file.startswith(LIBRARIES)
 

@@ -18,6 +18,7 @@ from lockstep.torch._capture._lines import lines_that_change, quote
 from lockstep.torch._capture._variables import ELEMENTS, GENERATORS, Elements, Variable
 from lockstep.torch._capture._wrappers import replaced
 from lockstep.torch._compare import _isolation
+from lockstep.torch._compare._assignments import check_assignments
 from lockstep.torch._compare._reference import restored
 from lockstep.torch._compare._trace import Trace
 from lockstep.torch._feed._seeds import random_state
@@ -125,6 +126,9 @@ class Trials:
             variable.undo()
         self._patience = 10 + 100 * (time.monotonic() - began)
 
+        if step.optimizer is not None:
+            check_assignments(step, snapshot, step.optimizer)
+
         line = self.first.difference(second)
         if read := [variable.name for variable in changed if self._is_read(variable)]:
             raise InvalidJob(f"each call changes {read[0]}, but workers run no Python, so it would keep one value; remove that{line or ''}")
@@ -140,7 +144,8 @@ class Trials:
             true = remedy('epoch.metrics["train_loss"] in on_epoch, and in the metrics of the result', trainer="the Trainer's log")
             warn(
                 f"each call changes {', '.join(names[:5])}, but workers run no Python, so that covers only fit's sample of "
-                f"{len(self._batch[0])} records, and no step of the training; the true loss is in {true}"
+                f"{len(self._batch[0])} records, and no step of the training; the true loss is in {true}, "
+                f"and a learning rate that follows such a counter belongs in {remedy('scheduler=', trainer='optimizers=')}"
             )
         return [variable for variable in changed if _is_figure(variable)]
 

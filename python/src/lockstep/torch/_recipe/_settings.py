@@ -38,7 +38,12 @@ def constant_settings(optimizer: optim.Optimizer, culprit: str, advice: str = ""
                 group[key] = old[key]
                 changed.append(key)
     if changed:
-        raise ChangesOptimizer(f"{culprit} changes the optimizer's {changed[0]}, which a job would not follow; {advice or _advice(changed[0])}")
+        raise refusal(culprit, changed[0], advice)
+
+
+def refusal(culprit: str, setting: str, advice: str = "", line: str = "") -> ChangesOptimizer:
+    """Return the error for code that changes a setting. line quotes that code, if it is known."""
+    return ChangesOptimizer(f"{culprit} changes the optimizer's {setting}, which a job would not follow; {advice or _advice(setting)}{line}")
 
 
 def with_constant_settings(batches: Iterable[Any], optimizer: optim.Optimizer) -> Iterator[Any]:
