@@ -22,4 +22,10 @@ func TestInitOut(t *testing.T) {
 	if command := "lockstep train " + remedy.ShellWord("my job.yaml"); err != nil || !strings.Contains(out, command) {
 		t.Errorf("got %s and %v, want the command %s", out, err, command)
 	}
+
+	write(t, "-x.csv", pricesCSV(1))
+	if out := typedLine(t, "init ./-x.csv --target price --out=-j.yaml"); !strings.Contains(out, "lockstep train ./-j.yaml") {
+		t.Errorf("the suggested path looks like a flag:\n%s", out)
+	}
+	typedLine(t, "validate ./-j.yaml")
 }

@@ -22,6 +22,14 @@ func ShellWord(s string) string {
 	return posixWord(s)
 }
 
+// ShellPath is [ShellWord] for a path that is a positional argument, which must not look like a flag.
+func ShellPath(path string) string {
+	if strings.HasPrefix(path, "-") {
+		path = "./" + path
+	}
+	return ShellWord(path)
+}
+
 // shellSyntax has the characters that need quotes in a POSIX shell, in cmd.exe or in PowerShell, apart from the backslash.
 const shellSyntax = " \t\n\"'`$&;|<>()*?[]{}#!^"
 

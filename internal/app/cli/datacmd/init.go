@@ -95,7 +95,7 @@ func initJob(cmd *cobra.Command, f *jobfile.File, out string) error {
 	if err := outfile.Replace(out, func(w io.Writer) error { _, err := w.Write(text); return err }); err != nil {
 		return err
 	}
-	return display.Text(cmd.OutOrStdout(), fmt.Sprintf("wrote %s; `lockstep train %s` trains it", out, remedy.ShellWord(out)))
+	return display.Text(cmd.OutOrStdout(), fmt.Sprintf("wrote %s; `lockstep train %s` trains it", out, remedy.ShellPath(out)))
 }
 
 // movedTo returns a job whose relative paths start from dir instead of root.
