@@ -20,6 +20,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/input/autojob"
 	"github.com/lockstep-ml/lockstep/internal/input/inventory"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
+	"github.com/lockstep-ml/lockstep/internal/storage/remote"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
@@ -47,6 +48,10 @@ func (f *File) Text() ([]byte, error) {
 	if err := refuseHubData(f.Path); err != nil {
 		return nil, err
 	}
+	if f.isUnusedPattern() {
+		return nil, usererr.Usage(usererr.Hint(fmt.Errorf("%s is a pattern, which can name tables or archives, but not job files or folders of images", f.Path),
+			"for tables, add --target COLUMN; for images, sort them into train/CLASS and test/CLASS, and name the folder that holds both"))
+	}
 	if !f.IsData() {
 		text, err := os.ReadFile(f.Path)
 		if err != nil && filekind.Is(f.Path, filekind.Job) { // another name may be that of a table
@@ -59,9 +64,15 @@ func (f *File) Text() ([]byte, error) {
 	}
 	text, err := f.command().Text()
 	if errors.Is(err, autojob.ErrNoTarget) {
-		return nil, usererr.Hint(fmt.Errorf("%s is not a job file, so %w", f.Path, err), "`lockstep data "+remedy.ShellWord(f.localPath())+"` lists the columns; without a target, --anomalies finds unusual rows, --user with --item recommends, and --model fine-tunes a language model")
+		return nil, usererr.Hint(fmt.Errorf("%s is not a job file, so %w", f.Path, err), "`lockstep data "+remedy.ShellPath(f.localPath())+"` lists the columns; without a target, --anomalies finds unusual rows, --user with --item recommends, and --model fine-tunes a language model")
 	}
 	return text, withHint(err)
+}
+
+// isUnusedPattern reports whether FILE is a pattern, but the flags do not say how to read its files.
+func (f *File) isUnusedPattern() bool {
+	_, pattern := (*pathscope.Scope)(nil).Glob("", f.Path)
+	return pattern != "" && f.Auto != nil && f.Content == nil && !f.IsData() && !filekind.Is(f.Path, filekind.Job) && !remote.Is(f.Path)
 }
 
 // command returns the one-line command for FILE. Auto must not be nil.
@@ -88,7 +99,7 @@ func (f *File) checkArchive() error {
 // warnUnused tells the user of flags that a job file ignores. That is not an error, as the
 // environment may set them for another command.
 func (f *File) warnUnused() {
-	if f.Auto != nil && !f.IsData() && (f.Auto.NamesModel() || !f.Auto.HasOnly(Auto{})) {
+	if f.Auto != nil && !f.IsData() && !f.isUnusedPattern() && (f.Auto.NamesModel() || !f.Auto.HasOnly(Auto{})) {
 		display.Warn(f.Warnings(), "lockstep: warning: --target, --test, --model and the other flags for tables are ignored for a job file; set its fields instead, as in "+remedy.Set("data.target", remedy.Verbatim("NAME")))
 	}
 }
