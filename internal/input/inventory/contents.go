@@ -121,7 +121,11 @@ func (f *Folder) tableSplits(h Hints) Layout {
 	if h.Language { // it reads only the files that a pattern names
 		f.unknown = nil
 	}
-	l.finish(slices.Concat(f.tables, f.unknown))
+	files := slices.Concat(f.tables, f.unknown)
+	if len(l.Splits) == 0 && !h.Ordered {
+		l.Ambiguous = cmp.Or(l.Ambiguous, heldOutByExtension(files))
+	}
+	l.finish(files)
 	if h.Ordered {
 		l.notes = nil
 	}
@@ -129,6 +133,19 @@ func (f *Folder) tableSplits(h Hints) Layout {
 		l.Unused = append(l.Unused, withShardsJoined(f.unread)...)
 	}
 	return l
+}
+
+// heldOutByExtension returns the reason to refuse a folder whose extensions name its splits, as those of adult.data
+// and adult.test do in the UCI repository, or "".
+func heldOutByExtension(files []string) string {
+	for _, name := range files {
+		extension := path.Ext(name)
+		train := strings.TrimSuffix(name, extension) + ".data"
+		if isHeldOut(extension) && slices.Contains(files, train) {
+			return "has " + name + " beside " + train + "; name " + train + " instead of the folder, and the held-out file with --test"
+		}
+	}
+	return ""
 }
 
 // nameFormats gives each split an extension, by which a language model knows how to read it.

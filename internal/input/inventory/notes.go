@@ -1,12 +1,16 @@
 package inventory
 
 import (
+	"bufio"
 	"bytes"
 	"cmp"
 	"context"
 	"io/fs"
 	"os"
 	"path"
+	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/filekind"
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
@@ -16,7 +20,7 @@ import (
 // besideTable returns the doubt about a folder that has other files beside its tables, such as notes or a script, or "".
 //
 // It leaves nothing out, because readers go by content: notes.txt and data.R may well be further parts of the table.
-// A file that begins as the table does is taken for one.
+// A file that begins as the table does is taken for one. Another table, such as a codebook, shows by its header.
 func (f *Folder) besideTable(ctx context.Context, folder string) string {
 	root := os.DirFS(f.root)
 	files, err := tablesIn(ctx, root, folder, "")
@@ -39,14 +43,49 @@ func (f *Folder) besideTable(ctx context.Context, folder string) string {
 
 	extension := func(name string) string { return path.Ext(filekind.Uncompressed(name)) }
 	head := FileIn(root, table).Head()
+	columns := headerOf(root, table)
 	others := filter(files, func(name string) bool {
-		return !isSure(name) && extension(name) != extension(table) && !bytes.Equal(FileIn(root, name).Head(), head)
+		if isSure(name) || extension(name) == extension(table) {
+			return len(columns) > 0 && lacksAny(headerOf(root, name), columns)
+		}
+		return !bytes.Equal(FileIn(root, name).Head(), head)
 	})
 	if len(others) == 0 {
 		return ""
 	}
 
-	tables := filter(files, func(name string) bool { return extension(name) == extension(table) })
-	return "has " + suggest.Shortened(others) + " beside the table " + table + "; to leave out notes and scripts, name the table instead of the folder: " +
-		remedy.ShellWord(Within(folder, cmp.Or(patternOf(tables, files), table)))
+	tables := filter(files, func(name string) bool { return extension(name) == extension(table) && !slices.Contains(others, name) })
+	return "has " + suggest.Shortened(others) + " beside the table " + table + "; to leave out other tables, notes and scripts, name the table instead of the folder: " +
+		remedy.ShellPath(Within(folder, cmp.Or(patternOf(tables, files), table)))
+}
+
+// headerOf returns the names in the first line of an uncompressed CSV file. It returns nil for other files,
+// and if that line may be a title or a record instead.
+func headerOf(root fs.FS, name string) []string {
+	if !filekind.Is(name, filekind.Delimited) {
+		return nil
+	}
+	file, err := root.Open(name)
+	if err != nil {
+		return nil
+	}
+	defer file.Close() // opened for reading only
+
+	line, err := bufio.NewReaderSize(file, 64<<10).ReadSlice('\n')
+	names := strings.FieldsFunc(string(line), func(r rune) bool { return strings.ContainsRune(",;\t|", r) })
+	if err != nil || len(names) < 2 {
+		return nil
+	}
+	for i := range names {
+		names[i] = strings.Trim(names[i], "\ufeff\" \r\n")
+		if _, err := strconv.ParseFloat(names[i], 64); err == nil {
+			return nil
+		}
+	}
+	return names
+}
+
+// lacksAny reports whether a header is known, and lacks one of some columns.
+func lacksAny(header, columns []string) bool {
+	return header != nil && slices.ContainsFunc(columns, func(column string) bool { return column != "" && !slices.Contains(header, column) })
 }

@@ -35,3 +35,23 @@ func TestNotesBesideATable(t *testing.T) {
 		}
 	}
 }
+
+func TestAnotherTableBesideATable(t *testing.T) {
+	const table = "width,height,label\n1,2,a\n3,4,b\n5,6,a\n7,8,b\n"
+	for other, want := range map[string]string{
+		"variable,description\nwidth,cm\n":          "has a.csv beside the table w.csv",
+		"\ufeff\"label\";height;width\r\na;1;2\r\n": "", // the same columns
+		"Sales in May\nwidth,height,label\n":        "",
+		"1,2,a\n":                                   "",
+	} {
+		root := t.TempDir()
+		if err := os.CopyFS(root, fstest.MapFS{"w.csv": {Data: []byte(table)}, "a.csv": {Data: []byte(other)}}); err != nil {
+			t.Fatal(err)
+		}
+
+		_, said := contentsAt(t, root, Hints{Column: true})
+		if !strings.Contains(said, want) || strings.HasSuffix(said, ": d/w.csv") != (want != "") {
+			t.Errorf("%q: got %q, want %q", other, said, want)
+		}
+	}
+}
