@@ -74,6 +74,14 @@ def test_a_kept_column_may_have_the_name_of_a_prediction(model: Path) -> None:
         assert [list(got[name]) for name in ("class_kept", "class", "line")] == [["a", "b", "c"], list(records["code"]), [7, 8, 9]]
 
 
+def test_warnings_speak_of_the_frame(model: Path) -> None:
+    with pytest.warns(UserWarning, match='column "size" is missing in the only row') as emptied:
+        lockstep.predict(model, parts(3).assign(size=None)[:1])
+    with pytest.warns(UserWarning, match='row 2: column "size": 900 is outside') as far:
+        lockstep.predict(model, parts(3).assign(size=[1, 2, 900]))
+    assert not any("records.csv" in str(warning.message) for warning in [*emptied, *far])
+
+
 def test_a_bad_record_keeps_its_place(model: Path) -> None:
     records = parts(3).assign(size=["1", "large", "8"])
     with pytest.warns(UserWarning, match="1 of 3"):

@@ -74,8 +74,18 @@ def apply(run: Run, metadata: Mapping[str, str], records: Any, overrides: Mappin
         rows = _copy_rows(plain, file, numbered=not forecasts(metadata))
         reply = run(file, keep)
     for message in reply.warnings:
-        warn(message)
+        warn(_in_terms_of_frame(message, file, rows))
     return frame_of(reply.output.decode(errors="replace"), given, rows, keep, classes_of(metadata))
+
+
+def _in_terms_of_frame(message: str, file: Path, rows: Mapping[int, int]) -> str:
+    """Remove the temporary file from a message, and replace its line by the position of the row, counted from 0."""
+
+    def place(match: re.Match[str]) -> str:
+        row = rows.get(int(match[1] or 0))
+        return "" if row is None else f"row {row}: "
+
+    return re.sub(rf"{re.escape(file.name)}: (?:line (\d+): )?", place, message)
 
 
 def _with_whole_ids(frame: Any, metadata: Mapping[str, str]) -> Any:
