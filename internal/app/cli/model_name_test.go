@@ -52,3 +52,26 @@ func TestModelWithoutARecordIsJudgedByItsTrainingData(t *testing.T) {
 		t.Error("the model of the other data was not kept")
 	}
 }
+
+func TestJobFilesKeepTheModelsOfOtherTables(t *testing.T) {
+	t.Chdir(t.TempDir())
+	t.Setenv("LOCKSTEP_HOME", t.TempDir())
+	for i, year := range []string{"2025", "2026", "2027"} {
+		write(t, "sales."+year+".csv", pricesCSV(i+1))
+		typedLine(t, "init sales."+year+".csv --target price --out "+year+".yaml")
+	}
+
+	for _, c := range []struct{ args, movedTo string }{
+		{"sales.2025.csv --target price", ""},
+		{"2026.yaml", "sales.2025.safetensors"},
+		{"2027.yaml", "sales.2026.safetensors"},
+		{"sales.2027.csv --target price", ""}, // the same table
+		{"2027.yaml", ""},
+		{"2027.yaml --set data.train=sales.2025.csv", ""}, // the same job file
+	} {
+		out := typedLine(t, "train "+c.args+" --workers 1 --threads 1 --set epochs=1")
+		if strings.Contains(out, "moved to "+c.movedTo) != (c.movedTo != "") {
+			t.Errorf("%+v:\n%s", c, out)
+		}
+	}
+}

@@ -34,6 +34,19 @@ func (f *File) ModelName(spec *job.Spec) string {
 	return spec.Name
 }
 
+// Origin returns the training data of a model file with the default name, and the job file if there is one.
+// Both are "" if the command line has named the job.
+func (f *File) Origin(spec *job.Spec, root string) (data, jobFile string) {
+	data = spec.Data.Train.Path
+	if f.IsData() || f.sets("name") || f.Content != nil || data == "" {
+		return f.NamingData(), ""
+	}
+	if !filepath.IsAbs(data) && !remote.Is(data) {
+		data = filepath.Join(root, data)
+	}
+	return data, f.Path
+}
+
 // NamingData returns the path or URL of the data after which the model file is named, or "" if the user has named the job.
 func (f *File) NamingData() string {
 	switch {

@@ -22,9 +22,13 @@ import (
 //
 // A model file records no paths, so that its hash does not depend on them. A small record in a folder of the user
 // therefore remembers which data each such file is from.
+//
+// Job files have the same problem, because init names a job after its data. A job file always replaces its own model,
+// even if it now reads other data.
 type DerivedModel struct {
 	Path    string // of the model file
 	Data    string // the path or URL of the training data
+	Job     string // the path of the job file, or "" for a one-line command
 	Records string // the folder of the records
 	// Train describes the new training split. It is nil if this process has not read the data, as for a job on a cluster.
 	Train *shard.Manifest
@@ -32,9 +36,10 @@ type DerivedModel struct {
 
 // origin is the record of a model file.
 type origin struct {
-	Model string `json:"model"` // the absolute path of the model file, so that the record can be deleted when the file is gone
-	Data  string `json:"data"`  // the digest of the data's location, because a URL may hold a secret
-	Name  string `json:"name"`  // for the model file, if it is moved aside
+	Model string `json:"model"`         // the absolute path of the model file, so that the record can be deleted when the file is gone
+	Data  string `json:"data"`          // the digest of the data's location, because a URL may hold a secret
+	Job   string `json:"job,omitempty"` // the digest of the job file's location
+	Name  string `json:"name"`          // for the model file, if it is moved aside
 	// Size and Modified show whether the file has been replaced since.
 	Size     int64 `json:"size"`
 	Modified int64 `json:"modified"`
@@ -51,11 +56,11 @@ func (m DerivedModel) MoveOtherAside(log io.Writer) error {
 	hasRecord := old.Size == info.Size() && old.Modified == info.ModTime().UnixNano()
 	name, verb := strings.TrimSuffix(m.Path, ModelSuffix), "may be"
 	if hasRecord {
-		if old.Data == locationDigest(m.Data) {
+		if old.Data == locationDigest(m.Data) || m.Job != "" && old.Job == m.jobDigest() || m.hasSameTrainingData() {
 			return nil
 		}
 		name, verb = filepath.Join(filepath.Dir(m.Path), old.Name), "is"
-	} else if m.hasSameTrainingData() { // there is no record after an earlier release, or after the folder was renamed
+	} else if m.Job != "" || m.hasSameTrainingData() { // there is no record after an earlier release, or after the folder was renamed
 		return nil
 	}
 
@@ -85,7 +90,7 @@ func (m DerivedModel) Remember() {
 	}
 	model, _ := filepath.Abs(m.Path) // it is only needed for pruning
 
-	text, _ := json.Marshal(origin{model, locationDigest(m.Data), name, info.Size(), info.ModTime().UnixNano()}) // it has only strings and numbers
+	text, _ := json.Marshal(origin{model, locationDigest(m.Data), m.jobDigest(), name, info.Size(), info.ModTime().UnixNano()}) // it has only strings and numbers
 	_ = atomicfile.WritePrivate(m.record(), text)
 }
 
@@ -124,6 +129,13 @@ func (m DerivedModel) hasSameTrainingData() bool {
 		return string(text)
 	}
 	return encoding(old.Data.Fit) == encoding(m.Train.Fit)
+}
+
+func (m DerivedModel) jobDigest() string {
+	if m.Job == "" {
+		return ""
+	}
+	return locationDigest(m.Job)
 }
 
 func (m DerivedModel) record() string { return filepath.Join(m.Records, locationDigest(m.Path)) }

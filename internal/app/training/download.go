@@ -8,14 +8,16 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/app/runlog"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
+	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
-// derivedModel describes a model file that is named after data. It returns nil if data is "".
-func derivedModel(path, data string) *outfile.DerivedModel {
-	if data == "" {
+// derivedModel describes Out, which has its default name. It returns nil if the command line has named the job.
+func (t *Training) derivedModel(spec *job.Spec, root string) *outfile.DerivedModel {
+	m := &outfile.DerivedModel{Path: t.Out}
+	m.Data, m.Job = t.File.Origin(spec, root)
+	if m.Data == "" {
 		return nil
 	}
-	m := &outfile.DerivedModel{Path: path, Data: data}
 	if h, err := home.Open(); err == nil {
 		m.Records = filepath.Join(h.Dir, "origins")
 	}

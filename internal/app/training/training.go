@@ -69,7 +69,7 @@ type Training struct {
 	Linked  func(Link)
 
 	began   time.Time
-	derived *outfile.DerivedModel // nil unless Out is named after the data
+	derived *outfile.DerivedModel // nil if the command line has named Out or the job
 }
 
 // Result is the result of a training, with the last state of its job.
@@ -104,7 +104,7 @@ func (t *Training) Run(ctx context.Context, spec *job.Spec, request *pb.SubmitRe
 	root := request.GetDataRoot()
 	if t.Out == "" {
 		t.Out = outfile.DefaultModel(t.File.ModelName(spec), spec, root, t.On.Log)
-		t.derived = derivedModel(t.Out, t.File.NamingData())
+		t.derived = t.derivedModel(spec, root)
 	}
 	if err := t.guard(ctx, t.Out, spec, root); err != nil {
 		return nil, err
