@@ -125,14 +125,18 @@ func TestContinuedModelAndConstantColumns(t *testing.T) {
 
 func TestColumnThatNamesTheSplit(t *testing.T) {
 	t.Chdir(t.TempDir())
-	for values, warns := range map[string]bool{
-		"train valid test": true, "Training PublicTest PrivateTest": true, "train val test restval": true,
-		"train bus car": false, "dev test prod": false, "train bus test": false,
+	for column, warns := range map[string]bool{
+		"x: train valid test": true, "x: Training PublicTest PrivateTest": true, "x: train val test restval": true,
+		"is_train: True False": true, "isTest: 0 1": true, "train: T F": true, "split: 0 1 2": true,
+		"x: train bus car": false, "x: dev test prod": false, "x: train bus test": false, "x: dev sales test training": false,
+		"is_valid: True False": false, "train: ICE RE S": false, "split: 0.5 1 2": false, "split: 31 35 42": false,
 	} {
+		name, values, _ := strings.Cut(column, ":")
 		words := strings.Fields(values)
-		write(t, "t.csv", shopTable(0, func(row int) string { return words[row%len(words)] }))
+		table := shopTable(0, func(row int) string { return words[row%len(words)] })
+		write(t, "t.csv", strings.Replace(table, "extra", name, 1))
 		if out := typedLine(t, "validate t.csv --target units"); strings.Contains(out, "names the split") != warns {
-			t.Errorf("%s:\n%s", values, out)
+			t.Errorf("%s:\n%s", column, out)
 		}
 	}
 }

@@ -225,10 +225,10 @@ func (w *warner) warnInput(col *csvColumn) {
 	number := col.Type == core.ColNumber
 	switch {
 	case w.Opts.echo && col.Name == w.Opts.Target:
-	case col.Type == core.ColCategory && namesSplits(col.Categories):
-		w.warn(field, "names the split of each row (%s), but it is an input, and the rows of all splits are trained on; "+
+	case namesSplits(col):
+		w.warn(field, "names the split of each row, but it is an input, and the rows of all splits are trained on; "+
 			"to hold rows out, move them to a file of their own and use %s; otherwise use %s",
-			wording.ClipList(col.Categories), remedy.Set("data.test", remedy.Verbatim("FILE")), remedy.Column(col.Name, "ignore"))
+			remedy.Set("data.test", remedy.Verbatim("FILE")), remedy.Column(col.Name, "ignore"))
 	case col.Present == 0 && (number || col.Type == core.ColDate):
 		w.warnOf(finding.Useless, field, "has no %s in any training row, so the model learns nothing from it; write its values like %s, or use %s",
 			col.Type, cell.Example(col.Type), remedy.Column(col.Name, "ignore"))
@@ -248,14 +248,31 @@ func (w *warner) warnInput(col *csvColumn) {
 	}
 }
 
-// namesSplits reports whether the categories of a column are a training split and a held-out one. A few may have
-// other names, as "restval" has in COCO. Beside "bus" and "car", however, "train" is a vehicle.
-func namesSplits(categories []string) bool {
-	counts := map[string]int{}
-	for _, category := range categories {
-		counts[inventory.SplitOf(category)]++
+var (
+	// splitFlagName is the name of a column that marks the training rows or the test rows. It does not match is_valid,
+	// which usually means something else.
+	splitFlagName = regexp.MustCompile(`(?i)^(is[_ .-]?(train|training|test)|train)$`)
+	splitName     = regexp.MustCompile(`(?i)^((data|dataset|train[_ .-]?test)[_ .-]?)?split$`)
+)
+
+// namesSplits reports whether a column seems to give the split of each row, by its name or by its categories.
+func namesSplits(col *csvColumn) bool {
+	values := len(col.Categories)
+	if col.Type == core.ColNumber && !col.Fraction && col.Min >= 0 && col.Max <= 3 {
+		values = int(col.Max-col.Min) + 1
+	} else if col.Type != core.ColCategory {
+		return false
 	}
-	return counts[inventory.Train] > 0 && counts[inventory.Validation]+counts[inventory.Test] > 0 && 4*counts[""] <= len(categories)
+	if values == 2 && splitFlagName.MatchString(col.Name) || values >= 2 && values <= 4 && splitName.MatchString(col.Name) {
+		return true
+	}
+
+	// Beside "bus" or "sales", the words "train" and "test" mean other things. COCO has the split "restval".
+	counts := map[string]int{}
+	for _, category := range col.Categories {
+		counts[inventory.SplitOf(strings.TrimPrefix(category, "rest"))]++
+	}
+	return counts[inventory.Train] > 0 && counts[inventory.Validation]+counts[inventory.Test] > 0 && counts[""] == 0
 }
 
 // warnRow adds a warning about a column of the current row. Training records get none: the fit
