@@ -123,6 +123,19 @@ func TestContinuedModelAndConstantColumns(t *testing.T) {
 	}
 }
 
+func TestContinuedModelAndAnEmptyColumn(t *testing.T) {
+	t.Chdir(t.TempDir())
+	path := modelOfTable(t, shopTable(0, varied), "")
+	for gaps, warns := range map[int]bool{100: true, 3: false} {
+		write(t, "new.csv", shopTable(100, withGaps(gaps)))
+		out := typedLine(t, "validate new.csv --set model="+path)
+		out = strings.Join(strings.Fields(out), " ") // warnings are wrapped
+		if strings.Contains(out, "fill it in, or train a new model") != warns || strings.Contains(out, "write its values") || strings.Contains(out, "=ignore") {
+			t.Errorf("%d gaps:\n%s", gaps, out)
+		}
+	}
+}
+
 func TestColumnThatNamesTheSplit(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for column, warns := range map[string]bool{

@@ -230,7 +230,7 @@ func (w *warner) warnInput(col *csvColumn) {
 			"to hold rows out, move them to a file of their own and use %s; otherwise use %s",
 			remedy.Set("data.test", remedy.Verbatim("FILE")), remedy.Column(col.Name, "ignore"))
 	case col.Present == 0 && (number || col.Type == core.ColDate):
-		w.warnOf(finding.Useless, field, "has no %s in any training row, so the model learns nothing from it; write its values like %s, or use %s",
+		w.warnOf(finding.Empty, field, "has no %s in any training row, so the model learns nothing from it; write its values like %s, or use %s",
 			col.Type, cell.Example(col.Type), remedy.Column(col.Name, "ignore"))
 		return
 	case !col.Indicator && !col.Other && (number && col.Min == col.Max || col.Type == core.ColCategory && words == 1):
