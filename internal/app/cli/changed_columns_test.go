@@ -51,6 +51,9 @@ func TestEmptiedColumnGetsOneWarning(t *testing.T) {
 		{0, 99, "--set data.columns.extra=text", "is missing in 99 of 100 rows; if it was usually filled"},
 		{0, 0, "", ""},
 		{0, 3, "", ""},
+		{1, 100, "", "is missing in 100 of the first 100 rows; if it was usually filled"},
+		{1, 95, "--set data.columns.extra=category", "is missing in 95 of the first 100 rows"},
+		{80, 85, "", ""},
 		{30, 60, "", ""},
 		{30, 50, "--set data.columns.extra=text", ""},
 	} {
@@ -84,7 +87,7 @@ func TestServeWarnsOfAnEmptiedColumn(t *testing.T) {
 		records, want string
 	}{
 		{strings.Repeat(whole, 20) + strings.Repeat(emptied, 20), "in 20 of 40 rows"},
-		{emptied, "in 1 of 1 row"},
+		{emptied, "in the only row"},
 		{strings.Repeat(whole, 20) + emptied, ""},
 	} {
 		response, err := http.Post(url, "", strings.NewReader("["+strings.TrimSuffix(c.records, ",")+"]"))

@@ -35,6 +35,7 @@ const (
 	StartModel Kind = "start_model" // the model that the job starts from may spoil its results
 	NewGap     Kind = "new_gap"     // a new record lacks a value that every training record had
 	Gap        Kind = "gap"         // a new record lacks a value, and it is not known whether training records did
+	Emptied    Kind = "emptied"     // nearly all new records so far lack a value that only some training records lacked
 	Empty      Kind = "empty"       // an input has no value in any training row
 	Useless    Kind = "useless"     // an input tells nothing, so the remedy is to ignore it
 )

@@ -2,6 +2,7 @@ package core
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/domain/finding"
@@ -34,8 +35,15 @@ type WarningLog struct {
 	perField  map[string]int
 	omitted   int
 	records   int
-	gaps      map[string]int // the number of warnings of kind NewGap or Gap, by field
-	firstGaps []Warning      // the first of them for each field
+	gaps      map[string]int             // the number of warnings of kind NewGap or Gap, by field
+	firstGaps []Warning                  // the first of them for each field
+	emptied   map[string]numberedWarning // the latest warning of kind Emptied, by field
+}
+
+// numberedWarning is a warning with the number of its record.
+type numberedWarning struct {
+	Warning
+	record int
 }
 
 // Add adds the warnings of a record. Call it once for each record, even if that has none.
@@ -44,6 +52,13 @@ func (l *WarningLog) Add(warnings ...Warning) {
 	for _, w := range warnings {
 		if w.Kind == finding.NewGap || w.Kind == finding.Gap {
 			l.addGap(w)
+			continue
+		}
+		if w.Kind == finding.Emptied {
+			if l.emptied == nil {
+				l.emptied = map[string]numberedWarning{}
+			}
+			l.emptied[w.Field] = numberedWarning{w, l.records}
 			continue
 		}
 		if len(l.kept) == maxWarnings || l.perField[w.Field] == maxWarningsPerField || slices.Contains(l.kept, w) {
@@ -77,6 +92,9 @@ func (l *WarningLog) emptiedColumns() (all []Warning) {
 
 		w.Line = 0
 		w.Message = fmt.Sprintf("column %q is missing in %d of %s", finding.At(w.Field).Column, n, wording.Plural(l.records, "row"))
+		if l.records == 1 {
+			w.Message = fmt.Sprintf("column %q is missing in the only row", finding.At(w.Field).Column)
+		}
 		switch {
 		case w.Kind == finding.NewGap && (most || many):
 			w.Message += ", but in no training row, so these predictions are unreliable; fill it in, or train on rows with such gaps"
@@ -86,6 +104,13 @@ func (l *WarningLog) emptiedColumns() (all []Warning) {
 			continue
 		}
 		all = append(all, w)
+	}
+
+	for _, field := range slices.Sorted(maps.Keys(l.emptied)) {
+		if w := l.emptied[field]; 2*w.record > l.records { // otherwise only the beginning of the file is empty
+			w.Line = 0
+			all = append(all, w.Warning)
+		}
 	}
 	return all
 }

@@ -42,6 +42,7 @@ type RowEncoder struct {
 
 	training    bool               // the rows are training rows
 	RowWarnings []core.Warning     // of the current row
+	rowsSeen    int64              // by EncodeRow, in this file or stream of values
 	outside     int                // its numbers of data.other_columns that are outside the training range
 	others      int                // the inputs that data.other_columns stands for
 	exponents   map[[2]string]bool // see hasExponent
@@ -128,6 +129,7 @@ func (c *RowEncoder) next() (keep bool, err error) {
 // EncodeRow encodes the row into columns; keep is false if the row is dropped.
 func (c *RowEncoder) EncodeRow() (keep bool, err error) {
 	c.RowWarnings, c.outside = nil, 0
+	c.rowsSeen++
 	if c.incomplete() {
 		c.dropClass()
 		return false, nil

@@ -53,6 +53,10 @@ func (c *RowEncoder) Restarting(encode core.EncodeValue) core.ValueEncoder {
 	return func(ctx context.Context, records iter.Seq[any]) core.EncodeValue {
 		c.ctx, c.records, c.dateOrders = ctx, records, nil
 		copy(c.Rows.Columns, initial)
+		c.rowsSeen = 0
+		for i := range c.Inputs {
+			c.Inputs[i].Missing = 0
+		}
 		return encode
 	}
 }
