@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
+	"github.com/lockstep-ml/lockstep/internal/domain/finding"
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
@@ -109,4 +110,34 @@ func checkMissing(o *CSV, rows *tablefile.Rows, name, field string) error {
 func MeansMissing(o *CSV, typ, field string) bool {
 	return slices.Contains(o.MissingWords, field) || (typ == core.ColNumber || typ == core.ColDate || typ == core.ColVector) && o.noNumber(field) ||
 		typ == core.ColVector && cell.IsEmptyList(field)
+}
+
+// A fit records whether a column had gaps, but not how many. Such a column may always have been sparse, so it counts
+// as emptied only if at least this number and this fraction of the new rows lack it.
+const (
+	minEmptiedRows     = 50
+	minEmptiedFraction = 0.9
+)
+
+// warnOfGap warns of a missing input in a new record, unless the model has learned from such gaps. Forecasts
+// expect gaps in their future rows, and anomaly scores report them in their own way.
+func (c *RowEncoder) warnOfGap(col *csvColumn) {
+	o := c.Opts
+	if c.training || o.echo || o.isScored() {
+		return
+	}
+	if col.Optional || col.Indicator {
+		if col.Missing >= minEmptiedRows && float64(col.Missing) >= minEmptiedFraction*float64(c.rowsSeen) {
+			c.warnRow(col, "the value is missing in %d of the first %d rows; if it was usually filled in the training rows, these predictions may be unreliable, so fill it in", col.Missing, c.rowsSeen)
+			c.RowWarnings[len(c.RowWarnings)-1].Kind = finding.Emptied
+		}
+		return
+	}
+
+	kind, message := finding.Gap, "the value is missing"
+	if o.rules().RecordsGaps() || o.MissingIndicator && isDense(col.Type) && !col.Token { // the fit would show any gap in training
+		kind, message = finding.NewGap, "the value is missing, unlike in any training row"
+	}
+	c.warnRow(col, "%s", message)
+	c.RowWarnings[len(c.RowWarnings)-1].Kind = kind // a core.WarningLog sums these up
 }

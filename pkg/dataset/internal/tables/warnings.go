@@ -286,36 +286,6 @@ func (c *RowEncoder) warnRow(col *csvColumn, format string, args ...any) {
 	c.RowWarnings = append(c.RowWarnings, w)
 }
 
-// A fit records whether a column had gaps, but not how many. Such a column may always have been sparse, so it counts
-// as emptied only if at least this number and this fraction of the new rows lack it.
-const (
-	minEmptiedRows     = 50
-	minEmptiedFraction = 0.9
-)
-
-// warnOfGap warns of a missing input in a new record, unless the model has learned from such gaps. Forecasts
-// expect gaps in their future rows, and anomaly scores report them in their own way.
-func (c *RowEncoder) warnOfGap(col *csvColumn) {
-	o := c.Opts
-	if c.training || o.echo || o.isScored() {
-		return
-	}
-	if col.Optional || col.Indicator {
-		if col.Missing >= minEmptiedRows && float64(col.Missing) >= minEmptiedFraction*float64(c.rowsSeen) {
-			c.warnRow(col, "the value is missing in %d of the first %d rows; if it was usually filled in the training rows, these predictions may be unreliable, so fill it in", col.Missing, c.rowsSeen)
-			c.RowWarnings[len(c.RowWarnings)-1].Kind = finding.Emptied
-		}
-		return
-	}
-
-	kind, message := finding.Gap, "the value is missing"
-	if o.rules().RecordsGaps() || o.MissingIndicator && isDense(col.Type) && !col.Token { // the fit would show any gap in training
-		kind, message = finding.NewGap, "the value is missing, unlike in any training row"
-	}
-	c.warnRow(col, "%s", message)
-	c.RowWarnings[len(c.RowWarnings)-1].Kind = kind // a core.WarningLog sums these up
-}
-
 // warnOfEmptyRow warns of a new record that lacks all of several inputs, such as a row of units or a remark.
 func (c *RowEncoder) warnOfEmptyRow() {
 	for i := range c.Inputs {
