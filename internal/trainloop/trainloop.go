@@ -22,9 +22,9 @@
 //  1. Read the batch. The data loader has prepared the records of this rank's lanes in advance. If records differ in
 //     length, all ranks derive the same new division of the lanes for this step from the token counts and the speeds of
 //     the ranks (pkg/worker/balance.go).
-//  2. Run the forward pass and the loss, with all local lanes merged into one batch. Some losses read the whole global
-//     batch: contrastive, and a composed loss that uses batch. For these the ranks first all-gather the loss's inputs
-//     for every record.
+//  2. Run the forward pass and the loss, with all local lanes merged into one batch. Some losses, such as the
+//     contrastive loss, compare each record with the whole global batch. For these the ranks first all-gather the
+//     loss's inputs for every record.
 //  3. Run the backward pass, starting with the last layer. The gradient of a parameter is computed per lane, converted
 //     to integers with the shared exponent, and added to the gradients of the other local lanes.
 //  4. All-reduce each bucket as soon as its last gradient is final, while the backward pass continues. An all-reduce is
@@ -54,7 +54,7 @@
 //
 // In stage 4, the data travel as raw frames over gRPC. Neighbors on one machine share memory and send only the frame
 // headers. In the first steps on a ring, the ranks measure how many buckets to all-reduce at once (package overlap). If
-// the job quantizes its gradients (the setting gradients), the all-gather of one bucket travels together with the
+// the job quantizes its gradients (the job field "gradients"), the all-gather of one bucket travels together with the
 // reduce-scatter of the next.
 //
 // # Verification

@@ -116,8 +116,9 @@ func (o *Attach) apply(s *State, c Command) (string, error) {
 
 // takeOver makes the new client the owner of j, and applies the client's settings to the job.
 func (o *Attach) takeOver(j *Job, c Command) {
-	// Workers upload the optimizer's state to the coordinators for a client with a lease, but keep it for other clients
-	// to fetch. So the workers must also be updated if the kind of client changes.
+	// For a client that supports leases, the workers upload the optimizer's state to the coordinators. Any other client
+	// must fetch that state from the workers. The workers therefore need new settings if the new client is the first to
+	// ask for the state, or differs from the old one in this respect.
 	missesOptimizer := o.WithOptimizer && (!j.WithOptimizer || j.Call.Leased != o.Call.Leased)
 
 	j.RequestID, j.Call = o.RequestID, o.Call.after(j.Call.Lease, c)

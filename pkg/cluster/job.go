@@ -89,7 +89,7 @@ type Job struct {
 	Lanes      int `json:"lanes"`
 	MinWorkers int `json:"min_workers"`
 	MaxWorkers int `json:"max_workers"`
-	// The job takes this many workers if they are free, even if fewer would be faster.
+	// PreferWorkers is the number of workers that the job takes if they are free, even if fewer would be faster.
 	PreferWorkers int   `json:"prefer_workers,omitempty"`
 	Epochs        int   `json:"epochs"`
 	StepsPerEpoch int64 `json:"steps_per_epoch"`
@@ -187,7 +187,8 @@ type Job struct {
 	Logged      int64         `json:"logged"`           // the total number of events, including those dropped from Events
 
 	SubmittedAt time.Time `json:"submitted_at"`
-	// when uploading and preparing ended; zero if the job was queued directly
+	// QueuedAt is when the job entered the queue after its data had been uploaded and prepared. It is zero if the job
+	// was queued directly.
 	QueuedAt  time.Time `json:"queued_at,omitzero" log:"7"`
 	StartedAt time.Time `json:"started_at,omitzero"`
 	EndedAt   time.Time `json:"ended_at,omitzero"`

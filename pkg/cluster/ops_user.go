@@ -66,7 +66,7 @@ type Submit struct {
 	Lanes      int `json:"lanes"`
 	MinWorkers int `json:"min_workers"`
 	MaxWorkers int `json:"max_workers"`
-	// The job takes this many workers if they are free, even if fewer would be faster.
+	// PreferWorkers is the number of workers that the job takes if they are free, even if fewer would be faster.
 	PreferWorkers int   `json:"prefer_workers,omitempty"`
 	Epochs        int   `json:"epochs"`
 	StepsPerEpoch int64 `json:"steps_per_epoch"`

@@ -182,7 +182,7 @@ func (o *Saved) Known(j *Job) bool {
 	i, found := o.find(j.Checkpoints)
 	copyKnown := !o.Copied || slices.ContainsFunc(j.Checkpoints[i:], Checkpoint.hasCopy)
 	if !found {
-		// The checkpoint is older than all that are kept, so it would be dropped at once.
+		// A checkpoint that is older than all those in a full list would be dropped at once, so it changes nothing.
 		return i == 0 && len(j.Checkpoints) == MaxCheckpoints && copyKnown
 	}
 	k := j.Checkpoints[i]

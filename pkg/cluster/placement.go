@@ -150,8 +150,8 @@ func (p *planner) review(j *Job) {
 	}
 	if p.machines > 1 && j.Cost.Forward > 0 && measured.Settled(ring) && (change == nil || !change.Links) {
 		rate := measured.Link.BitsPerSecond
-		// A rate that is not exact is only a lower bound. Record it only if it is higher than a rate that was merely
-		// assumed.
+		// A bandwidth that is not exact is only a lower bound. Record it only if it exceeds the bandwidth that the
+		// scheduler currently uses for the job, and if that is not the job's own measurement.
 		if counted, source := j.link(p.now, p.clusterLink); !exact && (rate <= counted || source == measuredLink) {
 			rate = 0
 		}

@@ -18,9 +18,11 @@ type pool struct {
 	rank     map[string]int  // worker id -> the worker's index in ranked
 	machines int             // the number of distinct machines on which the workers run
 	owner    map[string]*Job // worker id -> the job that has reserved the worker
-	// job id -> the indexes in ranked of the job's workers, ascending; the key "" lists the free workers
+	// owned maps each job id to the indexes in ranked of the job's workers, in ascending order. The key "" lists the
+	// free workers.
 	owned map[string][]int
-	// job key -> the set of workers that have a training state of the job; filled by holding
+	// holders maps each job key to the set of workers that have a training state of the job. The method holding fills
+	// it on first use.
 	holders map[string]map[string]bool
 	active  map[string]bool // the ids of the jobs whose workers count against their owner's quota
 	busy    map[string]int  // user -> the number of workers that count against the user's quota

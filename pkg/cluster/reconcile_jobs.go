@@ -121,7 +121,7 @@ func (m *merger) mergeSearch(other *Search) {
 	search.EndedAfter += m.passed - m.op.State.Passed
 	search.Trials = slices.Clone(search.Trials)
 	for i, trial := range search.Trials {
-		// The id of the trial's job now belongs to an unrelated job, so drop the reference.
+		// Drop the reference to the trial's job if its id now belongs to an unrelated job.
 		if j := m.find(trial.Job); j != nil && j.Search != search.ID {
 			search.Trials[i].Job = ""
 			if search.Best == j.ID {

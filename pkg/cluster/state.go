@@ -66,7 +66,7 @@ type State struct {
 	passed  time.Duration       // the elapsed-time counter by which ended jobs expire; see Pass
 	revoked []Revocation        // sorted by name; copy-on-write
 	tokens  []Token             // the join tokens, oldest first; copy-on-write
-	joined  []JoinedWorker      // the reserved worker names, oldest first; copy-on-write
+	joined  []JoinedWorker      // the reserved worker names, least recently seen first; copy-on-write
 
 	searches    map[string]*Search // by id
 	submissions []*Submission      // oldest first; copy-on-write

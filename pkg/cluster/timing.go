@@ -16,10 +16,13 @@ const (
 	// maxRest caps the time for which a job's ring is protected from voluntary changes because its last change took a
 	// long time.
 	maxRest = 30 * time.Minute
-	// A worker that slows a job down, or that other members blame for a broken ring, is kept out of the job for
-	// suspension or suspensionSteps steps, whichever is longer. Both values double with each repetition, up to
-	// maxSuspension and maxSuspensionSteps. The doubling starts over once the worker has not been kept out for
-	// suspensionReset and at least maxSuspensionSteps steps.
+	// A worker that slows a job down, or that other members blame for a broken ring, is kept out of the job with
+	// exponential backoff. Each of the following periods is given as a time and as a number of steps, and the longer of
+	// the two applies.
+	//
+	// The first exclusion lasts for suspension or suspensionSteps. Each further exclusion lasts twice as long, up to
+	// maxSuspension or maxSuspensionSteps. The backoff starts over once suspensionReset or maxSuspensionSteps has
+	// passed since the last exclusion ended.
 	suspension         = 30 * time.Second
 	suspensionSteps    = 4
 	maxSuspension      = 32 * time.Minute

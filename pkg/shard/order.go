@@ -14,9 +14,9 @@ func (d *Sampler) KeepLanes() { d.sticky, d.orders = true, make([]laneOrder, d.l
 
 // SetEpochs configures which records make up an epoch.
 //
-// The records are divided into draws consecutive parts of equal size, and epoch e uses only part e mod draws. If
-// inOrder is set, nothing is shuffled, so step s begins at record s times the global batch size. If dropLast is set,
-// each epoch omits its last step when that step's batch is not full.
+// The records are divided into consecutive parts of equal size, and draws is the number of parts. Epoch e uses only
+// part e mod draws. If inOrder is set, nothing is shuffled, so step s begins at record s times the global batch size.
+// If dropLast is set, each epoch omits its last step when that step's batch is not full.
 func (d *Sampler) SetEpochs(draws int, inOrder, dropLast bool) error {
 	all := d.Records()
 	if draws < 1 || all%int64(draws) != 0 {

@@ -147,7 +147,7 @@ func (b *balancer) before(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// Some rank's cache cannot hold all shards, so give up load balancing. The ranks discover this in their first
+	// Give up load balancing if any rank's cache cannot hold all shards. The ranks discover this in their first
 	// exchange, and do not exchange speeds again.
 	if slices.Contains(all[2], 1) {
 		b.left = math.MaxInt

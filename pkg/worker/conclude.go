@@ -78,8 +78,8 @@ func exactResult(loss float64, metrics []float64, err error) (exactFloat, []exac
 // temperature scaling.
 func (g *generation) fitTemperature(sum heldout.Sum) (t *heldout.Temperature, err error) {
 	if g.task.temperature != nil {
-		// Extend the watchdog's timeout. Fitting the temperature may load the start weights and fit a small
-		// classifier on their features, and neither reports progress.
+		// Extend the watchdog's timeout. Fitting the temperature may read the start weights and estimate the model's
+		// error rate from training records, and neither reports progress.
 		defer g.reporter.work.allow(time.Minute + blobstore.ReadTime(2*g.task.modelBytes))()
 		err = g.replica.learner.OnModel(func() (err error) {
 			t, err = g.task.temperature(sum)

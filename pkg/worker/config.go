@@ -65,15 +65,16 @@ type Config struct {
 	Private []string
 	// CacheSize limits the total size in bytes of all caches: checkpoints, models, shards, uploads and prepared
 	// datasets, including those in ImageCache. Only files that are in use or have no other copy may exceed the limit.
-	// If it is 0, the limit is 100 GiB or half of the disk space, whichever is less, but at least SentData plus
-	// ShardCache.
+	//
+	// If it is 0, the limit is 100 GiB or half of the available disk space, whichever is less, but at least SentData
+	// plus ShardCache. The available space is the free space plus what the caches already occupy.
 	CacheSize int64
 	// SentData limits the size in bytes of the cache for data that users upload with their jobs. 0 means 100 GiB. If it
 	// is negative, the worker accepts no uploads.
 	SentData int64
 	// ShardCache limits the size in bytes of the cache for dataset shards. The cache must be large enough for the
-	// shuffle windows from which this worker reads. If it is 0, the limit is the smallest of 100 GiB, half of the disk
-	// space, and CacheSize.
+	// shuffle windows from which this worker reads. If it is 0, the limit is the smallest of 100 GiB, CacheSize, and
+	// half of the disk space that is free or already holds shards.
 	ShardCache int64
 	// ImageCache is a directory for caching prepared datasets, which the workers and coordinators on one machine can
 	// share. If it is empty, there is no shared cache. Jobs may not read its files as their data.

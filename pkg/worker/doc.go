@@ -24,8 +24,8 @@
 //     running job is invited first. It prepares the job while the others keep training, and joins when it is ready.
 //  2. Join. The worker connects to its two neighbors in the ring. Messages between workers carry their generation, and
 //     those of another generation are refused. All connections come from package tunnel: a worker that accepts no
-//     connections calls back, and a coordinator relays between two such workers. Only then does a ring depend on a
-//     coordinator.
+//     connections calls back, and a coordinator relays between two such workers. A ring depends on a coordinator only
+//     if it uses such a relay.
 //  3. Agree. One all-reduce gives every rank the positions of all replicas. Ranks that are behind copy the most
 //     advanced state and forward it to each other. A comparison of all replicas then acts as a barrier (agree.go).
 //  4. Train. The ranks take steps and evaluate the model after each epoch. Each rank prefetches the shards of its lanes

@@ -82,7 +82,7 @@ func receiveInputs(ctx context.Context, r *pb.EncodeRequest, stream pb.Encoding_
 			return ctx.Err()
 		}
 	}
-	// The leader has sent all requests but is still waiting for results, so do not end the call yet.
+	// io.EOF means that the leader has sent all requests but is still waiting for results, so do not end the call yet.
 	if err == io.EOF {
 		<-ctx.Done()
 	}

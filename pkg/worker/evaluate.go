@@ -75,7 +75,7 @@ func (g *generation) endEpoch(ctx, softStop context.Context, stopped bool) error
 		}
 		result.Halted = stop && result.Epoch+1 < g.task.span.Epochs
 	}
-	// The epoch is incomplete, so the client's callback or data loader must have ended it early.
+	// If the epoch is incomplete, the client's callback or data loader has ended it early.
 	if r.at.Step < g.task.span.stepsIn(r.at.Epoch) {
 		result.Halted, result.stoppedWithin = true, stopped
 	}

@@ -109,7 +109,8 @@ func (g *generation) lastCheckpointPays() bool {
 // Unless the checkpoint is skipped, the other ranks then save it while the reporting rank uploads the model. Once the
 // model is stored, the checkpoint is no longer needed. After an error, all ranks save it.
 func (g *generation) modelGoesFirst() bool {
-	// Making predictions for the held-out records may take a long time.
+	// Predictions for the held-out records may take a long time, so a job that makes them saves its checkpoint first,
+	// unless that is skipped.
 	predicts := g.task.jobEnd != nil || g.task.study != nil || g.task.temperature != nil
 	return g.skipsCheckpoint || len(g.members) > 1 && !predicts && g.replica.bytes > max(smallState, 3*g.task.modelBytes/2)
 }

@@ -58,8 +58,8 @@ func (g *generation) between(ctx, softStop context.Context) error {
 	evaluates := g.task.epochEnd != nil && g.replica.at.Step == g.span().stepsIn(g.replica.at.Epoch)
 	due := p.steps >= p.distance || evaluates || epochEnded && (p.distance == 1 || g.savesByTime() && !g.savesEveryEpoch())
 	if !due {
-		// Leave without notifying the other ranks. They may begin one more step in vain, but steps are short when a
-		// poll is skipped.
+		// No poll is due. If this rank has been asked to stop, it leaves without notifying the other ranks. They may
+		// then begin one more step in vain, which costs little, because polls are skipped only while steps are short.
 		return context.Cause(softStop)
 	}
 	leaves := context.Cause(softStop)

@@ -12,7 +12,8 @@ import (
 // step:
 //
 //   - Attempt counts the tries at the current step that only adjusted the scale of the integer
-//     gradients, either initially or after an overflow. The scale is part of the state.
+//     gradients, either initially or after an overflow. The scale is part of the state. The switch
+//     to the final retraining (data.refit) changes the state without a step, so it counts too.
 //   - Edition identifies the numerics version that computed the state, because a checkpoint may
 //     come from an older build (see lineage).
 type position struct {

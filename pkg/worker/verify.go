@@ -30,9 +30,9 @@ func (s *sampler) due(fraction float64) bool {
 	return true
 }
 
-// verifies reports whether the next update, which has the given number of steps, is recomputed by a second rank. In
-// addition to the regular sample, two updates are verified: the first on a new ring, to catch a faulty new worker
-// before it does harm, and the last of the job.
+// verifies reports whether the next update, which has the given number of steps, is recomputed by a second rank. A job
+// that verifies its work on several workers always verifies two updates in addition to its regular sample. They are the
+// first on a new ring, to catch a faulty new worker before it does harm, and the last of the job.
 func (g *generation) verifies(steps int) bool {
 	v := &g.verifier
 	first, last := !v.started, g.span().globalStep(g.replica.at)+steps >= g.span().Steps

@@ -31,8 +31,8 @@ func (d *Disk) OpenUpload(ctx context.Context, a *pb.Assignment, paths []string)
 	return d.sent.Open(ctx, id)
 }
 
-// DataCache returns the directory for datasets that the worker prepares itself. It first evicts cached files as needed
-// to free room bytes.
+// DataCache returns the directory for datasets that the worker prepares itself. The argument is the number of bytes
+// that the caller is about to write there. DataCache first evicts cached files as needed to free that much space.
 func (d *Disk) DataCache(room int64) string {
 	if room > 0 {
 		d.budget.MakeRoom(room)

@@ -72,9 +72,11 @@ func (m *machines) hangUp(on func(machineKey) bool) {
 	tunnel.CloseClients(closing)
 }
 
-// sources returns the machines in the order in which to ask them for a file: up to first workers, then the
-// coordinators, and then the remaining workers. Workers that accept no incoming connections always come after the
-// coordinators, because a coordinator might have to relay their traffic anyway.
+// sources returns the machines in the order in which to ask them for a file: a few workers, then the coordinators, and
+// then the remaining workers. The argument first is the maximum number of workers that precede the coordinators.
+//
+// Workers that accept no incoming connections always come after the coordinators, because a coordinator might have to
+// relay their traffic anyway.
 func (m *machines) sources(first int) []blobstore.Source {
 	var coordinators []*pb.Member
 	for _, address := range m.cluster.Coordinators() {
