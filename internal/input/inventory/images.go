@@ -51,8 +51,8 @@ func (f *Folder) images(byLabel func(*Folder) bool) Layout {
 		trains, several = groups[""], true
 	}
 
-	// Train and test may be classes, as they are beside bus and car. They hardly are if most folders are named as splits.
-	mostlySplits := len(groups[Train]) > 0 && len(heldOut) > 0 && 2*len(groups[""]) < len(top.folders)
+	// Beside other folders, such as car, train and test may be classes. With a validation split as well, they hardly are.
+	mostlySplits := len(groups[Train]) > 0 && len(groups[Validation]) > 0 && len(groups[Test]) > 0 && 2*len(groups[""]) < len(top.folders)
 	switch {
 	case several && len(trains) == 1:
 		l := top.imageSplits(trains[0], splitOf, byLabel)

@@ -126,7 +126,7 @@ func TestSplitsOfFolders(t *testing.T) {
 		{"train/1.png train/_classes.csv valid/1.png test/1.png", "", images, "||", "refused: has the splits test, train, valid"},
 		{"train_imgs/1.png test_imgs/1.png", "", images, "||", "refused: has the splits"},
 		{"train/1.png valid/1.png test/1.png extra/1.png", "", images, "||", "refused: has the splits"},
-		{"train/1.png test/1.png extra/1.png", "", images, "||", "refused: has the splits"},
+		{"train/1.png test/1.png car/1.png", "", images, "||", "include test"},
 		{"cat/train/1.png cat/test/1.png dog/train/1.png dog/val/1.png", "", images, "||", "refused: has splits inside the subfolders cat, dog"},
 		{"bottle/train/good/1.png bottle/test/good/1.png bottle/test/crack/1.png bottle/ground_truth/crack/1.png cable/train/good/1.png cable/test/cut/1.png", "", images, "||", "refused: has splits inside"},
 		{"toy/train/1.png toy/test_tube/1.png real/train/1.png real/test_tube/1.png", "", images, "||", ""},
