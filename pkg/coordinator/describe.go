@@ -51,7 +51,7 @@ func (s *jobs) Describe(ctx context.Context, r *pb.DescribeRequest) (*pb.Describ
 	if err != nil {
 		d.Problem = err.Error()
 	}
-	d.Examination = l.withPlaces(ctx, j, auth.UserOf(ctx).Visible(j.Owner, d.Examination))
+	d.Examination = l.withLocations(ctx, j, auth.UserOf(ctx).Visible(j.Owner, d.Examination))
 	return d, nil
 }
 

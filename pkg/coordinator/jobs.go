@@ -128,7 +128,7 @@ func (s *jobs) List(ctx context.Context, r *pb.ListRequest) (*pb.ListResponse, e
 		return nil, err
 	}
 	out, all, occupants := &pb.ListResponse{Archived: int64(len(s.c.fsm.Archived()))}, s.c.fsm.Jobs(), l.occupants()
-	ctx, cancel := context.WithTimeout(ctx, textPatience) // for all jobs together
+	ctx, cancel := context.WithTimeout(ctx, textTimeout) // for all jobs together
 	defer cancel()
 	var last uint64
 	size := 0

@@ -35,7 +35,7 @@ type leader struct {
 	since   time.Time
 	ctx     context.Context // ends with the leadership
 	end     context.CancelFunc
-	kick    chan struct{}  // wakes the loop; has room for one
+	wakeups chan struct{}  // wakes the loop; has room for one
 	running sync.WaitGroup // its loops
 	// readOnly means that the log cannot be written. There are no loops and no sessions then.
 	readOnly bool
@@ -50,7 +50,7 @@ type leader struct {
 	submissions *submissions.Manager
 	searches    *hpsearch.Driver
 	clients     calls.Clients
-	places      lastPlaces
+	locations   locationCache
 }
 
 // follow starts and stops the leader as Raft grants and revokes leadership, and as the disk fails and recovers (diskguard.go),
@@ -151,8 +151,8 @@ func (c *Coordinator) catchUp(ctx context.Context) bool {
 func newLeader(ctx context.Context, c *Coordinator) *leader {
 	l := &leader{
 		c: c, log: c.log, since: time.Now(),
-		kick: make(chan struct{}, 1), counted: time.Now(),
-		places: lastPlaces{turn: make(chan struct{}, 1)},
+		wakeups: make(chan struct{}, 1), counted: time.Now(),
+		locations: locationCache{lock: make(chan struct{}, 1)},
 	}
 	l.ctx, l.end = context.WithCancel(ctx)
 	l.openSessions()
@@ -175,7 +175,7 @@ func (l *leader) view(now time.Time) cluster.View {
 // wake makes the loop run soon.
 func (l *leader) wake() {
 	select {
-	case l.kick <- struct{}{}:
+	case l.wakeups <- struct{}{}:
 	default:
 	}
 }
@@ -194,7 +194,7 @@ func (l *leader) loop() {
 		case <-l.ctx.Done():
 			return
 		case <-tick.C:
-		case <-l.kick:
+		case <-l.wakeups:
 		}
 		logJobs()
 		if err := l.reconcile(); err != nil && l.ctx.Err() == nil {
@@ -252,7 +252,7 @@ func (l *leader) commit(ops []cluster.Op, done func(i int, err error)) error {
 
 // flush commits the progress that is due, and reports generations that have stalled.
 func (l *leader) flush(now time.Time) error {
-	ops := l.count(now)
+	ops := l.countTime(now)
 	for _, j := range l.c.fsm.Recent() {
 		if op := l.progress.Due(j, now); op != nil {
 			ops = append(ops, op)
@@ -261,9 +261,9 @@ func (l *leader) flush(now time.Time) error {
 	return l.commit(ops, func(int, error) {})
 }
 
-// count returns the command that counts the time since the last one, if that is due. It does not depend
+// countTime returns the command that counts the time since the last one, if that is due. It does not depend
 // on the clock being right, nor on whether that is set meanwhile.
-func (l *leader) count(now time.Time) []cluster.Op {
+func (l *leader) countTime(now time.Time) []cluster.Op {
 	keep, passed := l.c.conf.KeepFor, now.Sub(l.counted)
 	if keep <= 0 || passed < min(countEvery, keep/10) {
 		return nil

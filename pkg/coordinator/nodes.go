@@ -58,7 +58,7 @@ func (c *Coordinator) coordinators(ctx context.Context) []*pb.Coordinator {
 		if node.Alive {
 			c.describeSelf(node)
 		} else {
-			wg.Go(func() { c.ask(ctx, node) })
+			wg.Go(func() { c.probeCoordinator(ctx, node) })
 		}
 	}
 	wg.Wait()
@@ -82,9 +82,9 @@ func (c *Coordinator) describeSelf(node *pb.Coordinator) {
 	}
 }
 
-// ask finds out whether another coordinator answers and takes part in the decisions of the group:
+// probeCoordinator finds out whether another coordinator answers and takes part in the decisions of the group:
 // whether it soon applies what this one has applied now.
-func (c *Coordinator) ask(ctx context.Context, node *pb.Coordinator) {
+func (c *Coordinator) probeCoordinator(ctx context.Context, node *pb.Coordinator) {
 	conn, err := c.conns.get(node.Address)
 	if err != nil {
 		return

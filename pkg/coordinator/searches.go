@@ -164,7 +164,7 @@ func (s *searches) Cancel(ctx context.Context, r *pb.CancelSearchRequest) (*pb.C
 
 // toWholeSearch is toSearch with the request. If that cannot be read it is empty, so that the results still show.
 func (l *leader) toWholeSearch(ctx context.Context, h *cluster.Search) (*pb.Search, error) {
-	ctx, cancel := context.WithTimeout(ctx, textPatience)
+	ctx, cancel := context.WithTimeout(ctx, textTimeout)
 	defer cancel()
 	whole := *h
 	request, err := l.c.files.Text(ctx, h.Request, h.Texts.Request)

@@ -49,8 +49,8 @@ func (s *sessionService) Connect(stream pb.Sessions_ConnectServer) error {
 	return l.streams.Serve(stream)
 }
 
-// reachPatience is how long TCP may take to connect to a worker that counts as reachable.
-const reachPatience = time.Second
+// reachTimeout is how long TCP may take to connect to a worker that counts as reachable.
+const reachTimeout = time.Second
 
 // addressProblem returns why other machines cannot connect to a worker, or "".
 func (c *Coordinator) addressProblem(ctx context.Context, hello *pb.Hello) string {
@@ -58,7 +58,7 @@ func (c *Coordinator) addressProblem(ctx context.Context, hello *pb.Hello) strin
 		return "other machines cannot call a loopback address"
 	}
 	who := &pb.IdentifyRequest{WorkerId: hello.WorkerId, Incarnation: hello.Incarnation}
-	if err := tunnel.Identify(ctx, secure.Direct(c.conf.Security), c.toWorkers.options, hello.Address, who, reachPatience); err != nil {
+	if err := tunnel.Identify(ctx, secure.Direct(c.conf.Security), c.toWorkers.options, hello.Address, who, reachTimeout); err != nil {
 		return convert.Truncate(err.Error())
 	}
 	return ""

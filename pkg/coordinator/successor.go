@@ -34,7 +34,7 @@ func (c *Coordinator) successor(ctx context.Context) (first string) {
 		}
 		asking.Go(func() {
 			node := &pb.Coordinator{Id: id, Address: address}
-			c.ask(ctx, node)
+			c.probeCoordinator(ctx, node)
 			if node.Alive && node.Trouble == "" {
 				found.Do(func() { first = id })
 				cancel()

@@ -10,12 +10,12 @@ import (
 
 // Large job files and manifests are in the file store, not in the state; see cluster.Texts.
 
-// textPatience is how long an answer to a user waits for texts that only other coordinators have.
-const textPatience = 5 * time.Second
+// textTimeout is how long an answer to a user waits for texts that only other coordinators have.
+const textTimeout = 5 * time.Second
 
 // addSpec gives a job as users see it its job file, or a warning if that cannot be read.
 func (c *Coordinator) addSpec(ctx context.Context, job *pb.Job, j *cluster.Job) {
-	ctx, cancel := context.WithTimeout(ctx, textPatience)
+	ctx, cancel := context.WithTimeout(ctx, textTimeout)
 	defer cancel()
 	var err error
 	if job.SpecYaml, err = c.files.Text(ctx, j.Spec, j.Texts.Spec); err != nil {

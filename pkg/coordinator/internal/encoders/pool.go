@@ -34,8 +34,8 @@ const (
 	encodeBackoff = 10 * time.Second
 	// tasksPerThread keeps a thread busy while its last result and its next task travel.
 	tasksPerThread = 2
-	// freeEvery is the time between two looks for free workers.
-	freeEvery = 200 * time.Millisecond
+	// refreshEvery is the time between two looks for free workers.
+	refreshEvery = 200 * time.Millisecond
 )
 
 var errNoEncoder = errors.New("no worker can take the task")
@@ -51,13 +51,13 @@ type Pool struct {
 	free func() []*pb.Hello
 	work sync.WaitGroup
 
-	mu       sync.Mutex // guards what follows
-	looked   time.Time
-	workers  map[string]*encoder // by id
-	done     map[string]int      // worker -> the tasks that it has finished
-	asked    map[string]string   // worker -> its address, if it has got a task
-	repeated int
-	reused   int
+	mu        sync.Mutex // guards what follows
+	refreshed time.Time
+	workers   map[string]*encoder // by id
+	done      map[string]int      // worker -> the tasks that it has finished
+	asked     map[string]string   // worker -> its address, if it has got a task
+	repeated  int
+	reused    int
 }
 
 // encoder is a worker of the pool.
@@ -86,8 +86,8 @@ func ofAnotherRelease(worker *pb.Hello) bool {
 func (p *Pool) Size() (size int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if time.Since(p.looked) >= freeEvery {
-		p.lookLocked()
+	if time.Since(p.refreshed) >= refreshEvery {
+		p.refreshLocked()
 	}
 	for _, w := range p.workers {
 		size += w.slots()
@@ -95,10 +95,10 @@ func (p *Pool) Size() (size int) {
 	return size
 }
 
-// lookLocked adds the workers that have become free, and hangs up on those that no longer are.
-func (p *Pool) lookLocked() {
+// refreshLocked adds the workers that have become free, and hangs up on those that no longer are.
+func (p *Pool) refreshLocked() {
 	old := p.workers
-	p.workers, p.looked = map[string]*encoder{}, time.Now()
+	p.workers, p.refreshed = map[string]*encoder{}, time.Now()
 	for _, hello := range p.Candidates() {
 		w := old[hello.WorkerId]
 		if w != nil && w.hello.Incarnation == hello.Incarnation {

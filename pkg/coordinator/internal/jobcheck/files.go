@@ -43,13 +43,13 @@ func (c *Checker) receiveRead(ctx context.Context, r *pb.SubmitRequest, head int
 	case blobstore.IsID(r.DataRoot):
 		return c.receiveSent(ctx, r, head, "")
 	}
-	return c.inTurn(ctx, r, head, func(ctx context.Context) (*intake.Checked, error) {
+	return c.checkWhenAllowed(ctx, r, head, func(ctx context.Context) (*intake.Checked, error) {
 		return c.checkFiles(ctx, r, c.LocalFiles(auth.UserOf(ctx).Role), head.Labels)
 	})
 }
 
-// inTurn calls check when the queue of preparations allows it.
-func (c *Checker) inTurn(ctx context.Context, r *pb.SubmitRequest, head intake.Head, check func(context.Context) (*intake.Checked, error)) (op *intake.Checked, err error) {
+// checkWhenAllowed calls check when the queue of preparations allows it.
+func (c *Checker) checkWhenAllowed(ctx context.Context, r *pb.SubmitRequest, head intake.Head, check func(context.Context) (*intake.Checked, error)) (op *intake.Checked, err error) {
 	claim := intake.Claim{Owner: auth.UserOf(ctx).Name, Priority: head.Priority, Data: fmt.Sprintf("%q %q", r.DataRoot, head.Data)}
 	if c.State.Clone().AllowsPriority(claim.Owner, claim.Priority) != nil {
 		claim.Priority = 0
@@ -95,7 +95,7 @@ func (c *Checker) receiveSent(ctx context.Context, r *pb.SubmitRequest, head int
 		}
 
 		// The check verifies only the files that it uses. A damaged one may cause any error.
-		op, err := c.inTurn(ctx, r, head, func(ctx context.Context) (*intake.Checked, error) {
+		op, err := c.checkWhenAllowed(ctx, r, head, func(ctx context.Context) (*intake.Checked, error) {
 			return c.checkSent(ctx, r, head.Labels, dataset)
 		})
 		if err == nil || repaired || ctx.Err() != nil || !c.Files.Blobs.VerifyList(ctx, r.DataRoot) {

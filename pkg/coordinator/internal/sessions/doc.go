@@ -15,7 +15,7 @@
 // # After an election
 //
 // All workers connect to a new leader at once. Only a few of them are admitted at a time, so that Raft keeps enough CPU time
-// (throttles.go). Until they have had time to arrive, an absent worker does not count as lost (settling.go).
+// (throttles.go). Until they have had time to arrive, an absent worker does not count as lost (grace.go).
 //
 // # Workers that cannot be called
 //
@@ -25,5 +25,5 @@
 // # After a restore
 //
 // Workers keep encrypted copies of a few facts, such as revocations, and return them to a cluster that was restored from an older
-// backup (memos.go).
+// backup (recovery.go).
 package sessions

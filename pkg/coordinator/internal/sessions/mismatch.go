@@ -13,9 +13,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
 )
 
-// excuse takes the blame out of a mismatch in a ring of several releases, where a vote may only show which release has
+// clearBlameInMixedRing takes the blame out of a mismatch in a ring of several releases, where a vote may only show which release has
 // more workers. The job is still rolled back, and then fails.
-func (srv *Server) excuse(j *cluster.Job, op *cluster.Mismatch) {
+func (srv *Server) clearBlameInMixedRing(j *cluster.Job, op *cluster.Mismatch) {
 	releases := srv.releases(j, append([]string{op.Worker}, op.Suspects...))
 	if len(releases) < 2 {
 		return

@@ -9,8 +9,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// measured keeps a report about the speed of a worker or its network. It returns false for others.
-func (srv *Server) measured(s *session, job string, m *pb.ConnectRequest) bool {
+// recordMeasurement keeps a report about the speed of a worker or its network. It returns false for others.
+func (srv *Server) recordMeasurement(s *session, job string, m *pb.ConnectRequest) bool {
 	srv.mu.Lock()
 	defer srv.mu.Unlock()
 	switch m := m.Message.(type) {

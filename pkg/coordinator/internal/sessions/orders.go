@@ -34,8 +34,8 @@ func NewDispatcher(t *Table, loadJob func(context.Context, *cluster.Job) (*clust
 // Wait returns when the goroutines that SendOrders has started have ended. Call it after the leadership has ended.
 func (d *Dispatcher) Wait() { d.texts.loading.Wait() }
 
-// place holds the role of a worker process in the replicated state.
-type place struct {
+// workerRole holds the role of a worker process in the replicated state.
+type workerRole struct {
 	job         *cluster.Job // nil if the worker should be idle
 	incarnation string
 	invited     bool
@@ -44,19 +44,19 @@ type place struct {
 // SendOrders sends every worker the assignments, invitations and releases that it has not received.
 func (d *Dispatcher) SendOrders() {
 	jobs, deleted := d.State.Recent(), d.State.Deleted()
-	places, byKey := map[string]place{}, make(map[string]*cluster.Job, len(jobs))
+	roles, byKey := map[string]workerRole{}, make(map[string]*cluster.Job, len(jobs))
 	for _, j := range jobs {
 		byKey[j.Key] = j
 		for _, m := range j.Members {
 			if j.Phase == cluster.Running || j.Turn.Saving {
-				places[m.Worker] = place{j, m.Incarnation, false}
+				roles[m.Worker] = workerRole{j, m.Incarnation, false}
 			}
 		}
 		for _, i := range j.Invited {
-			places[i.Worker] = place{j, i.Incarnation, true}
+			roles[i.Worker] = workerRole{j, i.Incarnation, true}
 		}
 	}
-	d.texts.update(d.ctx, places, d.loadTexts)
+	d.texts.update(d.ctx, roles, d.loadTexts)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.cleanLocked(deleted)
@@ -64,9 +64,9 @@ func (d *Dispatcher) SendOrders() {
 		if !s.connected || s.leaving || s.recalling || d.Restoring() {
 			continue
 		}
-		want := places[id]
+		want := roles[id]
 		if want.incarnation != s.hello.Incarnation {
-			want = place{} // it restarted, so the scheduler must decide first
+			want = workerRole{} // it restarted, so the scheduler must decide first
 		}
 		if want.job != nil && want.job.Turn.Saving {
 			s.suspendLocked(want.job)
@@ -139,7 +139,7 @@ func (s *session) forgetLocked(key string) {
 
 // interruptLocked releases the worker again, and at once, from jobs whose last step it may still compute, if
 // that step is lost. If the other members hang, nothing else would end it.
-func (s *session) interruptLocked(want place, jobs map[string]*cluster.Job) {
+func (s *session) interruptLocked(want workerRole, jobs map[string]*cluster.Job) {
 	for _, key := range slices.Sorted(maps.Keys(s.finishing)) {
 		switch j := jobs[key]; {
 		case j != nil && j == want.job:
@@ -151,8 +151,8 @@ func (s *session) interruptLocked(want place, jobs map[string]*cluster.Job) {
 	}
 }
 
-// orderLocked assigns or invites the worker to the job of its place, and releases it from other jobs.
-func (d *Dispatcher) orderLocked(s *session, want place, jobs map[string]*cluster.Job) {
+// orderLocked assigns or invites the worker to the job of its role, and releases it from other jobs.
+func (d *Dispatcher) orderLocked(s *session, want workerRole, jobs map[string]*cluster.Job) {
 	for _, key := range slices.Sorted(maps.Keys(s.assigned)) {
 		j := jobs[key]
 		if j != nil && (j == want.job || want.job == nil && s.keepsLocked(j)) || len(s.out) > queueLength/2 {
@@ -217,7 +217,7 @@ func (s *session) releaseLocked(key string, j *cluster.Job) {
 			release.Reason, release.Orderly = "the job continues without this worker", j.Orderly
 		}
 		if s.wantsReceipt(j) {
-			release.Receipt = s.memos.receipt(j)
+			release.Receipt = s.sealer.receipt(j)
 		}
 	}
 	if release.Orderly && s.invited != key {

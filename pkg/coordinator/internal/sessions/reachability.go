@@ -19,16 +19,16 @@ const minRecheck, maxRecheck = 2 * time.Second, 5 * time.Minute
 // reachability is what a session knows about its worker's address. The table's lock guards verdict.
 type reachability struct {
 	// verdict is nil until the first check has ended. Until then the worker gets no job.
-	verdict *pb.Reachability
-	source  string        // the IP address from which the worker has connected
-	via     string        // the leader's address to which it has connected
-	doubt   chan struct{} // asks for another check; has room for one
+	verdict         *pb.Reachability
+	source          string        // the IP address from which the worker has connected
+	via             string        // the leader's address to which it has connected
+	recheckRequests chan struct{} // asks for another check; has room for one
 }
 
 // newReachability starts with the verdict of an earlier session, so that a worker that reconnects
 // is not delayed. old may be nil.
 func newReachability(ctx context.Context, hello *pb.Hello, old *session) reachability {
-	r := reachability{verdict: hello.Reachability, source: "unknown", doubt: make(chan struct{}, 1)}
+	r := reachability{verdict: hello.Reachability, source: "unknown", recheckRequests: make(chan struct{}, 1)}
 	if p, ok := peer.FromContext(ctx); ok && p.Addr != nil {
 		if host, _, err := net.SplitHostPort(p.Addr.String()); err == nil {
 			r.source = host
@@ -55,7 +55,7 @@ func (r *reachability) origin() string {
 // recheck asks for another check soon.
 func (r *reachability) recheck() {
 	select {
-	case r.doubt <- struct{}{}:
+	case r.recheckRequests <- struct{}{}:
 	default:
 	}
 }
@@ -74,15 +74,15 @@ func (srv *Server) watchReachability(s *session) {
 		}
 		srv.setVerdict(s, problem)
 		var again <-chan time.Time
-		doubt := s.reach.doubt
+		recheckRequests := s.reach.recheckRequests
 		if problem != "" {
-			again, doubt = time.After(pause), nil
+			again, recheckRequests = time.After(pause), nil
 		} else if pause = minRecheck / 2; ctxtime.Sleep(s.ctx, minRecheck) != nil {
 			return
 		}
 		select {
 		case <-again:
-		case <-doubt:
+		case <-recheckRequests:
 		case <-s.ctx.Done():
 			return
 		}

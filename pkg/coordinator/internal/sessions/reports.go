@@ -36,18 +36,18 @@ func (srv *Server) handle(s *session, m *pb.ConnectRequest) error {
 		srv.Progress.Report(worker, j, p)
 		return nil
 	}
-	if srv.measured(s, j.ID, m) {
+	if srv.recordMeasurement(s, j.ID, m) {
 		return nil
 	}
 	op := operation(worker, j.ID, m)
 	if saved, ok := op.(*cluster.Saved); ok && (saved.Known(j) || s.leaving && !saved.Copied) {
 		// Workers repeat these reports in every session, and urgent ones wait behind them. The job does not
 		// wait for what a worker saves while it stops, unless others can get it.
-		srv.saved(s, key, saved.Cursor)
+		srv.recordSaved(s, key, saved.Cursor)
 		return nil
 	}
 	if mismatch, ok := op.(*cluster.Mismatch); ok {
-		srv.excuse(j, mismatch)
+		srv.clearBlameInMixedRing(j, mismatch)
 	}
 	if b := m.GetRingBroken(); b != nil {
 		srv.mu.Lock()
@@ -58,7 +58,7 @@ func (srv *Server) handle(s *session, m *pb.ConnectRequest) error {
 		return err
 	}
 	if saved, ok := op.(*cluster.Saved); ok {
-		srv.saved(s, key, saved.Cursor)
+		srv.recordSaved(s, key, saved.Cursor)
 		return nil
 	}
 	srv.Wake()
@@ -69,15 +69,15 @@ func (srv *Server) handle(s *session, m *pb.ConnectRequest) error {
 func (srv *Server) handleStatus(s *session, m *pb.ConnectRequest) error {
 	switch {
 	case m.GetRecalled() != nil:
-		return srv.recalled(s, m.GetRecalled())
+		return srv.handleRecalled(s, m.GetRecalled())
 	case m.GetHeartbeat() != nil:
 		srv.mu.Lock()
 		s.load = m.GetHeartbeat().Load
 		srv.mu.Unlock()
 	case m.GetLeaving() != nil:
-		srv.leaving(s)
+		srv.recordLeaving(s)
 	case m.GetReady() != nil:
-		srv.prepared(s, m.GetReady().JobId)
+		srv.recordReady(s, m.GetReady().JobId)
 	case m.GetVacated() != nil:
 		srv.mu.Lock()
 		s.vacatedLocked(generationOf{m.GetVacated().JobId, m.GetVacated().Generation})
@@ -104,8 +104,8 @@ func (srv *Server) proposeReport(worker, job string, op cluster.Op) error {
 	return nil
 }
 
-// leaving records that the worker stops.
-func (srv *Server) leaving(s *session) {
+// recordLeaving records that the worker stops.
+func (srv *Server) recordLeaving(s *session) {
 	srv.mu.Lock()
 	s.leaving, s.stopped = true, s.hello.Incarnation
 	srv.mu.Unlock()
@@ -113,8 +113,8 @@ func (srv *Server) leaving(s *session) {
 	srv.Wake()
 }
 
-// saved records that the worker has a checkpoint on its disk.
-func (srv *Server) saved(s *session, key string, at cluster.Cursor) {
+// recordSaved records that the worker has a checkpoint on its disk.
+func (srv *Server) recordSaved(s *session, key string, at cluster.Cursor) {
 	srv.mu.Lock()
 	s.savedLocked(key, at)
 	srv.mu.Unlock()
@@ -152,9 +152,9 @@ func operation(worker, job string, m *pb.ConnectRequest) cluster.Op {
 	return &cluster.Note{Job: job, Worker: worker, Message: convert.Truncate(m.GetNote().GetMessage()), Topic: topic, Lasting: topic == wire.TopicUnderflow}
 }
 
-// prepared records that a worker has answered an invitation. If that was withdrawn, even in an earlier
+// recordReady records that a worker has answered an invitation. If that was withdrawn, even in an earlier
 // session, the worker gets a release.
-func (srv *Server) prepared(s *session, key string) {
+func (srv *Server) recordReady(s *session, key string) {
 	j, err := srv.State.ByKey(key)
 	srv.mu.Lock()
 	defer srv.mu.Unlock()
@@ -167,12 +167,12 @@ func (srv *Server) prepared(s *session, key string) {
 	srv.Wake()
 }
 
-// recalled processes the answer to a Recall.
-func (srv *Server) recalled(s *session, answer *pb.Recalled) error {
-	if s.memos == nil {
+// handleRecalled processes the answer to a Recall.
+func (srv *Server) handleRecalled(s *session, answer *pb.Recalled) error {
+	if s.sealer == nil {
 		return nil
 	}
-	if err := srv.learn(s.hello.WorkerId, answer.Receipts...); err != nil {
+	if err := srv.recoverFrom(s.hello.WorkerId, answer.Receipts...); err != nil {
 		return err
 	}
 	srv.mu.Lock()

@@ -42,7 +42,7 @@ type Server struct {
 // Serve runs one session. This goroutine sends orders, and a second one receives the worker's messages. The second
 // can only end after Serve has returned, because that is what interrupts its read.
 func (srv *Server) Serve(stream pb.Sessions_ConnectServer) error {
-	admitted, err := srv.Throttles.sessions.TryAcquire(stream.Context(), admitPatience)
+	admitted, err := srv.Throttles.sessions.TryAcquire(stream.Context(), admitTimeout)
 	if err != nil {
 		return status.Errorf(codes.ResourceExhausted, "coordinator %s cannot admit this worker yet: %v", srv.ID, err)
 	}
@@ -53,9 +53,9 @@ func (srv *Server) Serve(stream pb.Sessions_ConnectServer) error {
 	}
 	hellos := make(chan *pb.Hello, 1)
 	entered := make(chan *session, 1)
-	broke := make(chan error, 1)
-	srv.Go(func() { broke <- srv.receive(stream, hellos, entered) })
-	hello, err := srv.awaitHello(hellos, broke)
+	recvErr := make(chan error, 1)
+	srv.Go(func() { recvErr <- srv.receive(stream, hellos, entered) })
+	hello, err := srv.awaitHello(hellos, recvErr)
 	if err != nil {
 		return err
 	}
@@ -67,12 +67,12 @@ func (srv *Server) Serve(stream pb.Sessions_ConnectServer) error {
 	entered <- session
 	admitted()
 	srv.Go(func() { srv.watchReachability(session) })
-	err = srv.send(session, srv.WithIdentity(stream), broke)
+	err = srv.send(session, srv.WithIdentity(stream), recvErr)
 	srv.leave(session, err)
 	return err
 }
 
-func (srv *Server) awaitHello(hellos <-chan *pb.Hello, broke <-chan error) (*pb.Hello, error) {
+func (srv *Server) awaitHello(hellos <-chan *pb.Hello, recvErr <-chan error) (*pb.Hello, error) {
 	late := time.NewTimer(helloTimeout)
 	defer late.Stop()
 	select {
@@ -81,7 +81,7 @@ func (srv *Server) awaitHello(hellos <-chan *pb.Hello, broke <-chan error) (*pb.
 			return nil, status.Error(codes.InvalidArgument, "Hello needs worker_id, address and incarnation")
 		}
 		return hello, nil
-	case err := <-broke:
+	case err := <-recvErr:
 		return nil, err
 	case <-late.C:
 		return nil, status.Errorf(codes.DeadlineExceeded, "no Hello within %s", helloTimeout)
@@ -92,7 +92,7 @@ func (srv *Server) awaitHello(hellos <-chan *pb.Hello, broke <-chan error) (*pb.
 
 // send sends orders until the session ends. It also sends a message without an order with every
 // heartbeat, so that the worker soon notices if this node hangs.
-func (srv *Server) send(session *session, stream pb.Sessions_ConnectServer, broke <-chan error) error {
+func (srv *Server) send(session *session, stream pb.Sessions_ConnectServer, recvErr <-chan error) error {
 	beat := time.NewTimer(session.heartbeat)
 	defer beat.Stop()
 	var memo *pb.Memo // the last one sent
@@ -106,13 +106,13 @@ func (srv *Server) send(session *session, stream pb.Sessions_ConnectServer, brok
 			paced := srv.paced.Load()
 			beat.Reset(paced.Heartbeat)
 			m := &pb.ConnectResponse{ReconnectSpreadMs: paced.Spread.Milliseconds()}
-			if now := srv.memos.current.Load(); now != memo && session.memos != nil {
+			if now := srv.sealer.current.Load(); now != memo && session.sealer != nil {
 				m.Memo, memo = now, now
 			}
 			if err := stream.Send(m); err != nil {
 				return err
 			}
-		case err := <-broke:
+		case err := <-recvErr:
 			return err
 		case <-session.ctx.Done():
 			return status.Error(codes.Aborted, context.Cause(session.ctx).Error())
@@ -143,17 +143,17 @@ func (srv *Server) receive(stream pb.Sessions_ConnectServer, hellos chan<- *pb.H
 		if err != nil {
 			return err
 		}
-		srv.seen(s, m, true)
+		srv.recordSeen(s, m, true)
 		if err := srv.handle(s, m); err != nil {
 			return err
 		}
-		srv.seen(s, m, false)
+		srv.recordSeen(s, m, false)
 	}
 }
 
-// seen records that the worker is alive, whether its message is still being handled, and when its
+// recordSeen records that the worker is alive, whether its message is still being handled, and when its
 // certificate ends.
-func (srv *Server) seen(s *session, m *pb.ConnectRequest, busy bool) {
+func (srv *Server) recordSeen(s *session, m *pb.ConnectRequest, busy bool) {
 	srv.mu.Lock()
 	defer srv.mu.Unlock()
 	s.seen, s.busy = time.Now(), busy

@@ -28,7 +28,7 @@ var errSuperseded = errors.New("the worker opened another session")
 //	                       ^                                                 |
 //	                       +------------------- enter -----------------------+
 //
-// The table's lock guards all but out, ctx and memos.
+// The table's lock guards all but out, ctx and sealer.
 type session struct {
 	hello        *pb.Hello
 	release      string // of hello.Version
@@ -72,8 +72,8 @@ type session struct {
 	saving  saveOrder
 	vacated generationOf
 
-	memos     *memos // nil unless the worker may carry them
-	recalling bool   // it has yet to answer a Recall
+	sealer    *memoSealer // nil unless the worker may carry memos
+	recalling bool        // it has yet to answer a Recall
 }
 
 // noteHeld records the states that the worker of a new session has announced.

@@ -63,14 +63,14 @@ type Config struct {
 // Table holds the sessions of all workers during one leadership.
 type Table struct {
 	Config
-	ctx   context.Context // ends with the leadership
-	since time.Time       // when the leadership began
-	memos *memos
-	paced atomic.Pointer[pacing.Intervals]
+	ctx    context.Context // ends with the leadership
+	since  time.Time       // when the leadership began
+	sealer *memoSealer
+	paced  atomic.Pointer[pacing.Intervals]
 
 	mu       sync.Mutex          // guards what follows, and the sessions themselves
 	sessions map[string]*session // by worker id
-	settling settling
+	grace    arrivalGrace
 	arrivals arrivals
 	refused  refusals
 }
@@ -78,8 +78,8 @@ type Table struct {
 // NewTable returns the empty table of a leadership that began at since, and that ends with ctx.
 func NewTable(ctx context.Context, since time.Time, conf Config) *Table {
 	t := &Table{
-		Config: conf, ctx: ctx, since: since, memos: newMemos(conf.State, conf.Authority),
-		sessions: map[string]*session{}, settling: settling{began: since, progress: since},
+		Config: conf, ctx: ctx, since: since, sealer: newMemoSealer(conf.State, conf.Authority),
+		sessions: map[string]*session{}, grace: arrivalGrace{began: since, lastReturn: since},
 	}
 	t.Pace()
 	return t
@@ -104,11 +104,11 @@ func (t *Table) Enter(ctx context.Context, hello *pb.Hello) (*session, error) {
 		held: map[string]cluster.Cursor{}, saved: map[string]cluster.Cursor{}, joined: map[string]uint64{}, assigned: map[string]uint64{},
 		finishing: map[string]bool{}, handOvers: map[string]handOver{},
 	}
-	if t.memos.trusts(auth.CallerOf(ctx)) {
-		if err := t.learnFromHello(hello); err != nil {
+	if t.sealer.trusts(auth.CallerOf(ctx)) {
+		if err := t.recoverFromHello(hello); err != nil {
 			return nil, err
 		}
-		s.memos, s.seen = t.memos, time.Now()
+		s.sealer, s.seen = t.sealer, time.Now()
 	}
 	s.ctx, s.cancel = context.WithCancelCause(ctx)
 	s.noteHeld()

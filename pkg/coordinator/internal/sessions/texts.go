@@ -29,10 +29,10 @@ type textLoad struct {
 	cancel context.CancelFunc
 }
 
-// update begins to load the texts for some places, and drops all others.
-func (t *assignedTexts) update(ctx context.Context, places map[string]place, load func(context.Context, *cluster.Job, *textLoad)) {
+// update begins to load the texts for the jobs of some roles, and drops all others.
+func (t *assignedTexts) update(ctx context.Context, roles map[string]workerRole, load func(context.Context, *cluster.Job, *textLoad)) {
 	needed := map[string]*textLoad{}
-	for _, p := range places {
+	for _, p := range roles {
 		key := p.job.Key
 		if p.job.Texts == (cluster.Texts{}) || needed[key] != nil {
 			continue

@@ -7,9 +7,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/throttle"
 )
 
-// admitPatience limits the time that a worker queues for a session. Together with its wait for the TLS handshake, that is
+// admitTimeout limits the time that a worker queues for a session. Together with its wait for the TLS handshake, that is
 // less than the time after which it gives up, so no work is done for a worker that has left.
-const admitPatience = time.Second
+const admitTimeout = time.Second
 
 // Throttles bound the steps by which a leader admits a worker after the TLS handshake, which the mux bounds.
 type Throttles struct {
@@ -26,14 +26,14 @@ func NewThrottles() Throttles {
 // arrivals has the times at which the last sessions opened, the newest first. It has room for as many as
 // a coordinator admits at once.
 type arrivals struct {
-	last    [16]time.Time
-	crowded time.Time // when they last were all within a second
+	last      [16]time.Time
+	lastBurst time.Time // when they last were all within a second
 }
 
 func (a *arrivals) add(now time.Time) {
 	copy(a.last[1:], a.last[:])
 	if a.last[0] = now; now.Sub(a.last[len(a.last)-1]) < time.Second {
-		a.crowded = now
+		a.lastBurst = now
 	}
 }
 
@@ -42,13 +42,13 @@ func (a *arrivals) add(now time.Time) {
 // that needs no spread is too small to be refused there.
 func (t *Table) congestedLocked(now time.Time) bool {
 	after := now.Add(-wire.MaxBusyBackoff - time.Second) // the second is for connecting
-	crowd := t.paced.Load().Spread > 0 && t.arrivals.crowded.After(after)
-	return crowd || t.HandshakesCongested(after) || t.Throttles.sessions.Congested(after) || t.Throttles.checks.Congested(after)
+	burst := t.paced.Load().Spread > 0 && t.arrivals.lastBurst.After(after)
+	return burst || t.HandshakesCongested(after) || t.Throttles.sessions.Congested(after) || t.Throttles.checks.Congested(after)
 }
 
 // Admitting reports whether the leader waits for workers that queue. Unlike congestion, that cannot last for ever.
 func (t *Table) Admitting() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return !t.settling.settled && t.congestedLocked(time.Now())
+	return !t.grace.settled && t.congestedLocked(time.Now())
 }

@@ -37,7 +37,7 @@ func (m *Manager) CheckListed(ctx context.Context, r *pb.SubmitRequest, work fun
 // their list, once its room is checked. The error is a gRPC status.
 func (m *Manager) putUploading(ctx context.Context, r *pb.SubmitRequest, upload string) (id string, err error) {
 	key := callKey(ctx, r.RequestId)
-	m.requests.change(key, func(q *request) { q.heard = time.Now() })
+	m.requests.change(key, func(q *request) { q.lastSeen = time.Now() })
 	if own := m.submission(key); own != nil && own.Phase == cluster.Uploading && own.Upload == upload {
 		return own.ID, nil
 	}

@@ -72,7 +72,7 @@ func (s *pendingServer) Announce(ctx context.Context, r *pb.AnnounceRequest) (_ 
 
 	key, p := callKey(ctx, r.Job.RequestId), r.Progress
 	m.requests.change(key, func(q *request) {
-		q.heard = time.Now()
+		q.lastSeen = time.Now()
 		if q.preparation == nil {
 			q.progress = &pb.SubmissionProgressResponse{Doing: convert.Truncate(p.GetDoing()), Done: p.GetDone(), Total: p.GetTotal()}
 		}
@@ -87,15 +87,15 @@ func (s *pendingServer) Announce(ctx context.Context, r *pb.AnnounceRequest) (_ 
 		return &pb.AnnounceResponse{}, nil
 	}
 
-	var lostRoom string
-	m.requests.change(key, func(q *request) { lostRoom = q.lostRoom })
-	if lostRoom != "" {
-		_, err := m.admitUpload(ctx, r.Job, lostRoom, true)
+	var droppedUpload string
+	m.requests.change(key, func(q *request) { droppedUpload = q.droppedUpload })
+	if droppedUpload != "" {
+		_, err := m.admitUpload(ctx, r.Job, droppedUpload, true)
 		if err != nil && ctx.Err() != nil { // the next call tries again
 			return nil, err
 		}
 
-		m.requests.change(key, func(q *request) { q.lostRoom = "" })
+		m.requests.change(key, func(q *request) { q.droppedUpload = "" })
 		if status.Code(err) == codes.ResourceExhausted { // other errors leave it listed without room
 			return nil, err
 		}

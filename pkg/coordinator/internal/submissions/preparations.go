@@ -60,7 +60,7 @@ func (m *Manager) Supervise() {
 			case u.Phase.Ended() && m.Now().Sub(u.Since) > cmp.Or(m.KeepFor, keepRefusedFor):
 				_, _ = m.endSubmission(u, "", "")
 			case !u.Phase.Ended() && m.silence(u) >= SilentAfter:
-				m.requests.change(keyOf(u), func(q *request) { q.lostRoom = u.Upload })
+				m.requests.change(keyOf(u), func(q *request) { q.droppedUpload = u.Upload })
 				_, _ = m.endSubmission(u, "", "its client is gone")
 			}
 		}
@@ -113,14 +113,14 @@ func (m *Manager) startPreparation(u *cluster.Submission) (*preparation, context
 	p := &preparation{done: make(chan struct{})}
 	m.requests.preparing.Go(func() {
 		defer stop()
-		p.answer, p.err = m.checkPatiently(ctx, u)
+		p.answer, p.err = m.checkWithRetries(ctx, u)
 		m.finish(ctx, u, p)
 	})
 	return p, stop
 }
 
-// checkPatiently is check with retries, for RetryFor, while the submission has no client that would repeat it.
-func (m *Manager) checkPatiently(ctx context.Context, u *cluster.Submission) (*pb.SubmitResponse, error) {
+// checkWithRetries is check with retries, for RetryFor, while the submission has no client that would repeat it.
+func (m *Manager) checkWithRetries(ctx context.Context, u *cluster.Submission) (*pb.SubmitResponse, error) {
 	var waited time.Duration
 	for pause := time.Second; ; pause = min(2*pause, time.Minute) {
 		answer, err := m.check(ctx, u)
@@ -182,7 +182,7 @@ func (m *Manager) finish(ctx context.Context, u *cluster.Submission, p *preparat
 	case p.err != nil && !hasClient:
 		m.Invalid.Add(1)
 		m.Log.Info("job failed", zap.String("job", u.ID), zap.String("owner", u.Owner), zap.String("error", firstLineOf(p.err)))
-		_, _ = m.Propose(ending(u, cluster.Failed, convert.Truncate(status.Convert(p.err).Message())))
+		_, _ = m.Propose(endCommand(u, cluster.Failed, convert.Truncate(status.Convert(p.err).Message())))
 	case status.Code(p.err) == codes.Unavailable: // its client repeats the call, or else the next round does
 	case missesFiles(p.err): // its client sends them
 		again := *u
@@ -202,7 +202,7 @@ func (m *Manager) drop(u *cluster.Submission, outcome error) {
 	if outcome != nil {
 		why = firstLineOf(outcome)
 	}
-	if id, _ := m.Propose(ending(u, "", "")); id != "" { // or after SilentAfter
+	if id, _ := m.Propose(endCommand(u, "", "")); id != "" { // or after SilentAfter
 		m.Log.Info("job dropped", zap.String("job", id), zap.String("owner", u.Owner), zap.String("reason", why))
 	}
 }
@@ -215,7 +215,7 @@ func missesFiles(err error) bool {
 	})
 }
 
-func ending(u *cluster.Submission, to cluster.Phase, why string) *cluster.EndSubmission {
+func endCommand(u *cluster.Submission, to cluster.Phase, why string) *cluster.EndSubmission {
 	return &cluster.EndSubmission{Owner: u.Owner, RequestID: u.RequestID, From: u.Phase, To: to, Error: why}
 }
 
@@ -225,7 +225,7 @@ func cancelledError(u *cluster.Submission) error {
 
 // endSubmission ends a submission and its preparation. It reports whether the submission was still in its phase.
 func (m *Manager) endSubmission(u *cluster.Submission, to cluster.Phase, why string) (ended bool, err error) {
-	id, err := m.Propose(ending(u, to, why))
+	id, err := m.Propose(endCommand(u, to, why))
 	if id == "" || u.Phase.Ended() {
 		return id != "", err
 	}

@@ -31,12 +31,12 @@ func callKey(ctx context.Context, requestID string) requestKey {
 }
 
 type request struct {
-	calls       int                            // of Submit, which wait for it
-	heard       time.Time                      // when its client last called
-	stop        context.CancelFunc             // ends its last preparation; nil before the first
-	preparation *preparation                   // of a detached submission
-	lostRoom    string                         // the id of the list of an upload that was dropped for its silence
-	progress    *pb.SubmissionProgressResponse // never changed, only replaced
+	calls         int                            // of Submit, which wait for it
+	lastSeen      time.Time                      // when its client last called
+	stop          context.CancelFunc             // ends its last preparation; nil before the first
+	preparation   *preparation                   // of a detached submission
+	droppedUpload string                         // the id of the list of an upload that was dropped for its silence
+	progress      *pb.SubmissionProgressResponse // never changed, only replaced
 }
 
 // silence returns for how long nobody has worked on the request.
@@ -44,7 +44,7 @@ func (q *request) silence() time.Duration {
 	if q.calls > 0 || q.preparation != nil {
 		return 0
 	}
-	return time.Since(q.heard)
+	return time.Since(q.lastSeen)
 }
 
 // change calls f with the lock. A request that is unknown begins as one that was just heard of.
@@ -52,7 +52,7 @@ func (all *requests) change(key requestKey, f func(*request)) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	if all.byKey[key] == nil {
-		all.byKey[key] = &request{heard: time.Now()}
+		all.byKey[key] = &request{lastSeen: time.Now()}
 	}
 	f(all.byKey[key])
 }
@@ -69,7 +69,7 @@ func (all *requests) attend(ctx context.Context, key requestKey) (_ context.Cont
 	count := func(calls int) {
 		all.change(key, func(q *request) {
 			q.calls += calls
-			q.heard = time.Now()
+			q.lastSeen = time.Now()
 			if q.preparation == nil && q.calls == 0 {
 				q.progress = nil
 			}
@@ -96,7 +96,7 @@ func (all *requests) forgetSilent() {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	maps.DeleteFunc(all.byKey, func(_ requestKey, q *request) bool {
-		return q.silence() > longestSleep || q.silence() > 2*SilentAfter && q.lostRoom == ""
+		return q.silence() > longestSleep || q.silence() > 2*SilentAfter && q.droppedUpload == ""
 	})
 }
 

@@ -45,8 +45,8 @@ func (b Backend) jobs(ctx context.Context) (context.Context, pb.JobsClient, erro
 	return ctx, pb.NewJobsClient(conn), err
 }
 
-// plain removes what gRPC puts before the message.
-func plain(err error) error {
+// withoutStatus removes what gRPC puts before the message.
+func withoutStatus(err error) error {
 	if s, ok := status.FromError(err); ok && err != nil {
 		return errors.New(s.Message())
 	}
@@ -60,7 +60,7 @@ func (b Backend) Nodes(ctx context.Context) (*pb.NodesResponse, error) {
 		return nil, err
 	}
 	nodes, err := jobs.Nodes(ctx, &pb.NodesRequest{})
-	return nodes, plain(err)
+	return nodes, withoutStatus(err)
 }
 
 // Submit implements web.Cluster.
@@ -75,14 +75,14 @@ func (b Backend) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitRes
 		switch {
 		case !ok:
 		case r.Upload != nil:
-			return nil, &web.MissingFiles{Message: plain(err).Error(), Paths: missing.Paths}
+			return nil, &web.MissingFiles{Message: withoutStatus(err).Error(), Paths: missing.Paths}
 		case blobstore.IsID(r.DataRoot):
 			return nil, errors.New("the uploaded files of that job are no longer on the cluster, or another user sent them: " + ChooseData)
 		default:
-			return nil, fmt.Errorf("%w\n%s", plain(err), ChooseData)
+			return nil, fmt.Errorf("%w\n%s", withoutStatus(err), ChooseData)
 		}
 	}
-	return answer, plain(err)
+	return answer, withoutStatus(err)
 }
 
 // ChooseData is the remedy for a job whose files the cluster lacks.
@@ -95,7 +95,7 @@ func (b Backend) Missing(ctx context.Context, files []*pb.FilePart) ([]*pb.FileP
 		return nil, err
 	}
 	missing, err := pb.NewFilesClient(conn).Missing(ctx, &pb.MissingRequest{Files: files})
-	return missing.GetFiles(), plain(err)
+	return missing.GetFiles(), withoutStatus(err)
 }
 
 // Send implements web.Files.
@@ -106,7 +106,7 @@ func (b Backend) Send(ctx context.Context, next func() (*pb.FileChunk, error)) e
 	}
 	stream, err := pb.NewFilesClient(conn).Send(ctx)
 	if err != nil {
-		return plain(err)
+		return withoutStatus(err)
 	}
 
 	for err == nil {
@@ -118,9 +118,9 @@ func (b Backend) Send(ctx context.Context, next func() (*pb.FileChunk, error)) e
 
 	_, refusal := stream.CloseAndRecv()
 	if errors.Is(err, io.EOF) { // the last chunk is sent, or the store has ended the stream
-		return plain(refusal)
+		return withoutStatus(refusal)
 	}
-	return plain(err)
+	return withoutStatus(err)
 }
 
 // CheckRoom implements web.Uploads. It leaves other objections than a lack of room to the calls that follow.
@@ -130,7 +130,7 @@ func (b Backend) CheckRoom(ctx context.Context, r *pb.SubmitRequest) error {
 		return err
 	}
 	if _, err := pb.NewUploadsClient(conn).CheckRoom(ctx, r); status.Code(err) == codes.ResourceExhausted {
-		return plain(err)
+		return withoutStatus(err)
 	}
 	return nil
 }
@@ -147,10 +147,10 @@ func (b Backend) Describe(ctx context.Context, r *pb.DescribeUploadRequest) (*pb
 	}
 	for _, detail := range status.Convert(err).Details() {
 		if _, missing := detail.(*pb.DataMissing); missing {
-			return nil, &web.MissingFiles{Message: plain(err).Error()}
+			return nil, &web.MissingFiles{Message: withoutStatus(err).Error()}
 		}
 	}
-	return found, plain(err)
+	return found, withoutStatus(err)
 }
 
 // DataRoot implements web.Config.DataRoot.
@@ -169,7 +169,7 @@ func (b Backend) Progress(ctx context.Context, requestID string) (*pb.Submission
 		return nil, err
 	}
 	p, err := pb.NewSubmissionsClient(conn).Progress(ctx, &pb.SubmissionProgressRequest{RequestId: requestID})
-	return p, plain(err)
+	return p, withoutStatus(err)
 }
 
 // Pending implements web.Config.Pending.
@@ -189,7 +189,7 @@ func (b Backend) Announce(ctx context.Context, r *pb.AnnounceRequest) error {
 		_, err = pb.NewPendingClient(conn).Announce(ctx, r)
 	}
 	if code := status.Code(err); code == codes.FailedPrecondition || code == codes.ResourceExhausted {
-		return plain(err)
+		return withoutStatus(err)
 	}
 	return nil // only the listing suffers
 }
@@ -201,7 +201,7 @@ func (b Backend) Withdraw(ctx context.Context, requestID string) error {
 		return err
 	}
 	_, err = pb.NewPendingClient(conn).Withdraw(ctx, &pb.WithdrawRequest{RequestId: requestID})
-	return plain(err)
+	return withoutStatus(err)
 }
 
 // Steer implements web.Cluster.
@@ -215,7 +215,7 @@ func (b Backend) Steer(ctx context.Context, job string, resume bool) error {
 	} else {
 		_, err = jobs.Cancel(ctx, &pb.CancelRequest{JobId: job})
 	}
-	return plain(err)
+	return withoutStatus(err)
 }
 
 // Model sends the model of a job, as web.Config wants it.
@@ -226,7 +226,7 @@ func (b Backend) Model(ctx context.Context, job string, begin func(size int64) i
 	}
 	stream, err := jobs.Download(ctx, &pb.DownloadRequest{JobId: job})
 	if err != nil {
-		return plain(err)
+		return withoutStatus(err)
 	}
 	var to io.Writer
 	for {
@@ -235,7 +235,7 @@ func (b Backend) Model(ctx context.Context, job string, begin func(size int64) i
 			return nil
 		}
 		if err != nil {
-			return plain(err)
+			return withoutStatus(err)
 		}
 		if len(part.GetData()) == 0 {
 			continue

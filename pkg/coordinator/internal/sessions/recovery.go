@@ -30,8 +30,8 @@ const WorkerSource = "worker "
 // The memo is renewed at most every memoEvery, and less often the more workers must get it.
 const memoEvery, memoPerWorker = 100 * time.Millisecond, 10 * time.Millisecond
 
-// memos seals and opens what workers keep.
-type memos struct {
+// memoSealer seals and opens what workers keep.
+type memoSealer struct {
 	state   State
 	key     cipher.AEAD
 	secret  bool // without an authority the key is public
@@ -47,21 +47,23 @@ type sealedMemo struct {
 	Op  *cluster.Reconcile `json:"op"`
 }
 
-func newMemos(state State, authority string) *memos {
+func newMemoSealer(state State, authority string) *memoSealer {
 	key, secret := secure.SealingKey(authority)
-	return &memos{state: state, key: key, secret: secret}
+	return &memoSealer{state: state, key: key, secret: secret}
 }
 
 // trusts reports whether a worker may carry memos. A public key will do for those that could call Revoke anyway.
-func (m *memos) trusts(worker auth.Caller) bool { return m.secret || worker.Role == secure.Machine }
+func (m *memoSealer) trusts(worker auth.Caller) bool {
+	return m.secret || worker.Role == secure.Machine
+}
 
-func (m *memos) seal(content sealedMemo) []byte {
+func (m *memoSealer) seal(content sealedMemo) []byte {
 	text, _ := json.Marshal(content) // it is part of the replicated state
 	return m.key.Seal(nil, nil, text, nil)
 }
 
 // open returns nil for what is damaged, forged, or of another cluster.
-func (m *memos) open(sealed []byte, own cluster.IDs) *cluster.Reconcile {
+func (m *memoSealer) open(sealed []byte, own cluster.IDs) *cluster.Reconcile {
 	var content sealedMemo
 	text, err := m.key.Open(nil, nil, sealed, nil)
 	if err != nil || json.Unmarshal(text, &content) != nil || !own.Succeeds(content.IDs) {
@@ -70,7 +72,7 @@ func (m *memos) open(sealed []byte, own cluster.IDs) *cluster.Reconcile {
 	return content.Op
 }
 
-func (m *memos) receipt(j *cluster.Job) []byte {
+func (m *memoSealer) receipt(j *cluster.Job) []byte {
 	var content sealedMemo
 	m.state.Read(func(s *cluster.State) { content = sealedMemo{s.IDs(), s.Receipt(j)} })
 	return m.seal(content)
@@ -78,12 +80,12 @@ func (m *memos) receipt(j *cluster.Job) []byte {
 
 // wantsReceipt reports whether a job has succeeded, and the worker may have its model without a receipt.
 func (s *session) wantsReceipt(j *cluster.Job) bool {
-	return j.Phase == cluster.Succeeded && s.memos != nil && (j.EndedAt.After(s.opened) ||
+	return j.Phase == cluster.Succeeded && s.sealer != nil && (j.EndedAt.After(s.opened) ||
 		slices.ContainsFunc(s.hello.Held, func(h *pb.Held) bool { return h.JobId == j.Key && h.ModelPath != "" && !h.Receipt }))
 }
 
 // renew seals the memo anew if it has changed.
-func (m *memos) renew(now time.Time) {
+func (m *memoSealer) renew(now time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	var content sealedMemo
@@ -98,7 +100,7 @@ func (m *memos) renew(now time.Time) {
 func (t *Table) RenewMemo() {
 	for t.ctx.Err() == nil {
 		changed := t.State.Changed()
-		t.memos.renew(t.Now())
+		t.sealer.renew(t.Now())
 		t.mu.Lock()
 		pause := max(memoEvery, time.Duration(len(t.sessions))*memoPerWorker)
 		t.mu.Unlock()
@@ -110,12 +112,12 @@ func (t *Table) RenewMemo() {
 	}
 }
 
-// learn commits what a worker has returned, as far as the cluster has forgotten it.
-func (t *Table) learn(worker string, sealed ...[]byte) error {
+// recoverFrom commits what a worker has returned, as far as the cluster has forgotten it.
+func (t *Table) recoverFrom(worker string, sealed ...[]byte) error {
 	for _, one := range sealed {
 		var op *cluster.Reconcile
 		t.State.Read(func(s *cluster.State) {
-			if opened := t.memos.open(one, s.IDs()); opened != nil && s.Lacks(opened, t.Now()) {
+			if opened := t.sealer.open(one, s.IDs()); opened != nil && s.Lacks(opened, t.Now()) {
 				op = opened
 				s.Trim(op) // the cluster may have gone back to before an upgrade
 			}
@@ -127,15 +129,15 @@ func (t *Table) learn(worker string, sealed ...[]byte) error {
 		if err := t.Reconcile(op); err != nil {
 			return err
 		}
-		t.memos.renew(t.Now()) // before it replaces the worker's
+		t.sealer.renew(t.Now()) // before it replaces the worker's
 	}
 	return nil
 }
 
-// learnFromHello is learn for the memos of a worker that is not in the scheduler's view yet.
-func (t *Table) learnFromHello(hello *pb.Hello) error {
+// recoverFromHello is recoverFrom for the memos of a worker that is not in the scheduler's view yet.
+func (t *Table) recoverFromHello(hello *pb.Hello) error {
 	for _, memo := range hello.Memos {
-		if err := t.learn(hello.WorkerId, memo.Sealed); err != nil {
+		if err := t.recoverFrom(hello.WorkerId, memo.Sealed); err != nil {
 			return err
 		}
 	}
@@ -155,7 +157,7 @@ func (t *Table) recallLocked(s *session) {
 			}
 		}
 	})
-	if len(recall.JobIds) > 0 && s.memos != nil {
+	if len(recall.JobIds) > 0 && s.sealer != nil {
 		s.recalling = true
 		s.sendLocked(&pb.ConnectResponse{Message: &pb.ConnectResponse_Recall{Recall: recall}})
 	}
@@ -173,10 +175,10 @@ func (t *Table) AskWorkers() error {
 	all := slices.Collect(maps.Values(t.sessions))
 	t.mu.Unlock()
 	for _, s := range all {
-		if s.memos == nil {
+		if s.sealer == nil {
 			continue
 		}
-		if err := t.learnFromHello(s.hello); err != nil {
+		if err := t.recoverFromHello(s.hello); err != nil {
 			return err
 		}
 		t.mu.Lock()

@@ -6,10 +6,10 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
 
-// maxSettleFactor limits how long a leader waits while no missing member of a job returns, as a multiple of WorkerTTL.
-const maxSettleFactor = 5
+// maxGraceFactor limits how long a leader waits while no missing member of a job returns, as a multiple of WorkerTTL.
+const maxGraceFactor = 5
 
-// settling decides whether a leader may take absent workers for lost; see cluster.View.Settled.
+// arrivalGrace decides whether a leader may take absent workers for lost; see cluster.View.Settled.
 //
 //	         all members are back, or nobody arrives or queues any more, or no member returns for long
 //	waiting -----------------------------------------------------------------------------------------> settled
@@ -18,30 +18,30 @@ const maxSettleFactor = 5
 //
 // A new leader starts waiting. There is no limit on the wait while members return, because thousands take minutes.
 // The table's lock guards it.
-type settling struct {
-	settled   bool
-	congested bool      // at the last update
-	began     time.Time // when the wait began
-	returned  int       // the members that have opened a session since then
-	progress  time.Time // when that number last rose
+type arrivalGrace struct {
+	settled    bool
+	congested  bool      // at the last update
+	began      time.Time // when the wait began
+	returned   int       // the members that have opened a session since then
+	lastReturn time.Time // when that number last rose
 }
 
-// settledLocked updates t.settling, and reports whether absent workers are lost.
+// settledLocked updates t.grace, and reports whether absent workers are lost.
 func (t *Table) settledLocked(now time.Time, jobs []*cluster.Job) bool {
-	s, congested := &t.settling, t.congestedLocked(now)
+	s, congested := &t.grace, t.congestedLocked(now)
 	if congested && !s.congested && s.settled {
-		*s = settling{began: now, progress: now}
+		*s = arrivalGrace{began: now, lastReturn: now}
 	}
 	if s.congested = congested; s.settled {
 		return true
 	}
 	missing, returned := t.countMembersLocked(jobs, s.began)
 	if returned > s.returned {
-		s.returned, s.progress = returned, now
+		s.returned, s.lastReturn = returned, now
 	}
 	ttl := t.WorkerTTL
 	quiet := now.Sub(t.since) >= ttl+t.paced.Load().Spread && now.Sub(t.arrivals.last[0]) >= t.ReconnectGrace
-	s.settled = !congested && (missing == 0 || quiet) || now.Sub(s.progress) >= maxSettleFactor*ttl
+	s.settled = !congested && (missing == 0 || quiet) || now.Sub(s.lastReturn) >= maxGraceFactor*ttl
 	return s.settled || missing == 0
 }
 
@@ -74,5 +74,5 @@ func (t *Table) countMembersLocked(jobs []*cluster.Job, since time.Time) (missin
 func (t *Table) Settled() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.settling.settled
+	return t.grace.settled
 }

@@ -15,7 +15,7 @@ func TestWorkersCannotForgeMemos(t *testing.T) {
 	if err := secure.GenerateCA(dir, time.Now()); err != nil {
 		t.Fatal(err)
 	}
-	of := func(authority string) *memos { return newMemos(nil, authority) }
+	of := func(authority string) *memoSealer { return newMemoSealer(nil, authority) }
 	ids, worker := cluster.IDs{"a"}, auth.Caller{Role: secure.Worker}
 	content := sealedMemo{ids, &cluster.Reconcile{Source: "secret"}}
 	if sealed := of(dir).seal(content); of(dir).open(sealed, ids) == nil || bytes.Contains(sealed, []byte("secret")) || of(dir).open(sealed[:5], ids) != nil {

@@ -14,26 +14,26 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 )
 
-// lastPlaces keeps keptPlaces results, because the folds or trials of a command can end within moments. Only
-// the last one may have more than keptPlacesBytes.
-const keptPlaces, keptPlacesBytes = 16, 2 << 20
+// locationCache keeps maxCachedLocations results, because the folds or trials of a command can end within moments. Only
+// the last one may have more than maxCachedLocationBytes.
+const maxCachedLocations, maxCachedLocationBytes = 16, 2 << 20
 
-// lastPlaces holds the last results of withPlaces, for which the command and every coordinator ask.
-type lastPlaces struct {
-	turn    chan struct{} // is full while results are read or made
-	results []placed
+// locationCache holds the last results of withLocations, for which the command and every coordinator ask.
+type locationCache struct {
+	lock    chan struct{} // is full while results are read or made
+	results []cachedLocations
 }
 
-type placed struct {
+type cachedLocations struct {
 	job           string
 	before, after []byte
 }
 
 // of returns what locate makes of a job's examination.
-func (p *lastPlaces) of(ctx context.Context, job string, examination []byte, locate func() ([]byte, error)) ([]byte, error) {
+func (p *locationCache) of(ctx context.Context, job string, examination []byte, locate func() ([]byte, error)) ([]byte, error) {
 	select {
-	case p.turn <- struct{}{}:
-		defer func() { <-p.turn }()
+	case p.lock <- struct{}{}:
+		defer func() { <-p.lock }()
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
@@ -44,22 +44,22 @@ func (p *lastPlaces) of(ctx context.Context, job string, examination []byte, loc
 	}
 	located, err := locate()
 	if err == nil {
-		small := slices.DeleteFunc(p.results, func(r placed) bool { return len(r.before)+len(r.after) > keptPlacesBytes })
-		p.results = append(slices.Delete(small, 0, max(0, len(small)+1-keptPlaces)), placed{job, examination, located})
+		small := slices.DeleteFunc(p.results, func(r cachedLocations) bool { return len(r.before)+len(r.after) > maxCachedLocationBytes })
+		p.results = append(slices.Delete(small, 0, max(0, len(small)+1-maxCachedLocations)), cachedLocations{job, examination, located})
 	}
 	return located, err
 }
 
-// withPlaces adds to an examination that a worker made from shards where its worst predictions are in the
+// withLocations adds to an examination that a worker made from shards where its worst predictions are in the
 // data files. If those cannot be read in time, the predictions keep their numbers in the split.
-func (l *leader) withPlaces(ctx context.Context, j *cluster.Job, examination []byte) []byte {
+func (l *leader) withLocations(ctx context.Context, j *cluster.Job, examination []byte) []byte {
 	var found struct{ Worst []json.RawMessage }
 	if j.Shards == "" || json.Unmarshal(examination, &found) != nil || len(found.Worst) == 0 {
 		return examination
 	}
 	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
-	located, err := l.places.of(ctx, j.Key, examination, func() ([]byte, error) { return l.c.locate(ctx, j, examination) })
+	located, err := l.locations.of(ctx, j.Key, examination, func() ([]byte, error) { return l.c.locate(ctx, j, examination) })
 	if err != nil {
 		l.log.Warn("cannot find the worst predictions in the data files", zap.String("job", j.ID), zap.Error(err))
 		return examination

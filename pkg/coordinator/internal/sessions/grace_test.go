@@ -17,7 +17,7 @@ func TestSettlingFollowsProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := idleTable(replica.New(), time.Now())
 		job := &cluster.Job{Phase: cluster.Running, Members: []cluster.Member{{Worker: "w1"}, {Worker: "w2"}, {Worker: "w3"}, {Worker: "dead"}}}
-		limit := maxSettleFactor * l.WorkerTTL
+		limit := maxGraceFactor * l.WorkerTTL
 		arrives := func(worker string, after time.Duration) (settled bool) {
 			time.Sleep(after)
 			l.sessions[worker] = &session{connected: true, opened: time.Now(), reach: reachability{verdict: &pb.Reachability{}}}
@@ -60,13 +60,13 @@ func TestEndlessCongestionEndsTheWait(t *testing.T) {
 		l := idleTable(replica.New(), time.Now())
 		l.arrive(2 * pacing.Unspread)
 		jobs := []*cluster.Job{{Phase: cluster.Running, Members: []cluster.Member{{Worker: "w1"}}}}
-		for limit := maxSettleFactor * l.WorkerTTL; time.Since(l.since) <= limit; time.Sleep(50 * time.Millisecond) {
+		for limit := maxGraceFactor * l.WorkerTTL; time.Since(l.since) <= limit; time.Sleep(50 * time.Millisecond) {
 			l.arrivals.add(time.Now()) // a worker that loses every session at once
 			if l.settledLocked(time.Now(), jobs); l.Admitting() != (time.Since(l.since) < limit) {
-				t.Fatalf("after %s: %+v", time.Since(l.since), l.settling)
+				t.Fatalf("after %s: %+v", time.Since(l.since), l.grace)
 			}
 		}
-		if !l.settling.settled {
+		if !l.grace.settled {
 			t.Error("the leader still waits")
 		}
 	})
@@ -90,7 +90,7 @@ func TestLeaderWaitsWhileWorkersArrive(t *testing.T) {
 		settled        bool
 	}{
 		{ttl - 1, 0, false}, {ttl, 0, true}, {ttl, ttl - time.Millisecond, false}, {2 * ttl, 2*ttl - time.Millisecond, false},
-		{2 * ttl, 2*ttl - conf.ReconnectGrace, true}, {maxSettleFactor * ttl, maxSettleFactor * ttl, true},
+		{2 * ttl, 2*ttl - conf.ReconnectGrace, true}, {maxGraceFactor * ttl, maxGraceFactor * ttl, true},
 	} {
 		l := idleTable(f, began)
 		l.arrivals.add(began.Add(c.arrived))

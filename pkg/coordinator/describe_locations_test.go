@@ -7,11 +7,11 @@ import (
 )
 
 func TestPlacesOfRecentJobsAreFoundOnce(t *testing.T) {
-	places := lastPlaces{turn: make(chan struct{}, 1)}
+	locations := locationCache{lock: make(chan struct{}, 1)}
 	ask := func(job int, examination string, wantSearch bool) {
 		t.Helper()
 		want, searched := fmt.Sprint(job, examination), false
-		got, err := places.of(t.Context(), fmt.Sprint(job), []byte(examination), func() ([]byte, error) {
+		got, err := locations.of(t.Context(), fmt.Sprint(job), []byte(examination), func() ([]byte, error) {
 			searched = true
 			return []byte(want), nil
 		})
@@ -19,12 +19,12 @@ func TestPlacesOfRecentJobsAreFoundOnce(t *testing.T) {
 			t.Errorf("%.9s: got %.9q, %v; searched: %t", want, got, err, searched)
 		}
 	}
-	for i := range 2 * keptPlaces {
-		ask(i%keptPlaces, "a", i < keptPlaces)
+	for i := range 2 * maxCachedLocations {
+		ask(i%maxCachedLocations, "a", i < maxCachedLocations)
 	}
 	ask(1, "b", true)
 	ask(0, "a", true) // the oldest has made room
-	large := strings.Repeat("c", keptPlacesBytes)
+	large := strings.Repeat("c", maxCachedLocationBytes)
 	ask(0, large, true)
 	ask(0, large, false)
 	ask(0, "d", true)
