@@ -90,7 +90,8 @@ func receiveBackup(stream grpc.ClientStreamingServer[pb.RestoreRequest, pb.Resto
 		if err != nil {
 			return nil, "", err
 		}
-		if packed = append(packed, m.State...); len(packed) > backupfile.MaxBytes {
+		packed = append(packed, m.State...)
+		if len(packed) > backupfile.MaxBytes {
 			return nil, "", status.Errorf(codes.InvalidArgument, "the backup is larger than %d bytes", int64(backupfile.MaxBytes))
 		}
 		if m.FormerCoordinator != "" {

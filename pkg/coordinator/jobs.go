@@ -73,7 +73,8 @@ func (l *leader) occupants() func() string {
 func (l *leader) toJob(j *cluster.Job, occupants func() string) *pb.Job {
 	reason := j.WithOccupants(occupants)
 	job := l.progress.ToJob(j)
-	if job.Reason = reason; l.readOnly && !j.Phase.Ended() {
+	job.Reason = reason
+	if l.readOnly && !j.Phase.Ended() {
 		job.Warnings = append(job.Warnings, l.c.forward.leaderless())
 	}
 	if warning := l.c.files.DataWarning(j); warning != "" {
@@ -141,7 +142,8 @@ func (s *jobs) List(ctx context.Context, r *pb.ListRequest) (*pb.ListResponse, e
 			break
 		}
 		job := l.toJob(j, occupants)
-		if job.SpecYaml = nil; !r.WithoutSpec {
+		job.SpecYaml = nil
+		if !r.WithoutSpec {
 			s.c.addSpec(ctx, job, j)
 		}
 		out.Jobs, last = append(out.Jobs, job), j.Number

@@ -40,7 +40,8 @@ func (c *Coordinator) proposeAsync(op cluster.Op) (answer func() (job string, er
 	if err != nil {
 		return func() (string, error) { return "", err }
 	}
-	if c.proposals.Add(1); c.closing.Load() {
+	c.proposals.Add(1)
+	if c.closing.Load() {
 		c.proposals.Add(-1)
 		return func() (string, error) { return "", fmt.Errorf("%w: %w", replica.ErrNotLeading, raft.ErrRaftShutdown) }
 	}

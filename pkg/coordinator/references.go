@@ -65,7 +65,8 @@ func (c *Coordinator) resolve(ctx context.Context, req any) error {
 
 func (c *Coordinator) awaitID(ctx context.Context, reference string) (id string, err error) {
 	for deadline := time.Now().Add(returnTimeout); ; {
-		if c.fsm.Read(func(s *cluster.State) { id, err = s.Resolve(reference) }); err == nil {
+		c.fsm.Read(func(s *cluster.State) { id, err = s.Resolve(reference) })
+		if err == nil {
 			return id, nil
 		}
 		switch {

@@ -90,7 +90,8 @@ func (s *searches) List(context.Context, *pb.ListSearchesRequest) (*pb.ListSearc
 		if err != nil {
 			return nil, err
 		}
-		if m.Request, m.Trials = nil, nil; m.Best != nil {
+		m.Request, m.Trials = nil, nil
+		if m.Best != nil {
 			m.Best.Results = nil
 		}
 		answer.Searches = append(answer.Searches, m)
@@ -168,7 +169,8 @@ func (l *leader) toWholeSearch(ctx context.Context, h *cluster.Search) (*pb.Sear
 	defer cancel()
 	whole := *h
 	request, err := l.c.files.Text(ctx, h.Request, h.Texts.Request)
-	if whole.Request = request; err != nil && h.Error == "" {
+	whole.Request = request
+	if err != nil && h.Error == "" {
 		whole.Error = err.Error()
 	}
 	return l.toSearch(&whole)

@@ -83,14 +83,16 @@ func (s *jobs) Watch(r *pb.WatchRequest, stream pb.Jobs_WatchServer) error {
 		for ; known < len(job.Rollbacks); known++ {
 			step = min(step, job.Rollbacks[known])
 		}
-		if job.SpecYaml = before.GetSpecYaml(); job.SpecYaml == nil && !r.WithoutSpec {
+		job.SpecYaml = before.GetSpecYaml()
+		if job.SpecYaml == nil && !r.WithoutSpec {
 			s.c.addSpec(stream.Context(), job, state)
 		}
 		points := l.progress.PointsAfter(state, step)
 		if err := sendUpdate(stream, before, job, points); err != nil || state.Phase.Ended() {
 			return err
 		}
-		if before = job; len(points) > 0 {
+		before = job
+		if len(points) > 0 {
 			step = points[len(points)-1].GlobalStep
 		}
 		if err := l.awaitChange(stream.Context(), changed); err != nil {

@@ -78,7 +78,8 @@ func (c *encodeCall) deliver(r *pb.EncodeResponse) {
 	}
 	result <- r.Output
 	delete(c.waiting, r.Id)
-	if c.silence.Stop(); len(c.waiting) > 0 {
+	c.silence.Stop()
+	if len(c.waiting) > 0 {
 		c.silence.Reset(encodeTimeout)
 	}
 }
@@ -99,7 +100,8 @@ func (c *encodeCall) run(ctx context.Context, input []byte) ([]byte, error) {
 	c.mu.Lock()
 	c.lastID++
 	request := &pb.EncodeRequest{Id: c.lastID, Input: input}
-	if c.waiting[c.lastID] = result; len(c.waiting) == 1 {
+	c.waiting[c.lastID] = result
+	if len(c.waiting) == 1 {
 		c.silence.Reset(encodeTimeout)
 	}
 	c.mu.Unlock()

@@ -140,14 +140,16 @@ func (p *Pool) Run(ctx context.Context, setupNumber int, setup, input []byte) ([
 	output, err := call.run(ctx, input)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if w.running--; err == nil {
+	w.running--
+	if err == nil {
 		p.done[w.hello.WorkerId]++
 		if call.keeps(tag) {
 			p.reused++
 		}
 		return output, nil
 	}
-	if p.repeated++; w.call == call && call.ctx.Err() != nil && p.ctx.Err() == nil {
+	p.repeated++
+	if w.call == call && call.ctx.Err() != nil && p.ctx.Err() == nil {
 		p.log.Warn("a worker could not encode data, so the leader does", zap.String("worker", w.hello.WorkerId), zap.Error(err))
 		w.call, w.failed = nil, time.Now()
 	}

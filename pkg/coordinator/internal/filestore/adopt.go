@@ -45,7 +45,8 @@ func (s Models) Adopt(ctx context.Context) {
 			if err == nil {
 				err = s.commitBlob(ctx, stored(j, model, parts))
 			}
-			if retries[j.ID] = retries[j.ID].failed(); err == nil {
+			retries[j.ID] = retries[j.ID].failed()
+			if err == nil {
 				s.log.Info("model adopted", zap.String("job", j.ID))
 			}
 		}
@@ -130,7 +131,8 @@ func (s Models) readModel(ctx context.Context, worker, address string, j *cluste
 		return err
 	}
 	first, err := from.Recv()
-	if late.Stop(); err != nil {
+	late.Stop()
+	if err != nil {
 		return err
 	}
 	rest := blobstore.Receive(func() ([]byte, error) {

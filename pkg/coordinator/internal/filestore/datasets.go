@@ -44,7 +44,8 @@ func (s *Store) AddData(ctx context.Context, r *pb.AddDataRequest) (*pb.AddDataR
 	op := &cluster.AddData{Name: name, Root: r.DataRoot, By: who.Name, Own: who.Role <= secure.Submit}
 	if r.Labels != nil {
 		required, err := labels.Parse(*r.Labels)
-		if op.Labels = &required; err != nil {
+		op.Labels = &required
+		if err != nil {
 			return nil, status.Error(codes.InvalidArgument, err.Error())
 		}
 	}

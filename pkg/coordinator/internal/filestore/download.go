@@ -71,7 +71,8 @@ func (s *storedModels) Download(r *pb.DownloadRequest, stream pb.StoredModels_Do
 	}
 	var f blobstore.File
 	var content io.ReadCloser
-	if keepAlive(stream, func() { f, content, err = s.openStored(stream.Context(), j, r) }); err != nil {
+	keepAlive(stream, func() { f, content, err = s.openStored(stream.Context(), j, r) })
+	if err != nil {
 		return s.conf.Status(err)
 	}
 	defer content.Close()
@@ -213,7 +214,8 @@ func relayFrom(from blobstore.Source, r *pb.DownloadRequest, stream pb.Jobs_Down
 		var m *pb.DownloadResponse
 		idle.Reset(relayTimeout)
 		m, err = download.Recv()
-		if idle.Stop(); err == io.EOF {
+		idle.Stop()
+		if err == io.EOF {
 			return began, nil
 		} else if err == nil {
 			began, err = began || len(m.Data) > 0, stream.Send(m)

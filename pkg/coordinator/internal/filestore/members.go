@@ -55,7 +55,8 @@ func (s *Store) Evacuate(ctx context.Context, leaving string) error {
 			continue
 		}
 		err := s.replicate(ctx, rest, w.request)
-		if done[w.key] = err == nil; err == nil {
+		done[w.key] = err == nil
+		if err == nil {
 			continue
 		}
 		var there error

@@ -165,7 +165,8 @@ func (o *outputs) repair(ctx context.Context, jobs []*cluster.Job, has func(blob
 			retries[b] = last
 		default:
 			if err := o.copies.attempt(ctx, b.SHA256, func(ctx context.Context) error { return o.copy(ctx, of, b) }); err != nil {
-				if retries[b] = last.failed(); last.pause == 0 && ctx.Err() == nil {
+				retries[b] = last.failed()
+				if last.pause == 0 && ctx.Err() == nil {
 					o.log.Warn("cannot copy a checkpoint, model or job file", zap.String("job", id), zap.Error(err))
 				}
 			}

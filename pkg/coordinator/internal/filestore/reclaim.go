@@ -92,12 +92,14 @@ func (s *Store) reclaim(need int64) {
 
 // freeRoomIfEnough is freeRoom, but deletes no trial unless the bytes then fit.
 func (s *Store) freeRoomIfEnough(need int64) (short int64) {
-	if short = need - s.Blobs.Room(); short <= 0 || !s.leads() {
+	short = need - s.Blobs.Room()
+	if short <= 0 || !s.leads() {
 		return short
 	}
 
 	s.outputs.collect()
-	if short = need - s.Blobs.Room(); short > s.losingBytes() {
+	short = need - s.Blobs.Room()
+	if short > s.losingBytes() {
 		return short
 	}
 	return s.freeRoom(need)

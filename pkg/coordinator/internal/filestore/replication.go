@@ -96,7 +96,8 @@ func (s *storage) MakeRoom(_ context.Context, r *pb.CommitRequest) (*pb.CommitRe
 
 // Replicate fetches files from the other coordinators.
 func (s *storage) Replicate(ctx context.Context, r *pb.ReplicateRequest) (_ *pb.ReplicateResponse, err error) {
-	switch ctx = s.copies.counting(ctx); {
+	ctx = s.copies.counting(ctx)
+	switch {
 	case r.RoomBytes > 0:
 		err = s.checkRoom(ctx, r)
 	case r.DataRoot != "":
@@ -184,7 +185,8 @@ func (s *Store) replicate(ctx context.Context, group raftnode.Peers, r *pb.Repli
 		a := <-answers
 		switch status.Code(a.err) {
 		case codes.OK:
-			if copies++; copies > len(group)/2 {
+			copies++
+			if copies > len(group)/2 {
 				return nil
 			}
 			continue
@@ -198,7 +200,8 @@ func (s *Store) replicate(ctx context.Context, group raftnode.Peers, r *pb.Repli
 	if copies == 0 && absent > len(group)/2 {
 		code = codes.DataLoss
 	}
-	if slices.Sort(problems); code == codes.ResourceExhausted { // this node may have had just enough room
+	slices.Sort(problems)
+	if code == codes.ResourceExhausted { // this node may have had just enough room
 		problems[len(problems)-1] += ". " + s.whatToDelete()
 	}
 	what := "stored the files"

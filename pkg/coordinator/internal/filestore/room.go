@@ -224,7 +224,8 @@ func (s *Store) checkRoom(ctx context.Context, r *pb.ReplicateRequest) error {
 
 // freeRoom deletes losing trials until a number of bytes fit into the store, and returns how many still do not.
 func (s *Store) freeRoom(need int64) (short int64) {
-	if short = need - s.Blobs.Room(); short <= 0 || !s.leads() {
+	short = need - s.Blobs.Room()
+	if short <= 0 || !s.leads() {
 		return short
 	}
 	for _, j := range s.state().LosingTrials() {

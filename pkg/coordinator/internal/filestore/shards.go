@@ -64,7 +64,8 @@ func (s *Store) StoreShards(ctx context.Context, op *cluster.Submit) (release fu
 			op.Shards = id
 			return func() { releaseRoom(); releaseShards() }, nil
 		}
-		if releaseShards(); status.Code(err) != codes.ResourceExhausted {
+		releaseShards()
+		if status.Code(err) != codes.ResourceExhausted {
 			return nil, err
 		}
 	}

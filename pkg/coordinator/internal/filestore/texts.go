@@ -103,7 +103,8 @@ func (s *Store) Propose(ctx context.Context, op interface {
 // keepMovingTexts lets the leader store the large texts that an earlier release has left in the state, until ctx ends.
 func (s *Store) keepMovingTexts(ctx context.Context) {
 	for wait := inspectEvery; ctxtime.Sleep(ctx, wait) == nil; {
-		if wait = inspectEvery; !s.leads() {
+		wait = inspectEvery
+		if !s.leads() {
 			continue
 		}
 		if err := s.moveTexts(ctx, s.state(), s.conf.Propose); err != nil && ctx.Err() == nil {
@@ -147,7 +148,8 @@ func (s *Store) moveTexts(ctx context.Context, state *cluster.State, apply func(
 func largeIn(state *cluster.State) (inline map[string][]cluster.TextField, size int64) {
 	inline = map[string][]cluster.TextField{}
 	add := func(id string, fields []cluster.TextField) {
-		if fields = large(fields); len(fields) > 0 {
+		fields = large(fields)
+		if len(fields) > 0 {
 			inline[id], size = fields, size+inlineBytes(fields)
 		}
 	}

@@ -110,7 +110,8 @@ func (d *data) run(ctx context.Context) {
 				continue
 			}
 			last := d.tried[n.root]
-			if last.of = n; !last.done && last.due() {
+			last.of = n
+			if !last.done && last.due() {
 				last = d.copy(ctx, last)
 			}
 			tried[n.root] = last

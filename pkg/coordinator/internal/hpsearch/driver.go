@@ -95,7 +95,8 @@ func (d *Driver) driveSearch(leading, ctx context.Context, id string) {
 		if err != nil || h.Phase.Ended() {
 			return
 		}
-		if h = d.load(ctx, h); h == nil {
+		h = d.load(ctx, h)
+		if h == nil {
 			return
 		}
 		end := &cluster.EndSearch{Search: id}
@@ -123,7 +124,8 @@ func (d *Driver) load(ctx context.Context, h *cluster.Search) *cluster.Search {
 			return whole
 		}
 		d.blocked.Store(h.ID, "the search waits: "+err.Error())
-		if d.Notify(); ctxtime.Sleep(ctx, retryEvery) != nil {
+		d.Notify()
+		if ctxtime.Sleep(ctx, retryEvery) != nil {
 			return nil
 		}
 	}

@@ -28,7 +28,8 @@ type State struct {
 // data is the version that all trials use.
 func baselineOf(r *pb.SubmitSearchRequest, data string) *pb.SubmitRequest {
 	baseline := proto.CloneOf(r.Job)
-	if baseline.RequestId = ""; data != "" {
+	baseline.RequestId = ""
+	if data != "" {
 		baseline.Overrides = append(baseline.Overrides, "data.name="+data)
 	}
 	return baseline
@@ -98,7 +99,8 @@ func Describe(m *pb.Search, h *cluster.Search) error {
 	m.Request.Job = cmp.Or(m.Request.Job, &pb.SubmitRequest{}) // the request may be in the file store
 	m.Request.Job.Overrides = pathscope.RedactAll(m.Request.Job.Overrides)
 	for _, t := range report.All() {
-		if m.Trials = append(m.Trials, objectiveOf(h).Proto(t)); t.Done && t.Number >= 0 {
+		m.Trials = append(m.Trials, objectiveOf(h).Proto(t))
+		if t.Done && t.Number >= 0 {
 			m.Done++
 		}
 	}

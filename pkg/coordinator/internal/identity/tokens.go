@@ -105,7 +105,8 @@ func (s *Service) revokeTokens(held func(cluster.Token) bool) (ids []string, err
 		if expired || !held(t) || slices.Contains(ids, t.ID) {
 			continue
 		}
-		if ids = append(ids, t.ID); !t.Revoked {
+		ids = append(ids, t.ID)
+		if !t.Revoked {
 			t.Revoked = true
 			if err := s.putToken(t); err != nil {
 				return nil, err

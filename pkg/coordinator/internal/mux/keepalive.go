@@ -46,7 +46,8 @@ func (c *ackingConn) Read(b []byte) (int, error) {
 		return n, err
 	}
 	defer c.mu.Unlock()
-	if c.unacked += n; c.unacked >= minAckBytes && !c.wrote.IsZero() && time.Since(c.wrote) >= ackEvery && c.frames.between() {
+	c.unacked += n
+	if c.unacked >= minAckBytes && !c.wrote.IsZero() && time.Since(c.wrote) >= ackEvery && c.frames.between() {
 		_, _ = c.Conn.Write([]byte(ackFrame)) // if it fails, so does the next read
 		c.wrote, c.unacked = time.Now(), 0
 	}

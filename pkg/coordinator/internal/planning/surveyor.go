@@ -89,7 +89,8 @@ func describeWorkers(u cluster.Usable, probe linkProbe) *survey.Cluster {
 		speeds[w.ID] = w.Speed * float64(max(w.Threads, 1))
 	}
 
-	if c.Slow = survey.FindSlow(speeds); c.Slow != nil {
+	c.Slow = survey.FindSlow(speeds)
+	if c.Slow != nil {
 		var threads []int
 		for _, w := range u.Workers {
 			if speeds[w.ID] > speeds[c.Slow[0].ID] {

@@ -108,7 +108,8 @@ func (b *addressBook) refreshLocked(r *raft.Raft) Peers {
 			b.Entries[id] = addressEntry{address, e.Given, address}
 			delete(b.Removed, id+"="+address)
 		}
-		if group[id] = b.Entries[id].Address; id == b.self {
+		group[id] = b.Entries[id].Address
+		if id == b.self {
 			group[id] = b.advertise
 		}
 	}

@@ -15,7 +15,8 @@ import (
 func (n *Node) Alone() (alone bool) {
 	for _, s := range n.GetConfiguration().Configuration().Servers {
 		if s.Suffrage == raft.Voter {
-			if alone = string(s.ID) == n.conf.ID; !alone {
+			alone = string(s.ID) == n.conf.ID
+			if !alone {
 				break
 			}
 		}

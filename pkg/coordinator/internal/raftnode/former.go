@@ -141,7 +141,8 @@ func (d dismissal) key() []byte {
 func (n *Node) checkDismissed() error {
 	for _, d := range []dismissal{{}, {removed: true}} {
 		by, err := n.store.Get(d.key())
-		if d.by = string(by); err != nil || d.by != "" {
+		d.by = string(by)
+		if err != nil || d.by != "" {
 			return cmp.Or(err, n.dismissed(d))
 		}
 	}

@@ -104,7 +104,8 @@ func checkAlone(group []raft.Server, id string, dialer secure.Dialer) error {
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		conn, err := dialer.DialContext(ctx, "tcp", strings.TrimSpace(string(other.Address)))
-		if cancel(); err == nil {
+		cancel()
+		if err == nil {
 			conn.Close()
 			return fmt.Errorf("coordinator %s still answers at %s: stop it first, or use `lockstep cluster` if a quorum works", other.ID, other.Address)
 		}

@@ -81,7 +81,8 @@ func (transport) DecodePeer(peer []byte) raft.ServerAddress {
 func firstBatch(entries []*raft.Log) []*raft.Log {
 	size := 0
 	for i, e := range entries {
-		if size += len(e.Data); size > maxBatch && i > 0 {
+		size += len(e.Data)
+		if size > maxBatch && i > 0 {
 			return entries[:i]
 		}
 	}
@@ -106,7 +107,8 @@ func (c *slidingDeadlineConn) Write(b []byte) (n int, err error) {
 	for {
 		part := b[n:min(n+maxWrite, len(b))]
 		sent, err := c.Conn.Write(part)
-		if n += sent; err != nil || n == len(b) {
+		n += sent
+		if err != nil || n == len(b) {
 			return n, err
 		}
 		if later := time.Now().Add(RPCTimeout); !c.until.IsZero() && later.After(c.until) {

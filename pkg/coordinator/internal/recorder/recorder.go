@@ -90,7 +90,8 @@ func (r *Recorder) Run(ctx context.Context) {
 	defer r.following.Wait()
 	r.following.Go(func() { _, _ = r.Index.List() }) // so that the web UI opens quickly the first time
 	for unpruned := pruneAfter; ctxtime.Sleep(ctx, recordEvery) == nil; {
-		if unpruned += r.beginAll(ctx); unpruned > pruneAfter {
+		unpruned += r.beginAll(ctx)
+		if unpruned > pruneAfter {
 			unpruned = 0
 			r.prune()
 		}

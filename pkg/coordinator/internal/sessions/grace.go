@@ -32,7 +32,8 @@ func (t *Table) settledLocked(now time.Time, jobs []*cluster.Job) bool {
 	if congested && !s.congested && s.settled {
 		*s = arrivalGrace{began: now, lastReturn: now}
 	}
-	if s.congested = congested; s.settled {
+	s.congested = congested
+	if s.settled {
 		return true
 	}
 	missing, returned := t.countMembersLocked(jobs, s.began)

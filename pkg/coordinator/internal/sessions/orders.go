@@ -173,7 +173,8 @@ func (d *Dispatcher) orderLocked(s *session, want workerRole, jobs map[string]*c
 	if a == nil {
 		return
 	}
-	if s.assigned[j.Key] = j.Generation; want.invited {
+	s.assigned[j.Key] = j.Generation
+	if want.invited {
 		s.invited, a.Invited, a.Restore, a.Newcomers = j.Key, true, false, d.newcomersLocked(j, s.hello.WorkerId)
 	} else {
 		s.invited, s.ready = "", ""

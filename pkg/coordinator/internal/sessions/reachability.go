@@ -69,7 +69,8 @@ func (srv *Server) watchReachability(s *session) {
 			return
 		}
 		problem := srv.AddressProblem(s.ctx, s.hello)
-		if release(); s.ctx.Err() != nil {
+		release()
+		if s.ctx.Err() != nil {
 			return
 		}
 		srv.setVerdict(s, problem)
@@ -77,8 +78,11 @@ func (srv *Server) watchReachability(s *session) {
 		recheckRequests := s.reach.recheckRequests
 		if problem != "" {
 			again, recheckRequests = time.After(pause), nil
-		} else if pause = minRecheck / 2; ctxtime.Sleep(s.ctx, minRecheck) != nil {
-			return
+		} else {
+			pause = minRecheck / 2
+			if ctxtime.Sleep(s.ctx, minRecheck) != nil {
+				return
+			}
 		}
 		select {
 		case <-again:

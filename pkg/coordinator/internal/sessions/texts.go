@@ -37,7 +37,8 @@ func (t *assignedTexts) update(ctx context.Context, roles map[string]workerRole,
 		if p.job.Texts == (cluster.Texts{}) || needed[key] != nil {
 			continue
 		}
-		if needed[key] = t.byKey[key]; needed[key] == nil {
+		needed[key] = t.byKey[key]
+		if needed[key] == nil {
 			ctx, cancel := context.WithCancel(ctx)
 			into := &textLoad{cancel: cancel}
 			needed[key] = into
@@ -56,7 +57,8 @@ func (t *assignedTexts) update(ctx context.Context, roles map[string]workerRole,
 func (t *assignedTexts) assignment(j *cluster.Job) *pb.Assignment {
 	whole := j
 	if load := t.byKey[j.Key]; load != nil {
-		if whole = load.job.Load(); whole == nil {
+		whole = load.job.Load()
+		if whole == nil {
 			return nil
 		}
 	}

@@ -32,7 +32,8 @@ type arrivals struct {
 
 func (a *arrivals) add(now time.Time) {
 	copy(a.last[1:], a.last[:])
-	if a.last[0] = now; now.Sub(a.last[len(a.last)-1]) < time.Second {
+	a.last[0] = now
+	if now.Sub(a.last[len(a.last)-1]) < time.Second {
 		a.lastBurst = now
 	}
 }

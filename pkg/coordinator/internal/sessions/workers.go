@@ -32,7 +32,8 @@ func (t *Table) List() []*pb.Worker {
 			Isa: s.hello.Isa, Threads: s.hello.Threads, Version: s.hello.Version, LastSeen: convert.ToTime(s.seen), MemoryLimitBytes: s.hello.MemoryBytes, CertificateEnds: s.certificateEnds,
 			Unreachable: s.reach.verdict.GetProblem(), Labels: labels.List(s.hello.Labels),
 		}
-		if all[id] = w; w.Alive {
+		all[id] = w
+		if w.Alive {
 			w.Load = s.load
 		} else {
 			w.Revoked = !state.RevokedAt(id).IsZero()
@@ -55,7 +56,8 @@ func (t *Table) List() []*pb.Worker {
 func addWork(all map[string]*pb.Worker, j *cluster.Job) {
 	needs := func(id, job string, lanes []int32) {
 		if w := all[id]; w != nil {
-			if w.Draining = w.Drained && w.Alive; job != "" {
+			w.Draining = w.Drained && w.Alive
+			if job != "" {
 				w.JobId, w.Lanes = job, lanes
 			}
 		}

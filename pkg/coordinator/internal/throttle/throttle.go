@@ -72,7 +72,8 @@ func (t *Throttle) wait(ctx context.Context, late <-chan time.Time) (err error) 
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.waiting--; errors.Is(err, ErrBusy) {
+	t.waiting--
+	if errors.Is(err, ErrBusy) {
 		t.refused = time.Now()
 	}
 	return err
