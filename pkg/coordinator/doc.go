@@ -12,9 +12,35 @@
 // # One port
 //
 // gRPC, Raft and the web UI share one port (internal/mux). So a node has a single address, and the
-// leader's Raft address is also the one for users. Raft's storage, transport and membership are in
-// internal/raftnode; the id of the cluster, tokens and certificates in internal/identity. Uploads, datasets,
-// checkpoints and models belong to internal/filestore, searches to internal/hpsearch, and the clients of jobs to internal/calls.
+// leader's Raft address is also the one for users.
+//
+// # The parts
+//
+// This package has the gRPC server, the handlers of most RPCs, and the leader's scheduling loop (leader.go). Every job with state
+// of its own is a package below internal. Such a package declares the few things that it needs, usually in a Config, and has no
+// access to the rest of the coordinator.
+//
+// These parts last as long as the node, and are created by open in coordinator.go:
+//
+//	raftnode     Raft's storage, transport and membership
+//	replica      this node's copy of the replicated state
+//	identity     the cluster's id, tokens, certificates and revocations
+//	filestore    uploads, datasets, checkpoints and models
+//	jobcheck     the check of a submitted job and its data, with the help of idle workers (package encoders)
+//	submissions  the stages from a user's request to a queued job
+//	recorder     the measurements of all jobs, on this node's disk
+//	webbackend   what visitors do on the web UI
+//	watchdog     the alarm for a blocked loop
+//
+// These last for one leadership, and are created by newLeader in leader.go:
+//
+//	sessions     the connections to the workers, their reports and their orders
+//	live         the progress of running jobs that is not committed yet
+//	planning     surveys of the workers, and probes of their network
+//	calls        the clients that wait for their jobs, feed them, or have callbacks
+//	hpsearch     hyperparameter searches
+//
+// All of them may use auth, which identifies the caller of an RPC, and convert, which translates between the state and messages.
 //
 // # The path of a request
 //

@@ -14,7 +14,7 @@ import (
 // checkLoops is called every second while the disk works.
 func (c *Coordinator) checkLoops() error { return c.watchdog.Check(time.Now(), c.fsm.Changed()) }
 
-// stalled returns watchdog.ErrStalled while a loop stands still. That loop may hold the leader's lock.
+// stalled returns watchdog.ErrStalled while a loop stands still. That loop may hold the lock of the sessions or of the jobs' progress.
 func (c *Coordinator) stalled() error {
 	if err := c.raft.Disk().Err(); errors.Is(err, watchdog.ErrStalled) {
 		return err

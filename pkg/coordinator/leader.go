@@ -27,8 +27,8 @@ const (
 	countEvery = time.Minute
 )
 
-// leader holds what a node has only while it leads: the workers' sessions, and the
-// live progress of jobs, which is not replicated.
+// leader holds what a node has only while it leads. It connects the parts that last for one leadership, such as the workers'
+// sessions, and runs the scheduling loop.
 type leader struct {
 	c       *Coordinator
 	log     *zap.Logger
@@ -180,7 +180,7 @@ func (l *leader) wake() {
 	}
 }
 
-// loop calls turn regularly, and whenever something changed, until the leadership ends.
+// loop calls reconcile regularly, and whenever something has changed, until the leadership ends.
 func (l *leader) loop() {
 	tick := time.NewTicker(planEvery)
 	defer tick.Stop()
