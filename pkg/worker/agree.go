@@ -19,10 +19,9 @@ import (
 // and the number of recent steps for which the rank has metrics.
 const agreeWords = 6
 
-// releaseVote lets the ranks detect a worker of release 0.8. Every worker of release 0.9 or later adds releaseVote to
-// the last of each rank's agreeWords. The constant exceeds reporterPoints, the largest regular value of that word, so
-// the sum reveals how many workers voted. Release 0.8 only compares these words with each other, so the votes do not
-// affect it.
+// releaseVote is added by every worker to the last of each rank's agreeWords. This release does not count these votes,
+// but release 0.10 does, and would mistake a worker that does not vote for one of release 0.8. The constant exceeds
+// reporterPoints, the largest regular value of that word.
 const releaseVote = 1 << 16
 
 // stagesVote lets the ranks detect whether all of them can all-gather Muon's updates in stages. Every worker of release
@@ -108,9 +107,8 @@ func (g *generation) furthest(ctx context.Context) (best position, holders, behi
 	if err := g.ring.SumInt32(ctx, words); err != nil {
 		return best, nil, nil, broken(g.members, fmt.Errorf("agree on the position: %w", err))
 	}
-	g.withRelease08 = int(words[5]/releaseVote) != len(g.members)
 	g.stages = int((*own-measured)%releaseVote) == len(g.members)
-	if !g.withRelease08 && g.allowStripes != nil {
+	if g.allowStripes != nil {
 		g.allowStripes()
 	}
 

@@ -20,7 +20,7 @@ const remainingRecords = "lockstep.remaining_records"
 // it checks every step of the round that just finished.
 func (g *generation) callbackDue() bool {
 	wanted, r := g.assignment.StepCallbacks, g.replica
-	if wanted == nil || g.withRelease08 || r.at.Step == 0 || r.refitSteps() > 0 {
+	if wanted == nil || r.at.Step == 0 || r.refitSteps() > 0 {
 		return false
 	}
 

@@ -46,11 +46,7 @@ func (g *generation) compareReplicas(ctx context.Context) error {
 	}
 	defer g.times.Enter(g.times.Enter(timeline.Checkpoint))
 
-	hash := g.replica.digest
-	if g.withRelease08 {
-		hash = g.replica.serialDigest
-	}
-	digest, err := hash()
+	digest, err := g.replica.digest()
 	if err != nil {
 		return err
 	}

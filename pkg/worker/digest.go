@@ -63,25 +63,6 @@ func hashChunk(v []float32) uint64 {
 	return mixFloats(mix(mix(mix(mix(0, a), b), c), d), v)
 }
 
-// serialDigest hashes the training state the way release 0.8 does. It is used if any worker in the ring runs that
-// release. The algorithm is sequential, so it cannot use several threads.
-func (r *replica) serialDigest() (uint64, error) {
-	h, err := r.recordDigest()
-	if err != nil {
-		return 0, err
-	}
-
-	for _, v := range r.learner.Checkpoint() {
-		if r.progress != nil {
-			r.progress()
-		}
-		h = mix(h, uint64(len(v.F32)))
-		h = mixFloats(h, v.F32)
-		h = mixIntegers(h, v.I32)
-	}
-	return h, nil
-}
-
 // recordDigest hashes everything in the training state except the tensors.
 func (r *replica) recordDigest() (uint64, error) {
 	text, err := r.describe()

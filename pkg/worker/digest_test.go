@@ -50,66 +50,37 @@ func TestDigestOfManyChunks(t *testing.T) {
 	}
 }
 
-// digestOf08 hashes a replica as release 0.8 does.
-func digestOf08(r *replica) uint64 {
-	h, _ := r.recordDigest()
-	for _, v := range r.learner.Checkpoint() {
-		h = mix(h, uint64(len(v.F32)))
-		for _, f := range v.F32 {
-			if math.IsNaN(float64(f)) {
-				h = mix(h, math.MaxUint32)
-			} else {
-				h = mix(h, uint64(math.Float32bits(f)))
-			}
-		}
-		for _, i := range v.I32 {
-			h = mix(h, uint64(uint32(i)))
-		}
-	}
-	return h
-}
-
-// Each rank in turn, or none, plays a worker of release 0.8 that has measured the most steps.
-func TestDigestInMixedRing(t *testing.T) {
+// Ranks with different numbers of threads compute the same digest, and enable all features of this release.
+func TestDigestInRing(t *testing.T) {
 	members := []*pb.Member{{WorkerId: "w0"}, {WorkerId: "w1"}, {WorkerId: "w2"}}
-	for old := -1; old < len(members); old++ {
-		shared := &simRing{broken: make(chan struct{}), members: []string{"w0", "w1", "w2"}}
-		var ranks sync.WaitGroup
-		for rank := range members {
-			process, _ := (&simWorker{}).newProcess()
-			r, _ := rampReplica(3 * digestChunk)
-			r.threads = rank + 1
-			g := &generation{rank: rank, members: members, ring: &simSeat{shared, rank, process}, replica: r, task: &task{}, reporter: &reporter{}, times: timeline.New()}
-			check := func(err error) {
-				if err != nil {
-					t.Errorf("rank %d with old rank %d: %v", rank, old, err)
-				}
+	shared := &simRing{broken: make(chan struct{}), members: []string{"w0", "w1", "w2"}}
+	var ranks sync.WaitGroup
+	for rank := range members {
+		process, _ := (&simWorker{}).newProcess()
+		r, _ := rampReplica(3 * digestChunk)
+		r.threads = rank + 1
+		g := &generation{rank: rank, members: members, ring: &simSeat{shared, rank, process}, replica: r, task: &task{}, reporter: &reporter{}, times: timeline.New()}
+		check := func(err error) {
+			if err != nil {
+				t.Errorf("rank %d: %v", rank, err)
 			}
-
-			ranks.Go(func() {
-				if rank == old {
-					words := make([]int32, 6*len(members))
-					words[6*rank], words[6*rank+5] = 1, reporterPoints
-					check(g.ring.SumInt32(t.Context(), words))
-					check(g.compare(t.Context(), digestOf08(r)))
-					return
-				}
-
-				striped := false
-				g.allowStripes = func() { striped = true }
-				_, _, _, err := g.furthest(t.Context())
-				check(err)
-				check(g.compareReplicas(t.Context()))
-				if g.withRelease08 != (old >= 0) || striped != (old < 0) || g.stages != (old < 0) || g.reportsProgress != (old < 0 && rank == 0) {
-					t.Errorf("rank %d with old rank %d: serial digests %t, stripes %t, speaks %t", rank, old, g.withRelease08, striped, g.reportsProgress)
-				}
-			})
 		}
-		ranks.Wait()
+
+		ranks.Go(func() {
+			striped := false
+			g.allowStripes = func() { striped = true }
+			_, _, _, err := g.furthest(t.Context())
+			check(err)
+			check(g.compareReplicas(t.Context()))
+			if !striped || !g.stages || g.reportsProgress != (rank == 0) {
+				t.Errorf("rank %d: stripes %t, stages %t, reports progress %t", rank, striped, g.stages, g.reportsProgress)
+			}
+		})
 	}
+	ranks.Wait()
 }
 
-// Each rank in turn plays a worker of release 0.9. It keeps the others from using stages, and does not take them for release 0.8.
+// Each rank in turn plays a worker of release 0.9. It keeps the others from using stages, and must get their votes.
 func TestNoStagesWithRelease09(t *testing.T) {
 	members := []*pb.Member{{WorkerId: "w0"}, {WorkerId: "w1"}, {WorkerId: "w2"}}
 	for old := range members {
@@ -121,8 +92,8 @@ func TestNoStagesWithRelease09(t *testing.T) {
 			g := &generation{rank: rank, members: members, ring: &simSeat{shared, rank, process}, replica: r, task: &task{}, reporter: &reporter{}}
 			ranks.Go(func() {
 				if rank != old {
-					if _, _, _, err := g.furthest(t.Context()); err != nil || g.stages || g.withRelease08 {
-						t.Errorf("rank %d with old rank %d: stages %t, release 0.8 %t: %v", rank, old, g.stages, g.withRelease08, err)
+					if _, _, _, err := g.furthest(t.Context()); err != nil || g.stages {
+						t.Errorf("rank %d with old rank %d: stages %t: %v", rank, old, g.stages, err)
 					}
 					return
 				}

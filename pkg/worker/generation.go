@@ -49,9 +49,6 @@ type generation struct {
 	assignment *pb.Assignment
 	// reportsProgress is true on the one rank that reports the job's progress to the coordinator and uploads the model.
 	reportsProgress bool
-	// withRelease08 is true if any worker in the ring runs release 0.8. That release supports neither the parallel
-	// state digest (replica.digest) nor the striped all-reduce of quantized gradients.
-	withRelease08 bool
 	// stages is true if all workers in the ring can all-gather Muon's updates in stages, overlapped with their
 	// computation.
 	stages bool

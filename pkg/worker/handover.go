@@ -47,11 +47,11 @@ func (g *generation) optimizerStore() func(context.Context) error {
 }
 
 // handOver lets the client download the optimizer state directly from rank 0 at the end of the job. This is the
-// fallback if the client, a coordinator or a worker runs release 0.8, which cannot use an optimizer state stored on the
-// coordinators. Supervised jobs do not need it, because they offer the state after every epoch. If the client does not
-// respond, the job finishes anyway.
+// fallback if the client runs release 0.8, which cannot use an optimizer state stored on the coordinators. Supervised
+// jobs do not need it, because they offer the state after every epoch. If the client does not respond, the job finishes
+// anyway.
 func (g *generation) handOver(softStop context.Context) error {
-	if g.assignment.StoreOptimizer && !g.withRelease08 {
+	if g.assignment.StoreOptimizer {
 		return nil
 	}
 

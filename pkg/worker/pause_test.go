@@ -133,7 +133,6 @@ func BenchmarkPause(b *testing.B) {
 		return nil
 	}
 
-	run("digest of 0.8", machine.CPUTime, hashing(r.serialDigest))
 	run("digest", machine.CPUTime, hashing(r.digest))
 	run("digest, serial part", machine.CPUTime, hashing(func() (uint64, error) { return r.digestWith(func([]float32) uint64 { return 0 }) }))
 	run("copy", machine.CPUTime, copying)
