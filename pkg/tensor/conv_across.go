@@ -58,7 +58,8 @@ func (w *worker) acrossLines(p *product, at int, b *band) {
 	w.acrossStrips(p, at, b, span{line: line + 2*pairs, from: own, to: g.outW, lines: b.lines % 2, step: 1}, 1)
 }
 
-// strips splits an output row of width pixels into n tiles of about equal size, each with at most most pixels.
+// strips splits an output row of width pixels into n tiles of about equal size. most is the maximum number of pixels in
+// a tile.
 //
 // Sometimes a pair of rows needs one tile fewer if the end of the first row and the start of the second share a tile.
 // In that case, shared is the number of pixels that each row contributes to that tile. Otherwise shared is 0.

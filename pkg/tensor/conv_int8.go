@@ -37,8 +37,8 @@ func (e *Engine) ConvForwardInt8(y, x []float32, w *Int8Matrix, bias []float32, 
 // ConvBackwardInputInt8 computes the input gradient dx of ConvForwardInt8.
 //
 // It computes the gradient of each input patch with GemmInt8. Each element of dx is then the sum of the patch gradients
-// that cover it, added from +0 in ascending order of the pixels of dy. If each patch is exactly one pixel, as in a 1 x
-// 1 convolution with stride 1, the patch gradients are stored directly.
+// that cover it, added from +0 in ascending order of the pixels of dy. In a 1 x 1 convolution with stride 1 and no
+// padding, the patches are the pixels of x, so their gradients are stored directly.
 func (e *Engine) ConvBackwardInputInt8(dx, dy []float32, w *Int8Matrix, c Conv) {
 	const op = "ConvBackwardInputInt8"
 	c = c.full()

@@ -60,7 +60,7 @@ func (p *convPlan) rowsOfTaps(k *kernels) *tapRows {
 	if flat := p.x.flattened(k, p.c.InC/p.c.Groups); flat != nil && t.outH > 1 {
 		t.grid = *flat
 	}
-	var lines, of []int // For each tap, of records which copy it reads, and lines records its first row in that copy.
+	var lines, of []int // Tap i reads the copy with index of[i], starting at row lines[i] of that copy.
 	for _, at := range t.offsets {
 		if t.outRowStep == t.outW || t.outH == 1 {
 			t.rows = append(t.rows, 4*int64(at))

@@ -1,7 +1,8 @@
 package tensor
 
-// pixelwise reports whether the convolution can run as a single matrix product over the whole batch, with one row per
-// pixel. That requires a 1 x 1 convolution with stride 1 whose input and output are both channels-last.
+// pixelwise reports whether the convolution runs as a single matrix product over the whole batch, with one row per
+// pixel. That requires an unpadded, ungrouped 1 x 1 convolution with stride 1, whose input and output are both
+// channels-last. Convolutions whose weight gradient uses the narrow kernel are excluded.
 func (c *Conv) pixelwise() bool {
 	return c.XLast && c.YLast && c.pointwise() && c.StrideH == 1 && c.StrideW == 1 && !c.narrow()
 }

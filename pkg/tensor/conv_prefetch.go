@@ -16,9 +16,9 @@ type prefetcher struct {
 	done, all int // done counts the results of the current image that have been computed, out of a total of all.
 }
 
-// next returns a prefetcher for the given group of image n+1 in x, which has size elements. all is the number of
-// results that will be computed for image n. The prefetcher is empty if n is the last image, or if each thread has only
-// one image.
+// next returns a prefetcher for the given channel group of image n+1 in x. size is the number of elements in that
+// group, and all is the number of results that will be computed for image n. The prefetcher is empty if n is the last
+// image, or if each thread has at most one image.
 func (j *convJob) next(x []float32, n, group, size, all int) prefetcher {
 	if n+1 == j.n || j.imageCuts == j.n {
 		return prefetcher{}

@@ -198,8 +198,9 @@ func (w *worker) copyPlanes(g *grid, x []float32, channels int) {
 	}
 }
 
-// copyLines copies lines rows of n floats each from src to dst. The kernels write up to 7 zeros past the end of each
-// row. It therefore copies the last columns first, so that these zeros cannot overwrite a row that is already complete.
+// copyLines copies the given number of rows, each of n floats, from src to dst. The kernels write up to 7 zeros past
+// the end of each row. The last columns are therefore copied first, so that these zeros cannot overwrite finished data
+// in the next row.
 func (w *worker) copyLines(dst []float32, dstStep int, src []float32, srcStep, n, lines int) {
 	for at := (n - 1) / 32 * 32; at >= 0; at -= 32 {
 		wide := min(32, n-at)

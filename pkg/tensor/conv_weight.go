@@ -90,9 +90,9 @@ func (j *weightJob) fewBlocks(threads int) bool {
 	return c.Groups*pieceCount(c.InC/c.Groups, blockSide)*pieceCount(c.OutC/c.Groups, blockSide) < threads
 }
 
-// cut splits the weight gradient into blocks of input and output channels. It makes at least least blocks if there are
-// enough channels. Each block copies x for its input channels and dy for its output channels, so roughly square blocks
-// copy the least.
+// cut splits the weight gradient into blocks of input and output channels. least is the minimum number of blocks, which
+// is reached only if there are enough channels. Each block copies x for its input channels and dy for its output
+// channels, so roughly square blocks need the fewest copies.
 func (j *weightJob) cut(k *kernels, least int) {
 	c := &j.plan.c
 	ic, oc := c.InC/c.Groups, c.OutC/c.Groups

@@ -88,6 +88,7 @@
 //
 // # Mixed products
 //
+// In this package, a mixed or mixed-precision product is one that is computed in int8 from float32 operands.
 // GemmMixed and GemmLanesMixed take float32 operands and quantize both, with one scale for each row of A and
 // each column of B. Their int32 sums run over the whole of k, so the inner loop only multiplies and adds:
 //

@@ -14,7 +14,8 @@ func fail(op, format string, args ...any) {
 	panic("tensor: " + op + ": " + fmt.Sprintf(format, args...))
 }
 
-// need panics if the argument called name has got elements but the shapes require more, namely want.
+// need panics if a slice argument is too short. name identifies the argument, got is its length, and want is the length
+// that the shapes require.
 func need(op, name string, got, want int) {
 	if got < want {
 		fail(op, "%s has %d elements, needs %d", name, got, want)

@@ -12,8 +12,8 @@ package tensor
 
 const maxRounds = 4
 
-// roundsOf returns the number of load-balancing rounds for work that can be split into at most pieces pieces. Each
-// round gets half of the remaining work, and the result is small enough that no round is empty.
+// roundsOf returns the number of load-balancing rounds for work that can be split into no more than the given number of
+// pieces. Each round gets half of the remaining work, and the result is small enough that no round is empty.
 func (e *Engine) roundsOf(pieces int) int {
 	n := 1
 	for e.threads > 1 && n < maxRounds && pieces>>n > 0 {

@@ -80,8 +80,8 @@ func (p *pool) run(j job, n int) {
 	p.job = nil
 }
 
-// partsOf returns the number of parts into which to split work of the given size. There are at most most parts, and
-// none is smaller than least unless there is only one.
+// partsOf returns the number of parts into which to split work of the given size. least is the minimum size of a part,
+// and most is the maximum number of parts. The result is at least 1.
 func partsOf(size, least, most int) int {
 	if size < 2*least { // Skip the division for small work, because it takes as long as a small operation.
 		return 1

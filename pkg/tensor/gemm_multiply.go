@@ -98,12 +98,12 @@ func (w *worker) aheadEvenly(s []float32, from, rows int) {
 // tileSteps is the number of steps of k that a matrix product kernel computes between two prefetches.
 const tileSteps = 4
 
-// group is a run of row panels of A that have the same height. It starts at row first of a block, and has panels panels
-// of rows rows each.
+// group is a run of row panels of A that have the same height. first is its first row within a block, rows is the
+// height of each panel, and panels is their number.
 type group struct{ first, rows, panels int }
 
-// groups splits the given number of rows into panels of at most most rows, as evenly as possible. The panels of the
-// second group have one row fewer than those of the first.
+// groups splits the given number of rows into panels, as evenly as possible. most is the maximum height of a panel. The
+// panels of the second group have one row fewer than those of the first.
 func groups(rows, most int) [2]group {
 	high, few := heights(rows, most)
 	return [2]group{{0, high, few}, {few * high, high - 1, blocksOf(rows, most) - few}}
@@ -129,8 +129,8 @@ func (k *kernels) blocksOfRows(rows, high int) int {
 	return blocksOf(blocksOf(rows, k.rows), max(high/k.rows, 1))
 }
 
-// heights splits the given number of rows into panels of at most most rows, as evenly as possible. It returns the
-// height of the taller panels and their number. All other panels have one row fewer.
+// heights splits the given number of rows into panels, as evenly as possible. most is the maximum height of a panel. It
+// returns the height of the taller panels and their number. All other panels have one row fewer.
 func heights(rows, most int) (high, few int) {
 	if rows <= most {
 		return rows, 1

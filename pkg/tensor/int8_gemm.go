@@ -223,8 +223,8 @@ func (p *int8Product) multiplyRows(w *worker, i, k, rows int) {
 	}
 }
 
-// selectForGrouped reports whether the first selected weight tile is small enough for the grouped kernel, which sums in
-// int16. It shortens the selection so that the answer is the same for all selected tiles.
+// selectForGrouped reports whether the values in the first selected weight tile are small enough for the grouped
+// kernel, which sums in int16. It shortens the selection so that the answer is the same for all selected tiles.
 func (s *int8Scratch) selectForGrouped(f *int8Form) (suits bool) {
 	for i := range s.tile.blocks {
 		s.rows.dst, s.rows.src = unsafe.Pointer(&s.excess), unsafe.Add(s.tile.b, i*int8TileSize)

@@ -37,9 +37,9 @@ const (
 	groupWords   = 8
 )
 
-// boundNorm returns the magnitude that is quantized to 127. That is normally top. It is larger if a group with the sum
-// of squares squares would otherwise have a quantized norm above norm. The bound holds even if squares has overflowed
-// or underflowed.
+// boundNorm returns the magnitude that is quantized to 127. That is normally top. It is raised if necessary, so that
+// the Euclidean norm of a quantized group does not exceed the limit norm. squares is the group's sum of squares before
+// quantization. The bound holds even if that sum has overflowed or underflowed.
 func boundNorm(top, squares, norm float32) float32 {
 	return max(top, min(sqrt32(squares+0x1p-126)*(127/norm), 3*top))
 }

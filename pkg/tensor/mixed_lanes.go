@@ -66,7 +66,8 @@ func (e *Engine) addShortLanes(dst *Grad, a, b []float32, m, n int, rows []int, 
 }
 
 // mixedTokens is the job that quantizes the operands a (tokens, m) and b (tokens, n) of a mixed-precision weight
-// gradient, with one scale per column and term. Each parallel part covers one block of columns of one term.
+// gradient. A token is one row of both operands. Each term has its own scale for each column. Each parallel part covers
+// one block of columns of one term.
 type mixedTokens struct {
 	a, b     []float32
 	m, n     int

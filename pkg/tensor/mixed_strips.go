@@ -68,7 +68,8 @@ func (w *worker) quarters(row []float32) *vector {
 // rowBounds.
 func (w *worker) stripBounds(strip []float32, n int) (tops, squares []float32) {
 	s, half := &w.mixed, len(strip)/2
-	// size is the number of elements in a block of rows that has one row from each group of a half.
+	// Each half of the strip consists of 2*groupWords blocks of rows. A block has one row from each quantization group
+	// of that half, and size elements in total.
 	size := half / (2 * groupWords)
 	s.squares = grow(s.squares, 4*size)
 	clear(s.squares)

@@ -22,8 +22,7 @@ func (e *Engine) TransposeStrided(dst, x Strided, rows, cols int) {
 	e.copyRows(copyJob{dst: dst, x: x, rows: cols, n: rows, transposed: true})
 }
 
-// copyJob copies or transposes the matrix x into dst, which has rows rows of n elements. Threads divide the rows of
-// dst.
+// copyJob copies or transposes the matrix x into dst, whose shape is (rows, n). Threads divide the rows of dst.
 type copyJob struct {
 	dst, x         Strided
 	rows, n, parts int

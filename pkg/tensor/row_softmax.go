@@ -45,8 +45,8 @@ func (j *rowJob) part(w *worker, i int) {
 	}
 }
 
-// visible returns the kernel arguments for the unmasked elements of up to rows rows, starting at row r. It sets the
-// elements of dst that the causal or prefix mask hides to 0.
+// visible returns the kernel arguments for the unmasked elements of a tile that starts at row r. The tile has at most
+// the given number of rows. visible also sets the elements of dst that the causal or prefix mask hides to 0.
 func (j *rowJob) visible(w *worker, r, rows int) *vectorTile {
 	t := w.resetTile(rows, j.cols, j.cols)
 	t.p, t.pStep = start(j.row(j.dst, r)), t.xStep

@@ -41,8 +41,9 @@ type Fitted struct {
 	// Words is the number of int32 values that the layer reports for every lane in a training step, through
 	// [Pass.Words]. All workers receive them. A layer that sets Words must implement [Committer].
 	Words int
-	// shared and summed size the all-reduces inside the layer. The workers first try to add up summed numbers in fixed
-	// point (Pass.fixedSums). If that fails, they gather shared words from every lane (Pass.sharedWords).
+	// These fields size the all-reduces inside the layer. summed is the count of values that the workers first try to
+	// add up in fixed point (see Pass.fixedSums). If that fails, the workers gather int32 words from every lane, and
+	// shared is the number of words per lane (see Pass.sharedWords).
 	shared, summed int
 	// pooled is the number of global batch statistics that the layer computes from its all-reduces and keeps for
 	// Commit. They are identical on all workers.

@@ -156,8 +156,8 @@ func (m mask) pack(p *Pass, inner, x []float32, back bool) {
 }
 
 // stateHolder restores the padding in the output of a recurrent layer, by holding the most recent state at each padded
-// position. Of the width features of a position, the first forward features belong to the forward direction and the
-// rest to the reverse direction.
+// position. width is the number of features per position. forward is the number of leading features that belong to the
+// forward direction, and the remaining features belong to the reverse direction.
 type stateHolder struct {
 	mask
 	width, forward int

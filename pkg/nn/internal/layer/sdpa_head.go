@@ -196,8 +196,8 @@ func (h *sdpaHead) hide(scores []float32, first, query int) {
 	}
 }
 
-// queryBlock is a block of m consecutive queries of one query head, starting at position from. The block attends to
-// seen keys, starting at position sdpaHead.base + key.
+// queryBlock is a block of m consecutive queries of one query head, starting at position from. seen is the number of
+// consecutive keys that the block attends to. The first of these keys is at position sdpaHead.base + key.
 type queryBlock struct{ head, from, m, key, seen int }
 
 // blocks returns the total number of query blocks in the query heads that share this key/value head.

@@ -42,7 +42,8 @@ func (s *sdpaSplit) choose(b *sdpaBatch, longest int) bool {
 	switch {
 	case b.p.v.Cache != nil, b.biased && b.dx[biasInput] != nil, b.masks > 0 && b.dx[b.maskInput()] != nil:
 		return false // Different query blocks would write to the same memory, so they cannot run in parallel.
-	// The last batch of heads would leave threads idle, so split the heads into smaller tasks.
+	// In this forward pass, the heads do not divide evenly among the threads, so some threads would be idle at the end.
+	// Split the heads into smaller tasks.
 	case b.dy == nil && heads < 4*threads && heads%threads != 0:
 		s.cuts = (2*threads + heads - 1) / heads
 	}

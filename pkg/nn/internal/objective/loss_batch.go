@@ -20,11 +20,11 @@ import (
 //	loss     (1)    = whole(features)        on every worker
 //
 // Between the stages, the workers gather the features of all records in one all-reduce, in lane order. Every worker
-// then differentiates whole and keeps the gradient rows of its own records. No sum therefore depends on which worker
-// computes which lane.
+// then differentiates the second stage and keeps the gradient rows of its own records. No sum therefore depends on
+// which worker computes which lane.
 //
-// Compiled programs have fixed shapes, so there is one whole program for each batch size B. Alternatively, a program
-// may read only the sum of the feature rows, and then works for any B.
+// Compiled programs have fixed shapes, so the second stage has a separate program for each batch size B. Alternatively,
+// a program may read only the sum of the feature rows, and then works for any B.
 //
 // The optimizer averages over the records. To compensate, every record reports the loss of the entire batch, and its
 // gradient is multiplied by B.

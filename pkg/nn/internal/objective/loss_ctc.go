@@ -86,7 +86,8 @@ func (l CTC) Compute(p *LossPass) {
 			p.Loss[r] = float32(loss)
 			continue
 		}
-		// The sequence has too few positions for the labels, so the record is ignored.
+		// The labels have no valid alignment, because the sequence is too short for them, or the loss is NaN. Ignore
+		// the record.
 		p.Loss[r], p.Weight[r], p.Counts[r] = 0, 0, 0
 		clear(c.dx)
 	}

@@ -110,7 +110,8 @@ func (f Factors) Reduce(factors, roots []float32) {
 	}
 }
 
-// Expand reconstructs the approximate matrix roots from its row and column factors.
+// Expand sets roots to the rank-1 approximation that the row and column factors describe. Its elements are square roots
+// of second moments.
 func (f Factors) Expand(roots, factors []float32) {
 	if f.Columns == 0 {
 		copy(roots, factors)
