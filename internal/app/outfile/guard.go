@@ -37,8 +37,20 @@ type existing struct {
 func (e existing) isAny(paths ...string) bool {
 	return slices.ContainsFunc(paths, func(path string) bool {
 		info, err := os.Stat(path)
-		return err == nil && digest.SameFile(e.info, info)
+		return err == nil && e.is(info)
 	})
+}
+
+// is reports whether other, which must be more recent than e.info, describes the file.
+//
+// The size and the modification time tell apart files whose inode numbers collide. But they also differ if another
+// program is writing to the file, as to a growing log. The inode number alone then decides, so that no input is replaced.
+func (e existing) is(other os.FileInfo) bool {
+	if !os.SameFile(e.info, other) {
+		return false
+	}
+	now, _ := os.Stat(e.Path) // a file that has vanished has changed too
+	return digest.SameFile(e.info, other) || !digest.SameFile(e.info, now)
 }
 
 // Guard returns a usage error if an output is another output, one of the inputs, or an input of WithFlags. Every command that
@@ -90,7 +102,7 @@ func anyOf(inputs ...Input) Input {
 // samePlace reports whether two paths name one file, which need not exist.
 func samePlace(a, b string) bool {
 	if info, err := os.Stat(a); err == nil {
-		return existing{info: info}.isAny(b)
+		return existing{Output{Path: a}, info}.isAny(b)
 	}
 	return filepath.Base(a) == filepath.Base(b) && filepath.Dir(a) != a && samePlace(filepath.Dir(a), filepath.Dir(b))
 }

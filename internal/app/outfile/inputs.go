@@ -12,7 +12,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/filekind"
 	"github.com/lockstep-ml/lockstep/internal/delta"
 	"github.com/lockstep-ml/lockstep/internal/input/inventory"
-	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -40,7 +39,7 @@ func Stdin(r io.Reader) Input {
 			return ""
 		}
 		info, err := f.Stat()
-		return roleIf(err == nil && digest.SameFile(info, out.info), "standard input")
+		return roleIf(err == nil && out.is(info), "standard input")
 	}
 }
 
