@@ -151,7 +151,12 @@ class Manual:
             self.halving.step()
         return self.script.loss(batch)
 
+    def train(self) -> None:
+        """No step calls this, although one calls the module's method of the same name."""
+        self.halving.step()
+
     def only_logs(self, batch: Batch) -> Tensor:
+        self.script.module.train()
         for row, group in zip([self.logs], self.script.optimizer.param_groups, strict=True):
             row["lr"] = group["lr"]
             self.logs.update(lr=group["lr"])

@@ -7,7 +7,7 @@ searched too. The search goes by the names of variables and attributes, and cove
 import ast
 import inspect
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from types import CodeType
 from typing import Any
 
@@ -76,12 +76,24 @@ def _called_source(step: Step, values: _Values) -> Iterator[tuple[CodeType, ast.
 
         _add_variables(values, x)
         code = x.__code__
-        called: Iterable[str] = code.co_names + code.co_freevars
         if code.co_name != "<lambda>" and (definition := step.metrics.source.definition(code)):  # two lambdas may share a line
             nodes = list(ast.walk(definition))
-            called = [_name(node.func) for node in nodes if isinstance(node, ast.Call)]
+            pending += [callee for node in nodes if isinstance(node, ast.Call) for callee in _callees(node.func, values)]
             yield from ((code, node) for node in nodes)
-        pending += [value for name in called for value in values[name]]
+        else:
+            pending += [value for name in code.co_names + code.co_freevars for value in values[name]]
+
+
+def _callees(function: ast.AST, values: _Values) -> list[Any]:
+    """Return the objects that the function of a call may be.
+
+    A method is looked up on its object if that is known, so that `model.train()` does not lead to the script's own `train`.
+    """
+    if isinstance(function, ast.Attribute):
+        methods = [inspect.getattr_static(owner, function.attr, None) for owner in values[_name(function.value)]]
+        if methods and all(map(inspect.isfunction, methods)):
+            return methods
+    return values[_name(function)]
 
 
 def _aliases(node: ast.AST) -> list[tuple[str, str]]:
