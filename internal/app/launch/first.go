@@ -112,7 +112,7 @@ func runFirst(signaled context.Context, c Config) (code int, err error) {
 // form starts the coordinator, and invites or starts the members. They all run until ctx ends.
 func (f *first) form(ctx context.Context) (err error) {
 	host, listenHost, port := f.chooseAddress(ctx)
-	f.shared = start{Secret: cmp.Or(f.Secret, rand.Text()), CoordinatorPort: port + 1, Settings: nodeSettings()}
+	f.shared = start{Secret: cmp.Or(f.Secret, rand.Text()), CoordinatorPort: port + 1, Settings: portableSettings()}
 	f.roster = &roster{threads: f.Threads, ranks: max(f.Task.Ranks, len(f.Hosts)), launch: f.launchID(), members: map[int]*enrolled{}}
 	if port != 0 {
 		f.roster.firstPort = port + 2

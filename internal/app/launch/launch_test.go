@@ -233,6 +233,15 @@ func TestInvitationIsPrivate(t *testing.T) {
 	}
 }
 
+func TestOnlyPortableSettingsReachOtherHosts(t *testing.T) {
+	t.Setenv("LOCKSTEP_CACHE_SIZE", "8")
+	t.Setenv("LOCKSTEP_DATA_CACHE", "/only/here")
+	t.Setenv(SecretVariable, "0123456789abcdef")
+	if got := portableSettings(); !cmp.Equal(got, []string{"LOCKSTEP_CACHE_SIZE=8"}) {
+		t.Errorf("got %q", got)
+	}
+}
+
 func TestRemoteScriptSuitsEveryLoginShell(t *testing.T) {
 	if strings.ContainsAny(remoteScript, "'\\!\n") {
 		t.Error("csh or fish would change the script")

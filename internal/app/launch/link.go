@@ -42,7 +42,7 @@ type start struct {
 	Port            int // of the worker; 0 selects a free one
 	CoordinatorPort int
 	Secret          string
-	// Settings are the nodeSettings of the first rank, which ssh does not pass on.
+	// Settings are the portableSettings of the first rank, which ssh does not pass on.
 	Settings []string
 }
 

@@ -198,3 +198,9 @@ func nodeSettings() (settings []string) {
 	}
 	return settings
 }
+
+// portableSettings returns those nodeSettings that mean the same on another machine, unlike paths and instruction sets.
+func portableSettings() []string {
+	portable := regexp.MustCompile(`^LOCKSTEP_(CACHE_SIZE|SENT_DATA|SHARD_CACHE|STEP_TIMEOUT|STOP_TIMEOUT|CPU_PRIORITY)=`)
+	return slices.DeleteFunc(nodeSettings(), func(variable string) bool { return !portable.MatchString(variable) })
+}

@@ -74,7 +74,7 @@ func (r *roster) enroll(m *enrolled) {
 		return
 	}
 	if m.Launch != r.launch {
-		refuse(m.link, "another launch answers at this address, or the ranks have different commands: give each launch its own port with --first-port")
+		refuse(m.link, "another launch answers at this address, or the ranks differ in their command or in MASTER_ADDR: make those equal, and give each launch its own --first-port")
 		return
 	}
 	if m.Rank >= r.ranks {
