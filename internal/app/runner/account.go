@@ -1,7 +1,6 @@
 package runner
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -33,11 +32,18 @@ func account() string {
 
 // getentName returns the name that getent has for a user id. It returns "" if there is none, or no such program.
 func getentName(uid int) string {
+	if uid < 0 { // Windows has no user ids, and any of its users could create \usr\bin\getent.exe
+		return ""
+	}
+
 	ctx, cancel := context.WithTimeout(context.Background(), getentTimeout)
 	defer cancel()
 
-	program, _ := exec.LookPath("getent") // PATH may be unset too
-	entry, err := exec.CommandContext(ctx, cmp.Or(program, "/usr/bin/getent"), "passwd", strconv.Itoa(uid)).Output()
+	program, err := exec.LookPath("getent")
+	if err != nil { // PATH may be unset too, or lead into the working directory, whose programs are not trusted
+		program = "/usr/bin/getent"
+	}
+	entry, err := exec.CommandContext(ctx, program, "passwd", strconv.Itoa(uid)).Output()
 	if err != nil {
 		return ""
 	}

@@ -40,3 +40,17 @@ func TestAccountThatGetentDoesNotKnow(t *testing.T) {
 		t.Errorf("the account is %q, want %q", got, want)
 	}
 }
+
+func TestUntrustedGetentIsNotRun(t *testing.T) {
+	fakeGetent(t, "echo planted:")
+	if got := getentName(-1); got != "" {
+		t.Errorf("without a user id, as on Windows, the name is %q", got)
+	}
+
+	dir := os.Getenv("PATH")
+	t.Chdir(filepath.Dir(dir))
+	t.Setenv("PATH", filepath.Base(dir))
+	if account() == "planted" {
+		t.Error("a getent below the working directory was run")
+	}
+}
