@@ -72,7 +72,8 @@ func headerOf(root fs.FS, name string) []string {
 	defer file.Close() // opened for reading only
 
 	line, err := bufio.NewReaderSize(file, 64<<10).ReadSlice('\n')
-	names := strings.FieldsFunc(string(line), func(r rune) bool { return strings.ContainsRune(",;\t|", r) })
+	text := strings.TrimSpace(string(line)) // otherwise the line end would be a second name in "Title,,,"
+	names := strings.FieldsFunc(text, func(r rune) bool { return strings.ContainsRune(",;\t|", r) })
 	if err != nil || len(names) < 2 {
 		return nil
 	}

@@ -42,7 +42,8 @@ func TestAnotherTableBesideATable(t *testing.T) {
 		"variable,description\nwidth,cm\n":          "has a.csv beside the table w.csv",
 		"\ufeff\"label\";height;width\r\na;1;2\r\n": "", // the same columns
 		"Sales in May\nwidth,height,label\n":        "",
-		"1,2,a\n":                                   "",
+		"Sales in May,,\r\nwidth,height,label\r\n":  "", // a title, as spreadsheets export it
+		"1,2,a\n": "",
 	} {
 		root := t.TempDir()
 		if err := os.CopyFS(root, fstest.MapFS{"w.csv": {Data: []byte(table)}, "a.csv": {Data: []byte(other)}}); err != nil {
