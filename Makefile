@@ -248,6 +248,7 @@ test-avx512: # check in an emulator that AVX-512 computes the same bits (Debian:
 	internal/gen/asmgen/emulate/run.sh
 
 image: # build the container image lockstep:local
+	install -d -m 700 dist/image # so that other users cannot add files to the world-writable folders of rootfs
 	deploy/rootfs.sh dist/image/rootfs
 	CGO_ENABLED=0 go build -trimpath -ldflags '$(LDFLAGS)' -o dist/image/lockstep ./cmd/lockstep
 	docker build -q -t lockstep:local -f deploy/Dockerfile.binary .

@@ -13,7 +13,8 @@ esac
 
 image=ghcr.io/${GITHUB_REPOSITORY,,}:$version
 docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
-mkdir -p dist/image
+install -d -m 700 dist/image # so that other users cannot add files to the world-writable folders of rootfs
+deploy/rootfs.sh dist/image/rootfs
 for arch in amd64 arm64; do
 	name=lockstep-$version-linux-$arch
 	tar -xzf "dist/release/$name.tar.gz" -C dist/image --strip-components=1 "$name/lockstep"
