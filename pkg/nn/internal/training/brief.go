@@ -9,27 +9,28 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/metric"
 )
 
-// briefStats holds the statistics of a step in few words. Beside sums of 8 bits, the full ones
-// of every lane would count. Ranks exchange instead
+// briefStats is a compact form of the statistics of a step. It is used if gradients are quantized to 8 bits or fewer,
+// because the full statistics of every lane would then be a noticeable part of the traffic. The ranks exchange three
+// arrays instead:
 //
-//	marks   for each lane, a byte per number: the power of two that the number is below.
-//	        The numbers are the largest |gradient| of every parameter, and the sums of the totals
-//	sums    those sums over all lanes. Like a gradient they consist of integers with an exponent
-//	        that all lanes share, so the order does not matter
-//	rest    for each lane, if layers or metrics need words of their own: its number of
-//	        records, the statistics of r2, and these words
+//	marks   One byte per number and lane, which gives the number's binary exponent. The numbers are
+//	        the largest |gradient| of each parameter, and the lane's totals of losses and metrics.
+//	sums    The totals of losses and metrics, summed over all lanes. Like gradients, they are integers
+//	        with a shared exponent, so the order of the additions does not matter.
+//	rest    The data that cannot be summed, for each lane: its number of records, the statistics of r2,
+//	        and the words of layers and ranking metrics. This array is empty if there are no such data.
 type briefStats struct {
-	Exponents   []int32 // of the sums, part of the replicated state
-	words       []int32 // all of it, in this order:
+	Exponents   []int32 // the exponent of each sum; identical on all ranks, and saved in checkpoints
+	words       []int32 // the buffer that ranks exchange: marks, then sums, then rest
 	marks, sums []int32
 	rest        []int32
-	params      int // marks of a lane before those of the totals
-	merged      int // words of the totals that are not sums
-	each        int // words of a lane in rest
-	shift       int // what Plan.Shift is for a gradient
+	params      int // the number of parameters, whose marks come first in each lane
+	merged      int // the number of words of the totals that cannot be summed, which are those of r2
+	each        int // the number of words per lane in rest
+	shift       int // a total x is stored as the integer round(x * 2^(shift-e))
 }
 
-// newBriefStats returns nil if ranks exchange the full statistics.
+// newBriefStats returns the compact statistics for a plan, or nil if its ranks exchange the full statistics.
 func newBriefStats(p *graph.Plan) *briefStats {
 	l := &p.Layout
 	if !p.QuantizedSteps() || p.Spec.GradientBits > 8 {
@@ -46,20 +47,22 @@ func newBriefStats(p *graph.Plan) *briefStats {
 	return b
 }
 
-// totalsMargin is what Plan.Margin is for a gradient. Losses and hits vary more, and need fewer bits.
+// totalsMargin is the headroom, in bits, between the largest total of a lane and its exponent. It is larger than the
+// margin of gradients, because losses and counts of hits vary more between steps, and need less precision.
 const totalsMargin = 6
 
-// Forget returns the exponents to their start.
+// Forget resets the exponents to their values before the first step.
 func (b *briefStats) Forget() {
 	for i := range b.Exponents {
 		b.Exponents[i] = LowestExponent
 	}
 }
 
-// ExponentsName is the name of the tensor that holds the exponents in a state.
+// ExponentsName is the name under which checkpoints store the exponents of the compact statistics.
 const ExponentsName = "statistics.exponents"
 
-// Upgrade converts the exponents of a state from a release in which r2 had four sums.
+// Upgrade converts the tensor of exponents in an older checkpoint. Earlier releases kept four sums for the metric r2,
+// and Upgrade removes their exponents. A current tensor is returned unchanged.
 func (b *briefStats) Upgrade(p *graph.Plan, t graph.Tensor) graph.Tensor {
 	at, exponents := p.Layout.Numbers+2*len(p.Recipe.Numbers), t.I32
 	for _, m := range p.Metrics {
@@ -73,7 +76,8 @@ func (b *briefStats) Upgrade(p *graph.Plan, t graph.Tensor) graph.Tensor {
 	return t
 }
 
-// write adds a local lane, whose full statistics are given.
+// write adds the statistics of one local lane to the compact form. totals holds the lane's losses and metrics, and full
+// holds all of its statistics in the uncompressed layout.
 func (b *briefStats) write(lane int, totals []float64, full []int32) {
 	for j, w := range full[2*len(totals):][:b.params] {
 		b.mark(lane, j, float64(math.Float32frombits(uint32(w))))
@@ -92,16 +96,17 @@ func (b *briefStats) write(lane int, totals []float64, full []int32) {
 	}
 }
 
-// place returns where mark i of a lane is: a word, and the first of its bits.
+// place locates mark i of a lane. Four marks are packed into each word, so it returns the word and the bit offset of
+// the mark within it.
 func (b *briefStats) place(lane, i int) (word *int32, shift int) {
 	at := lane*(b.params+len(b.Exponents)) + i
 	return &b.marks[at/4], at % 4 * 8
 }
 
-// notFinite is the mark of numbers that are below no power of two.
+// notFinite is the mark that stands for infinity and NaN.
 const notFinite = 255
 
-// mark notes the power of two that x is below, for x of at least 0.
+// mark stores the binary exponent of x in one byte, as mark i of the lane. x must not be negative.
 func (b *briefStats) mark(lane, i int, x float64) {
 	m := 0
 	if !(x <= math.MaxFloat32) {
@@ -113,7 +118,7 @@ func (b *briefStats) mark(lane, i int, x float64) {
 	*word |= int32(uint32(m) << shift)
 }
 
-// marked returns a number with mark i of a lane.
+// marked decodes mark i of a lane. The result is the original number, rounded down to a power of two.
 func (b *briefStats) marked(lane, i int) float64 {
 	word, shift := b.place(lane, i)
 	switch m := int(uint32(*word) >> shift & 255); m {
@@ -126,7 +131,7 @@ func (b *briefStats) marked(lane, i int) float64 {
 	}
 }
 
-// largest returns the mark of the largest part of the totals in entry k.
+// largest returns the largest magnitude that total k has in any lane, rounded down to a power of two.
 func (b *briefStats) largest(k, lanes int) float64 {
 	most := 0.0
 	for lane := range lanes {
@@ -135,8 +140,10 @@ func (b *briefStats) largest(k, lanes int) float64 {
 	return most
 }
 
-// Read derives full statistics from the words of all lanes. The totals of the first lane are those
-// of all. read reports whether a total did not fit its exponent, which is larger then: the step
+// Read expands the exchanged words into stats, which has the uncompressed layout. Only the sums over all lanes are
+// known, so Read stores them as the totals of lane 0.
+//
+// Read reports whether some total was too large for its exponent. In that case it has raised the exponent, and the step
 // must be repeated.
 func (b *briefStats) Read(stats []int32, lanes int) (repeat bool) {
 	totals, words := len(b.Exponents)+b.merged/2, len(stats)/lanes
@@ -171,8 +178,9 @@ func (b *briefStats) Read(stats []int32, lanes int) (repeat bool) {
 	return repeat
 }
 
-// Estimate sets the missing exponents from the marks of a probe. A total that is smaller than the number
-// of records or of terms, such as hits, may soon reach it.
+// Estimate chooses an exponent for each total that has none yet, from the magnitudes measured in a probe (a trial run
+// on a few records). No exponent is set below what the number of records or loss terms needs, because a count such as
+// the number of hits may soon grow that large.
 func (b *briefStats) Estimate(lanes int) {
 	count := max(b.largest(0, lanes), b.largest(2, lanes))
 	for k, e := range b.Exponents {
@@ -182,7 +190,8 @@ func (b *briefStats) Estimate(lanes int) {
 	}
 }
 
-// Follow adjusts the exponents to the totals of an update, as Gradient.Follow does.
+// Follow predicts the exponents for the next step from the totals of the last update, in the same way as
+// Gradient.Follow.
 func (b *briefStats) Follow(lanes, update int) {
 	for k, e := range b.Exponents {
 		if largest := b.largest(k, lanes); largest > 0 && !math.IsInf(largest, 1) {

@@ -5,7 +5,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
 )
 
-// Committer lets the layers update the buffers of a store.
+// Committer lets layers such as batch_norm update their running statistics at the end of a step. The running statistics
+// are the buffers of a parameter store.
 type Committer struct {
 	stats *Stats
 	set   int // 1 for the moving average of the parameters, otherwise 0
@@ -13,14 +14,16 @@ type Committer struct {
 	pass  *layer.CommitPass
 }
 
-// NewCommitter returns a committer of a store; set is 1 for the moving average, otherwise 0.
+// NewCommitter returns a Committer that updates the buffers of params. set is 0 if params holds the trained parameters,
+// and 1 if it holds their moving average.
 func NewCommitter(stats *Stats, params *graph.Store, set int) *Committer {
 	c := &Committer{stats: stats, set: set, view: layer.CommitView{Records: make([]int, params.Plan.Spec.Lanes), Buffers: params.Buffers}}
 	c.pass = layer.NewCommitPass(&c.view)
 	return c
 }
 
-// Run commits a step. maxMomentum limits its weight in running statistics; 0 does not.
+// Run updates the running statistics from the statistics of the current step. maxMomentum limits the weight that this
+// step gets in them. If it is 0, there is no limit.
 func (c *Committer) Run(maxMomentum float64) {
 	p, v := c.stats.Plan, &c.view
 	for lane := range v.Records {

@@ -8,17 +8,17 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/metric"
 )
 
-// EpochStats holds the statistics of the steps of an epoch. It is the same on all ranks.
+// EpochStats accumulates the losses and metrics of all steps of an epoch. It is identical on all ranks.
 type EpochStats struct {
-	Total      []float64           // like Accumulator.Total
-	Histograms []*metric.Histogram // per Layout.Ranking
+	Total      []float64           // has the layout of Accumulator.Total
+	Histograms []*metric.Histogram // one for each roc_auc metric, in the order of Layout.Ranking
 }
 
-// EpochName is the name of the tensor that holds EpochStats in a checkpoint. A checkpoint from the
-// start of an epoch has none.
+// EpochName is the name under which checkpoints store the EpochStats. A checkpoint from the start of an epoch does not
+// have this tensor.
 const EpochName = "epoch.statistics"
 
-// NewEpochStats returns sums of zero.
+// NewEpochStats returns empty statistics for the metrics of a plan.
 func NewEpochStats(p *graph.Plan) *EpochStats {
 	e := &EpochStats{Total: make([]float64, p.Layout.Totals)}
 	for range p.Layout.Ranking {
@@ -27,7 +27,7 @@ func NewEpochStats(p *graph.Plan) *EpochStats {
 	return e
 }
 
-// Reset returns to the state before the first step.
+// Reset clears the statistics for a new epoch.
 func (e *EpochStats) Reset() {
 	clear(e.Total)
 	for _, h := range e.Histograms {
@@ -35,7 +35,7 @@ func (e *EpochStats) Reset() {
 	}
 }
 
-// Add adds the combined statistics of a step.
+// Add adds the statistics of a step, which must already be combined over all lanes.
 func (e *EpochStats) Add(step *graph.Accumulator) {
 	step.Plan.Merge(e.Total, step.Total)
 	for i, h := range e.Histograms {
@@ -56,7 +56,7 @@ func (e *EpochStats) Tensors() []graph.Tensor {
 	return []graph.Tensor{{Name: EpochName, Shape: []int{len(words)}, I32: words}}
 }
 
-// Decode reads the words of tensors.
+// Decode restores the statistics from the contents of the tensor that Tensors returned.
 func (e *EpochStats) Decode(words []int32) (err error) {
 	wrongSize := errors.New("nn: tensor " + EpochName + " does not fit the metrics of the job")
 	if len(words) < 2*len(e.Total) {

@@ -6,44 +6,59 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
 )
 
-// Lanes need the exponent of a gradient before they compute it, so it is predicted:
+// The gradient of each lane is converted to integers while the backward pass computes it (see gradient.go). The
+// conversion needs the parameter's exponent e, which says that the gradient stays below 2^e. The exponent must
+// therefore be predicted before the gradient is known. If it is too low, the sums overflow. If it is too high, small
+// gradients are rounded to zero.
 //
-//	no gradient yet   a probe, which computes a few records of the step's batch, estimates it (Estimate)
-//	after a step      it rises at once with the largest gradient, and falls slowly (Follow)
-//	sum too large     it rises, and the step is repeated (Overflowed)
+//	before the first step   A probe computes the gradient of a few records of the batch, and the
+//	                        exponent is set a safe margin above that gradient (Estimate).
+//	after each update       The exponent rises at once if the largest gradient has grown, and falls
+//	                        slowly if that gradient has shrunk (Follow).
+//	after an overflow       The exponent rises, and the step is repeated (Overflowed).
 //
-// A quantized gradient needs fewer bits than its integers have, so its exponent is higher: see quantizer.
+// All three decisions read only the gradient maxima of the lanes, which every rank has after the all-reduce. All ranks
+// thus choose the same exponents, whichever lanes they computed.
+//
+// A gradient that is quantized to 16, 8 or 4 bits should use only the low bits of its integers, so its exponent is kept
+// higher. See quantizer.
 const (
-	// LowestExponent is that of a parameter that has had no gradient. Gradients below 2^-64 count as zero.
+	// LowestExponent is the exponent of a parameter that has not had a gradient yet. Gradients below 2^-64 count as
+	// zero.
 	LowestExponent = -64
 	// highestExponent keeps the scale of a quantized gradient within the range of float32.
 	highestExponent = 128
-	// probed marks a parameter that had no gradient in the probe of the current step either.
+	// probed is the exponent of a parameter whose gradient was zero in the probe of the current step. It differs from
+	// LowestExponent so that the step does not begin with another probe.
 	probed = LowestExponent + 1
 
-	// probeUpdates is the number of updates that may begin with a probe. Every layer that starts at
-	// zero, such as a new head or the B of LoRA, delays the gradients before it by one update.
+	// probeUpdates is the number of initial updates that may begin with a probe. One probe is not always enough: a
+	// layer that is initialized to zero, such as a new head or the B matrix of LoRA, passes no gradient to the layers
+	// before it until it has been updated once.
 	probeUpdates = 4
-	// minProbeRecords is the size below which a probe says too little.
+	// minProbeRecords is the smallest number of records that gives a useful estimate of the gradient's magnitude.
 	minProbeRecords = 4
-	// probeMargin is added to Plan.Margin if the gradient is only estimated from a few records.
+	// probeMargin is the number of extra bits of headroom, on top of FixedPoint.Margin, for an exponent that was
+	// estimated from only a few records.
 	probeMargin = 3
-	// smallTensor is the size up to which the terms of all elements may cancel in a probe, as those of
-	// a bias for two balanced classes do.
+	// smallTensor is the largest size of a parameter whose whole gradient may cancel to zero by chance in a probe. That
+	// happens to the bias of two balanced classes, for example.
 	smallTensor = 8
 
-	// holdUpdates is the number of updates after which an exponent falls by one. Most batches of a
-	// network that has learned have small gradients, and a few do not.
+	// holdUpdates is the number of updates after which an exponent may fall by one. Exponents fall slowly because a
+	// trained network has small gradients on most batches, but large ones on a few.
 	holdUpdates = 16
-	// maxSlack is the number of bits that holding may cost. Beyond it, an exponent falls in every update.
+	// maxSlack is the number of bits by which an exponent may exceed what the last step needed. An exponent that is
+	// higher still falls by one in every update, so that little precision is wasted.
 	maxSlack = 5
 
-	// capacity is the largest sum of magnitudes that 32 bits hold, with room for rounding.
+	// capacity is the largest magnitude that a sum of scaled gradients may have. It is slightly less than the range of
+	// int32, to leave room for rounding errors.
 	capacity = 1<<31 - 1<<20
 )
 
-// Exponent returns the smallest e with x < 2^e for x > 0, but at least LowestExponent,
-// which it also returns for 0.
+// Exponent returns the smallest e for which x < 2^e, but at least LowestExponent. x must not be negative. For 0, the
+// result is LowestExponent.
 func Exponent(x float32) int {
 	if x == 0 {
 		return LowestExponent
@@ -52,25 +67,29 @@ func Exponent(x float32) int {
 	return max(e, LowestExponent)
 }
 
-// Reset returns the exponents to their start.
+// Reset sets all exponents to LowestExponent, as they are before the first step.
 func (g *Gradient) Reset() {
 	for j := range g.Exponents {
 		g.Exponents[j] = LowestExponent
 	}
 }
 
-// NeedsProbe reports whether the next step must begin with a probe.
+// NeedsProbe reports whether the next step must begin with a probe, which is a trial run on a few records that
+// estimates the exponents. A probe is needed in the first few updates if some parameter has no exponent yet.
 func (g *Gradient) NeedsProbe(o *Optimizer) bool {
 	for _, j := range g.Plan.Order {
 		if n := g.net(j); g.Exponents[j] == LowestExponent && g.Plan.Spec.Exact && o.Due(n) && o.updatesOf(n) < probeUpdates {
-			return !g.Plan.HasBatchLoss() // whose first step overflows, and is repeated
+			// A loss of the whole batch may be undefined for a few records, so it cannot be probed. Its first step
+			// overflows instead, and is repeated with suitable exponents.
+			return !g.Plan.HasBatchLoss()
 		}
 	}
 	return false
 }
 
-// ProbeRecords returns how many of the records of a lane a probe computes: at most an eighth of a step,
-// unless that is too few.
+// ProbeRecords returns how many records a probe computes to estimate the gradient's magnitude, given the number of
+// records in the lane that it takes them from. A probe uses an eighth of the records of a step, but at least
+// minProbeRecords, and never more than the lane has.
 func ProbeRecords(p *graph.Plan, records int) int {
 	step := records
 	if p.Local.Steps == 0 {
@@ -79,7 +98,8 @@ func ProbeRecords(p *graph.Plan, records int) int {
 	return min(records, max((step+7)/8, minProbeRecords))
 }
 
-// Estimate sets the missing exponents from the statistics of a probe.
+// Estimate chooses an exponent for each parameter that has none yet, from the gradient maxima that a probe has
+// measured.
 func (g *Gradient) Estimate(s *Stats) {
 	p := g.Plan
 	for _, j := range p.Order {
@@ -87,6 +107,8 @@ func (g *Gradient) Estimate(s *Stats) {
 			continue
 		}
 		largest, _ := s.largest(j)
+		// If this parameter's gradient may have cancelled in the probe, use the largest gradient of the whole layer
+		// instead.
 		if mayCancel(p, j) {
 			for _, k := range p.Nodes[p.Params[j].Node].ParamIndices {
 				other, _ := s.largest(k)
@@ -94,21 +116,25 @@ func (g *Gradient) Estimate(s *Stats) {
 			}
 		}
 		g.Exponents[j] = probed
-		if largest > 0 && graph.Finite(largest) { // otherwise the step reports it
+		// A gradient that is not finite is ignored here. The full step will report it.
+		if largest > 0 && graph.Finite(largest) {
 			g.Exponents[j] = int32(Exponent(largest) + p.FixedPoint().Margin(j) + probeMargin)
 		}
 	}
 }
 
-// mayCancel reports whether the gradient of parameter j may vanish in a probe, but not in the lanes of a step. A
-// scale or bias that a later batch_norm undoes has a gradient of 0 over a whole batch, and a probe is one.
+// mayCancel reports whether the gradient of parameter j may cancel to zero in a probe, although it is not zero in the
+// lanes of a full step. This can happen to very small tensors by chance. It also happens to a scale or bias whose
+// effect a later batch_norm removes: its gradient sums to zero over any whole batch, and the records of a probe form a
+// whole batch.
 func mayCancel(p *graph.Plan, j int) bool {
 	prm := &p.Params[j]
 	return prm.Size() <= smallTensor || len(prm.Shape) == 1 && p.SharedWords() > 0
 }
 
-// Overflowed reports whether a gradient did not fit its exponent, and raises that. The step
-// must then be repeated.
+// Overflowed reports whether the integer sums of any parameter may have overflowed, and raises the exponents of those
+// parameters. The caller must then discard the sums and repeat the step. Every rank has the same statistics s, so all
+// ranks reach the same decision.
 func (g *Gradient) Overflowed(s *Stats) (repeat bool) {
 	for _, j := range g.Plan.Order {
 		if largest, _ := s.largest(j); g.Plan.Spec.Exact && !g.fits(j, s) {
@@ -119,8 +145,10 @@ func (g *Gradient) Overflowed(s *Stats) (repeat bool) {
 	return repeat
 }
 
-// fits reports whether the sums of parameter j are valid. In 32 bits only the sum over the lanes must
-// fit, so a lane with an unusual record can use the range that the others leave. With stochastic rounding every lane must fit.
+// fits reports whether the integer sums of parameter j are certain not to have overflowed.
+//
+// With 32-bit sums only the total over all lanes must fit, so a lane with an unusual record can use the range that the
+// other lanes leave free. A quantized gradient is clipped lane by lane, so every lane must stay below 2^e.
 func (g *Gradient) fits(j int, s *Stats) bool {
 	p, e := g.Plan, int(g.Exponents[j])
 	if g.Quantizer != nil {
@@ -130,13 +158,15 @@ func (g *Gradient) fits(j int, s *Stats) bool {
 	return math.Ldexp(s.bound(j)*float64(max(p.Params[j].Uses, 1)), p.FixedPoint().Shift(j)-e) <= capacity
 }
 
-// Follow adjusts the exponents to the gradients of the update that o has just made.
+// Follow predicts the exponents for the next step from the gradient maxima of the update that o has just made.
 func (g *Gradient) Follow(s *Stats, o *Optimizer) {
 	p, again := g.Plan, startsTiny(g.Plan)
 	for _, j := range p.Order {
 		switch largest, _ := s.largest(j); {
 		case !p.Spec.Exact:
 		case largest == 0 && g.Exponents[j] == probed, again && o.updatesOf(g.net(j)) == 1:
+			// Forget the exponent, so that the next step begins with a probe. Either the parameter has had no gradient
+			// yet, or the first update has changed the size of its gradient greatly.
 			g.Exponents[j] = LowestExponent
 		case largest > 0:
 			e, update := g.Exponents[j], o.updatesOf(g.net(j))
@@ -147,8 +177,9 @@ func (g *Gradient) Follow(s *Stats, o *Optimizer) {
 	}
 }
 
-// startsTiny reports whether a trained parameter starts almost at zero, as the scales of ConvNeXt do. The first
-// update multiplies it, and the gradients behind it, so the second needs a probe too.
+// startsTiny reports whether some trained parameter is initialized to a constant near zero, as the layer scales of
+// ConvNeXt are. The first update makes such a parameter many times larger, and with it the gradients that flow through
+// it. The second step therefore needs a probe too.
 func startsTiny(p *graph.Plan) bool {
 	for _, j := range p.Order {
 		if init := p.Params[j].Init; init.Kind == "constant" && init.Value != 0 && math.Abs(init.Value) < 1e-3 {
@@ -158,13 +189,14 @@ func startsTiny(p *graph.Plan) bool {
 	return false
 }
 
-// falls reports whether exponents fall after an update. They do so more often at first, to shed the
-// margin of the probe.
+// falls reports whether the exponents may fall by one after the given update. They may fall after every holdUpdates
+// updates. They may also fall after updates 1, 2, 4 and 8, to remove the extra headroom of the first estimate quickly.
 func falls(update int) bool {
 	return update%holdUpdates == 0 || update < holdUpdates && update&(update-1) == 0
 }
 
-// follow returns the next exponent, given the one that the last step alone would choose.
+// follow returns the next value of exponent e, where wanted is the exponent that would have suited the last step. The
+// exponent rises to wanted at once, but falls by at most one.
 func follow(e int32, wanted int, fall bool) int32 {
 	if fall || int(e) > wanted+maxSlack {
 		e--

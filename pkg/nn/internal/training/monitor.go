@@ -5,24 +5,26 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// Verdict is the consequence of an evaluation.
+// Verdict describes how an evaluation affects the training.
 type Verdict struct {
-	// Kept means that the evaluated parameters are now the model, because the job
-	// restores the best and they are the best so far.
+	// Kept reports that the evaluated parameters are the best so far, and have been saved as the model. It is only set
+	// for jobs that restore the best parameters at the end.
 	Kept bool
-	// Stop says why training should end now. It is empty if training should continue.
+	// Stop is the reason why training should end now. It is empty if training should continue.
 	Stop string
 }
 
-// Monitor follows the evaluations of a training, for early stopping and for the plateau schedule.
-// All that it holds is part of the replicated state.
+// Monitor tracks the results of evaluations, for early stopping and for the plateau schedule. Its state is identical on
+// all ranks, and is saved in checkpoints.
 type Monitor struct {
-	plan              *graph.Plan
-	slowing, stopping []int32      // the states of Plan.Slow and Plan.Stop; may be nil
-	Best              *graph.Store // of the best evaluation; may be nil
+	plan *graph.Plan
+	// slowing is the state of the plateau schedule, and stopping is the state of early stopping. Each is nil if the job
+	// does not use that feature.
+	slowing, stopping []int32
+	Best              *graph.Store // the parameters with the best evaluation; nil unless the job restores them
 }
 
-// NewMonitor returns the monitor of the training of a store.
+// NewMonitor returns a Monitor for the training of params.
 func NewMonitor(params *graph.Store, mem *tensor.Arena) *Monitor {
 	p := params.Plan
 	m := &Monitor{plan: p}
@@ -38,7 +40,7 @@ func NewMonitor(params *graph.Store, mem *tensor.Arena) *Monitor {
 	return m
 }
 
-// Reset returns to the state before the first step.
+// Reset forgets all evaluations.
 func (m *Monitor) Reset() {
 	clear(m.slowing)
 	clear(m.stopping)
@@ -48,7 +50,8 @@ func (m *Monitor) Reset() {
 	}
 }
 
-// Record takes note of an evaluation of a model.
+// Record processes the loss and the metrics of an evaluation of model. It may lower the learning rate, save model as
+// the best so far, or decide that training should stop.
 func (m *Monitor) Record(loss float64, metrics []float64, model *graph.Store) (v Verdict) {
 	if w := m.plan.Slow; w != nil {
 		w.See(m.slowing, loss, metrics)
@@ -71,7 +74,8 @@ func (m *Monitor) Record(loss float64, metrics []float64, model *graph.Store) (v
 	return v
 }
 
-// Restored returns the best parameters if the job restores them and there are some, otherwise nil.
+// Restored returns the parameters with the best evaluation. It returns nil if the job does not restore them, or if no
+// evaluation has counted yet.
 func (m *Monitor) Restored() *graph.Store {
 	if m.Best != nil && m.stopping[graph.WatchSeen] > 0 {
 		return m.Best
@@ -79,7 +83,8 @@ func (m *Monitor) Restored() *graph.Store {
 	return nil
 }
 
-// Slowdown returns the factor by which evaluations have lowered the learning rate.
+// Slowdown returns the factor by which the plateau schedule has lowered the learning rate so far. It is 1 for other
+// schedules.
 func (m *Monitor) Slowdown() float64 {
 	if m.slowing == nil {
 		return 1
@@ -87,7 +92,7 @@ func (m *Monitor) Slowdown() float64 {
 	return m.plan.Plateau.AfterDrops(int(m.slowing[graph.WatchDrops]))
 }
 
-// Tensors returns the monitor's part of the state, with or without frozen parameters.
+// Tensors returns the monitor's state for a checkpoint. If frozen is set, the best parameters include the frozen ones.
 func (m *Monitor) Tensors(frozen bool) (all []graph.Tensor) {
 	if m.slowing != nil {
 		all = append(all, graph.Tensor{Name: "schedule.plateau", Shape: []int{graph.WatchWords}, I32: m.slowing})

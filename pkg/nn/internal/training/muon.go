@@ -12,27 +12,29 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// Directions computes the orthogonalized updates of Muon for one network, before the updater changes anything:
+// Directions computes the orthogonalized updates of the Muon optimizer for one network. The update of one parameter is
+// called its direction. Directions are computed before the optimizer changes any state:
 //
 //	sums -> mean -> clip -> L1 -> Nesterov momentum -> Newton-Schulz -> round -> pack
 //
-// The parameters are divided among the ranks. Those of a rank are adjacent in the packed words.
+// The Newton-Schulz iterations are expensive, so the parameters are divided among the ranks, which then gather each
+// other's results. The packed results of each rank are contiguous.
 type Directions struct {
 	opt    *Optimizer
 	plan   graph.Directions
 	net    int
-	all    []*direction // those with the most work first
+	all    []*direction // sorted by decreasing work
 	packed []int32
-	own    [][]*direction // by rank, in the same order
-	parts  [][]int32      // of packed, by rank
-	tasks  []*direction   // of the current Compute
+	own    [][]*direction // the directions that each rank computes, sorted by decreasing work
+	parts  [][]int32      // the part of packed that each rank fills
+	tasks  []*direction   // the directions that the current Compute gives to single threads
 
-	mu      sync.Mutex   // guards what follows, and direction.done
-	pending []*direction // those of the current Compute, from the first that is not done
-	final   int          // the words of those before it
+	mu      sync.Mutex   // guards the fields below, and direction.done
+	pending []*direction // the directions of the current Compute, from the first unfinished one on
+	final   int          // the number of packed words that precede the pending directions
 }
 
-// direction is the update of one parameter.
+// direction is the orthogonalized update of one parameter under the Muon optimizer.
 type direction struct {
 	param  int
 	work   float64
@@ -41,22 +43,25 @@ type direction struct {
 
 	plan *graph.Plan
 
-	// These are here so that they are not allocated.
+	// The remaining fields are temporary values. Keeping them here avoids allocations in every step.
 	args          optim.Update
-	x, scratch    []float32 // while the direction is packed
+	x, scratch    []float32 // set only while the direction is being packed
 	pieces, tasks int
 	product       optim.Symmetric
 	packers       []packer
 }
 
 const (
-	// directionShift scales a direction, whose elements are below 2, to integers.
+	// directionShift is the power of two by which a direction is scaled before it is rounded to integers. The elements
+	// of a direction are below 2 in magnitude.
 	directionShift = 28
-	// If threads share a direction, its fork-joins take as long as sharedWork multiply-adds, and sharedWorkEach more for each thread.
+	// These constants estimate the synchronization overhead of computing one direction on several threads, in
+	// multiply-adds. The overhead is sharedWork, plus sharedWorkEach for each thread.
 	sharedWork, sharedWorkEach = 1 << 22, 1 << 19
 )
 
-// newDirections returns nil if network n has no matrices for Muon. It enters each direction in o.directionOf.
+// newDirections allocates the directions of network n, and registers each of them in o.directionOf. It returns nil if
+// Muon updates none of the network's parameters.
 func newDirections(o *Optimizer, n int, mem *tensor.Arena) *Directions {
 	d, words := &Directions{opt: o, plan: o.Plan.Directions(), net: n}, 0
 	for _, j := range d.plan.Of(n) {
@@ -71,7 +76,8 @@ func newDirections(o *Optimizer, n int, mem *tensor.Arena) *Directions {
 	return d
 }
 
-// Directions returns those of network n, divided among some ranks, or nil if the pending update has none.
+// Directions returns the Muon updates of network n, divided among the given number of ranks. It returns nil if no
+// update is pending, or if the pending update does not apply Muon to this network.
 func (o *Optimizer) Directions(n, ranks int) *Directions {
 	d := o.directions[n]
 	if d == nil || o.Pending == nil || !o.Due(n) {
@@ -83,7 +89,8 @@ func (o *Optimizer) Directions(n, ranks int) *Directions {
 	return d
 }
 
-// divide gives each parameter in turn to the rank that has the least work so far.
+// divide assigns the directions to the ranks, and lays out the packed results by rank. To balance the load, it gives
+// each direction in turn to the rank with the least work so far.
 func (d *Directions) divide(ranks int) {
 	d.own, d.parts = make([][]*direction, ranks), make([][]int32, ranks)
 	work := make([]float64, ranks)
@@ -105,8 +112,9 @@ func (d *Directions) divide(ranks int) {
 // Parts implements nn.Directions.
 func (d *Directions) Parts() [][]int32 { return d.parts }
 
-// Compute implements nn.Directions. Each thread takes whole parameters, which stay in its cache. Threads share
-// a parameter only if it is large, or would keep the others waiting.
+// Compute implements nn.Directions. Normally each thread computes whole parameters, which then stay in its CPU cache.
+// All threads work on a parameter together only if it is large, or if a single thread would take so long that the
+// others would sit idle.
 func (d *Directions) Compute(rank int) error {
 	eng, some, left := d.opt.Eng, d.own[rank], 0.0
 	shared := sharedCount(some, eng.Threads())
@@ -132,7 +140,8 @@ func (d *Directions) Compute(rank int) error {
 	return nil
 }
 
-// sharedCount returns how many of the first directions threads should share, so that all are done soonest.
+// sharedCount returns how many of the leading directions all threads should compute together, in order to minimize the
+// estimated total time. The directions must be sorted by decreasing work.
 func sharedCount(some []*direction, threads int) (count int) {
 	left, n := 0.0, float64(threads)
 	for _, one := range some {
@@ -154,7 +163,7 @@ func sharedCount(some []*direction, threads int) (count int) {
 // Run implements tensor.Tasks.
 func (d *Directions) Run(eng *tensor.Engine, i int) { d.orthogonalize(eng, d.tasks[i]) }
 
-// orthogonalize computes one direction.
+// orthogonalize computes the Muon update of one parameter from its mean gradient, and stores it in packed form.
 func (d *Directions) orthogonalize(eng *tensor.Engine, one *direction) {
 	o, j := d.opt, one.param
 	prm, net, scratch := &o.Plan.Params[j], &o.Plan.Nets[d.net], eng.Scratch(d.plan.ScratchSize(j))
@@ -174,7 +183,8 @@ func (d *Directions) orthogonalize(eng *tensor.Engine, one *direction) {
 	d.finish(one)
 }
 
-// finish reports how many words at the start of the rank's part are final, now that a direction is.
+// finish marks a direction as done. It then calls Optimizer.Computed with the number of leading words of this rank's
+// results that are complete, so that they can be sent while other directions are computed.
 func (d *Directions) finish(one *direction) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -188,16 +198,17 @@ func (d *Directions) finish(one *direction) {
 	}
 }
 
-// packer holds the arguments of a task of direction.Run, so that they are not allocated.
+// packer holds the temporary values of one task of direction.Run. Keeping them here avoids allocations.
 type packer struct {
 	sum tensor.Grad
 	top [1]float32
 }
 
-// packWork is the number of multiply-adds that take as long as packing an element.
+// packWork is the cost of packing one element, measured in multiply-adds.
 const packWork = 64
 
-// Run implements tensor.Tasks. It rounds some pieces of x, and fills their words with their encoding and zeros.
+// Run implements tensor.Tasks. Each task rounds a range of the pieces of x to a few bits, and packs them. The unused
+// bytes at the end of each packed piece are set to zero.
 func (one *direction) Run(eng *tensor.Engine, task int) {
 	plan, p := one.plan.Directions(), &one.packers[task]
 	size, words := one.plan.Updates().PieceSize(one.param), plan.PieceWords(one.param)
@@ -212,11 +223,13 @@ func (one *direction) Run(eng *tensor.Engine, task int) {
 	}
 }
 
-// unpack returns a piece of the direction, scaled for Muon.Update. It lies in scratch, which has room for two pieces.
+// unpack decodes one piece of the direction, and scales it for Muon.Update. The result is stored in scratch, which must
+// be twice as long as the piece.
 func (one *direction) unpack(eng *tensor.Engine, plan *graph.Plan, p piece, scratch []float32) []float32 {
 	n, words := p.to-p.from, plan.Directions().PieceWords(p.param)
 	x, ints := scratch[:n], as[int32](scratch[n:][:n])
-	// Only a faulty machine packs invalid bytes. They are one more wrong direction, the same on all ranks.
+	// Only a faulty machine produces bytes that cannot be decoded. Treat them like any other wrong direction, and make
+	// sure that all ranks use the same one.
 	if _, err := bitpack.Decode(ints, as[byte](one.packed[p.from/plan.Updates().PieceSize(p.param)*words:][:words])); err != nil {
 		clear(ints)
 	}
@@ -224,7 +237,7 @@ func (one *direction) unpack(eng *tensor.Engine, plan *graph.Plan, p piece, scra
 	return x
 }
 
-// as returns the memory of x as elements of another type.
+// as reinterprets the memory of x as a slice of another element type.
 func as[To int32 | byte, From int32 | float32](x []From) []To {
 	var to To
 	return unsafe.Slice((*To)(unsafe.Pointer(unsafe.SliceData(x))), 4*len(x)/int(unsafe.Sizeof(to)))

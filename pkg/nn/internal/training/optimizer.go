@@ -8,31 +8,35 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// Optimizer updates a store of parameters from mean gradients, with the rule of each network.
-// All that it holds is part of the replicated state. It keeps nothing for frozen parameters.
+// Optimizer updates the parameters from their mean gradients, using the update rule of each network, such as Adam. Its
+// state is identical on all ranks, and is saved in checkpoints. It keeps no state for frozen parameters.
 type Optimizer struct {
-	Eng     *tensor.Engine
-	Plan    *graph.Plan
-	Params  *graph.Store
-	EMA     *graph.Store  // exponential moving average of params; may be nil
-	Slots   [][][]float32 // per network, those of its rule, for all parameters that have them
-	Updates []int32       // one element: the number of updates so far
-	Length  int           // the updates after which schedules end; not part of the state
+	Eng    *tensor.Engine
+	Plan   *graph.Plan
+	Params *graph.Store
+	EMA    *graph.Store // the exponential moving average of Params; may be nil
+	// Slots holds the state arrays of the update rules, such as Adam's two moments. It is indexed by network and then
+	// by slot. Each array covers all parameters of the network that use that slot.
+	Slots   [][][]float32
+	Updates []int32 // has one element, the number of updates so far
+	Length  int     // the number of updates that the schedules span; not saved in checkpoints
 	passes  *updater
-	clip    []float32 // per network: the factor of clip_norm in the current step
+	clip    []float32 // per network: the factor by which clip_norm scales the current gradient
 
-	slotsOf     [][][]float32 // per parameter, its parts of Slots
-	directions  []*Directions // per network; nil without Muon
-	directionOf []*direction  // per parameter; likewise
-	// Pending is the gradient between Measure and Apply.
+	slotsOf     [][][]float32 // per parameter: its part of each of the Slots
+	directions  []*Directions // per network: its Muon updates, or nil
+	directionOf []*direction  // per parameter: its Muon update, or nil
+	// Pending is the gradient that Measure has accepted and Apply has not used yet. It is nil at other times.
 	Pending *Gradient
-	// Progress, unless it is nil, is called with 1 before the direction of a large matrix. Its error ends the step.
+	// Progress, if not nil, is called with the argument 1 before Muon orthogonalizes a large matrix. If it returns an
+	// error, the step fails with that error.
 	Progress func(done float64) error
-	// Computed, unless it is nil, is called after each direction: see nn.Trainer.WatchDirections.
+	// Computed, if not nil, is called each time Muon has finished a parameter. Its argument is the number of leading
+	// words of this rank's results that are ready to be sent.
 	Computed func(words int)
 }
 
-// NewOptimizer allocates the state for the trained parameters of a store.
+// NewOptimizer allocates the optimizer state for the trained parameters in params.
 func NewOptimizer(eng *tensor.Engine, params *graph.Store, mem *tensor.Arena) *Optimizer {
 	o := &Optimizer{Eng: eng, Plan: params.Plan, Params: params, Length: params.Plan.Spec.Total(), Updates: make([]int32, 1), Slots: make([][][]float32, len(params.Plan.Nets))}
 	o.slotsOf, o.directionOf = make([][][]float32, len(o.Plan.Params)), make([]*direction, len(o.Plan.Params))
@@ -53,7 +57,8 @@ func NewOptimizer(eng *tensor.Engine, params *graph.Store, mem *tensor.Arena) *O
 	return o
 }
 
-// allocateSlot returns slot k of network n, and divides it among the parameters whose rule has that slot.
+// allocateSlot allocates state array k of network n, such as Adam's first moment. It gives a part of the array to each
+// parameter whose update rule uses it.
 func (o *Optimizer) allocateSlot(n, k int, mem *tensor.Arena) []float32 {
 	p, size := o.Plan, 0
 	params := slices.DeleteFunc(slices.Clone(p.Order), func(j int) bool { return p.Network(j) != &p.Nets[n] || k >= len(p.Rule(j).Slots()) })
@@ -68,12 +73,13 @@ func (o *Optimizer) allocateSlot(n, k int, mem *tensor.Arena) []float32 {
 	return slot
 }
 
-// Reset returns to the state before the first update.
+// Reset restores the state that the optimizer has before the first update.
 func (o *Optimizer) Reset() {
 	o.RestartAverage()
 	for _, slots := range o.Slots {
 		for _, s := range slots {
-			if !allZero(s) { // memory that is never written takes no room
+			// Do not write to a slot that is already zero. Pages that were never written take no physical memory.
+			if !allZero(s) {
 				clear(s)
 			}
 		}
@@ -86,14 +92,15 @@ func (o *Optimizer) Reset() {
 	o.Updates[0] = 0
 }
 
-// RestartAverage sets the moving average to the parameters.
+// RestartAverage sets the moving average, if there is one, to the current parameters.
 func (o *Optimizer) RestartAverage() {
 	if o.EMA != nil {
 		o.EMA.CopyFrom(o.Params)
 	}
 }
 
-// Model returns the parameters of the model: their moving average if there is one.
+// Model returns the parameters to evaluate and save. These are the moving average if the job keeps one, and otherwise
+// the trained parameters.
 func (o *Optimizer) Model() *graph.Store {
 	if o.EMA != nil {
 		return o.EMA
@@ -101,13 +108,14 @@ func (o *Optimizer) Model() *graph.Store {
 	return o.Params
 }
 
-// Due reports whether the next step updates network n.
+// Due reports whether the next step updates network n. That is always so unless the networks take turns, as those of a
+// GAN do.
 func (o *Optimizer) Due(n int) bool {
 	order := o.Plan.Recipe.Alternation
 	return len(order) == 0 || order[int(o.Updates[0])%len(order)] == n
 }
 
-// updatesOf returns how many of the updates so far were of network n.
+// updatesOf returns how many times network n has been updated so far.
 func (o *Optimizer) updatesOf(n int) int {
 	order, done := o.Plan.Recipe.Alternation, int(o.Updates[0])
 	if len(order) == 0 {
@@ -122,12 +130,13 @@ func (o *Optimizer) updatesOf(n int) int {
 	return count
 }
 
-// NormEvery is the number of steps between two measurements of the gradient's norm. Recorders of
-// long jobs keep only steps that a power of two divides, so it must be one.
+// NormEvery is the number of steps between two reports of the gradient's norm. It must be a power of two, because the
+// history of a long job keeps only the steps that are multiples of a power of two.
 const NormEvery = 8
 
-// Measure begins an update: it finds the factors of the mean and of clipping, and changes no state. It returns the norm
-// of the model's gradient, or 0 if that is not measured in this step.
+// Measure is the first half of an update. It computes the factors that average and clip the gradient, without changing
+// the parameters or the optimizer state. It returns the norm of the model's gradient, or 0 in the steps that do not
+// report the norm.
 func (o *Optimizer) Measure(g *Gradient, s *Stats) (norm float64, err error) {
 	report := (o.Updates[0]+1)%NormEvery == 0
 	for n := range o.Plan.Nets {
@@ -147,7 +156,8 @@ func (o *Optimizer) Measure(g *Gradient, s *Stats) (norm float64, err error) {
 	return norm, nil
 }
 
-// Apply makes the update with a factor of the learning rate. All parts of its Directions must be filled.
+// Apply is the second half of an update. It updates the parameters from the pending gradient, with the learning rate
+// multiplied by factor. If the job uses Muon, the Directions of all ranks must have been gathered first.
 func (o *Optimizer) Apply(factor float64) {
 	g := o.Pending
 	for n := range o.Plan.Nets {
@@ -155,13 +165,16 @@ func (o *Optimizer) Apply(factor float64) {
 			o.passes.update(g, &o.Plan.Nets[n], o.updatesOf(n)+1, factor, o.clip[n])
 		}
 	}
-	g.Zeroed = true // the other networks have no gradient
+	// The update has zeroed the sums of the networks that were due, and the other networks had no gradient in this
+	// step.
+	g.Zeroed = true
 	o.Updates[0]++
 	o.Pending = nil
 }
 
-// measure sets the factor of clip_norm for network n. It returns the norm of the gradient before
-// clipping if that is wanted, and always in fast arithmetic, where nothing else finds a NaN.
+// measure computes the factor by which clip_norm scales the gradient of network n. It returns the norm of the unclipped
+// gradient if wanted is set. In fast arithmetic it always returns the norm, because that is the only check that detects
+// a NaN.
 func (o *Optimizer) measure(g *Gradient, n int, wanted bool) (norm float64) {
 	net := &o.Plan.Nets[n]
 	s := &net.Training
@@ -178,8 +191,8 @@ func (o *Optimizer) measure(g *Gradient, n int, wanted bool) (norm float64) {
 	return norm
 }
 
-// AverageTensors returns the moving averages, with or without those of frozen parameters, and
-// their running statistics.
+// AverageTensors returns the moving average of the parameters and its running statistics, for a checkpoint. Frozen
+// parameters are included only if frozen is set.
 func (o *Optimizer) AverageTensors(frozen bool) (all []graph.Tensor) {
 	for j, p := range o.Plan.Params {
 		if o.EMA != nil && (frozen || p.Factor > 0) {
@@ -194,12 +207,12 @@ func (o *Optimizer) AverageTensors(frozen bool) (all []graph.Tensor) {
 	return all
 }
 
-// SlotsOf appends the state that the rule keeps for parameter j to slots.
+// SlotsOf appends the optimizer's state arrays for parameter j to slots, and returns the extended slice.
 func (o *Optimizer) SlotsOf(slots [][]float32, j int) [][]float32 {
 	return append(slots, o.slotsOf[j]...)
 }
 
-// SlotTensors returns the state of the rules.
+// SlotTensors returns the optimizer's state arrays for all parameters, with the names that they have in a checkpoint.
 func (o *Optimizer) SlotTensors() (all []graph.Tensor) {
 	for n, net := range o.Plan.Nets {
 		for i, name := range net.Rule.Slots() {

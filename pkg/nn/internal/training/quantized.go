@@ -9,13 +9,17 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// quantizer reduces the gradient of every step to 16, 8 or 4 bits: see package quant. A lane is rounded as soon
-// as it is computed, so the unit must be known before: the exponent of a parameter follows the width of its last sums.
+// quantizer reduces the gradient of every step to about 16, 8 or 4 bits per element, to save network traffic. Package
+// quant describes the method.
+//
+// The gradient of a lane is rounded as soon as it is computed, so the step size must be chosen in advance. The
+// quantizer therefore measures how many bits the last sums needed, and corrects each parameter's exponent for the next
+// step.
 type quantizer struct {
 	g        *Gradient
 	rounding []tensor.Rounding // per parameter
-	streams  []philox.Stream   // per lane of the batch
-	excess   []float64         // per parameter: quant.Excess of the last sum
+	streams  []philox.Stream   // the random numbers for stochastic rounding, per local lane
+	excess   []float64         // per parameter: by how many bits its last sums were too wide
 	sums     quant.Rounder
 }
 
@@ -29,9 +33,10 @@ func newQuantizer(g *Gradient) *quantizer {
 	return q
 }
 
-// begin starts the step of a batch, after the gradient has set its scales.
+// begin sets up stochastic rounding for the step on batch b. It must be called after Gradient.Begin has set the scales.
 func (q *quantizer) begin(b *record.Batch) {
 	g := q.g
+	// The random numbers depend on the lane and the step, but not on the rank that computes the lane.
 	for i, lane := range b.Lanes {
 		q.streams[i] = philox.New(g.Plan.Spec.Seed, philox.Round, b.Epoch+b.EpochOffset, b.Step+b.StepOffset, lane)
 	}
@@ -40,14 +45,15 @@ func (q *quantizer) begin(b *record.Batch) {
 	}
 }
 
-// direct makes layers add to local lanes from to to, exclusive.
+// direct selects the random streams of the local lanes [from, to) for the next backward pass.
 func (q *quantizer) direct(from, to int) {
 	for j := range q.rounding {
 		q.rounding[j].Streams = q.streams[from:to]
 	}
 }
 
-// Finish rounds the sums over all lanes, unless the ring has done so, and measures their width.
+// Finish rounds the sums over all lanes to the job's bit width, unless the all-reduce has already done so. It then
+// measures how many bits the sums of each parameter needed.
 func (q *quantizer) Finish() {
 	g, spec := q.g, &q.g.Plan.Spec
 	q.sums.Round(g.Eng, g.Ints, spec.GradientBits)
@@ -57,17 +63,18 @@ func (q *quantizer) Finish() {
 	g.Eng.Parallel(q, len(g.Plan.Order), excessWork*len(g.Plan.Order))
 }
 
-// excessWork is the number of multiply-adds that take as long as quant.Excess of a typical parameter.
+// excessWork is the cost of quant.Excess for a typical parameter, measured in multiply-adds.
 const excessWork = 1 << 19
 
-// Run implements tensor.Tasks: it measures the sums of one parameter.
+// Run implements tensor.Tasks. Task i measures by how many bits the sums of one parameter are too wide.
 func (q *quantizer) Run(_ *tensor.Engine, i int) {
 	p := q.g.Plan
 	q.excess[p.Order[i]] = quant.Excess(q.g.Views[p.Order[i]].Int, p.Spec.GradientBits, p.Spec.Lanes)
 }
 
-// correction returns what the last sum adds to the exponent of parameter j after an update: half of its excess.
-// That is dithered, so that the mean width does not stay a fraction of a bit off.
+// correction returns the amount to add to the exponent of parameter j, so that its sums approach the job's bit width.
+// The amount is half of the number of excess bits in the last sums. It is rounded to an integer with dithering, because
+// the average width could otherwise stay wrong by a fraction of a bit.
 func (q *quantizer) correction(j, update int) int32 {
 	_, dither := math.Modf(float64(float64(update) * math.Phi))
 	return int32(math.Floor(float64(q.excess[j]/2) + dither))

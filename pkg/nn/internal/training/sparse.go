@@ -11,32 +11,35 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// sparseSums holds the gradients of the sparse tables. At the start of a step the ranks all-gather
-// the ids that their lanes look up. The gradient of a table then consists of the union of these rows,
-// in ascending order, so it has the same layout on every rank. All tables share the last bucket:
+// sparseSums holds the gradients of large embedding tables. Such a gradient is zero except in the rows that the batch
+// looks up, so only those rows are stored and sent. Time and traffic then grow with the batch, and not with the size of
+// the tables.
+//
+// At the start of a step, the ranks all-gather the ids that their lanes look up. The gradient of a table consists of
+// the union of these rows in ascending order, so it has the same layout on every rank. The sums of all tables form the
+// last bucket of the all-reduce:
 //
 //	ids    | table 0: lane 0, lane 1, … | table 1: lane 0, lane 1, … |    id+1, or 0 if unused
 //	sums   | rows of table 0 | rows of table 1 | padding |
-//
-// Time and traffic grow with the batch, not with the tables.
 type sparseSums struct {
 	plan   *graph.Plan
 	tables []sparseTable
 	ids    []int32
-	// The length of the sums is that of the current step; their capacity that of the largest.
-	ints   []int32   // exact arithmetic
-	floats []float32 // fast arithmetic
+	// The sums are resliced to the length that the current step needs. Their capacity is enough for the largest
+	// possible step.
+	ints   []int32   // used in exact arithmetic
+	floats []float32 // used in fast arithmetic
 }
 
-// sparseTable is one parameter with a sparse gradient.
+// sparseTable is an embedding table whose gradient holds only the rows that a batch looks up.
 type sparseTable struct {
 	param   int
-	readers []*graph.Node // embedding layers
-	ids     []int32       // (V, lookups), a part of sparseSums.ids
-	rows    []int32       // the union of ids, ascending
+	readers []*graph.Node // the embedding layers that use the table
+	ids     []int32       // (lanes, lookups per lane); a part of sparseSums.ids
+	rows    []int32       // the distinct rows that ids refers to, in ascending order
 }
 
-// newSparseSums returns nil if the plan has no sparse table.
+// newSparseSums allocates the sparse gradients of a plan. It returns nil if no table has a sparse gradient.
 func newSparseSums(p *graph.Plan) *sparseSums {
 	s, words := &sparseSums{plan: p}, 0
 	for _, j := range p.Order {
@@ -58,7 +61,8 @@ func newSparseSums(p *graph.Plan) *sparseSums {
 			s.tables, free = append(s.tables, t), free[n:]
 		}
 	}
-	// Not from an arena, whose large pages would make all of the capacity resident.
+	// Do not allocate the sums from an arena. Its huge pages would make the whole capacity resident, even if steps use
+	// only a part of it.
 	if p.Spec.Exact {
 		s.ints = make([]int32, 0, p.Updates().SparseSize())
 	} else {
@@ -67,8 +71,8 @@ func newSparseSums(p *graph.Plan) *sparseSums {
 	return s
 }
 
-// gather finds the rows that the global batch looks up. share sums words over the ranks; if it is
-// nil, the global batch is b.
+// gather finds the rows of each table that any rank looks up in this step. share sums its argument over all ranks. If
+// share is nil, b is taken to be the whole batch.
 func (s *sparseSums) gather(b *record.Batch, share func(words []int32) error) error {
 	clear(s.ids)
 	if err := s.collect(b, share); err != nil {
@@ -80,9 +84,10 @@ func (s *sparseSums) gather(b *record.Batch, share func(words []int32) error) er
 	return nil
 }
 
-// collect fills in the ids of the global batch.
+// collect fills s.ids with the ids that all lanes look up. Each rank writes only the entries of its own lanes, so
+// summing the array over the ranks gathers all ids.
 func (s *sparseSums) collect(b *record.Batch, share func(words []int32) error) error {
-	if share == nil { // it does not matter how the lanes divide the records
+	if share == nil { // Without other ranks it does not matter which lane a record is in, so write all ids in one run.
 		return s.write(b, 0, b.Len(), 0, s.plan.Spec.Lanes)
 	}
 	for i, lane := range b.Lanes {
@@ -93,7 +98,8 @@ func (s *sparseSums) collect(b *record.Batch, share func(words []int32) error) e
 	return share(s.ids)
 }
 
-// write puts the ids of records first to end, exclusive, in the room of some lanes, from lane on.
+// write stores the ids that the records [first, end) of b look up. It uses the entries of s.ids that belong to the
+// lanes [lane, lane+lanes).
 func (s *sparseSums) write(b *record.Batch, first, end, lane, lanes int) error {
 	if most := lanes * s.plan.LaneRecords(); end-first > most {
 		return fmt.Errorf("nn: a batch has %d records where Spec.GlobalBatch allows %d", end-first, most)
@@ -119,8 +125,8 @@ func (t *sparseTable) write(p *graph.Plan, b *record.Batch, first, end, lane int
 	}
 }
 
-// unite sets the rows from the ids of all lanes. Only a faulty rank sends an id beyond the table's
-// size; it is left out, and verification finds the rank.
+// unite sets t.rows to the sorted, distinct ids of all lanes. It ignores ids beyond the size of the table. Only a
+// faulty rank sends such an id, and the verification of steps is responsible for finding that rank.
 func (t *sparseTable) unite(size int) {
 	t.rows = t.rows[:0]
 	for _, id := range t.ids {
@@ -132,7 +138,7 @@ func (t *sparseTable) unite(size int) {
 	t.rows = slices.Compact(t.rows)
 }
 
-// layOut gives every table zeroed sums for its rows, in its element of views.
+// layOut gives each table zeroed sums for the rows of this step, and points the table's entry in views at them.
 func (s *sparseSums) layOut(views []tensor.Grad) {
 	at := 0
 	for _, t := range s.tables {
@@ -153,14 +159,14 @@ func (s *sparseSums) layOut(views []tensor.Grad) {
 	clear(s.floats)
 }
 
-// padded rounds n up by at most an eighth, to one of few lengths: the ring times its algorithms for
-// each length that it sees.
+// padded rounds n up by at most an eighth, so that the sparse bucket has only a few different lengths. That matters
+// because the all-reduce times its algorithms for every new length.
 func padded(n int) int {
 	unit := 1 << max(bits.Len(uint(n))-4, 0)
 	return (n + unit - 1) / unit * unit
 }
 
-// bucket returns what the ranks sum in the current step.
+// bucket returns the sparse gradients of the current step as a bucket for the all-reduce.
 func (s *sparseSums) bucket() Bucket {
 	return Bucket{Int: s.ints, Float: s.floats, Sparse: true, Bits: bucketBits(s.plan)}
 }

@@ -10,23 +10,26 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/record"
 )
 
-// Stats holds the small numbers of a step, which ranks exchange beside the gradient. Every
-// lane has words of its own, so their sum over the ranks is an all-gather.
+// Stats holds the statistics of a step, such as losses, metrics and gradient maxima, which the ranks exchange along
+// with the gradient.
+//
+// Each lane (a fixed slice of the batch) has its own entries, and a rank leaves the entries of other ranks' lanes at
+// zero. Summing the array over the ranks therefore gathers the values of all lanes without changing a bit.
 type Stats struct {
 	graph.Accumulator
-	Words       []int32     // (V, Layout.Words)
-	pooled      []float64   // see LayerPooled
-	Brief       *briefStats // nil if ranks exchange the words in full
+	Words       []int32     // (lanes, Layout.Words)
+	pooled      []float64   // the statistics of layers over the whole batch; see LayerPooled
+	Brief       *briefStats // the compact form; nil if the ranks exchange Words in full
 	Epoch, Step int
 }
 
-// NewStats allocates the words of all lanes.
+// NewStats allocates the statistics for all lanes of a plan.
 func NewStats(p *graph.Plan) *Stats {
 	return &Stats{Accumulator: graph.NewAccumulator(p), Words: make([]int32, p.Spec.Lanes*p.Layout.Words),
 		pooled: make([]float64, p.Layout.PooledSize), Brief: newBriefStats(p)}
 }
 
-// Begin starts the step of a batch.
+// Begin clears the statistics for the step on batch b, and counts the records of b.
 func (s *Stats) Begin(b *record.Batch) {
 	s.Epoch, s.Step = b.Epoch, b.Step
 	s.Clear()
@@ -35,25 +38,25 @@ func (s *Stats) Begin(b *record.Batch) {
 	clear(s.pooled)
 }
 
-// LaneWords returns the words of a lane.
+// LaneWords returns the part of s.Words that holds the statistics of one lane.
 func (s *Stats) LaneWords(lane int) []int32 {
 	return s.Words[lane*s.Plan.Layout.Words:][:s.Plan.Layout.Words]
 }
 
-// LayerWords returns the words of node n in lane 0, from pass nth of its network, counted from 0, with all
-// that follow them, and the distance to those of the next lane.
+// LayerWords locates the statistics that node n writes in forward pass nth of its network, counted from 0. The returned
+// slice begins with the node's statistics in lane 0. Those of each further lane follow stride words later.
 func (s *Stats) LayerWords(n *graph.Node, nth int) (words []int32, stride int) {
 	return s.Words[s.Plan.Layout.Layer[n.Number]+nth*n.Words:], s.Plan.Layout.Words
 }
 
-// LayerPooled returns the statistics of the whole batch that node n has in pass nth of its network. Every
-// rank computes them within the step.
+// LayerPooled returns the statistics over the whole batch that node n computes in forward pass nth of its network.
+// Every rank computes the same values during the step, so they are not exchanged with the other statistics.
 func (s *Stats) LayerPooled(n *graph.Node, nth int) []float64 {
 	size := layer.Pooled(&n.Fitted)
 	return s.pooled[s.Plan.Layout.Pooled[n.Number]+nth*size:][:size]
 }
 
-// Write fills in the words of the local lanes.
+// Write stores the losses, metrics and gradient maxima of the local lanes in the array that the ranks exchange.
 func (s *Stats) Write(b *record.Batch, g *Gradient) {
 	l := &s.Plan.Layout
 	if s.Brief != nil {
@@ -74,7 +77,8 @@ func (s *Stats) Write(b *record.Batch, g *Gradient) {
 	}
 }
 
-// Exchanged returns the words that ranks sum.
+// Exchanged returns the array that must be summed over all ranks. This is the compact form of the statistics if the job
+// uses it, and otherwise s.Words.
 func (s *Stats) Exchanged() []int32 {
 	if s.Brief != nil {
 		return s.Brief.words
@@ -82,9 +86,9 @@ func (s *Stats) Exchanged() []int32 {
 	return s.Words
 }
 
-// largest returns the largest |gradient| of parameter j over all lanes, and its lane. It
-// compares bits as integers: for floats of at least 0 that gives the same order, with
-// infinity and NaN above all numbers.
+// largest returns the largest absolute gradient of parameter j over all lanes, and the lane that has it. It compares
+// the bits of the floats as integers. For non-negative floats that gives the usual order, with infinity and NaN above
+// all finite numbers.
 func (s *Stats) largest(j int) (value float32, lane int) {
 	var bits int32
 	for l := range s.Plan.Spec.Lanes {
@@ -95,18 +99,21 @@ func (s *Stats) largest(j int) (value float32, lane int) {
 	return math.Float32frombits(uint32(bits)), lane
 }
 
-// bound returns the sum over the lanes of the largest |gradient| of parameter j, or more.
+// bound returns an upper bound on any element of the summed gradient of parameter j, for one use of the parameter. It
+// adds up the largest absolute gradient of each lane.
 func (s *Stats) bound(j int) (sum float64) {
 	for l := range s.Plan.Spec.Lanes {
 		sum += float64(math.Float32frombits(uint32(s.LaneWords(l)[2*s.Plan.Layout.Totals+j])))
 	}
-	if s.Brief != nil { // it rounds them down to powers of two
+	// The compact statistics round each maximum down to a power of two, so the true value may be twice as large.
+	if s.Brief != nil {
 		return 2 * sum
 	}
 	return sum
 }
 
-// CheckFinite looks for losses and gradients that are not finite.
+// CheckFinite returns an error that wraps ErrNotFinite if the loss of any lane is NaN or infinite. In exact arithmetic
+// it checks the gradients too.
 func (s *Stats) CheckFinite() error {
 	p := s.Plan
 	for lane := range p.Spec.Lanes {
@@ -124,6 +131,6 @@ func (s *Stats) CheckFinite() error {
 	return nil
 }
 
-// ErrNotFinite means that the loss or a gradient is NaN or infinite. Every worker would
-// get the same result, so the job must end.
+// ErrNotFinite means that the loss or a gradient is NaN or infinite. Training is deterministic, so a retry on any
+// worker would fail in the same way, and the job must end.
 var ErrNotFinite = errors.New("gradient is not finite; lower the learning rate, clip the gradient or check the data")

@@ -10,52 +10,54 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// updater makes the passes of an optimizer over one network. It cuts the parameters into pieces, by
-// shapes alone, and spreads these over the threads. An update reads and writes each array once:
+// updater runs the optimizer over the parameters of one network, on several threads. It cuts the parameters into pieces
+// whose boundaries depend only on the shapes, so the result is the same for any number of threads. Each piece goes
+// through all stages at once, so an update reads and writes each array only once:
 //
 //	sums -> mean -> clip -> L1 -> rule -> max_norm -> moving average      and sums = 0
 //
-// The mean gradient exists only piece by piece. Its norm takes one more pass, which reads the sums.
+// The mean gradient is never stored as a whole. Computing its norm therefore takes a separate pass over the sums.
 type updater struct {
 	opt    *Optimizer
 	pieces []piece
-	tasks  []updateTask // each takes a run of the pieces
+	tasks  []updateTask // each task processes a contiguous range of the pieces
 
-	// The current pass.
-	measuring bool // it computes piece.squares and changes nothing
+	// The remaining fields are the arguments of the current pass.
+	measuring bool // if set, the pass only computes piece.squares, and updates nothing
 	grad      *Gradient
 	net       *graph.Network
-	clipValue float32 // of the norm; 0 disables it
-	clipScale float32 // the factor of clip_norm
+	clipValue float32 // the limit to which elements are clipped before the norm is taken; 0 for none
+	clipScale float32 // the factor by which clip_norm scales the gradient
 	lrFactor  float64
-	number    int // of the update, from 1
+	number    int // the number of this update, counted from 1
 }
 
-// piece is a range of the elements of a parameter, or of its gradient if that is sparse and the pass
-// skips the other rows.
+// piece is the range [from, to) of the elements of one parameter. If the pass visits only the rows of an embedding
+// table that the step looked up, the range refers to the table's sparse gradient instead.
 type piece struct {
 	param, from, to int
-	squares         float64 // of its mean gradient
+	squares         float64 // the sum of the squares of the piece's mean gradient
 }
 
-// updateTask is the part of a pass that one thread runs.
+// updateTask is the part of an optimizer pass that runs on one thread.
 type updateTask struct {
 	*updater
 	own    []piece
 	eng    *tensor.Engine
-	index  int // of param
+	index  int // the index of param in Plan.Params
 	param  *graph.Param
-	arrays [][]float32 // the weights of param, then its slots
-	parts  [][]float32 // the current piece of each
+	arrays [][]float32 // the weights of param, followed by its optimizer state arrays
+	parts  [][]float32 // the current piece of each of the arrays
 	args   optim.Update
 
-	direction []float32 // of the current piece, if Muon updates it
+	direction []float32 // the orthogonalized update of the current piece, if Muon updates it
 }
 
 const (
-	// tasksPerThread balances the threads, and leaves them long runs of memory to prefetch.
+	// tasksPerThread is the number of tasks into which a pass is split for each thread. It is large enough to balance
+	// the load, and small enough to leave each task a long run of memory to prefetch.
 	tasksPerThread = 16
-	// updateWork is the number of multiply-adds that take as long as the update of an element.
+	// updateWork is the cost of updating one element, measured in multiply-adds.
 	updateWork = 32
 )
 
@@ -83,14 +85,15 @@ func (u *updater) norm(g *Gradient, net *graph.Network, clipValue float64) float
 	return math.Sqrt(sum)
 }
 
-// update makes update number of a network, and leaves its dense sums at 0.
+// update applies the optimizer to a network, and zeroes the network's dense gradient sums. number counts the updates of
+// this network, from 1.
 func (u *updater) update(g *Gradient, net *graph.Network, number int, lrFactor float64, clipScale float32) {
 	u.measuring, u.grad, u.net, u.number, u.lrFactor = false, g, net, number, lrFactor
 	u.clipScale = clipScale
 	u.pass()
 }
 
-// pass cuts the current network into pieces and runs them.
+// pass cuts the parameters of the current network into pieces, and processes the pieces in parallel.
 func (u *updater) pass() {
 	p, total := u.opt.Plan, 0
 	u.pieces = u.pieces[:0]
@@ -109,7 +112,8 @@ func (u *updater) pass() {
 		total += n
 	}
 	n := min(len(u.tasks), len(u.pieces))
-	if u.net.WholeTensors() { // every thread would need room for the largest
+	// A piece is a whole tensor here. Use one task, or every thread would need scratch memory for the largest tensor.
+	if u.net.WholeTensors() {
 		n = 1
 	}
 	for i := range n {
@@ -118,8 +122,8 @@ func (u *updater) pass() {
 	u.opt.Eng.Parallel(u, n, updateWork*total)
 }
 
-// Traffic returns the bytes that the pass reads and writes: see tensor.Engine.Traffic. It counts a sparse
-// table as if the step had looked up none of its rows.
+// Traffic returns the number of bytes that the pass reads and writes, for tensor.Engine.Traffic. For a table with a
+// sparse gradient, it assumes that the step has looked up none of the rows.
 func (u *updater) Traffic() (bytes int) {
 	for _, p := range u.pieces {
 		arrays := 1
@@ -158,7 +162,8 @@ func (u *updater) Run(eng *tensor.Engine, task int) {
 	}
 }
 
-// updateRows updates the rows of a lazy table whose gradient is the piece. g and spare are scratch.
+// updateRows updates a piece of an embedding table under a lazy optimizer, which changes only the rows that the step
+// has looked up. It gathers these rows, updates them, and copies them back. g and spare are scratch memory.
 func (t *updateTask) updateRows(p piece, g, spare []float32) {
 	columns := t.param.Columns()
 	rows := t.grad.Views[p.param].Rows[p.from/columns : p.to/columns]
@@ -175,13 +180,14 @@ func (t *updateTask) updateRows(p piece, g, spare []float32) {
 	}
 }
 
-// updateRange updates a piece of a parameter. g is scratch.
+// updateRange updates a contiguous piece of a parameter, and its moving average. g is scratch memory for the gradient.
 func (t *updateTask) updateRange(p piece, g []float32) {
 	for _, a := range t.arrays {
 		t.parts = append(t.parts, a[p.from:p.to])
 	}
 	switch {
-	case !t.param.Sparse() && t.net.Training.ClipValue == 0: // nothing precedes the factor of clip_norm
+	// Without clip_value, the factor of clip_norm can be applied while the sums are converted.
+	case !t.param.Sparse() && t.net.Training.ClipValue == 0:
 		t.grad.take(t.eng, g, p.param, p.from, t.clipScale)
 		t.apply(g, 1)
 	case !t.param.Sparse():
@@ -196,8 +202,9 @@ func (t *updateTask) updateRange(p piece, g []float32) {
 	}
 }
 
-// rest takes a shortcut, if the rule has one, for a piece of a table that no step has looked up, such
-// as the ids of other columns. Its slots are never written, so they take neither memory nor bandwidth.
+// rest tries a fast path for a piece of an embedding table whose rows no step has ever looked up, and reports whether
+// it has updated the piece. The gradient and the optimizer state of such rows are zero. The fast path never writes that
+// state, so it takes neither physical memory nor bandwidth. Not every update rule has a fast path.
 func (t *updateTask) rest(p piece) bool {
 	rule, ok := t.net.Rule.(optim.Rester)
 	if from, to := t.grad.touched(p.param, p.from, p.to); !ok || from < to || t.net.WholeTensors() || t.net.Training.L1 > 0 {
@@ -215,7 +222,7 @@ func (t *updateTask) rest(p piece) bool {
 	return true
 }
 
-// arguments returns those of the rule for t.parts.
+// arguments returns the arguments with which the update rule updates the current piece from its gradient g.
 func (t *updateTask) arguments(g []float32) *optim.Update {
 	factor, momentum := t.opt.Plan.Scheduled(t.index, int(t.opt.Updates[0]), t.opt.Length, t.lrFactor)
 	t.args = optim.Update{Engine: t.eng, W: t.parts[0], G: g, Slots: t.parts[1:], T: t.opt.Plan.EarlierSteps(t.index) + t.number,
@@ -223,14 +230,15 @@ func (t *updateTask) arguments(g []float32) *optim.Update {
 	return &t.args
 }
 
-// apply updates t.parts from their mean gradient g, which it overwrites.
+// apply updates the weights and the optimizer state of the current piece from its mean gradient g. It overwrites g.
 func (t *updateTask) apply(g []float32, clipScale float32) {
 	regularize(t.eng, g, t.parts[0], t.param, t.net, clipScale)
 	t.opt.Plan.Rule(t.index).Update(t.arguments(g))
 	LimitNorms(t.eng, t.parts[0], t.param, t.net.Training.MaxNorm)
 }
 
-// regularize clips the mean gradient g of some weights w of a parameter, and adds L1.
+// regularize clips the mean gradient g, and adds the gradient of the L1 penalty to it. w holds the weights of prm that
+// g belongs to.
 func regularize(eng *tensor.Engine, g, w []float32, prm *graph.Param, net *graph.Network, clipScale float32) {
 	s := &net.Training
 	if clipValues(g, float32(s.ClipValue)); clipScale != 1 {
@@ -241,7 +249,7 @@ func regularize(eng *tensor.Engine, g, w []float32, prm *graph.Param, net *graph
 	}
 }
 
-// allZero reports whether all bits of x are 0. It stops at the first that is not.
+// allZero reports whether all bits of x are 0. It returns as soon as it finds a nonzero bit.
 func allZero(x []float32) bool {
 	b := as[byte](x)
 	var zeros [1 << 10]byte
@@ -274,9 +282,9 @@ func addL1(g, w []float32, l1 float32) {
 	}
 }
 
-// LimitNorms scales down those of the rows w of a parameter that are longer than limit, unless that
-// is 0. A row holds the weights of one output, as in an (Out, In) matrix. Parameters with a single
-// axis, such as biases, stay.
+// LimitNorms implements max_norm. It scales down each row of w whose norm exceeds limit. w holds whole rows of prm, and
+// a row holds the weights of one output, as in an (Out, In) matrix. LimitNorms does nothing if limit is 0, or if the
+// parameter has a single axis, as a bias does.
 func LimitNorms(eng *tensor.Engine, w []float32, prm *graph.Param, limit float64) {
 	if limit == 0 || len(prm.Shape) < 2 {
 		return
@@ -288,7 +296,7 @@ func LimitNorms(eng *tensor.Engine, w []float32, prm *graph.Param, limit float64
 	}
 }
 
-// movingAverage sets mean to keep*mean + (1-keep)*w, with both products rounded.
+// movingAverage sets mean to keep*mean + (1-keep)*w. Both products are rounded to float32 before they are added.
 func movingAverage(eng *tensor.Engine, mean, w, scratch []float32, keep float32) {
 	copy(scratch, w)
 	eng.Scale(scratch, 1-keep)
