@@ -9,25 +9,27 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// Decoder continues a text token by token. The result depends only on the model, the text and the
-// choice. Any number of decoders may share a store of parameters; each is for one goroutine at a time.
+// Decoder generates text token by token. The result depends only on the model, the initial text and the [Choice]. Any
+// number of decoders may share the same Parameters, but each decoder must be used by one goroutine at a time.
 //
-// A model for texts of variable length must be one that NewKVCache accepts. A model that reads a
-// window of fixed length sees the end of the text. It uses a KVCache if its layers allow that, and
-// until the window is full: then every token moves all positions, and costs a pass over them.
+// A model that reads texts of variable length must be accepted by NewKVCache. A model that reads a window of fixed
+// length sees only the end of the text. If its layers allow it, such a model also uses a KVCache until the window is
+// full. After that, every new token shifts all positions, and so costs a pass over the whole window.
 type Decoder struct {
 	sampler exec.Sampler
 	exec    *Executor
 	cache   *KVCache // nil if every token takes a pass over the window
-	text    []int32  // what the model sees
+	text    []int32  // the tokens that the model sees
 	window  int      // the fixed length of the model's input, or 0
 }
 
 var errNoRoom = errors.New("nn: a decoder needs a text, and room for a token")
 
-// NewDecoder starts after a text of at least one token, with room for a number of further tokens.
-// Unless the model reads a window, its memory depends on that total, not on the length that the model
-// was planned for. It refuses models that cannot continue a text.
+// NewDecoder returns a decoder that continues text by at most the given number of tokens. The text must have at least
+// one token. NewDecoder returns an error for a model that cannot continue a text.
+//
+// The decoder's memory depends on the total number of tokens, and not on the maximum length that the model was planned
+// for. Models with a window of fixed length are the exception.
 func NewDecoder(params *Parameters, c Choice, text []int32, tokens int) (*Decoder, error) {
 	if len(text) == 0 || tokens < 1 {
 		return nil, errNoRoom
@@ -56,14 +58,14 @@ func NewDecoder(params *Parameters, c Choice, text []int32, tokens int) (*Decode
 	return &Decoder{sampler: exec.NewSampler(plan.g, c, text), exec: e, cache: cache, text: slices.Clone(text)}, nil
 }
 
-// DecoderMemory returns about how many bytes NewDecoder allocates for a text of that length and
-// further tokens, and what one thread needs to run it. It allocates no tensor itself.
+// DecoderMemory estimates the bytes that a Decoder needs to continue a text of the given length by the given number of
+// tokens. The estimate includes the scratch memory of one thread. DecoderMemory does not allocate any tensors itself.
 func (p *Plan) DecoderMemory(text, tokens int) (float64, error) {
 	if text < 1 || tokens < 1 {
 		return 0, errNoRoom
 	}
 	if !p.g.Features[0].Variable {
-		return 2*p.PredictMemory(1) + p.ThreadMemory(), nil // with and without a cache
+		return 2*p.PredictMemory(1) + p.ThreadMemory(), nil // One executor works with a KV cache, and one without.
 	}
 	p, err := p.withLength(text + tokens - 1)
 	if err != nil {
@@ -73,7 +75,7 @@ func (p *Plan) DecoderMemory(text, tokens int) (float64, error) {
 	return float64(4*values) + p.cacheBytes() + p.ThreadMemory(), nil
 }
 
-// cacheBytes returns the size of a KVCache.
+// cacheBytes returns the size of a KVCache for this plan, in bytes.
 func (p *Plan) cacheBytes() float64 {
 	values := 0.0
 	for _, n := range p.g.Nodes {
@@ -84,8 +86,8 @@ func (p *Plan) cacheBytes() float64 {
 	return float64(4 * values)
 }
 
-// WithLength returns a store of the same tensors for another maximum length of the model's only
-// input, which must have a variable length. The memory of an executor grows with that length.
+// WithLength returns Parameters that share these tensors, for input sequences of at most n positions. The model must
+// have a single input of variable length. The memory of an executor grows with n.
 func (s *Parameters) WithLength(n int) (*Parameters, error) {
 	plan, err := s.of.withLength(n)
 	if err != nil {
@@ -109,8 +111,9 @@ func (p *Plan) withLength(n int) (*Plan, error) {
 	return NewPlan(p.job, in)
 }
 
-// Prefill reads the next part of a long text, so that the caller can stop between parts. It returns
-// false once the rest is short, and left to Next. Calling it changes no bit.
+// Prefill feeds the next chunk of a long initial text to the model, so that the caller can cancel between chunks. It
+// returns false once the rest of the text is short enough to be left to Next. Calling Prefill is optional, and does not
+// change the result.
 func (d *Decoder) Prefill(eng *tensor.Engine) (more bool, err error) {
 	long := func() bool { return d.cache != nil && len(d.text)-d.cache.Len() > exec.PrefillChunk }
 	if long() {
@@ -120,8 +123,8 @@ func (d *Decoder) Prefill(eng *tensor.Engine) (more bool, err error) {
 	return err == nil && long(), err
 }
 
-// Next chooses the token that follows the text, and appends it. The first call reads the rest of the
-// text. Every call may use another engine of the same instruction set.
+// Next chooses the next token, appends it to the text and returns it. The first call also processes whatever Prefill
+// has left of the initial text. Each call may use a different engine, as long as all use the same instruction set.
 func (d *Decoder) Next(eng *tensor.Engine) (int32, error) {
 	d.exec.run.Eng = eng
 	y, err := d.scores()
@@ -132,6 +135,8 @@ func (d *Decoder) Next(eng *tensor.Engine) (int32, error) {
 	if err != nil {
 		return 0, err
 	}
+	// When the window is full, drop its oldest token. That shifts all positions, so the cached keys and values are no
+	// longer valid.
 	if len(d.text) == d.window {
 		if d.text = slices.Delete(d.text, 0, 1); d.cache != nil {
 			d.cache.cache.Length = 0

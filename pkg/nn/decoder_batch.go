@@ -11,25 +11,30 @@ import (
 )
 
 const (
-	// maxTexts is the number of texts that DecodeAll writes at once: enough to pay for reading the weights.
+	// maxTexts is the largest number of texts that DecodeAll generates at once. It is large enough to amortize the cost
+	// of reading the weights.
 	maxTexts = 64
-	// maxPositions is the number of tokens in one of its passes.
+	// maxPositions is the largest number of tokens that DecodeAll processes in one forward pass.
 	maxPositions = 128
-	// spareTokens is the room by which a KV cache grows. Most answers end long before their limit.
+	// spareTokens is the number of extra tokens for which a KV cache gets capacity each time it grows. Caches grow
+	// gradually because most answers end long before their limit.
 	spareTokens = 32
 )
 
-// Prompt is a text of at least one token, to be continued with 1 to Limit further tokens.
+// Prompt is a text for DecodeAll to continue. It must have at least one token. Limit is the largest number of tokens to
+// generate, and must be at least 1.
 type Prompt struct {
 	Tokens []int32
 	Limit  int
 }
 
-// DecodeAll continues each prompt greedily, up to and including one of the end tokens, and returns the new tokens.
-// They are those that a Decoder chooses. The model must be one that NewKVCache accepts.
+// DecodeAll continues each prompt with greedy decoding, and returns the new tokens of each. A text ends at its limit or
+// with one of the tokens in ends, which is included in the result. The tokens are the same as a Decoder would choose.
+// The model must be accepted by NewKVCache.
 //
-// It uses continuous batching: a pass has the next token of every text, and prompts in the room that is left. The
-// beginning that all prompts share is read once. The KV caches take at most memory bytes, or else there are two.
+// DecodeAll uses continuous batching: each forward pass computes the next token of every active text, and fills the
+// remaining positions with tokens of prompts. A prefix that all prompts share is processed only once. The KV caches
+// take at most memory bytes, except that two caches are always allowed.
 func DecodeAll(ctx context.Context, eng *tensor.Engine, params *Parameters, prompts []Prompt, ends []int32, memory float64) ([][]int32, error) {
 	if len(prompts) == 0 {
 		return nil, nil
@@ -56,7 +61,7 @@ func DecodeAll(ctx context.Context, eng *tensor.Engine, params *Parameters, prom
 	return b.results, err
 }
 
-// sharedPrefix returns the tokens with which all prompts begin, and after which each has another.
+// sharedPrefix returns the longest common prefix of all prompts that leaves at least one more token in each of them.
 func sharedPrefix(prompts []Prompt) []int32 {
 	prefix := prompts[0].Tokens
 	for _, p := range prompts {
@@ -75,16 +80,16 @@ type batchDecoder struct {
 	exec    *exec.Executor
 	sampler exec.Sampler
 	prefix  *exec.KVCache
-	texts   []openText // the oldest first
+	texts   []openText // the texts that are being generated, oldest first
 	parts   []exec.Part
 	results [][]int32
 }
 
-// openText is a text that has not ended.
+// openText is a text that DecodeAll is still generating.
 type openText struct {
 	number, limit int
-	cache         *exec.KVCache // the shared prefix, until the text is first read
-	capacity      int           // of its own cache, in tokens
+	cache         *exec.KVCache // at first the cache of the shared prefix, then the text's own copy
+	capacity      int           // of the text's own cache, in tokens
 	unread        []int32
 }
 
@@ -114,7 +119,8 @@ func newBatchDecoder(eng *tensor.Engine, params *Parameters, prompts []Prompt) (
 	return &batchDecoder{plan: params.of, exec: e.run, sampler: exec.NewSampler(params.of.g, Choice{}, nil), prefix: prefix, results: make([][]int32, len(prompts))}, nil
 }
 
-// pass reads as many unread tokens as fit, and chooses a token for each text that has none left.
+// pass runs one forward pass over as many unread tokens as fit. It then chooses the next token for each text that has
+// been read completely, and removes the texts that have ended.
 func (b *batchDecoder) pass(ends []int32) error {
 	b.parts = b.parts[:0]
 	for i, room := 0, b.exec.Mem.Chunk; i < len(b.texts) && room > 0; i++ {

@@ -2,7 +2,7 @@ package nn
 
 import "github.com/lockstep-ml/lockstep/pkg/tensor"
 
-// Generator is a Decoder with its engine.
+// Generator is a Decoder that is bound to one engine.
 //
 // Deprecated: use Decoder.
 type Generator struct {
@@ -17,7 +17,8 @@ func NewGenerator(t *Trainer, c Choice, text []int32) (*Generator, error) {
 	return t.exec.Generate(c, text)
 }
 
-// Generate starts after a text of at least one token, with a model that reads a window of tokens.
+// Generate returns a Generator that continues text, which must have at least one token. The model must read a window of
+// a fixed number of tokens.
 //
 // Deprecated: use NewDecoder.
 func (e *Executor) Generate(c Choice, text []int32) (*Generator, error) {
@@ -28,5 +29,5 @@ func (e *Executor) Generate(c Choice, text []int32) (*Generator, error) {
 	return &Generator{d, e.run.Eng}, nil
 }
 
-// Next chooses the token that follows the text, and appends it.
+// Next chooses the next token, appends it to the text and returns it.
 func (g *Generator) Next() (int32, error) { return g.decoder.Next(g.eng) }

@@ -12,8 +12,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// newWindowDecoder is NewDecoder for a model that reads a fixed number of tokens. It tries the model
-// on a random text, so it works for layers of any kind.
+// newWindowDecoder implements NewDecoder for a model that reads a fixed number of tokens. To find out whether the model
+// is causal, it runs the model on a random text, which works for layers of any kind.
 func newWindowDecoder(eng *tensor.Engine, params *Parameters, c Choice, text []int32) (*Decoder, error) {
 	p := params.of
 	if err := p.checkWindow(c, text); err != nil {
@@ -28,7 +28,8 @@ func newWindowDecoder(eng *tensor.Engine, params *Parameters, c Choice, text []i
 		return nil, err
 	}
 	d := &Decoder{sampler: exec.NewSampler(p.g, c, text), exec: e, window: len(trial), text: trial}
-	if d.tryCache(); d.cache == nil { // layers that accept a cache do not look ahead
+	// Layers that accept a KV cache are causal, so only the other models need to be tested.
+	if d.tryCache(); d.cache == nil {
 		if err := d.tryOrder(); err != nil {
 			return nil, err
 		}
@@ -54,13 +55,15 @@ func (p *Plan) checkWindow(c Choice, text []int32) error {
 	return nil
 }
 
-// pass returns the model's output at every position of the text. Arbitrary tokens fill the window.
+// pass runs the model on the whole window, and returns its output for each position of the text. If the text is shorter
+// than the window, the remaining positions hold arbitrary tokens.
 func (d *Decoder) pass() ([]float32, error) {
 	y, err := d.exec.Predict(&Batch{Inputs: []Column{{I32: d.text[:d.window]}}}, 1)
 	return y[:len(y)/d.window*len(d.text)], err
 }
 
-// tryOrder refuses a model that looks ahead: one whose output at some position changes with later tokens.
+// tryOrder returns an error if the model is not causal. It changes the later tokens of the text, and checks that the
+// outputs at the earlier positions stay the same.
 func (d *Decoder) tryOrder() error {
 	y, err := d.pass()
 	if err != nil {
@@ -83,8 +86,8 @@ func (d *Decoder) tryOrder() error {
 	return nil
 }
 
-// tryCache gives the decoder a KVCache if the same layers, fitted to texts of variable length, accept one
-// and compute the same bits with it.
+// tryCache tries to speed up a decoder for a fixed window with a KVCache. It fits the same layers to texts of variable
+// length. The decoder switches to them only if they accept a cache and give a bit-identical output with it.
 func (d *Decoder) tryCache() {
 	p := d.exec.of
 	f, t := p.g.Features[0], p.g.Targets[0]

@@ -8,7 +8,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/objective"
 )
 
-// ErrNoRecords means that no record of an evaluation had a weight in the loss.
+// ErrNoRecords means that an evaluation has no result, because none of its records had a nonzero weight in the loss.
 var ErrNoRecords = errors.New("no records to evaluate: all have weight 0 in the loss")
 
 // Evaluator computes the loss and the metrics of a dataset with an Executor. Call Add for every
@@ -16,22 +16,24 @@ var ErrNoRecords = errors.New("no records to evaluate: all have weight 0 in the 
 type Evaluator struct {
 	exec *Executor
 	sums graph.Accumulator
-	out  []int32                   // (V, Layout.Totals), float64s
-	sum  func(words []int32) error // over the ranks; nil if there is one
+	out  []int32                   // (lanes, Layout.Totals) float64s, each stored as two words
+	sum  func(words []int32) error // sums its argument over all ranks; nil if there is only one rank
 }
 
-// NewEvaluator starts an evaluation.
+// NewEvaluator returns an Evaluator that uses e and has seen no records yet.
 func NewEvaluator(e *Executor) *Evaluator {
 	return &Evaluator{exec: e, sums: graph.NewAccumulator(e.run.Plan), out: make([]int32, e.run.Plan.Spec.Lanes*2*e.run.Plan.Layout.Totals)}
 }
 
-// Reset starts another evaluation.
+// Reset discards the accumulated results, to start a new evaluation.
 func (v *Evaluator) Reset() { v.sums.Clear() }
 
-// Add applies the network to a batch and adds its loss and metrics to those of the lanes. The
-// batches of a lane must come in order. How a lane is cut into batches, and which rank computes
-// it, does not matter, except that the contrastive loss compares the records of a global batch:
-// all ranks then add the same number of batches.
+// Add runs the network on a batch, and adds the loss and the metrics to the totals of each lane (a fixed slice of the
+// data). The batches of one lane must be added in order.
+//
+// The result does not depend on how a lane is cut into batches, or on which rank computes it. The contrastive loss is
+// an exception, because it compares all records of a global batch. With that loss, all ranks must add the same number
+// of batches.
 func (v *Evaluator) Add(b *Batch) error {
 	if err := v.exec.run.Check(b); err != nil {
 		return err
@@ -40,8 +42,8 @@ func (v *Evaluator) Add(b *Batch) error {
 	return v.exec.run.Run(b, &v.sums, false)
 }
 
-// Stats returns the words of the local lanes. Result needs their sum over the ranks, in the
-// same slice.
+// Stats returns the totals of the lanes that this rank has evaluated, encoded as int32s. Before calling Result, the
+// caller must sum this slice over all ranks, in place.
 func (v *Evaluator) Stats() []int32 {
 	graph.PutFloats(v.out, v.sums.LaneTotals)
 	return v.out
@@ -67,9 +69,9 @@ func (v *Evaluator) Result() (loss float64, metrics []float64, err error) {
 	return loss, metrics, nil
 }
 
-// CountClasses makes the following batches add to the Confusion that it returns, which belongs to
-// the caller. It returns nil if the first output does not predict one of at most 1000 classes for
-// each target.
+// CountClasses returns a confusion matrix, to which all following batches add their predictions. The matrix belongs to
+// the caller. CountClasses returns nil unless the model's first output predicts one class for each target, out of at
+// most 1000 classes.
 func (v *Evaluator) CountClasses() *Confusion {
 	p := v.exec.run.Plan
 	h := &p.Heads[0]

@@ -5,16 +5,16 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// Executor runs a network on batches. It owns the activations and reads a store of Parameters,
-// so inference needs no gradients and no optimizer. Only one goroutine at a time may use an
-// executor and its engine; to compute in parallel, give each its own executor on the same store.
+// Executor runs a network on batches. It owns the activations and only reads its Parameters, so inference needs no
+// gradients and no optimizer. Only one goroutine at a time may use an executor and its engine. To compute in parallel,
+// give each goroutine its own executor for the same Parameters.
 type Executor struct {
 	run *exec.Executor
 	of  *Plan
 }
 
-// NewExecutor allocates an executor for batches of at most maxLanes lanes. It computes at most
-// maxRows records at once, so no lane may have more.
+// NewExecutor allocates an executor for batches of at most maxLanes lanes, where a lane is one slice of a batch. The
+// executor computes at most maxRows records at once, so no lane may have more records than that.
 func NewExecutor(eng *tensor.Engine, params *Parameters, maxRows, maxLanes int) (*Executor, error) {
 	return executorOf(eng, params, exec.Workspace{Arena: new(tensor.Arena)}, maxRows, maxLanes)
 }
@@ -32,49 +32,45 @@ func executorOf(eng *tensor.Engine, params *Parameters, mem exec.Workspace, maxR
 	return &Executor{e, params.of}, nil
 }
 
-// Extend appends at least one token to the text in a cache, and returns the model's output for
-// the last. The result belongs to the executor and is valid until it computes again.
+// Extend appends one or more tokens to the text in cache c, and returns the model's output for the last token. The
+// result belongs to the executor, and is valid until its next computation.
 func (e *Executor) Extend(c *KVCache, tokens []int32) ([]float32, error) {
 	return e.run.Extend(c.cache, tokens)
 }
 
-// Sample generates records from normal random numbers: (rows, Plan.Output). Record i
-// depends only on seed and first+i. The result belongs to the executor and is valid until
-// the next call.
+// Sample generates records from normally distributed random numbers. The result has the shape (rows, Plan.Output), and
+// record i depends only on seed and first+i. The result belongs to the executor, and is valid until the next call.
 func (e *Executor) Sample(seed uint64, first, rows int) ([]float32, error) {
 	return e.run.Sample(seed, first, rows)
 }
 
-// Decode generates records from z, which holds Plan.Latent numbers for each, as Sample
-// does from random numbers. The result belongs to the executor and is valid until the next
-// call.
+// Decode generates records from the latent vectors in z, which holds Plan.Latent numbers for each record. The result
+// belongs to the executor, and is valid until the next call.
 func (e *Executor) Decode(z []float32, rows int) ([]float32, error) {
 	return e.run.Decode(z, rows)
 }
 
-// Reconstruct applies the model of an autoencoder to a batch of records as an evaluation
-// does. seen holds the model's input: the records or, if it learns to repair them, the
-// records with noise. made holds its output. Both belong to the executor and are valid
-// until the next call. The batch needs no targets.
+// Reconstruct runs an autoencoder on a batch of records, in the same way as an evaluation does. The batch needs no
+// targets. seen is the model's input, which includes the added noise for a denoising autoencoder, and made is the
+// model's output. Both belong to the executor, and are valid until the next call.
 func (e *Executor) Reconstruct(b *Batch) (seen, made []float32, err error) {
 	return e.run.Reconstruct(b)
 }
 
-// Predict applies the model to a number of records, at most as many as the executor was made
-// for. It reads only the inputs of b. It returns the first output, (rows, Plan.Output); Output
-// returns the others. Results belong to the executor and are valid until it computes again.
+// Predict runs the model on the first rows records of b. It reads only their inputs, and rows must not exceed the
+// executor's maxRows. It returns the model's first output, with the shape (rows, Plan.Output). Use Output to get the
+// other outputs. The results belong to the executor, and are valid until its next computation.
 func (e *Executor) Predict(b *Batch, rows int) ([]float32, error) { return e.run.Predict(b, rows) }
 
 // Output returns output i of Plan.Outputs for the records of the last Predict.
 func (e *Executor) Output(i int) Column { return e.run.Output(i) }
 
-// KVCache holds the keys and values of the tokens that a causal language model has read, so that
-// a further token costs one position of a forward pass. The outputs have the same bits as those
-// of a pass over the whole text.
+// KVCache holds the keys and values of the tokens that a causal language model has read, so that each further token
+// costs a forward pass over only one position. The outputs are bit-identical to those of a pass over the whole text.
 type KVCache struct{ cache *exec.KVCache }
 
-// NewKVCache returns an empty cache. The model must read one sequence of tokens of variable length,
-// return one of the same length, and never look ahead.
+// NewKVCache returns an empty cache. The model must be causal, read a single token sequence of variable length, and
+// return a sequence of the same length.
 func NewKVCache(p *Plan) (*KVCache, error) {
 	c, err := exec.NewKVCache(p.g)
 	if err != nil {

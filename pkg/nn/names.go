@@ -11,12 +11,13 @@ import (
 
 //go:generate go run ../../internal/gen/aliasgen internal/record:Batch,Column,Feature,Input,Padding,Target,TargetKind,Value internal/schema:Args,Entry,Error,Errors,Field,Group,Node,Output internal/exec:Choice,Targets internal/graph:ClassRates,Confusion,NetworkSpec,Stream,Tensor internal/training:Bucket,Verdict internal/layer:Buffer,CommitPass,Committer,Fitted,Init,Layer,LayerKind,Param,Pass,SequenceMode,Site internal/objective:Loss,LossPass,LossSite
 
-// InputName is the name of an unnamed input in the from of layers.
+// InputName is the name by which the field from of a layer refers to the record's input, if that input has no name of
+// its own.
 const InputName = record.InputName
 
 // The kinds of targets.
 const (
-	TargetNone  = record.TargetNone  // nothing
+	TargetNone  = record.TargetNone  // no target
 	TargetClass = record.TargetClass // integers below Classes
 	TargetValue = record.TargetValue // float32 numbers
 )
@@ -26,19 +27,20 @@ func PaddedTokens(steps int) *Padding { return record.PaddedTokens(steps) }
 
 // The types of fields.
 const (
-	TypeInteger       = schema.TypeInteger
-	TypeNumber        = schema.TypeNumber
-	TypeBoolean       = schema.TypeBoolean
-	TypeText          = schema.TypeText
-	TypeIntegers      = schema.TypeIntegers // one integer or a list
-	TypeNumbers       = schema.TypeNumbers  // one number or a list
-	TypeTexts         = schema.TypeTexts    // one text or a list
-	TypeWeights       = schema.TypeWeights  // a list of numbers, or a number for each name
-	TypeMap           = schema.TypeMap      // a text for each key, whatever the keys are
-	TypeTextsMap      = schema.TypeTextsMap // one text or a list for each key
-	TypeMapping       = schema.TypeMapping  // a mapping with the keys of Field.Fields
-	TypeMappings      = schema.TypeMappings // a list of such mappings
-	TypeFormat        = schema.TypeFormat   // a mapping: the key format names the entry, the others are its fields
+	TypeInteger  = schema.TypeInteger
+	TypeNumber   = schema.TypeNumber
+	TypeBoolean  = schema.TypeBoolean
+	TypeText     = schema.TypeText
+	TypeIntegers = schema.TypeIntegers // one integer or a list
+	TypeNumbers  = schema.TypeNumbers  // one number or a list
+	TypeTexts    = schema.TypeTexts    // one string or a list
+	TypeWeights  = schema.TypeWeights  // a list of numbers, or a number for each name
+	TypeMap      = schema.TypeMap      // a mapping from arbitrary keys to strings
+	TypeTextsMap = schema.TypeTextsMap // a mapping from arbitrary keys to one string or a list
+	TypeMapping  = schema.TypeMapping  // a mapping with the keys of Field.Fields
+	TypeMappings = schema.TypeMappings // a list of such mappings
+	// a mapping whose key "format" selects a catalogue entry; the other keys are that entry's fields
+	TypeFormat        = schema.TypeFormat
 	TypeLoss          = schema.TypeLoss
 	TypeOptimizer     = schema.TypeOptimizer
 	TypeSchedule      = schema.TypeSchedule
@@ -48,30 +50,28 @@ const (
 	TypeAugmentations = schema.TypeAugmentations
 )
 
-// Check checks a mapping of a job file against its fields and fills in defaults. It
-// reports unknown keys, missing or empty fields, wrong types and values out of bounds,
-// all at once. A key that looks like a misspelt field counts as that field, so that its
-// value is checked too.
+// Check validates a mapping of a job file against its fields, and fills in defaults. It reports all unknown keys,
+// missing or empty fields, wrong types and values out of bounds at once. A key that looks like a misspelling of a field
+// is also checked as if it were that field.
 //
-// Values have the types that YAML and JSON decode to: int, int64, uint64, float64, bool,
-// string, []any and map[string]any. path is the place of the mapping in the job, and
-// catalogue lists the entries that its fields may name.
+// Values must have the types that YAML and JSON decode to: int, int64, uint64, float64, bool, string, []any and
+// map[string]any. path is the location of the mapping in the job, for error messages. catalogue lists the entries, such
+// as layers, that the fields may refer to.
 func Check(path string, given map[string]any, fields []Field, catalogue []Entry) (Args, Errors) {
 	return schema.Check(path, given, fields, catalogue)
 }
 
-// Blocks lists the blocks: entries of a model that stand for several layers. They are not
-// part of Catalogue, because they are expanded before layers are fitted.
+// Blocks lists the kinds of blocks, such as residual. A block is an entry of a model that stands for several layers.
+// Blocks are not part of the Catalogue, because they are expanded before the layers are fitted to the data.
 func Blocks() []Entry { return schema.Blocks() }
 
-// Expand replaces the blocks of a model by plain layers, as NewPlan does. A model without blocks
-// is returned as it is.
-//
-// Every layer of the result has a name: its own, or its kind with a count, as in dense and
-// dense_1. Each repetition and each named residual block is a scope whose name is the prefix
-// of the names in it. From and the field tie resolve names from the innermost scope outwards;
-// the name of a block stands for its output.
+// Expand replaces the blocks of a model by plain layers, as NewPlan does. A model without blocks is returned unchanged.
 // Mistakes are returned as Errors.
+//
+// Every layer of an expanded model has a name. A layer without a name of its own is named after its kind, with a
+// counter if needed, as in dense and dense_1. Each repetition and each named residual block forms a scope, whose name
+// is the prefix of the names inside it. The fields from and tie look up names from the innermost scope outwards. The
+// name of a block refers to the block's output.
 func Expand(model []Node) ([]Node, error) {
 	layers, errs := schema.Expand(model)
 	if len(errs) > 0 {
@@ -92,7 +92,7 @@ func Residual(layers []Node, shortcut ...Node) Node { return schema.Residual(lay
 // LayerFields returns the fields that all layers have.
 func LayerFields() []Field { return schema.LayerFields() }
 
-// FormatNumber formats a bound or a value of a field for people.
+// FormatNumber formats a bound or a value of a field for messages and documentation.
 func FormatNumber(v float64) string { return schema.FormatNumber(v) }
 
 // EarlyStopFields returns the fields of Spec.EarlyStop.
@@ -104,15 +104,15 @@ func GroupFields() []Field { return graph.GroupFields() }
 // LocalStepsFields returns the fields of Spec.LocalSteps.
 func LocalStepsFields() []Field { return graph.LocalStepsFields() }
 
-// BaseLoss returns the built-in loss that decides the form of a loss's outputs and targets: its own
-// kind, or the field like of a composed loss.
+// BaseLoss returns the name of the built-in loss that determines the form of the outputs and targets of loss. For a
+// built-in loss that is its own kind. For a loss composed of primitive operations, it is the value of its field "like".
 func BaseLoss(loss Node) string { return objective.BaseLoss(loss) }
 
 // HigherIsBetter reports whether a higher value of the metric with this name is better.
 func HigherIsBetter(name string) bool { return objective.HigherIsBetter(name) }
 
-// ErrNotFinite means that the loss or a gradient is NaN or infinite. Every worker would get the same
-// result, so the job must end.
+// ErrNotFinite means that the loss or a gradient is NaN or infinite. Training is deterministic, so a retry on any
+// worker would fail in the same way, and the job must end.
 var ErrNotFinite = training.ErrNotFinite
 
 // The ways in which a layer treats inputs of variable length.
@@ -123,13 +123,13 @@ const (
 	PoolsLength = layer.PoolsLength
 )
 
-// Positionwise returns a kind that also accepts inputs of variable length, by applying the layer
-// to every position as if that were a record. It suits layers that never mix positions.
+// Positionwise returns a variant of the layer kind k that also accepts sequences of variable length. It applies the
+// layer to each position as if that position were a record, so it suits layers that never mix positions.
 func Positionwise(k LayerKind) LayerKind { return layer.Positionwise(k) }
 
-// FitLayer fits one layer of the Catalogue to its inputs, at least one, in a network with the given
-// input. It also returns the layer's fields with defaults filled in. Of n it reads only Kind, Fields
-// and Path. Mistakes are returned as Errors.
+// FitLayer fits a single layer of the Catalogue to its inputs in, of which there must be at least one. input describes
+// the input of the whole network. FitLayer reads only Kind, Fields and Path of n. It returns the layer's fields with
+// defaults filled in, and the fitted layer. Mistakes are returned as Errors.
 func FitLayer(n Node, input Value, in ...Value) (Args, Fitted, error) {
 	args, f, errs := layer.Fit(n, input, in)
 	if len(errs) > 0 {
@@ -138,12 +138,13 @@ func FitLayer(n Node, input Value, in ...Value) (Args, Fitted, error) {
 	return args, f, nil
 }
 
-// MergeLoRA returns the weight w of a dense layer with these fields, plus its adapter a and b.
+// MergeLoRA returns the weight w of a dense layer with its LoRA adapter, the matrices a and b, merged into it. fields
+// holds the layer's fields.
 func MergeLoRA(fields Args, w, a, b []float32) []float32 { return layer.MergeLoRA(fields, w, a, b) }
 
-// RoPEFrequencies returns the frequencies of the rotary embeddings of an attention with these fields,
-// for heads of a width, or nil if it has none.
+// RoPEFrequencies returns the frequencies of the rotary position embeddings of an attention layer with the given fields
+// and head width. It returns nil if the layer has no rotary embeddings.
 func RoPEFrequencies(fields Args, width int) []float32 { return layer.RoPEFrequencies(fields, width) }
 
-// Sinusoids returns the table (steps, dim) of sinusoidal positions.
+// Sinusoids returns the table of sinusoidal position encodings, with the shape (steps, dim).
 func Sinusoids(steps, dim int) []float32 { return layer.Sinusoids(steps, dim) }

@@ -6,17 +6,21 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// OutlierTensor names the last tensor of a model that was trained with Spec.OutlierChannels. It lists those
-// channels. It is not a weight, so Plan.Tensors leaves it out, and so should a conversion for another program.
+// OutlierTensor is the name of the last tensor of a model that was trained with Spec.OutlierChannels. The tensor lists
+// the input channels that int8 layers compute in float32. It is not a weight, so Plan.Tensors leaves it out, and
+// converters to other formats should leave it out too.
 const OutlierTensor = graph.OutlierTensor
 
-// The channels are chosen on random records, which every worker can draw by itself. Their number is part of the numerics.
+// randomRecords is the number of random records on which the outlier channels are measured. Random records are used
+// because every worker can generate the same ones by itself. Changing this number would change the results of training.
 const randomRecords = 2
 
 // HasOutlierChannels reports whether Spec.OutlierChannels is set, and affects some layer.
 func (p *Plan) HasOutlierChannels() bool { return p.g.Precision().HasOutliers() }
 
-// chooseOutliers gives a quantized store without outlier channels those of its weights, and returns them.
+// chooseOutliers selects the input channels that each int8 layer computes in float32, and returns them. It runs the
+// model on random records, and picks the channels with the largest activations. The parameters must already be
+// quantized, and must not have outlier channels yet.
 func (s *Parameters) chooseOutliers(eng *tensor.Engine) (graph.Channels, error) {
 	e, err := NewExecutor(eng, s.shortened(), 1, 1)
 	if err != nil {
@@ -26,7 +30,8 @@ func (s *Parameters) chooseOutliers(eng *tensor.Engine) (graph.Channels, error) 
 	squares := graph.NewInputSquares(s.of.g)
 	e.run.Mem.Room.WatchInput = squares.Add
 	for i := range randomRecords {
-		// A layer may refuse random numbers. Those after it then get their first channels, which only costs accuracy.
+		// Ignore the error: a layer may reject random inputs. The layers after it then get their first channels as
+		// outliers, which only costs accuracy.
 		_, _ = e.Predict(e.of.randomRecord(i), 1)
 	}
 
@@ -35,7 +40,8 @@ func (s *Parameters) chooseOutliers(eng *tensor.Engine) (graph.Channels, error) 
 	return channels, s.store.Quantize(eng)
 }
 
-// shortened returns the store for sequences of at most randominput.MaxLength if the network allows that, to save memory.
+// shortened returns the same parameters for sequences of at most randominput.MaxLength positions, so that their
+// executor needs less memory. If the network does not allow that, it returns s.
 func (s *Parameters) shortened() *Parameters {
 	if f := s.of.g.Features[0]; f.Variable && f.Shape[0] > randominput.MaxLength {
 		if short, err := s.WithLength(randominput.MaxLength); err == nil {
@@ -45,7 +51,8 @@ func (s *Parameters) shortened() *Parameters {
 	return s
 }
 
-// randomRecord returns the inputs of a record that depends on its number alone.
+// randomRecord returns a batch with the inputs of one pseudo-random record. The same number always gives the same
+// record.
 func (p *Plan) randomRecord(number int) *Batch {
 	b := new(Batch)
 	for i, f := range p.g.Features {

@@ -7,18 +7,20 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// Parameters stores the named tensors of a model: its parameters, and buffers such as running
-// statistics. Layers refer to them by index, so several layers can use one tensor. Executors
-// only read the store; any number of them may share it.
+// Parameters stores the named tensors of a model: its parameters, and buffers such as running statistics. Layers refer
+// to the tensors by index, so several layers can use the same tensor. Executors only read Parameters, so any number of
+// executors may share them.
 type Parameters struct {
 	store *graph.Store
 	of    *Plan
 }
 
-// NewParameters returns a store of the tensors of a model file, whose names and shapes must be
-// exactly those of Plan.Tensors. Their data are not copied. A bfloat16 weight of dense, attention and
-// embedding layers stays bfloat16; other tensors are widened. Plan.Int8Tensors are quantized.
-// An OutlierTensor may come with them. It alone decides the outlier channels, whatever the Spec says.
+// NewParameters wraps the tensors of a model file, without copying their data. Their names and shapes must be exactly
+// those of Plan.Tensors.
+//
+// The bfloat16 weights of dense, attention and embedding layers stay in bfloat16, and other bfloat16 tensors are
+// converted to float32. The weights in Plan.Int8Tensors are quantized. The tensors may include an OutlierTensor, which
+// alone determines the outlier channels, regardless of the Spec.
 func NewParameters(plan *Plan, tensors []Tensor) (*Parameters, error) {
 	s, err := graph.NewStore(plan.g, tensors)
 	if err != nil || plan.Int8Weights() == 0 {
@@ -32,8 +34,8 @@ func NewParameters(plan *Plan, tensors []Tensor) (*Parameters, error) {
 	return plan.parameters(s, s.Quantize(eng))
 }
 
-// InitialParameters returns a store of the values with which training starts, for inference. It
-// uses the tensors of Plan.StartFrom as NewParameters would.
+// InitialParameters returns the parameters that training would start from, for use in inference. It treats the tensors
+// of Plan.StartFrom in the same way as NewParameters.
 func InitialParameters(eng *tensor.Engine, plan *Plan) (*Parameters, error) {
 	s, err := plan.parameters(graph.InitialStore(eng, plan.g))
 	if err != nil {
@@ -55,16 +57,17 @@ func (p *Plan) parameters(s *graph.Store, err error) (*Parameters, error) {
 	return &Parameters{s, p}, nil
 }
 
-// Tensors returns views of the content of a model file: the parameters and buffers in the order
-// of the model, named "0.weight" and so on. A copy of the OutlierTensor follows, if the model has one.
+// Tensors returns views of the tensors that a model file contains: the parameters and buffers in the order of the
+// model, with names such as "0.weight". If the model has an OutlierTensor, a copy of it comes last.
 func (s *Parameters) Tensors() []Tensor { return s.store.Tensors() }
 
-// Pack copies up to 512 MiB of the float32 weights into the form that products read, which makes small
-// batches faster and changes no bit. Call it before executors run, and do not change the tensors afterwards.
+// Pack copies up to 512 MiB of the float32 weights into the layout that the matrix kernels read. That makes small
+// batches faster, and does not change any result. Call Pack before executors run, and do not modify the tensors
+// afterwards.
 func (s *Parameters) Pack(eng *tensor.Engine) { s.store.PackAll(eng) }
 
-// WithoutLoRA returns a store of the same weights in which all LoRA updates are zero, as they are before training.
-// It is nil unless the model trains such updates and nothing else.
+// WithoutLoRA returns parameters that share these weights, but whose LoRA updates are zero, as they are before
+// training. It returns nil unless the model trains LoRA adapters and nothing else.
 func (s *Parameters) WithoutLoRA() *Parameters {
 	store, found := *s.store, false
 	store.Values, store.BF16, store.Packed = slices.Clone(store.Values), slices.Clone(store.BF16), slices.Clone(store.Packed)

@@ -8,17 +8,18 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// Plan is a network with known shapes, fitted to its data. It never changes, so several trainers may share it.
+// Plan is a network whose shapes have been fitted to a dataset. A Plan is immutable, so several trainers may share it.
 type Plan struct {
 	g   *graph.Plan
 	job Spec
 	run Recipe
-	// batchValues caches Footprint.BatchValues, which takes milliseconds. Planning asks for many sizes.
+	// batchValues caches the result of Footprint.BatchValues. Computing it takes milliseconds, and callers of Memory
+	// try many batch sizes.
 	batchValues func() (perRow, perLane float64)
 }
 
-// NewPlan fits a network to the records of a dataset. It reports all mistakes at once as
-// Errors; each names the path of the node in the job.
+// NewPlan fits the network of spec to the records that in describes. It reports all mistakes at once as Errors, each
+// with the path of the offending node in the job.
 func NewPlan(spec Spec, in Input) (*Plan, error) {
 	var errs Errors
 	if spec.Model, errs = schema.Expand(spec.Model); len(errs) > 0 {
@@ -34,7 +35,7 @@ func NewPlan(spec Spec, in Input) (*Plan, error) {
 	return (&Plan{job: spec, run: recipe.Recipe}).with(g, err)
 }
 
-// with returns a plan of the same job with another graph.
+// with wraps g in a Plan with the same job and recipe as p. If err is not nil, it returns err instead.
 func (p *Plan) with(g *graph.Plan, err error) (*Plan, error) {
 	if err != nil {
 		return nil, err
@@ -42,69 +43,76 @@ func (p *Plan) with(g *graph.Plan, err error) (*Plan, error) {
 	return &Plan{g, p.job, p.run, sync.OnceValues(g.Footprint().BatchValues)}, nil
 }
 
-// Memory returns how many bytes a trainer for maxRows records in maxLanes lanes allocates, to
-// within a few percent, including the frozen parameters that it shares with other trainers. It
-// allocates no tensor itself, so it also answers for networks that no machine can hold. The number is
-// a float64 because it may exceed any integer.
+// Memory estimates the bytes that NewTrainer allocates for the given maxRows and maxLanes, to within a few percent. The
+// estimate includes frozen parameters that the trainer shares with other trainers.
+//
+// Memory does not allocate any tensors, so it also works for networks that no machine could hold. The result is a
+// float64 because it may overflow an integer.
 func (p *Plan) Memory(maxRows, maxLanes int) float64 {
 	perRow, perLane := p.batchValues()
 	return 4 * (p.g.Footprint().FixedValues(maxRows) + float64(float64(maxRows)*perRow) + float64(float64(maxLanes)*perLane))
 }
 
-// PredictMemory is Memory for an executor on one thread, with its batch and without the parameters.
+// PredictMemory estimates the bytes that an executor needs to predict maxRows records on one thread. It includes the
+// batch, but not the parameters.
 func (p *Plan) PredictMemory(maxRows int) float64 { return p.g.Footprint().PredictMemory(maxRows) }
 
-// ThreadMemory returns how many bytes each thread needs, at most, for attention and muon. Memory leaves them out.
+// ThreadMemory returns an upper bound on the scratch memory that each thread needs for attention and Muon, in bytes.
+// Memory does not include it.
 func (p *Plan) ThreadMemory() float64 { return p.g.Footprint().ThreadMemory() }
 
-// WholeBatch names the part of the network that needs the records of all local lanes at once. If it
-// returns "", a trainer may have room for as few records as a lane has: see Trainer.Gradient.
+// WholeBatch describes the part of the network that must see all of a worker's records at once, such as batch_norm over
+// the batch. It returns "" if there is none. A trainer can then compute its lanes (slices of the batch) one after the
+// other, and needs memory for only one of them.
 func (p *Plan) WholeBatch() string { return p.g.WholeBatch() }
 
-// Ends returns the names of the tensors that meet the data: those of the layers that read
-// the input of the model, and those of the layers that make its output. Layers without
-// parameters may lie between.
+// Ends returns the names of the tensors at the two ends of the model. input lists those of the first layers with
+// parameters after the model's input, and output lists those of the last layers with parameters before its output.
 func (p *Plan) Ends() (input, output []string) { return p.g.Ends() }
 
-// Updated returns the largest number of parameters that a step can change: Trained, or fewer with a
-// lazy optimizer.
+// Updated returns the largest number of parameters that one step can change. That equals Trained, unless a lazy
+// optimizer updates only some rows of the embeddings.
 func (p *Plan) Updated() int { return p.g.Updates().Updated() }
 
-// Towers returns, for a job with the contrastive loss, the names of the inputs that the model is
-// applied to: the anchor, the positive, then the hard negatives. It is nil for other jobs.
+// Towers returns the names of the inputs that a job with the contrastive loss applies its model to: the anchor, the
+// positive, and then the hard negatives. It returns nil for other jobs.
 func (p *Plan) Towers() (inputs []string) { return p.g.Towers() }
 
-// Cost counts the work of the network, for estimates of time. lengths holds the mean number of positions of
-// inputs of variable length, by name; others count with their maximum. The result is for use within this
-// module, and may change.
+// Cost counts the operations and the traffic of a training step, for time estimates. lengths maps the name of an input
+// of variable length to its mean length. Inputs without an entry count with their maximum length. The result is meant
+// for use within this module, and may change.
 func (p *Plan) Cost(lengths map[string]float64) cost.Network { return p.g.Cost(lengths) }
 
 // Tensors lists the names and shapes of the tensors in a model file of this network, in
 // the order of the model. Their data are nil.
 func (p *Plan) Tensors() []Tensor { return p.g.Tensors() }
 
-// OptimizerTensors lists the names and shapes with which StartFrom continues an optimizer. Each trained parameter
-// has its arrays of Trainer.State, such as optimizer.mean.0.weight, and the number of its earlier updates, as in
-// optimizer.steps.0.weight. Those that are not given start at 0. Local steps that restart the optimizer have none.
+// OptimizerTensors lists the names and shapes of the tensors that StartFrom accepts to continue from an earlier
+// optimizer state. For each trained parameter these are its state arrays, such as optimizer.mean.0.weight, and its
+// number of earlier updates, such as optimizer.steps.0.weight. Tensors that are not given start at 0. The list is empty
+// if the job's local steps restart the optimizer in every round.
 func (p *Plan) OptimizerTensors() []Tensor { return p.g.OptimizerTensors() }
 
-// StartFrom returns a plan whose trainers start with the given tensors; Init draws the
-// others. Each must be one of Tensors or OptimizerTensors, and have its shape. Their data are not copied, and must not
-// change afterwards: all trainers of the plan read frozen parameters from them. A frozen bfloat16
-// weight of dense, attention and embedding layers stays bfloat16; other tensors are widened.
+// StartFrom returns a plan whose trainers start from the given tensors. Trainer.Init initializes the remaining tensors
+// as usual. Each given tensor must match the name and shape of an entry of Tensors or OptimizerTensors.
+//
+// The data are not copied and must not change afterwards, because all trainers of the plan read their frozen parameters
+// from them. Frozen bfloat16 weights of dense, attention and embedding layers stay in bfloat16. Other bfloat16 tensors
+// are converted to float32.
 func (p *Plan) StartFrom(tensors []Tensor) (*Plan, error) {
 	return p.with(p.g.StartFrom(tensors))
 }
 
-// Outline is StartFrom for tensors without elements, whose empty slice tells their type. The result
-// describes the network and its Memory. NewTrainer and InitialParameters return an error until
-// StartFrom has given it the elements.
+// Outline is like StartFrom, but takes tensors without data, so that a network and its Memory can be described without
+// loading its weights. Each tensor indicates its type by an empty, non-nil slice. NewTrainer and InitialParameters
+// return an error for such a plan until StartFrom has supplied the data.
 func (p *Plan) Outline(tensors []Tensor) (*Plan, error) { return p.with(p.g.Outline(tensors)) }
 
-// Int8Weights returns the number of weights that are held and multiplied in int8: see Spec.Int8.
+// Int8Weights returns the number of weights that are stored and multiplied in int8. See Spec.Int8.
 func (p *Plan) Int8Weights() int { return p.g.Precision().Int8Weights() }
 
-// Int8Tensors returns the names of their tensors. Only these can stay in their files: see Tensor.Stream.
+// Int8Tensors returns the names of the tensors that are stored in int8. Only these tensors can leave their original
+// data in a file, through Tensor.Stream.
 func (p *Plan) Int8Tensors() (names []string) {
 	for _, prm := range p.g.Params {
 		if prm.Int8 {
@@ -117,13 +125,15 @@ func (p *Plan) Int8Tensors() (names []string) {
 // MixedWeights returns the number of weights that train in mixed precision: see Spec.Mixed.
 func (p *Plan) MixedWeights() int { return p.g.Precision().MixedWeights() }
 
-// WithMixed returns the plan that Spec.Mixed gives, even if it then has no MixedWeights.
+// WithMixed returns the plan as it would be with Spec.Mixed set, even if mixed precision then applies to no weights.
 func (p *Plan) WithMixed() (*Plan, error) { return p.with(p.g.WithMixed()) }
 
-// WithInt8 returns the plan that another value of Spec.Int8 gives without Spec.Mixed, even if it then has no Int8Weights.
+// WithInt8 returns the plan as it would be with Spec.Int8 set to on and without Spec.Mixed. It is not an error if int8
+// then applies to no weights.
 func (p *Plan) WithInt8(on bool) (*Plan, error) { return p.with(p.g.WithInt8(on, false)) }
 
-// AllInt8 is WithInt8(true) as if all weights were frozen. The result is only for inference.
+// AllInt8 returns a plan that quantizes all eligible weights to int8, including those that are not frozen. The result
+// can only be used for inference.
 func (p *Plan) AllInt8() (*Plan, error) { return p.with(p.g.WithInt8(true, true)) }
 
 // Latent returns the size of the latent space: how many normal random numbers
@@ -131,14 +141,14 @@ func (p *Plan) AllInt8() (*Plan, error) { return p.with(p.g.WithInt8(true, true)
 // autoencoder's code, and 0 if the model cannot generate records.
 func (p *Plan) Latent() int { return p.g.Latent() }
 
-// ChecksTargets reports whether a loss has a requirement on the values of its targets, which
-// CheckTargets tests.
+// ChecksTargets reports whether some loss accepts only certain target values. Use CheckTargets to test a batch for
+// them.
 func (p *Plan) ChecksTargets() bool { return p.g.ChecksTargets() }
 
-// CheckTargets finds the first record of a batch whose target does not suit its loss: for
-// kl_divergence, one that is not a distribution. It returns the row with the error.
+// CheckTargets finds the first record of a batch whose target is invalid for its loss, and returns the record's row
+// with an error. For kl_divergence, a target is invalid if it is not a probability distribution.
 func (p *Plan) CheckTargets(b *Batch) (row int, err error) { return p.g.CheckTargets(b) }
 
-// MetricNames returns the names of the metrics in the order of Outcome.Metrics: those of
-// the job, then the numbers that the recipe reports.
+// MetricNames returns the names of the metrics in the order of Outcome.Metrics. The job's metrics come first, followed
+// by the values that the recipe reports, such as the two losses of a GAN.
 func (p *Plan) MetricNames() []string { return p.g.MetricNames() }

@@ -25,7 +25,7 @@ func (p *Plan) Table() []Row {
 			slices.Reverse(rows[i].Output)
 		}
 		for _, j := range n.ParamIndices {
-			if p.g.Params[j].Node == i { // a tied parameter counts once
+			if p.g.Params[j].Node == i { // Count a tied parameter only for the first layer that uses it.
 				rows[i].Params += p.g.Params[j].Size()
 			}
 		}
@@ -39,9 +39,9 @@ func (p *Plan) Parameters() int { return p.g.Size }
 // Trained returns the number of elements in the parameters that are trained.
 func (p *Plan) Trained() int { return p.g.Trained }
 
-// Flops returns the number of floating-point operations per record and step: two for each
-// multiply-add in the forward pass, and in the gradients with respect to the weights and the
-// input where they are needed. Sequences count with their maximum length.
+// Flops returns the number of floating-point operations that a training step spends on one record. It counts two for
+// each multiply-add of the forward pass, and of those gradients that are needed. Sequences count with their maximum
+// length.
 func (p *Plan) Flops() int {
 	sum := 0
 	for _, n := range p.g.Nodes {
@@ -57,7 +57,7 @@ func (p *Plan) Flops() int {
 	return sum
 }
 
-// Lanes returns V, the job's number of lanes.
+// Lanes returns the job's number of lanes, which are the fixed slices into which every batch is split.
 func (p *Plan) Lanes() int { return p.g.Spec.Lanes }
 
 // Input returns the description of the records that the plan was made for.
@@ -70,49 +70,51 @@ func (p *Plan) String() string {
 	return fmt.Sprintf("%d layers, %d parameters", len(p.g.Nodes), p.g.Size)
 }
 
-// Drawn reports whether the model reads normal random numbers instead of records.
+// Drawn reports whether the model reads normally distributed random numbers instead of records, as the generator of a
+// GAN does.
 func (p *Plan) Drawn() bool { return p.g.Recipe.Drawn }
 
-// OwnTarget reports whether the model learns to output the record that it reads.
+// OwnTarget reports whether the model learns to reproduce its input record, as an autoencoder does.
 func (p *Plan) OwnTarget() bool { return p.g.Recipe.OwnTarget }
 
-// Warnings lists the layers that fit, but let padding affect their results.
+// Warnings lists the problems that do not prevent training, such as layers whose results are affected by padding, or
+// settings that have no effect.
 func (p *Plan) Warnings() Errors { return slices.Clone(p.g.Warnings) }
 
-// LocalSteps returns the largest number of steps that every lane takes by itself; 0 if the
-// lanes are combined in every step. Trainer.Replicas takes such steps.
+// LocalSteps returns the largest number of steps for which each lane (a slice of the batch) trains on its own before
+// the lanes are combined. It is 0 if they are combined in every step. Use Trainer.Replicas to train with local steps.
 func (p *Plan) LocalSteps() int { return p.g.Local.Steps }
 
-// Features returns the size of a record's features, in elements: the output of the frozen
-// layers at the beginning of the model, which KeepFeatures keeps. It is 0 if there are
-// none worth keeping.
+// Features returns the number of elements per record that Trainer.KeepFeatures can cache. The cached features are the
+// output of the frozen layers at the beginning of the model. The result is 0 if caching would not pay off.
 func (p *Plan) Features() int { return p.g.FeatureSize }
 
 // GraphNode is one layer of a plan with its edges, for programs that convert networks.
 type GraphNode struct {
-	// Name is the name in the job, or the layer's number. By default the names of the layer's
-	// tensors begin with it: "3.weight".
+	// Name is the layer's name in the job, or its index if it has no name. By default it is the prefix of the names of
+	// the layer's tensors, as in "3.weight".
 	Name string
 	Kind string
 	// Args are the layer's fields with defaults filled in.
 	Args Args
 	// Layer computes the node. It is nil if the node only reshapes, or is fused into an earlier one.
 	Layer Layer
-	// In and Out are indices of values.
+	// In and Out identify the layer's inputs and its output. They are indices into the values that Plan.Graph returns.
 	In  []int
 	Out int
 	// Params and Buffers are the layer's tensors.
 	Params  []Param
 	Buffers []Buffer
-	// ParamNames and BufferNames are their names in a model file. A shared parameter has the same in all its layers.
+	// ParamNames and BufferNames are the names of the layer's tensors in a model file. A shared parameter has the same
+	// name in all layers that use it.
 	ParamNames, BufferNames []string
 }
 
-// Graph returns the values and the layers of the model, in order of computation. The
-// first values are the inputs, in the order of Input.AllFeatures. The last is the output, unless
-// Outputs names other layers. Further networks of a recipe are not included.
+// Graph returns the values (the edges of the graph) and the layers of the model, in order of computation. The first
+// values are the inputs, in the order of Input.AllFeatures. The last value is the output, unless Spec.Outputs selects
+// other layers. Additional networks of a recipe, such as a discriminator, are not included.
 func (p *Plan) Graph() ([]Value, []GraphNode) {
-	model := &p.g.Nets[0] // whose input is value 0
+	model := &p.g.Nets[0] // The model is the first network, so its values begin at index 0.
 	values := make([]Value, p.g.Nodes[model.To-1].OutValue+1)
 	for i := range values {
 		values[i] = p.g.Values[i].Value
@@ -132,23 +134,26 @@ func (p *Plan) Graph() ([]Value, []GraphNode) {
 
 // ModelOutput describes one output of a model.
 type ModelOutput struct {
-	// Name is Output.From, and Layer the name of the layer that computes the output. They differ
-	// if From names a block, and are empty if the job lists no outputs.
+	// Name is the value of Output.From, and Layer is the name of the layer that computes the output. They differ if
+	// From refers to a block. Both are empty if the job does not list its outputs.
 	Name, Layer string
 	Value
-	// Kind is the kind of that layer, such as dense or softmax. Loss is the kind of the loss, or the name
-	// of a composed one; for BaseLoss see the function of that name.
+	// Kind is the kind of the layer that computes the output, such as dense or softmax. Loss is the kind of the loss,
+	// or the name of a custom loss. BaseLoss is the built-in loss whose form of outputs and targets it has.
 	Kind, Loss, BaseLoss string
-	// InLoss means that the layer is an activation that the loss contains: the loss reads its input.
+	// InLoss means that the layer is an activation which the loss computes itself, such as softmax before
+	// cross_entropy. The loss reads the layer's input.
 	InLoss bool
 	// Target describes what the output predicts; it is the zero Target if the model generates records.
 	Target Target
-	// Quantiles are the levels of the quantile loss, or nil. The output has them in a row for every number of the target.
+	// Quantiles holds the levels of the quantile loss, and is nil for other losses. For each number of the target, the
+	// output contains these quantiles next to each other.
 	Quantiles []float64
-	// Mean reports that the mean of each number follows its quantiles.
+	// Mean reports that the output also predicts the mean of each number of the target, right after its quantiles.
 	Mean bool
-	// Predicts is nil unless a composed loss reads several outputs for each number of the target. It then says what they are,
-	// in the words of its field predicts. The output has the first for all numbers, then the second, and so on.
+	// Predicts is set if a custom loss reads several outputs for each number of the target, such as an estimate and its
+	// scale. It lists their meanings, as given in the loss's field "predicts". The output holds the first quantity for
+	// all numbers of the target, then the second quantity, and so on.
 	Predicts []string
 }
 

@@ -8,12 +8,12 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// Recipe decides what a step does with a batch: which network runs on what, and what the
-// loss compares. It holds its settings but no buffers: those come with the Step.
+// Recipe defines what a training step does with a batch: which network runs on which input, and what the loss compares.
+// Examples are supervised learning and a GAN. A Recipe holds only its settings, and gets its buffers from the Step.
 //
-// A step updates every network once, or only the one that Alternation names, by gradients
-// at the same parameters. Its random numbers all come from Step.Stream. So a step can be
-// discarded and repeated, and no lane depends on another.
+// A step updates every network once, or only the network that FittedRecipe.Alternation selects. All gradients of a step
+// are taken at the same parameters, and all random numbers come from Step.Stream. A step can therefore be discarded and
+// repeated, and no lane (a slice of the batch) depends on another.
 type Recipe interface {
 	// Step computes the losses of a batch and, when s.Training(), their gradients. If a
 	// worker has no records in a step, it gets an empty batch and must make the same
@@ -43,20 +43,20 @@ func (k Kinds) Entries() []Entry {
 	return all
 }
 
-// RecipeKind describes one recipe of the catalogue: what a job can say about it, and how
-// it is fitted to the job.
+// RecipeKind describes one recipe of the catalogue: the fields that a job can set, and how the recipe is fitted to the
+// job.
 type RecipeKind struct {
 	Entry
-	// Fit checks that the recipe fits the job, and returns what it needs. It reports
-	// mistakes to s.Fail; the result is then ignored.
+	// Fit checks that the recipe suits the job, and returns the recipe's requirements. It reports mistakes through
+	// s.Fail, in which case the result is ignored.
 	Fit func(s *RecipeSite) FittedRecipe
 }
 
-// RecipeSite is the job to which a recipe is to be fitted.
+// RecipeSite gives RecipeKind.Fit access to the job and its data, and collects the mistakes that Fit finds.
 type RecipeSite struct {
 	// Args holds the recipe's fields.
 	Args
-	// Spec is the job, Data describes its records.
+	// Spec is the job, and Data describes its records.
 	Spec Spec
 	Data Input
 
@@ -64,8 +64,8 @@ type RecipeSite struct {
 	errs *Errors
 }
 
-// Fail reports why the recipe does not fit. path is that of a Node of the job; if it is
-// empty, that of the recipe.
+// Fail reports why the recipe does not suit the job. path locates the mistake, and is the Path of one of the job's
+// nodes. If it is empty, the path of the recipe is used.
 func (s *RecipeSite) Fail(path, format string, args ...any) {
 	if path == "" {
 		path = s.path
@@ -73,7 +73,8 @@ func (s *RecipeSite) Fail(path, format string, args ...any) {
 	s.errs.Addf(path, format, args...)
 }
 
-// numbers checks that a record is one tensor of numbers, and returns its shape.
+// numbers checks that each record is a single numeric tensor of fixed size, and returns its shape. kind is the name of
+// the recipe in error messages.
 func (s *RecipeSite) numbers(kind string) []int {
 	f, ok := graph.Single(s.Data.AllFeatures())
 	if !ok {
@@ -84,32 +85,34 @@ func (s *RecipeSite) numbers(kind string) []int {
 	return f.Shape
 }
 
-// FittedRecipe lists what a recipe needs.
+// FittedRecipe is a recipe together with the networks, inputs and buffers that it needs for a particular job.
 type FittedRecipe struct {
 	Recipe Recipe
-	// Input describes what the model reads, Target what the loss and the metrics compare
-	// its output with. If records have several features, or one of variable length, the model
-	// reads those instead.
+	// Input describes what the model reads. Target describes what the loss and the metrics compare the model's output
+	// with. Input is ignored if records have several features or a feature of variable length, because the model then
+	// reads those features directly.
 	Input  Value
 	Target Target
 	// Drawn means that the model reads normal random numbers instead of records.
 	Drawn bool
 	// OwnTarget means that every record is its own target.
 	OwnTarget bool
-	// Output is a shape with as many elements as the model's output must have. If it is
-	// nil, the loss checks the output.
+	// Output, if not nil, is a shape with the number of elements that the model's output must have. If it is nil, the
+	// loss checks the output.
 	Output []int
-	// Networks are trained besides the model. The loss reads the output of the last.
+	// Networks lists the networks that are trained in addition to the model, such as a discriminator. The loss reads
+	// the output of the last network.
 	Networks []NetworkSpec
-	// Alternation lists the networks to update, one per step, over and over again. If it
-	// is empty, every step updates all.
+	// Alternation lists the indices of the networks in the order in which they take turns. Each step updates one of
+	// them, and the list repeats. If it is empty, every step updates all networks.
 	Alternation []int
 	// PerRecord means that the loss of a record is the sum over its elements, not their
 	// mean.
 	PerRecord bool
-	// Numbers names what the recipe reports besides the loss, with Step.Report.
+	// Numbers holds the names of the additional metrics that the recipe reports through Step.Report.
 	Numbers []string
-	// Keep lists sizes, in elements per record, of buffers: Step.Keep.
+	// Keep lists the sizes of the scratch buffers that the recipe needs, in elements per record. Step.Keep returns
+	// these buffers.
 	Keep []int
 }
 
@@ -118,12 +121,13 @@ type FittedRecipe struct {
 // Deprecated: use NetworkSpec.
 type Net = NetworkSpec
 
-// recipeKinds lists the recipes.
+// recipeKinds lists the built-in recipes.
 func recipeKinds() []RecipeKind {
 	return []RecipeKind{supervisedKind(), autoencoderKind(), denoisingKind(), variationalKind(), ganKind()}
 }
 
-// fitRecipe finds the recipe of a job.
+// fitRecipe looks up the job's recipe, which is supervised by default, and fits it to the job. It adds any mistakes to
+// errs.
 func fitRecipe(spec Spec, data Input, errs *Errors) (f FittedRecipe) {
 	n := spec.Recipe
 	n.Kind = cmp.Or(n.Kind, supervisedName)
@@ -139,7 +143,7 @@ func fitRecipe(spec Spec, data Input, errs *Errors) (f FittedRecipe) {
 	return kind.Fit(site)
 }
 
-// needs returns what the plan must know of a recipe.
+// needs returns the recipe's requirements in the form that package graph builds a plan from.
 func (f FittedRecipe) needs() graph.Recipe {
 	n := graph.Recipe{Input: f.Input, Target: f.Target, Output: f.Output, Alternation: f.Alternation, Keep: f.Keep, Networks: f.Networks,
 		Numbers: f.Numbers, Drawn: f.Drawn, OwnTarget: f.OwnTarget, PerRecord: f.PerRecord}

@@ -6,13 +6,13 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// autoencoder compares the model's output for a record with the record itself. With noise
-// or mask the model reads a corrupted record and learns to repair it.
+// autoencoder is the recipe that compares the model's output for a record with the record itself. If noise or mask is
+// set, the model reads a corrupted record, and learns to repair it.
 type autoencoder struct {
 	noise, mask float32
 }
 
-// These constants separate the random numbers of denoising: see Step.Stream.
+// These constants select independent random streams for the noise and the mask of a denoising autoencoder.
 const (
 	noiseStream = iota
 	maskStream
@@ -72,7 +72,7 @@ func (a autoencoder) Step(s *Step) {
 	model.Backward()
 }
 
-// corrupt returns the records with noise.
+// corrupt returns a copy of the records with Gaussian noise added, and with randomly chosen elements set to zero.
 func (a autoencoder) corrupt(s *Step) []float32 {
 	x, draws := s.Keep(0), s.Keep(1)
 	copy(x, s.X())

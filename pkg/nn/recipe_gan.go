@@ -6,46 +6,45 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// gan trains the model, a generator, against a discriminator:
+// gan is the recipe that trains the model, a generator, against a discriminator:
 //
-//	z     latent normal numbers, one vector per record
+//	z     a latent vector of normal random numbers, one per record
 //	G(z)  a generated record
-//	D(x)  one number: the higher, the more real x looks
+//	D(x)  one number, which is higher the more real x looks
 //
 //	discriminator   mean of loss(D(x), 1) and loss(D(G(z)), 0)
 //	generator       loss(D(G(z)), 1)
 //
-// With the loss binary_cross_entropy that is the GAN with the non-saturating loss, with
-// mse the least squares GAN. Layers of batch_norm normalise real and generated records
-// separately.
+// With binary_cross_entropy this is the GAN with the non-saturating loss, and with mse it is the least squares GAN.
+// batch_norm layers normalize real and generated records separately.
 //
-// The networks take turns: discriminator_steps updates of the discriminator, then one of
-// the generator (algorithm 1 of the first source). So every step has one update and one
-// sum over the ranks, and always reports both losses. With discriminator_steps 0 every
-// step updates both networks, by gradients at the same parameters ("simultaneous"
+// The networks take turns: the discriminator gets discriminator_steps updates, and then the generator gets one
+// (algorithm 1 of the first source). Every step thus has one update and one all-reduce, but always reports both losses.
+// If discriminator_steps is 0, every step updates both networks from gradients at the same parameters ("simultaneous"
 // descent, section 3 of the second source).
 //
-// Sources: I. Goodfellow et al., "Generative Adversarial Nets", NIPS 2014; I. Goodfellow,
-// "NIPS 2016 Tutorial: Generative Adversarial Networks"; A. Radford, L. Metz, S.
-// Chintala, "Unsupervised Representation Learning with Deep Convolutional Generative
-// Adversarial Networks", ICLR 2016.
+// Sources: I. Goodfellow et al., "Generative Adversarial Nets", NIPS 2014; I. Goodfellow, "NIPS 2016 Tutorial:
+// Generative Adversarial Networks"; A. Radford, L. Metz, S. Chintala, "Unsupervised Representation Learning with Deep
+// Convolutional Generative Adversarial Networks", ICLR 2016.
 type gan struct {
-	real     float32 // target of real records
-	boundary float32 // outputs above it mean real
+	real     float32 // the discriminator's target for real records
+	boundary float32 // a discriminator output above this value classifies a record as real
 }
 
-// These are the indices of the networks, then of the reported numbers and of the buffers.
+// These are the indices of the GAN's two networks.
 const (
 	generatorNet = iota
 	discriminatorNet
 )
 
+// These are the indices of the metrics that the GAN reports.
 const (
 	discriminatorLoss = iota
 	generatorLoss
 	toldApart
 )
 
+// These are the indices of the GAN's scratch buffers.
 const (
 	latentKeep = iota
 	targetKeep
@@ -74,7 +73,7 @@ func fitGAN(s *RecipeSite) FittedRecipe {
 	}
 	g := gan{real: float32(1 - s.Float("smoothing")), boundary: 0.5}
 	if BaseLoss(s.Spec.Loss) == "binary_cross_entropy" {
-		g.boundary = 0 // the loss reads logits
+		g.boundary = 0 // This loss reads logits, so the decision boundary is 0.
 	}
 	discriminator := NetworkSpec{Name: "discriminator", Model: s.Nodes("discriminator"), Input: Value{Shape: shape},
 		Optimizer: s.Node("optimizer"), Passes: 2, InputGradient: true}
@@ -90,8 +89,8 @@ func fitGAN(s *RecipeSite) FittedRecipe {
 		Numbers: []string{"discriminator_loss", "generator_loss", "told_apart"}}
 }
 
-// alternation returns the order of updates: as many of the discriminator as given, then
-// one of the generator.
+// alternation returns the order in which a GAN's networks are updated: the given number of discriminator updates, and
+// then one generator update. For 0 it returns nil, which updates both networks in every step.
 func alternation(discriminator int) []int {
 	if discriminator == 0 {
 		return nil
@@ -108,7 +107,7 @@ func (g gan) Step(s *Step) {
 	g.judge(s, s.X(), g.real)
 	g.judge(s, made, 0)
 
-	// The generator learns from the same output, with the opposite target.
+	// The generator's loss reuses the discriminator's output for the generated records, but with the target for "real".
 	discriminator.LossFor(generator, g.target(s, 1))
 	s.Report(generatorLoss, discriminator.Losses())
 	if s.Updates(generatorNet) {
@@ -118,8 +117,8 @@ func (g gan) Step(s *Step) {
 	}
 }
 
-// judge applies the discriminator to real or to generated records and, if the step
-// updates it, trains it on them.
+// judge runs the discriminator on x, which holds either real or generated records, and reports its loss and accuracy.
+// If the step updates the discriminator, judge also runs its backward pass.
 func (g gan) judge(s *Step, x []float32, target float32) {
 	discriminator := s.Network(discriminatorNet)
 	out := discriminator.Forward(x)

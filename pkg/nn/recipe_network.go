@@ -8,18 +8,19 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
 )
 
-// Network is one of a recipe's networks during a step.
+// Network is the handle through which a recipe runs one of its networks during a step.
 type Network struct {
 	net  *exec.Network
 	step *Step
 }
 
-// Loss compares the output with y, which holds one target per record, by the job's loss.
-// It adds the result to the loss of the network and, in training, leaves the gradient
-// with respect to the output for Backward. Only the last network of a recipe has a loss.
+// Loss applies the job's loss to the network's output and y, which holds one target per record. It adds the result to
+// the network's total loss. In training, it also stores the gradient with respect to the output for Backward. Only the
+// last network of a recipe may call Loss.
 func (n *Network) Loss(y Targets) { n.LossFor(n, y) }
 
-// LossFor works like Loss, but adds the result to the loss of another network.
+// LossFor is like Loss, but credits the result to the total loss of the network of. A GAN uses it to compute the
+// generator's loss from the discriminator's output.
 func (n *Network) LossFor(of *Network, y Targets) {
 	if n.net.Number != len(n.net.S.Nets)-1 {
 		n.net.S.Fail("network %d has a loss, but the job's loss reads the output of the last network, %d", n.net.Number, len(n.net.S.Nets)-1)
@@ -28,16 +29,16 @@ func (n *Network) LossFor(of *Network, y Targets) {
 	n.net.Score(0, y, of.net.Number, of.net.LayerLoss)
 }
 
-// Losses returns the losses of the rows, without weights, from the last Loss.
+// Losses returns the unweighted loss of each row, as computed by the last call of Loss.
 func (n *Network) Losses() []float32 { return n.net.Loss.Loss }
 
-// LayerLosses returns what layers added to the loss of every record in the last Forward,
-// or nil if no layer does so.
+// LayerLosses returns, for each record, the loss that layers added during the last Forward, such as the KL divergence
+// of a variational autoencoder. It returns nil if no layer adds a loss.
 func (n *Network) LayerLosses() []float32 { return n.net.LayerLoss }
 
-// Forward applies the network to x, which holds as many inputs as the step has rows, or, if x
-// is nil, the model to the features of the batch. It returns the output that the loss reads. x
-// must not change before the last Backward.
+// Forward runs the network on x, which holds one input for each record of the step. For the model, x may be nil, in
+// which case the model reads the features of the batch. Forward returns the output that the loss reads. x must not
+// change until the last Backward has returned.
 func (n *Network) Forward(x []float32) []float32 {
 	net, s, e := n.net.Plan(), n.net.S, n.net.S.E
 	if x == nil && n.net.Number == 0 && !e.Plan.Recipe.Drawn {
@@ -66,16 +67,16 @@ func (n *Network) Forward(x []float32) []float32 {
 		n.net.Run(x, slices.ContainsFunc(e.Plan.Heads, func(h graph.Head) bool { return h.Whole }))
 	}
 	if e.Plan.Chunked != nil {
-		return nil // the logits never exist as a whole
+		return nil // The logits of a large vocabulary are computed in chunks, and never exist as a whole.
 	}
 	if root := e.Plan.Values[net.Logits].Root; s.Err != nil && e.Plan.Values[root].Node < 0 {
-		return nil // the network only reshapes an input, which it may not have got
+		return nil // The network's output is its reshaped input, which may not have been set because of the error.
 	}
 	return e.Activation(net.Logits, s.Batch)
 }
 
-// Gradient returns the gradient with respect to the output, which Loss or the recipe
-// writes. It is nil if nothing needs it.
+// Gradient returns the buffer for the gradient with respect to the network's output. Either Loss or the recipe fills it
+// before Backward. It is nil if nothing needs this gradient.
 func (n *Network) Gradient() []float32 { return n.net.S.E.Gradient(n.net.Plan().Logits, n.net.S.Batch) }
 
 // InputGradient returns the gradient with respect to the input that Backward or
@@ -84,8 +85,8 @@ func (n *Network) InputGradient() []float32 {
 	return n.net.S.E.Gradient(n.net.Plan().InputValue, n.net.S.Batch)
 }
 
-// Backward propagates the gradient with respect to the output back through the last
-// Forward, and adds to the gradients of the parameters. In evaluations it does nothing.
+// Backward propagates the gradient of the output back through the last Forward, and adds the result to the gradients of
+// the parameters. It does nothing during an evaluation.
 func (n *Network) Backward() {
 	if n.net.Backwards++; n.net.Backwards > n.net.Plan().Runs() {
 		n.net.S.Fail("network %d runs backward more often than NetworkSpec.Passes, %d", n.net.Number, n.net.Plan().Runs())

@@ -18,14 +18,15 @@ type Step struct {
 // Rows returns the number of records.
 func (s *Step) Rows() int { return s.state.Rows() }
 
-// Engine returns the engine that computes.
+// Engine returns the tensor engine on which the step runs.
 func (s *Step) Engine() *tensor.Engine { return s.state.E.Eng }
 
 // Training reports whether the networks are trained. It is false in evaluations, where
 // backward passes do nothing.
 func (s *Step) Training() bool { return s.state.Train }
 
-// X returns the records (rows, shape of a record), or nil unless they are one feature of numbers with a fixed size.
+// X returns the inputs of the batch, with the shape (rows, shape of a record). It returns nil unless each record is a
+// single numeric feature of fixed size.
 func (s *Step) X() []float32 {
 	in, ok := graph.Single(s.state.E.Plan.Features)
 	if !ok || in.Tokens > 0 {
@@ -34,49 +35,49 @@ func (s *Step) X() []float32 {
 	return s.state.Batch.Inputs[0].F32[:s.Rows()*shapes.Size(in.Shape)]
 }
 
-// Target returns the targets in the dataset: the first, if a record has several.
+// Target returns the dataset's targets for the batch. If records have several targets, it returns the first.
 func (s *Step) Target() Targets { return s.state.Target(0) }
 
-// Updates reports whether the step updates network i. In training, Backward must not be
-// called on the others.
+// Updates reports whether this step updates network i. In training, a recipe must not call Backward on a network that
+// is not updated.
 func (s *Step) Updates(i int) bool { return s.state.E.Back == nil || s.state.E.Back.Opt.Due(i) }
 
-// Network returns the model for 0, then the networks of FittedRecipe.
+// Network returns network i of the recipe. Network 0 is the model, and those of FittedRecipe.Networks follow.
 func (s *Step) Network(i int) *Network { return &s.networks[i] }
 
-// Keep returns buffer i of FittedRecipe.Keep.
+// Keep returns the recipe's scratch buffer i, which has FittedRecipe.Keep[i] elements for each record.
 func (s *Step) Keep(i int) []float32 { return s.state.Keep[i][:s.Rows()*s.state.E.Plan.Recipe.Keep[i]] }
 
-// Normal fills dst, which has the same number of elements for each record, with normal
-// random numbers. Draws with different values of use, below 2^16, are independent.
+// Normal fills dst with standard normal random numbers. dst must have the same number of elements for each record. use
+// selects a random stream, and must be below 2^16. Different streams are independent.
 func (s *Step) Normal(dst []float32, use int) {
 	for i := range s.state.Batch.Lanes {
 		s.state.E.Eng.Normal(s.lane(dst, i), 0, 1, s.Stream(i, use), 0)
 	}
 }
 
-// Uniform works like Normal, with numbers in [0, 1).
+// Uniform is like Normal, but draws the numbers uniformly from [0, 1).
 func (s *Step) Uniform(dst []float32, use int) {
 	for i := range s.state.Batch.Lanes {
 		s.state.E.Eng.Uniform(s.lane(dst, i), 0, 1, s.Stream(i, use), 0)
 	}
 }
 
-// lane returns the part of x that belongs to the records of local lane i.
+// lane returns the part of x that belongs to the records in lane i of this worker's batch.
 func (s *Step) lane(x []float32, i int) []float32 {
 	each := len(x) / max(s.Rows(), 1)
 	return x[s.state.Batch.Rows[i]*each : s.state.Batch.Rows[i+1]*each]
 }
 
-// Stream returns random numbers for local lane i in this step. Streams with different
-// values of use, below 2^16, are independent.
+// Stream returns a random stream for lane i of this worker's batch. It depends on the seed, the step and the lane, but
+// not on the worker. use must be below 2^16, and different values give independent streams.
 func (s *Step) Stream(i, use int) philox.Stream {
 	b := s.state.Batch
 	return philox.New(s.state.E.Plan.Spec.Seed, philox.Noise+philox.Purpose(use), b.Epoch+b.EpochOffset, b.Step+b.StepOffset, b.Lanes[i])
 }
 
-// Report adds one value per record to number i of FittedRecipe.Numbers. The mean over the
-// records is reported. It may be called several times in a step.
+// Report adds one value per record to the metric FittedRecipe.Numbers[i]. The step reports the weighted mean of these
+// values. Report may be called several times in a step.
 func (s *Step) Report(i int, values []float32) {
 	at := s.state.E.Plan.Layout.Numbers + 2*i
 	for l, lane := range s.state.Batch.Lanes {

@@ -2,8 +2,8 @@ package nn
 
 import "github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 
-// supervised compares the model's output for a record with the record's target. The data
-// set determines what that is: a class, numbers, the next token, a rating.
+// supervised is the recipe that compares the model's output for a record with the record's target. The dataset
+// determines what the target is, such as a class, some numbers, the next token or a rating.
 type supervised struct{}
 
 const supervisedName = "supervised"

@@ -5,18 +5,18 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// variational trains an autoencoder whose code is drawn by a gaussian_sample layer, in
+// variational is the recipe for a variational autoencoder. A gaussian_sample layer draws the latent code, both in
 // training and in evaluations. The loss of a record is the negative evidence lower bound:
 //
-//	sum over the elements of the loss + beta * divergence of the code
+//	sum of the loss over the record's elements + beta * KL divergence of the code
 //
-// It is in nats if the job's loss is a negative log-likelihood, as binary_cross_entropy
-// is.
+// It is measured in nats if the job's loss is a negative log-likelihood, such as binary_cross_entropy.
 //
 // Source: D. Kingma, M. Welling, "Auto-Encoding Variational Bayes", ICLR 2014.
 type variational struct{}
 
-// These are the indices of the numbers that variational reports.
+// These are the indices of the metrics that a variational autoencoder reports: its reconstruction loss and its KL
+// divergence.
 const (
 	variationalOutput = iota
 	variationalCode

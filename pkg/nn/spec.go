@@ -6,69 +6,78 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/objective"
 )
 
-// Spec holds what a job says about its network and its training.
+// Spec describes the network of a job, and how it is trained.
 type Spec struct {
 	// Model lists the layers and blocks in order of computation.
 	Model []Node
-	// Recipe says what a step does with a batch. Without a kind it is supervised.
+	// Recipe selects what a step does with a batch, such as training a GAN. If its Kind is empty, training is
+	// supervised.
 	Recipe Node
-	// Custom adds kinds to those of the Catalogue. A kind with the name of a built-in one
-	// replaces it.
+	// Custom adds the program's own layers and recipes to the Catalogue. A custom kind replaces a built-in kind of the
+	// same name.
 	Custom Kinds
-	// Loss, or else Outputs, and Optimizer are required. A Schedule without a kind keeps the learning rate
-	// constant.
+	// Optimizer is required, and so is Loss unless Outputs is set. If the Kind of Schedule is empty, the learning rate
+	// is constant.
 	Loss, Optimizer, Schedule Node
 	// Metrics are computed in addition to the loss.
 	Metrics []Node
-	// Groups have their own learning rate and weight decay.
+	// Groups give sets of parameters their own learning rate and weight decay.
 	Groups []Group
-	// EarlyStop ends training early. Its fields are EarlyStopFields. nil trains to the
-	// end.
+	// EarlyStop configures early stopping, with the fields that EarlyStopFields lists. If it is nil, training runs to
+	// the end.
 	EarlyStop *Node
-	// LocalSteps lets every lane train by itself for some steps: see Replicas. Its fields are
-	// LocalStepsFields. nil combines the lanes in every step.
+	// LocalSteps lets each lane (a slice of the batch) train on its own for several steps before the lanes are
+	// combined, as described at [Replicas]. LocalStepsFields lists its fields. If it is nil, the lanes are combined in
+	// every step.
 	LocalSteps *Node
-	// Tested promises that Trainer.Evaluated is called after every epoch.
+	// Tested declares that the caller will call Trainer.Evaluated after every epoch. Early stopping and the plateau
+	// schedule require that.
 	Tested bool
-	// Seed decides all random numbers: initial values, dropout masks, noise.
+	// Seed determines all random numbers, such as initial weights, dropout masks and noise.
 	Seed uint64
 	// Epochs and StepsPerEpoch determine the length of the schedule.
 	Epochs, StepsPerEpoch int
-	// Steps is the number of updates if the last epoch is cut short; 0 runs every epoch
-	// in full.
+	// Steps is the total number of updates, for a training that ends in the middle of its last epoch. If it is 0, every
+	// epoch runs in full.
 	Steps int
-	// Lanes is V, the number of slices of every global batch.
+	// Lanes is the number of fixed slices into which every global batch is split. Workers divide the lanes among
+	// themselves. The documentation calls this number V.
 	Lanes int
-	// InTurns allows a worker to compute its lanes one after the other. Layers then
-	// cannot use statistics of the whole batch.
+	// InTurns allows a worker to compute its lanes (slices of the batch) one after the other. Layers then cannot use
+	// statistics of the whole batch.
 	InTurns bool
-	// Exact adds gradients as integers, so that the result has the same bits for any
-	// number of workers. Otherwise they are added as float32.
+	// Exact adds gradients as integers, so that the result is bit-identical for any number of workers. Otherwise they
+	// are added as float32.
 	Exact bool
-	// GradientBits is the number of bits of each sum that ranks exchange in exact
-	// arithmetic: 32, or about 16, 8 or 4. 0 stands for 32.
+	// GradientBits is the number of bits per gradient element that workers exchange. It is 32, or with Exact also 16, 8
+	// or 4, which are approximate widths. 0 means 32.
 	GradientBits int
 	// Outputs replace Loss and Metrics for a model with several outputs. Training minimizes the
 	// weighted sum of their mean losses.
 	Outputs []Output
-	// GlobalBatch is the largest number of records in a step, which the lanes share evenly. It
-	// sizes the exchanges of scores for roc_auc and of the ids that embeddings look up. 0 stands for
-	// 64 records per lane, and keeps the gradients of embeddings dense unless the optimizer is lazy.
+	// GlobalBatch is the largest number of records in a step, over all lanes. It sizes the buffers in which workers
+	// exchange the scores for roc_auc and the ids that embeddings look up. If it is 0, each lane is assumed to have 64
+	// records, and the gradients of embeddings stay dense unless the optimizer is lazy.
 	GlobalBatch int
-	// Int8 quantizes the frozen weights of dense, attention and conv2d layers, and the inputs of their products.
-	// Tensors keep the original weights. It is an error if the network has no such weights.
+	// Int8 computes the matrix products of frozen dense, attention and conv2d layers in int8, by quantizing both their
+	// weights and their inputs. Model files keep the original weights. It is an error if the
+	// network has no such layers.
 	Int8 bool
-	// Mixed computes the products of wide trained layers in int8 while they train: the forward pass, the gradient
-	// of the input and that of the weights, which dense and attention layers keep in float32 if lanes are short. Weights,
-	// optimizer, evaluation and inference stay in float32. It implies Int8 for any frozen weights, with a faster and
-	// slightly coarser product where the gradient passes through them.
+	// Mixed enables mixed-precision training. Wide trained layers then use int8 for the matrix products of the forward
+	// pass, of the input gradient and of the weight gradient. Dense and attention layers keep the weight gradient in
+	// float32 if a lane has few rows. The weights, the optimizer, evaluation and inference stay in float32.
+	//
+	// Mixed implies Int8 for any frozen weights. Where the gradient passes through those weights, they use a faster and
+	// slightly less accurate product.
 	Mixed bool
-	// OutlierChannels makes Int8 and Mixed more accurate for pretrained weights. Dense and attention layers with at least
-	// 256 inputs compute their 16 largest input channels in float32, in the forward pass and the gradient of the
-	// input. The channels are chosen once, for the weights of Plan.StartFrom. Only the supervised recipe has them.
+	// OutlierChannels makes Int8 and Mixed more accurate for pretrained weights. Dense and attention layers with at
+	// least 256 inputs then compute their 16 largest input channels in float32, both in the forward pass and for the
+	// input gradient. The channels are chosen once, for the weights of Plan.StartFrom. This setting applies only to the
+	// supervised recipe.
 	OutlierChannels bool
-	// SkipUnreadPositions lets dense layers compute only the first position of a sequence if no other is pooled. They
-	// always do so without Mixed. With Mixed it changes the result, since layers with few rows stay in float32.
+	// SkipUnreadPositions lets a dense layer compute only the first position of a sequence, if later layers read no
+	// other position. Without Mixed, that optimization is always on and does not affect the result. With Mixed it needs
+	// this flag, because it changes the result: layers with few rows stay in float32.
 	SkipUnreadPositions bool
 }
 
@@ -80,16 +89,16 @@ func (s *Spec) forGraph() graph.Spec {
 		OutlierChannels: s.OutlierChannels, SkipUnreadPositions: s.SkipUnreadPositions}
 }
 
-// MetricNames returns the names of the job's metrics. If a metric appears more than once, its
-// name includes the number that distinguishes it: f1_0, top_k_5.
-// Those of Outputs follow the name of their layer: rating/loss, rating/rmse.
+// MetricNames returns the names of the job's metrics. If a metric appears more than once, its name includes the setting
+// that distinguishes it, as in f1_0 or top_k_5. The metrics of Outputs are prefixed with the name of their layer, as in
+// rating/loss and rating/rmse.
 func (s *Spec) MetricNames() []string { return objective.AllMetricNames(s.Metrics, s.Outputs) }
 
 // Quantiles returns the levels of the job's loss if that is the quantile loss, otherwise nil.
 func (s *Spec) Quantiles() []float64 { return objective.Quantiles(s.Loss) }
 
-// Catalogue lists everything that a job file can name, in the order of the
-// documentation, with defaults and bounds.
+// Catalogue lists the layers, losses, optimizers, schedules, metrics and recipes that a job file can use, with the
+// defaults and bounds of their fields. The documentation lists them in the same order.
 func Catalogue() []Entry {
 	var all []Entry
 	for _, k := range layer.Kinds() {

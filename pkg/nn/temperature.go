@@ -7,7 +7,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
 )
 
-// linearHead returns the node of LinearHead, or -1.
+// linearHead returns the index of the model's last layer if it is a linear head, and otherwise -1. A linear head
+// computes the only output, and has trained parameters that no other layer shares.
 func (p *Plan) linearHead() int {
 	g := p.g
 	last := len(g.Nodes) - 1
@@ -30,8 +31,8 @@ func (p *Plan) linearHead() int {
 	return last
 }
 
-// LinearHead returns the number of values per record that the last layer reads, if that layer is linear, computes the
-// only output, and is trained with parameters of its own. Otherwise it returns 0.
+// LinearHead returns the number of inputs per record of the model's linear head, or 0 if it has none. The last layer is
+// a linear head if it is linear, computes the only output, and has trained parameters that no other layer shares.
 func (p *Plan) LinearHead() int {
 	i := p.linearHead()
 	if i < 0 {
@@ -40,7 +41,8 @@ func (p *Plan) LinearHead() int {
 	return p.g.Values[p.g.Nodes[i].In[0]].Size
 }
 
-// HeadInput returns what the linear head has read in the last Predict, (rows, Plan.LinearHead), or nil if there is no such head.
+// HeadInput returns the input that the model's final linear layer got in the last Predict, with the shape (rows,
+// Plan.LinearHead). It returns nil if the model has no such layer.
 func (e *Executor) HeadInput() []float32 {
 	i := e.of.linearHead()
 	if i < 0 {
@@ -49,8 +51,9 @@ func (e *Executor) HeadInput() []float32 {
 	return e.run.Activation(e.of.g.Nodes[i].In[0], &e.run.Part.Batch)
 }
 
-// AtTemperature is OnModel for a model whose outputs are divided by a temperature. During the call, ParamTensors
-// returns that model: its linear head has divided parameters. The State does not change.
+// AtTemperature is like OnModel, but calls do with a model whose outputs are divided by temperature. It divides the
+// parameters of the final linear layer in a temporary copy, which ParamTensors also returns during the call. The State
+// does not change.
 func (t *Trainer) AtTemperature(temperature float64, do func() error) error {
 	i := t.plan.linearHead()
 	if i < 0 || !(temperature > 0) {

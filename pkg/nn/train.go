@@ -12,8 +12,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// Trainer trains a network. It connects a store of Parameters, an Executor that computes their
-// gradient, and an optimizer that updates them. Only one goroutine at a time may use it.
+// Trainer trains a network. It connects the Parameters, an Executor that computes their gradient, and an optimizer that
+// updates them. The package documentation describes the calls that make up a step. Only one goroutine at a time may use
+// a Trainer.
 type Trainer struct {
 	plan     *Plan
 	params   *graph.Store
@@ -27,16 +28,16 @@ type Trainer struct {
 	monitor  *training.Monitor
 	frozen   frozenHash
 	replicas *Replicas // nil without local steps
-	norm     float64   // of the settled gradient
+	norm     float64   // the norm of the gradient that Settle accepted, or 0 if it was not measured
 	division division
-	outliers graph.Channels // those of the initial weights
+	outliers graph.Channels // the outlier channels that were chosen for the initial weights
 
 	calibration *calibration // nil unless the moving average has running statistics
-	scaled      *graph.Store // the model during AtTemperature; otherwise nil
+	scaled      *graph.Store // the temperature-scaled model during AtTemperature; otherwise nil
 }
 
-// NewTrainer allocates a trainer for batches of at most maxLanes lanes. It computes at
-// most maxRows records at once, so no lane may have more. Call Init or SetState
+// NewTrainer allocates a trainer for batches of at most maxLanes lanes, where a lane is one slice of a batch. The
+// trainer computes at most maxRows records at once, so no lane may have more records than that. Call Init or SetState
 // before training.
 func NewTrainer(eng *tensor.Engine, plan *Plan, maxRows, maxLanes int) (*Trainer, error) {
 	if plan.g.IsOutline {
@@ -57,8 +58,8 @@ func NewTrainer(eng *tensor.Engine, plan *Plan, maxRows, maxLanes int) (*Trainer
 	return t, nil
 }
 
-// quantize makes the int8 form of the initial weights, and chooses their outlier channels. That may read
-// files, so Init cannot do it.
+// quantize converts the initial weights to int8 where the plan requires it, and chooses their outlier channels. This
+// may read files and fail, so it cannot be left to Init, which returns no error.
 func (t *Trainer) quantize(eng *tensor.Engine) (err error) {
 	if !t.plan.HasOutlierChannels() {
 		return t.params.Quantize(eng)
@@ -72,9 +73,11 @@ func (t *Trainer) quantize(eng *tensor.Engine) (err error) {
 	return err
 }
 
-// Resize makes the trainer one for other batches, as NewTrainer would, without a second copy of its state.
-// The feature cache, Buckets, Replicas and the functions that were set do not carry over. It releases the
-// engine: see tensor.Engine.Release. After an error the trainer cannot be used.
+// Resize changes the trainer's maxRows and maxLanes. It keeps the training state, without making a second copy of it,
+// and calls tensor.Engine.Release to free the engine's memory.
+//
+// The feature cache, the Buckets, the Replicas and all callbacks are reset, so the caller must set them up again. After
+// an error, the trainer cannot be used.
 func (t *Trainer) Resize(maxRows, maxLanes int) error {
 	state := t.state(false)
 	t.exec, t.grad, t.eval, t.calibration, t.replicas = nil, nil, nil, nil, nil
@@ -86,14 +89,16 @@ func (t *Trainer) Resize(maxRows, maxLanes int) error {
 	if err := t.allocate(new(tensor.Arena), maxRows, maxLanes); err != nil {
 		return err
 	}
-	for i, to := range t.state(false) { // most of them are still the same memory
+	// Copy the state into the parts that were reallocated. Most tensors are still the same memory, and are copied onto
+	// themselves.
+	for i, to := range t.state(false) {
 		copy(to.F32, state[i].F32)
 		copy(to.I32, state[i].I32)
 	}
 	return nil
 }
 
-// allocate makes the parts of the trainer that depend on the size of a batch.
+// allocate creates the parts of the trainer whose size depends on the batch.
 func (t *Trainer) allocate(mem *tensor.Arena, maxRows, maxLanes int) (err error) {
 	eng, plan := t.opt.Eng, t.plan
 	if t.exec, err = executorOf(eng, &Parameters{t.opt.Model(), plan}, exec.Workspace{Arena: mem, Train: true}, maxRows, maxLanes); err != nil {
@@ -115,20 +120,24 @@ func (t *Trainer) allocate(mem *tensor.Arena, maxRows, maxLanes int) (err error)
 // Plan returns the plan that the trainer was made for.
 func (t *Trainer) Plan() *Plan { return t.plan }
 
-// SetLength makes the learning rate schedule end after a number of steps; 0 means those of the plan.
-// The length is not part of the State.
+// SetLength makes the learning rate schedule end after the given number of steps. If steps is 0, the plan's number of
+// steps applies. The length is not saved in the State.
 func (t *Trainer) SetLength(steps int) { t.opt.Length = cmp.Or(steps, t.plan.g.Spec.Total()) }
 
-// rateFactor returns the factor of the learning rate for an update, counted from 0.
+// rateFactor returns the factor by which the schedule multiplies the learning rate in the given update, counted from 0.
 func (t *Trainer) rateFactor(update int) float64 {
 	return t.plan.g.Sched.Factor(update, t.opt.Length)
 }
 
-// Gradient computes the gradient of the sum of the loss over the records of b, lane by
-// lane. It calls ready(i) when bucket i is final, in order, on this goroutine; ready may
-// be nil. The replicated state does not change, so Gradient can be repeated or its result
-// discarded. If the batch has more rows than the trainer was made for, some lanes are computed
-// after the others, with the same result. See also Probing.
+// Gradient runs the forward and the backward pass on b, and sums the gradients of its lanes (slices of the batch) into
+// Buckets. The gradient is that of the summed loss, and Commit averages it later.
+//
+// Gradient calls ready(i) as soon as bucket i is final, in order and on the calling goroutine, so that the all-reduce
+// can overlap with the backward pass. ready may be nil.
+//
+// The training state does not change, so Gradient can be repeated, and its result can be discarded. If b has more than
+// maxRows records, its lanes are computed in several turns, with the same result. In the first steps, Gradient may
+// compute only a few records to estimate the gradient's scale (see Probing).
 func (t *Trainer) Gradient(b *Batch, ready func(bucket int)) error {
 	if err := t.exec.run.Check(b); err != nil {
 		return err
@@ -138,7 +147,7 @@ func (t *Trainer) Gradient(b *Batch, ready func(bucket int)) error {
 	}
 	t.opt.Pending = nil
 	t.stats.Begin(b)
-	t.exec.run.Back.Postponed.N = nil // of a step that failed
+	t.exec.run.Back.Postponed.N = nil // Discard any postponed work that a failed step has left behind.
 	if err := t.grad.Begin(b, t.exec.run.Back.Share); err != nil {
 		return err
 	}
@@ -154,46 +163,51 @@ func (t *Trainer) Gradient(b *Batch, ready func(bucket int)) error {
 	return nil
 }
 
-// Buckets returns the parts of the gradient, in the order in which Gradient completes
-// them. The slices stay the same for the life of the trainer, but for the length of a Sparse
-// bucket. Commit uses up their content.
+// Buckets returns the parts of the gradient, in the order in which Gradient completes them. The slices stay the same
+// for the life of the trainer, except that a Sparse bucket changes its length. Their contents are not valid after
+// Commit.
 func (t *Trainer) Buckets() []Bucket { return t.grad.Buckets }
 
-// Stats returns the words of this attempt. Those of the local lanes are filled in, all
-// others are 0. Commit needs their sum over the ranks, in the same slice.
+// Stats returns the losses, metrics and gradient maxima of the last Gradient, encoded as int32s. Only the entries of
+// this rank's lanes are filled in, and all others are 0. Before calling Commit, the caller must sum this slice over all
+// ranks, in place.
 func (t *Trainer) Stats() []int32 { return t.stats.Exchanged() }
 
-// Finite reports whether the losses and gradients of the local lanes in the last Gradient are finite.
-// If they are not, the bits of Buckets and Stats depend on the instruction set.
+// Finite reports whether all losses and gradients that this rank computed in the last Gradient are finite. If they are
+// not, the contents of Buckets and Stats depend on the CPU's instruction set.
 func (t *Trainer) Finite() bool {
 	return graph.AllFinite(t.stats.LaneTotals) && graph.AllFinite(t.grad.Maxima)
 }
 
-// ShareWith sets the function that sums words over all ranks in the middle of a step, which
-// batch_norm, Spec.Outputs and sparse gradients need, in Evaluate, which contrastive needs too, and in
-// EvalResult, which roc_auc needs. Every rank calls it
-// equally often in a step, in the same order relative to the ready calls of Gradient. A trainer
-// that computes all lanes needs none.
+// ShareWith sets the all-reduce that the trainer calls when it needs data from other ranks in the middle of a
+// computation. sum must replace words by their sum over all ranks. A trainer that computes all lanes itself does not
+// need it.
+//
+// Gradient calls sum for batch_norm, Spec.Outputs, sparse gradients and the contrastive loss. Evaluate calls it for the
+// contrastive loss, and EvalResult calls it for roc_auc. Every rank makes the same number of calls in a step, and in
+// the same order relative to the ready calls of Gradient.
 func (t *Trainer) ShareWith(sum func(words []int32) error) {
 	t.exec.run.Back.Share, t.eval.sum = sum, sum
 }
 
-// CatchUp does the work that the backward pass has postponed, if there is any. The function given
-// to ShareWith may call it, on the goroutine of Gradient, while it waits for other ranks.
-// Otherwise the work is done after the exchange.
+// CatchUp computes a weight gradient that the backward pass has postponed, if there is one. The function given to
+// ShareWith may call it, on the goroutine of Gradient, to do useful work while it waits for other ranks. Otherwise the
+// gradient is computed after that function returns.
 func (t *Trainer) CatchUp() { t.exec.run.Back.CatchUp() }
 
-// WatchBackward sets a function that Gradient calls when a backward pass begins, with true, and
-// when it has ended. What Gradient does otherwise is the forward pass and the loss.
+// WatchBackward sets a function that Gradient calls with true when a backward pass begins, and with false when it ends.
+// Gradient spends the rest of its time on the forward pass and the loss.
 func (t *Trainer) WatchBackward(watch func(running bool)) { t.exec.run.Back.Watch = watch }
 
-// WatchProgress sets a function that the trainer calls before each layer, in training and evaluation,
-// with a rough fraction of the batch's work that is done. If it returns an error, the remaining
-// layers are skipped, and the computation fails with that error. Commit calls it too, with 1, before
-// muon orthogonalizes a large matrix. Resize removes the function.
+// WatchProgress sets a function that the trainer calls before each layer, in training and in evaluation. Its argument
+// is roughly the fraction of the batch's work that is done. If the function returns an error, the remaining layers are
+// skipped, and the computation fails with that error.
+//
+// Commit also calls the function, with the argument 1, before Muon orthogonalizes a large matrix. Resize removes the
+// function.
 func (t *Trainer) WatchProgress(watch func(done float64) error) {
 	t.exec.run.Back.Progress, t.opt.Progress = watch, watch
 }
 
-// Replicas returns the replicas of the trainer, or nil if the job has no local steps.
+// Replicas returns the object that trains a job with local steps (see Spec.LocalSteps). It returns nil for other jobs.
 func (t *Trainer) Replicas() *Replicas { return t.replicas }

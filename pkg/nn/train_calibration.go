@@ -5,14 +5,14 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/training"
 )
 
-// calibration keeps running statistics, such as those of batch_norm, for the moving average of the
-// parameters. Those of the trained parameters do not fit it: other weights give other activations.
+// calibration keeps separate running statistics, such as those of batch_norm, for the moving average of the parameters.
+// The averaged weights produce different activations than the trained weights, so they cannot use the same statistics.
 //
-// Every step first runs the averaged model on its batch, with the layers in training mode and
-// without a backward pass. The layers leave a second set of words in the step's stats.
+// Every step first runs the averaged model on its batch, with the layers in training mode and without a backward pass.
+// The layers store a second set of batch statistics in the step's stats.
 type calibration struct {
 	exec   *Executor
-	sums   graph.Accumulator // takes the losses, which nothing reads
+	sums   graph.Accumulator // receives the losses of the averaged model, which are not used
 	layers *training.Committer
 }
 
@@ -29,9 +29,9 @@ func (c *calibration) measure(b *Batch) error {
 	return err
 }
 
-// commit updates the running statistics after update t. Averaged weights change slowly, so their
-// statistics can cover more batches, which makes them less noisy: up to a twentieth of the average's
-// horizon, and a quarter of the training so far.
+// commit updates the running statistics of the averaged model after update t. Averaged weights change slowly, so their
+// statistics can cover more batches, which makes them less noisy. They cover up to a twentieth of the moving average's
+// horizon, and up to a quarter of the training so far.
 func (c *calibration) commit(t int) {
 	c.layers.Run(max(20*(1-c.exec.run.Plan.Nets[0].Training.EMA), 4/float64(t)))
 }

@@ -2,35 +2,36 @@ package nn
 
 import "errors"
 
-// Outcome is the result of a commit.
+// Outcome is the result of Trainer.Commit.
 type Outcome struct {
-	// Repeat means that only the exponents have changed: compute the gradient of the same batch
-	// again. Unless Probe is set, a gradient was too large for its exponent.
+	// Repeat means that the parameters were not updated, and that the caller must compute the gradient of the same
+	// batch again. Only the scales at which gradients are converted to integers have changed. Unless Probe is set, the
+	// cause is a gradient that was too large for its scale.
 	Repeat bool
-	// Probe means that only a few records were computed: see Trainer.Probing.
+	// Probe means that the step was a trial run on a few records, to estimate the scale of the gradients. See
+	// Trainer.Probing.
 	Probe bool
-	// LocalRepeats is the largest number of steps that a lane has repeated in a round of local steps.
+	// LocalRepeats is set only after a round of local steps. It is the largest number of steps that any lane had to
+	// repeat because its gradient overflowed.
 	LocalRepeats int
-	// Loss is the mean over the records of all lanes. Metrics are in the order of
-	// Plan.MetricNames and are valid until the next call. Both were measured before the
-	// update. An undefined metric is NaN.
+	// Loss is the mean loss over the records of all lanes. Metrics holds the metrics in the order of Plan.MetricNames,
+	// and is valid until the next call. Both were measured before the update. An undefined metric is NaN.
 	Loss    float64
 	Metrics []float64
 	// LR is the learning rate of the model's update.
 	LR float64
-	// GradientNorm is the norm of the model's mean gradient before clipping. It is measured in
-	// every 8th step, and 0 in the others.
+	// GradientNorm is the norm of the model's mean gradient before clipping. It is measured in every 8th step, and is 0
+	// in the other steps.
 	GradientNorm float64
 	// Records is the number of records in all lanes of the batch.
 	Records int
 }
 
-// Commit updates the parameters from Buckets and Stats, which must by now hold the sums
-// over all ranks. Given the same sums, every rank does exactly the same. If it returns an
-// error or asks to repeat the step, the parameters are unchanged. A trainer with local steps
-// returns an error: its Replicas train it.
+// Commit updates the parameters from Buckets and Stats, which must by now hold the sums over all ranks. Given the same
+// sums, every rank makes exactly the same update. If Commit returns an error or sets Outcome.Repeat, the parameters are
+// unchanged. For a job with local steps it returns an error, because such a job is trained through Replicas.
 //
-// Commit is Settle, the computation of all Directions, and Apply.
+// Commit is equivalent to calling Settle, computing all Directions, and calling Apply.
 func (t *Trainer) Commit() (Outcome, error) {
 	if t.replicas != nil {
 		return Outcome{}, errLocalSteps
@@ -41,7 +42,7 @@ func (t *Trainer) Commit() (Outcome, error) {
 var errLocalSteps = errors.New("nn: the job has local_steps, which Trainer.Commit would ignore; " +
 	"train it with lockstep.Train or through Trainer.Replicas, or remove local_steps")
 
-// commit is Commit, also for the step of one replica.
+// commit implements Commit without the check for local steps, so that Replicas can use it for each local step.
 func (t *Trainer) commit() (Outcome, error) {
 	if o, err := t.measure(); err != nil || o.Repeat {
 		return o, err
@@ -52,8 +53,9 @@ func (t *Trainer) commit() (Outcome, error) {
 	return t.Apply()
 }
 
-// Settle is the first part of Commit, for ranks that exchange Directions: it checks the sums, and leaves the parameters
-// unchanged. Of the outcome it sets only Repeat and Probe. Unless the step must be repeated, Apply completes it.
+// Settle is the first half of Commit, for callers that exchange Muon's Directions between the two halves. It checks the
+// sums, and does not change the parameters. It sets only the fields Repeat and Probe of the outcome. Unless Repeat is
+// set, call Apply to complete the step.
 func (t *Trainer) Settle() (Outcome, error) {
 	if t.replicas != nil {
 		return Outcome{}, errLocalSteps
@@ -61,7 +63,7 @@ func (t *Trainer) Settle() (Outcome, error) {
 	return t.measure()
 }
 
-// measure is Settle, also for the step of one replica.
+// measure implements Settle without the check for local steps.
 func (t *Trainer) measure() (o Outcome, err error) {
 	if o, err = t.completeSums(); err == nil && !o.Repeat {
 		t.norm, err = t.opt.Measure(t.grad, t.stats)
@@ -69,12 +71,14 @@ func (t *Trainer) measure() (o Outcome, err error) {
 	return o, err
 }
 
-// completeSums completes the sums of a step and its statistics, unless the step must be repeated.
+// completeSums checks the all-reduced gradient and statistics, and prepares them for the update. If the step was a
+// probe or a sum has overflowed, it adjusts the exponents and sets Outcome.Repeat instead.
 func (t *Trainer) completeSums() (Outcome, error) {
 	if t.Probing() {
 		return t.commitProbe(), nil
 	}
 	p, s := t.plan, t.stats
+	// Compact statistics are integer sums too, so they can overflow like the gradient.
 	late := s.Brief != nil && s.Brief.Read(s.Words, p.g.Spec.Lanes)
 	if err := s.CheckFinite(); err != nil {
 		return Outcome{Repeat: late}, err
@@ -85,12 +89,13 @@ func (t *Trainer) completeSums() (Outcome, error) {
 	if t.grad.Quantizer != nil {
 		t.grad.Quantizer.Finish()
 	}
+	// Losses and metrics are floats. They are added in the order of the lanes, so that all ranks get the same result.
 	s.Combine(s.Words, p.g.Layout.Words)
 	return Outcome{}, nil
 }
 
-// Apply is the last part of Commit: it updates the parameters. All parts of the Directions must be filled.
-// It fails only if Settle has not accepted the last gradient.
+// Apply is the second half of Commit, and updates the parameters. If the job uses Muon, all parts of the Directions
+// must be filled first. Apply fails only if Settle has not accepted the last gradient.
 func (t *Trainer) Apply() (Outcome, error) {
 	if t.opt.Pending == nil {
 		return Outcome{}, errors.New("nn: Trainer.Apply has no settled gradient; call Gradient and Settle first")
@@ -102,12 +107,13 @@ func (t *Trainer) Apply() (Outcome, error) {
 	if t.calibration != nil {
 		t.calibration.commit(int(t.opt.Updates[0]))
 	}
+	// Predict the exponents with which the next step converts its gradients and statistics to integers.
 	t.grad.Follow(s, t.opt)
 	if s.Brief != nil {
 		s.Brief.Follow(p.g.Spec.Lanes, int(t.opt.Updates[0]))
 	}
 	s.TakeRanked(func(lane int) []int32 { return s.LaneWords(lane)[p.g.Layout.Ranked:] })
-	if t.replicas == nil { // otherwise Replicas.Commit adds the whole round
+	if t.replicas == nil { // With local steps, Replicas.Commit adds the statistics of the whole round instead.
 		t.epoch.Add(&s.Accumulator)
 	}
 	loss, metrics := s.Results()

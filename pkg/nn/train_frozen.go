@@ -14,21 +14,24 @@ import (
 
 const frozenName = "frozen.sha256"
 
-// frozenHash caches the SHA-256 of the initial frozen parameters of a trainer.
+// frozenHash caches the SHA-256 of a trainer's initial frozen parameters. Checkpoints store this hash instead of the
+// parameters.
 type frozenHash struct {
-	initial bool    // they have the values of Init
-	words   []int32 // nil until it is needed; it depends only on the plan
+	initial bool    // true if the frozen parameters still have the values that Init gave them
+	words   []int32 // the hash, which depends only on the plan; nil until it is first needed
 }
 
 const (
-	// hashPiece is the number of elements with a SHA-256 of their own, so that all threads can hash.
+	// hashPiece is the number of elements that are hashed as one piece. Pieces have separate hashes, so that all
+	// threads can work in parallel.
 	hashPiece = 1 << 16
 	// hashBlock is the number of elements that are converted to bytes at once. It divides hashPiece.
 	hashBlock = 1 << 11
 )
 
-// initialHash returns a hash of the frozen parameters after Init, without changing the state: the SHA-256 of
-// the SHA-256 of their pieces. It depends on their values, not on whether they are stored as bfloat16.
+// initialHash returns a hash of the values that the frozen parameters have after Init. It does not change the trainer's
+// state. The result is the SHA-256 of the hashes of all pieces. It depends only on the values, and not on whether they
+// are stored as bfloat16 or float32.
 func (t *Trainer) initialHash() []int32 {
 	if t.frozen.words == nil {
 		t.frozen.words = t.hashFrozen(func(h hash.Hash, initial Tensor, size int) {
@@ -41,15 +44,16 @@ func (t *Trainer) initialHash() []int32 {
 					return nil
 				})
 			}
-			_ = hashing.Wait() // none fails
+			_ = hashing.Wait() // No task returns an error.
 			h.Write(sums)
 		})
 	}
 	return t.frozen.words
 }
 
-// hashHalves returns the SHA-256 of some elements. For each block it hashes their upper 16 bits, whether any
-// lower bit is set, and if so the lower 16 bits. Weights in bfloat16 thus cost half.
+// hashHalves returns the SHA-256 of the elements [from, to) of t. For each block of elements, it hashes their upper 16
+// bits, and then a flag that tells whether any lower bit is set. The lower 16 bits follow only if the flag is set.
+// Weights in bfloat16 thus take half the time, and get the same hash as their float32 form.
 func hashHalves(t Tensor, from, to int) []byte {
 	h := sha256.New()
 	var block [hashBlock]float32
@@ -74,7 +78,8 @@ func hashHalves(t Tensor, from, to int) []byte {
 	return h.Sum(nil)
 }
 
-// appendHalves appends numbers little-endian, four at a time.
+// appendHalves appends the 16-bit numbers x to a byte slice in little-endian order. It converts four at a time for
+// speed.
 func appendHalves(to []byte, x []uint16) []byte {
 	for ; len(x) >= 4; x = x[4:] {
 		to = binary.LittleEndian.AppendUint64(to, uint64(x[0])|uint64(x[1])<<16|uint64(x[2])<<32|uint64(x[3])<<48)
@@ -85,7 +90,8 @@ func appendHalves(to []byte, x []uint16) []byte {
 	return to
 }
 
-// releasedHash is what checkpoints of earlier releases have in place of initialHash: one SHA-256 of all float32.
+// releasedHash returns the hash of the frozen parameters as earlier releases computed it, so that their checkpoints
+// still load. It is a single SHA-256 over all values as float32.
 func (t *Trainer) releasedHash() []int32 {
 	var block [hashBlock]float32
 	var bytes []byte
@@ -100,14 +106,16 @@ func (t *Trainer) releasedHash() []int32 {
 	})
 }
 
-// hashFrozen returns the SHA-256 of what add writes for each frozen parameter.
+// hashFrozen calls add for the initial value of each frozen parameter, and returns the SHA-256 of everything that add
+// writes to h.
 func (t *Trainer) hashFrozen(add func(h hash.Hash, initial Tensor, size int)) (words []int32) {
 	h := sha256.New()
 	for j, p := range t.plan.g.Params {
 		if p.Factor > 0 {
 			continue
 		}
-		if initial := t.initialValue(j); initial.Stream != nil { // reading the file again would be slow, and could fail
+		// For a tensor that stays in its file, use the file's checksum. Reading it again would be slow, and could fail.
+		if initial := t.initialValue(j); initial.Stream != nil {
 			h.Write(binary.LittleEndian.AppendUint32(nil, initial.Stream.Checksum()))
 		} else {
 			add(h, initial, p.Size())

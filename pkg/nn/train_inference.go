@@ -2,11 +2,12 @@ package nn
 
 import "github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
 
-// Executor returns the trainer's executor. Outside of Gradient it runs the model: the moving
-// average of the parameters if the job has one.
+// Executor returns the trainer's executor, for inference. If the job keeps a moving average of the parameters, the
+// executor uses that average outside of Gradient.
 func (t *Trainer) Executor() *Executor { return t.exec }
 
-// Parameters returns the store that ParamTensors shows. It changes when the trainer does.
+// Parameters returns the parameters whose tensors ParamTensors lists. They are not a copy, so they change as training
+// continues.
 func (t *Trainer) Parameters() *Parameters { return &Parameters{t.model(), t.plan} }
 
 // Predict calls Executor.Predict.
@@ -25,16 +26,16 @@ func (t *Trainer) Reconstruct(b *Batch) (seen, made []float32, err error) {
 	return t.exec.Reconstruct(b)
 }
 
-// KeepFeatures makes the trainer cache the features of the records named by Batch.Records,
-// for train records in training and test records in evaluations, in the given number of
-// bytes. Features that do not fit are computed each time. Pass 0 records where the
-// records differ in every epoch, as with augmentation. The results have the same bits
-// either way.
+// KeepFeatures makes the trainer cache the output of the model's leading frozen layers, keyed by the ids in
+// Batch.Records. The cache holds at most train records for training and test records for evaluations, within the given
+// number of bytes. The features of records that do not fit are computed each time.
+//
+// Pass 0 records if they differ in every epoch, as they do with augmentation. The cache does not change any result.
 func (t *Trainer) KeepFeatures(bytes, train, test int64) {
 	t.exec.run.Cache.Allocate(t.exec.run, bytes, train, test)
 }
 
-// ResetEval starts an evaluation: see Evaluator.
+// ResetEval starts a new evaluation. It calls Evaluator.Reset.
 func (t *Trainer) ResetEval() { t.eval.Reset() }
 
 // Evaluate calls Evaluator.Add.
@@ -46,25 +47,25 @@ func (t *Trainer) EvalStats() []int32 { return t.eval.Stats() }
 // EvalResult calls Evaluator.Result.
 func (t *Trainer) EvalResult() (loss float64, metrics []float64, err error) { return t.eval.Result() }
 
-// EvalFinite is Finite for the current evaluation and EvalStats.
+// EvalFinite reports whether all losses and metrics that this rank has accumulated in the current evaluation are
+// finite.
 func (t *Trainer) EvalFinite() bool { return graph.AllFinite(t.eval.sums.LaneTotals) }
 
 // CountClasses calls Evaluator.CountClasses.
 func (t *Trainer) CountClasses() *Confusion { return t.eval.CountClasses() }
 
-// Evaluated records the result of the evaluation after an epoch, for early stopping and
-// for schedules that depend on it. All ranks call it at the same point with the same
-// numbers, those of EvalResult. It changes the State.
+// Evaluated records the result of the evaluation after an epoch, for early stopping and for the plateau schedule. It
+// changes the State, so all ranks must call it at the same point, with the numbers that EvalResult returned.
 func (t *Trainer) Evaluated(loss float64, metrics []float64) Verdict {
 	return t.monitor.Record(loss, metrics, t.opt.Model())
 }
 
-// OnModel calls do while evaluations measure the parameters that ParamTensors returns.
-// With early stopping those may be older than the last.
+// OnModel calls do while the trainer's executor uses the parameters that ParamTensors returns. With early stopping,
+// these may be the best parameters instead of the latest ones.
 func (t *Trainer) OnModel(do func() error) error {
 	e := t.exec
 	params, cached := e.run.Params, e.run.Cache.Test
-	e.run.Params, e.run.Cache.Test = t.model(), nil // do may evaluate other records
+	e.run.Params, e.run.Cache.Test = t.model(), nil // Bypass the feature cache, because do may evaluate other records.
 	defer func() { e.run.Params, e.run.Cache.Test = params, cached }()
 	return do()
 }

@@ -9,18 +9,19 @@ import (
 
 // Inspection holds the losses, gradients and buffers of one step, for a comparison with another framework.
 type Inspection struct {
-	// Gradients has the gradient of Loss for every parameter that the step trains, under the parameter's name,
-	// before clipping and weight decay.
+	// Gradients holds the gradient of Loss for every parameter that the step trains, before clipping and weight decay.
+	// Each tensor has the name of its parameter.
 	Gradients []Tensor
 	// Buffers are the running statistics after the step.
 	Buffers []Tensor
-	// Loss is what training minimizes. InferenceLoss is the same in inference mode, before the step; it is NaN if
-	// no record has a weight.
+	// Loss is the quantity that training minimizes. InferenceLoss is the same quantity, computed in inference mode
+	// before the step. It is NaN if no record has a nonzero weight.
 	Loss, InferenceLoss float64
 }
 
-// Inspect computes a step on a batch with all lanes, without other ranks. It does not update the parameters,
-// but it changes the buffers: call Init or SetState before training.
+// Inspect computes the loss and the gradients of one step without other ranks, so b must contain all lanes of the
+// batch. Inspect does not update the parameters, but it does update running statistics. Call Init or SetState
+// afterwards, before you train.
 func (t *Trainer) Inspect(b *Batch) (in Inspection, err error) {
 	if t.replicas != nil {
 		return in, errors.New("nn: with local_steps every lane has a gradient of its own; remove local_steps")
@@ -53,7 +54,8 @@ func (t *Trainer) inferenceLoss(b *Batch) (float64, error) {
 	return t.minimized(&v.sums), nil
 }
 
-// minimized returns the loss of combined sums, reduced as in training.
+// minimized returns the loss that training minimizes, from totals that have been combined over all lanes. It is a sum
+// or a mean, depending on the job's loss.
 func (t *Trainer) minimized(sums *graph.Accumulator) float64 {
 	if t.plan.g.SumsLoss() {
 		return sums.Total[1]
@@ -62,7 +64,8 @@ func (t *Trainer) minimized(sums *graph.Accumulator) float64 {
 	return loss
 }
 
-// meanGradients returns the gradients of a settled step, in the order of the model.
+// meanGradients returns a float32 copy of the mean gradient of each parameter that the step trains, in the order of the
+// model. completeSums must have accepted the step.
 func (t *Trainer) meanGradients() (all []Tensor) {
 	p := t.plan.g
 	for n := range p.Nets {

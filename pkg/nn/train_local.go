@@ -10,40 +10,44 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// Replicas trains every lane as a replica of its own for a round of steps, and then
-// combines them (DiLoCo). Only the second needs other ranks:
+// Replicas implements local steps (DiLoCo), which reduce the communication between ranks. Each lane, a fixed slice of
+// the batch, trains its own replica of the model for a round of several steps. An outer optimizer then combines the
+// replicas, and only this part involves other ranks:
 //
 //	d  = mean over the lanes of w - w_lane
 //	v  = momentum*v + d
 //	w -= lr*(d + momentum*v)
 //
-// A rank trains its lanes one after the other, so that it needs the memory of one
-// optimizer. The optimizers of all replicas begin a round with the same state: see meanState.
-// So what the ranks share between rounds is all there is, and lanes can move to other ranks
-// then.
+// A rank trains its lanes one after the other, so it needs memory for only one optimizer. All replicas begin a round
+// with the same parameters and the same optimizer state. No lane keeps any state of its own between rounds, so lanes
+// can then move to other ranks.
 //
-// A round consists of Step for each step of the first lane, then of the next, and so on;
-// then Gradient, the sum of Buckets and Stats over the ranks, and Commit, as in a Trainer.
+// To run a round, call Step for each step of the first lane, then for each step of the next lane, and so on. Then call
+// Gradient, sum Buckets and Stats over the ranks, and call Commit, as with a Trainer.
 type Replicas struct {
 	t *Trainer
-	// current is the memory of the trainer. In a round it holds the current lane, and start what the round started from.
+	// current refers to the trainer's own state, which holds the replica of the current lane during a round. start is a
+	// copy of the state from the beginning of the round.
 	current, start origin
-	open           bool
-	steps          int // that the current lane has taken with records
-	idle           idleRows
+	// open is true while a round is in progress.
+	open  bool
+	steps int // the number of non-empty steps that the current lane has taken
+	idle  idleRows
 
-	velocity   []float32     // of the outer optimizer
-	lanes      []int         // that have trained in this round
-	moves      [][]float32   // for each of them, how far its parameters went from the start
-	outer      Bucket        // the sum of the moves
-	outerSums  []tensor.Grad // its parts, by parameter
-	state      *meanState
-	streams    []philox.Stream // of the local lanes, for rounding
-	largest    []int32         // (V, params and parts of state): the range of every lane, as bits
-	stats      []int32         // (V, words)
-	laneTotals []float64       // (V, Layout.Totals)
-	sums       []float64       // of the buffers of all lanes
-	sum        tensor.Grad     // of add, here so that it is not allocated
+	velocity  []float32     // the momentum of the outer optimizer
+	lanes     []int         // the lanes that this rank has trained in the current round
+	moves     [][]float32   // per local lane: the starting parameters minus the lane's final parameters
+	outer     Bucket        // the outer gradient, which is the sum of the moves
+	outerSums []tensor.Grad // the part of outer that belongs to each parameter
+	state     *meanState
+	streams   []philox.Stream // the random numbers for stochastic rounding, per local lane
+	// largest holds, for each lane, the magnitude of each parameter's move and of each part of the optimizer state. The
+	// entries are the bits of float32s.
+	largest    []int32
+	stats      []int32     // (lanes, words per lane)
+	laneTotals []float64   // (lanes, Layout.Totals)
+	sums       []float64   // the running statistics, summed over all lanes
+	sum        tensor.Grad // a temporary of add, kept here to avoid an allocation
 	rounding   tensor.Rounding
 	rounder    quant.Rounder
 	share      func(words []int32) error
@@ -68,13 +72,13 @@ func newReplicas(t *Trainer, mem *tensor.Arena) *Replicas {
 	return r
 }
 
-// words returns the number of words of a lane in Stats: its totals, the records that it
-// ranked in each step, the exponents, the buffers and the number of its repeated steps.
+// words returns the number of int32s that each lane has in Stats. They hold the lane's losses and metrics, its roc_auc
+// samples from every step, its gradient exponents, its running statistics, and its number of repeated steps.
 func (r *Replicas) words() int {
 	return 2*r.t.plan.g.Layout.Totals + r.ranked() + len(r.t.grad.Exponents) + len(r.sums) + 1
 }
 
-// repeats returns the word that counts the repeated steps of a lane.
+// repeats returns the entry of Stats that counts the steps which a lane repeated because its gradient overflowed.
 func (r *Replicas) repeats(lane int) *int32 { return &r.stats[(lane+1)*r.words()-1] }
 
 func (r *Replicas) ranked() int {
@@ -82,7 +86,8 @@ func (r *Replicas) ranked() int {
 	return (p.g.Layout.Words - p.g.Layout.Ranked) * max(min(p.g.Local.Steps, p.g.Spec.StepsPerEpoch), 1)
 }
 
-// lane returns the parts of the words of a lane.
+// lane splits a lane's entries in Stats into its losses and metrics, roc_auc samples, gradient exponents and running
+// statistics.
 func (r *Replicas) lane(lane int) (totals, ranked, exponents, buffers []int32) {
 	w := r.stats[lane*r.words():][:r.words()]
 	a := 2 * r.t.plan.g.Layout.Totals
@@ -91,8 +96,8 @@ func (r *Replicas) lane(lane int) (totals, ranked, exponents, buffers []int32) {
 	return w[:a], w[a:b], w[b:c], w[c : len(w)-1]
 }
 
-// Step updates the replica of the only lane in b. Calls with the same lane follow each
-// other.
+// Step makes one local update of the replica that belongs to the lane of b. The batch must contain exactly one lane.
+// All steps of a lane in a round must be consecutive.
 func (r *Replicas) Step(b *Batch) error {
 	if len(b.Lanes) != 1 {
 		return fmt.Errorf("nn: a local step has %d lanes; expected 1", len(b.Lanes))
@@ -103,7 +108,7 @@ func (r *Replicas) Step(b *Batch) error {
 			return err
 		}
 	}
-	if b.Len() == 0 { // the end of an epoch may have records for some lanes only
+	if b.Len() == 0 { // At the end of an epoch, some lanes may have no records left. The update is counted all the same.
 		t.opt.Updates[0]++
 		return nil
 	}
@@ -128,7 +133,8 @@ func (r *Replicas) Step(b *Batch) error {
 	return nil
 }
 
-// next starts the round of a lane.
+// next switches to a new lane. It saves the result of the previous lane, if any, and resets the trainer to the state at
+// the start of the round.
 func (r *Replicas) next(lane int) error {
 	switch {
 	case !r.open:
@@ -147,7 +153,7 @@ func (r *Replicas) next(lane int) error {
 	return nil
 }
 
-// begin starts a round.
+// begin starts a round, and saves the state that every lane starts from.
 func (r *Replicas) begin() {
 	r.open, r.lanes = true, r.lanes[:0]
 	r.start.set(r.t.grad.Eng, &r.current)
@@ -156,7 +162,8 @@ func (r *Replicas) begin() {
 	clear(r.laneTotals)
 }
 
-// measure keeps the move and the optimizer's state of the current lane, with their ranges.
+// measure saves how far the current lane has moved the parameters, and the state of its optimizer. It also records the
+// magnitudes of both, from which the ranks later choose the scales of their integer sums.
 func (r *Replicas) measure() {
 	p, eng, i := r.t.plan.g, r.t.grad.Eng, len(r.lanes)-1
 	move, ranges := r.moves[i], r.largestOf(r.lanes[i])
@@ -170,7 +177,8 @@ func (r *Replicas) measure() {
 	r.state.measure(i, ranges[len(p.Params):])
 }
 
-// finish keeps what the current lane has learnt.
+// finish saves everything that the current lane contributes to the round: its change of the parameters, its optimizer
+// state and its statistics.
 func (r *Replicas) finish() {
 	t, lane := r.t, r.lanes[len(r.lanes)-1]
 	r.measure()
@@ -182,7 +190,7 @@ func (r *Replicas) finish() {
 	}
 }
 
-// Rewind discards a round that was begun, so that the State is that of its start.
+// Rewind discards a round in progress, and restores the State from its beginning.
 func (r *Replicas) Rewind() {
 	if r.open {
 		r.current.set(r.t.grad.Eng, &r.start)
@@ -190,14 +198,14 @@ func (r *Replicas) Rewind() {
 	r.open = false
 }
 
-// forget returns the outer optimizer to its start.
+// forget resets the outer optimizer to its initial state.
 func (r *Replicas) forget() {
 	clear(r.velocity)
 	clear(r.state.roots)
 	r.open = false
 }
 
-// tensors returns the part of the trainer's State that the outer optimizer keeps.
+// tensors returns the state of the outer optimizer, as part of Trainer.State.
 func (r *Replicas) tensors() (all []Tensor) {
 	for _, j := range r.t.plan.g.Order {
 		all = append(all, r.t.plan.g.Params[j].Tensor("outer.momentum.", r.velocity[r.t.plan.g.Params[j].Offset:]))
@@ -208,11 +216,11 @@ func (r *Replicas) tensors() (all []Tensor) {
 	return all
 }
 
-// ShareWith sets the function that sums words over all ranks, as in a Trainer.
+// ShareWith sets the function that sums a slice over all ranks. See Trainer.ShareWith.
 func (r *Replicas) ShareWith(sum func(words []int32) error) {
 	r.share = sum
 	r.t.ShareWith(sum)
 }
 
-// CatchUp does postponed work, as in a Trainer.
+// CatchUp calls Trainer.CatchUp.
 func (r *Replicas) CatchUp() { r.t.CatchUp() }

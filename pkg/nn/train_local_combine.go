@@ -13,14 +13,16 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// largestOf returns the ranges of a lane: those of its moves by parameter, then those of the parts
-// of the optimizer's state.
+// largestOf returns the magnitudes that a lane has recorded in this round, as the bits of float32s. There is one for
+// the change of each parameter, followed by one for each part of the optimizer state.
 func (r *Replicas) largestOf(lane int) []int32 {
 	n := len(r.largest) / r.t.plan.g.Spec.Lanes
 	return r.largest[lane*n:][:n]
 }
 
-// unit returns what 1 stands for in a sum over all lanes, by its index in largestOf.
+// unit returns the real value that the integer 1 represents in a sum over all lanes, for a sum of the given bit width.
+// i selects the tensor, and is an index into largestOf. The unit is derived from the largest magnitude in any lane, so
+// all ranks get the same value.
 func (r *Replicas) unit(i, bits int) (float64, error) {
 	var largest int32
 	for lane := range r.t.plan.g.Spec.Lanes {
@@ -36,8 +38,8 @@ func (r *Replicas) unit(i, bits int) (float64, error) {
 	return quant.Unit(max(float64(top), math.Ldexp(1, training.LowestExponent)), bits, r.t.plan.g.Spec.Lanes), nil
 }
 
-// add adds to `to` the local lanes' vectors from element `from` on. i is the index of
-// their range in largestOf.
+// add adds one tensor of each local lane to the sum to, converting it to integers in exact arithmetic. The tensor
+// begins at element from of each slice in lanes, and i is the index of its magnitude in largestOf.
 func (r *Replicas) add(to tensor.Grad, i, bits int, lanes [][]float32, from int) error {
 	unit, err := r.unit(i, bits)
 	if err != nil {
@@ -56,7 +58,8 @@ func (r *Replicas) add(to tensor.Grad, i, bits int, lanes [][]float32, from int)
 	return nil
 }
 
-// mean sets dst to the mean over all lanes, given the result of add summed over the ranks.
+// mean converts sums back to float32, and stores the mean over all lanes in dst. sums must hold the result of add for
+// the same i and bits, summed over all ranks.
 func (r *Replicas) mean(dst []float32, sums []int32, i, bits int) error {
 	unit, err := r.unit(i, bits)
 	if err == nil {
@@ -65,14 +68,17 @@ func (r *Replicas) mean(dst []float32, sums []int32, i, bits int) error {
 	return err
 }
 
-// Buckets returns the parts of the outer gradient and then of the optimizers' state.
+// Buckets returns the arrays that must be summed over all ranks at the end of a round: the outer gradient, followed by
+// the optimizer state.
 func (r *Replicas) Buckets() []Bucket { return append([]Bucket{r.outer}, r.state.buckets...) }
 
-// Stats returns the words of the round, as in a Trainer.
+// Stats returns the statistics of the round, which must be summed over all ranks like those of Trainer.Stats.
 func (r *Replicas) Stats() []int32 { return r.stats }
 
-// newSums returns a bucket with parts of some sizes. If its sums are rounded, each part begins with a new block.
-// Parts have units of their own, so the large integers of one would drown the others in a common block.
+// newSums allocates an integer bucket, and divides it into parts of the given sizes.
+//
+// Sums of fewer than 32 bits are rounded in blocks, so each part then begins at a block boundary. The parts have
+// different scales, and in a shared block the large integers of one part would wipe out the small integers of another.
 func newSums(mem *tensor.Arena, sizes []int, bits int) (b Bucket, parts [][]int32) {
 	room := func(size int) int {
 		if bits == 0 || bits == 32 {
@@ -114,16 +120,19 @@ func (r *Replicas) allocateOuter(mem *tensor.Arena) {
 	}
 }
 
-// Gradient computes the outer gradient from the round of the local lanes: the sum of their
-// moves. It calls ready as Trainer.Gradient does. The ranks first exchange the largest move
-// in every parameter, so the integers of exact arithmetic always fit.
+// Gradient ends the local steps of a round, and computes this rank's share of the outer gradient: the sum of the
+// changes that its lanes made to the parameters. It calls ready as Trainer.Gradient does.
+//
+// The ranks first exchange the largest change of every parameter, and choose the integer scales from that. Unlike the
+// sums of a Trainer, these sums therefore never overflow.
 func (r *Replicas) Gradient(_ *Batch, ready func(bucket int)) error {
 	if ready == nil {
 		ready = func(int) {}
 	}
 	r.finish()
 	r.t.grad.Eng.Fill(r.outer.Float, 0)
-	r.t.grad.Eng.ClearInt(r.outer.Int) // also between the parts, where a faulty rank may have left something
+	// Also clear the padding between the parts, where a faulty rank may have left nonzero values.
+	r.t.grad.Eng.ClearInt(r.outer.Int)
 	for _, b := range r.state.buckets {
 		r.t.grad.Eng.ClearInt(b.Int)
 	}
@@ -140,7 +149,8 @@ func (r *Replicas) Gradient(_ *Batch, ready func(bucket int)) error {
 	return nil
 }
 
-// addMoves agrees on the ranges with the other ranks, and sums the moves of the local lanes.
+// addMoves sums the parameter changes of the local lanes into the outer gradient. It first exchanges their magnitudes
+// with the other ranks, so that all ranks use the same scales.
 func (r *Replicas) addMoves() error {
 	p := r.t.plan.g
 	if r.share != nil {
@@ -185,7 +195,7 @@ func (r *Replicas) Commit() (Outcome, error) {
 	return outcome, nil
 }
 
-// update makes the outer step.
+// update applies the outer optimizer, SGD with optional Nesterov momentum, to the mean change of the lanes.
 func (r *Replicas) update() error {
 	t, p := r.t, r.t.plan
 	step := tensor.SGDStep{LR: float32(p.g.Local.LR), Momentum: float32(p.g.Local.Momentum), Nesterov: p.g.Local.Momentum > 0}
@@ -193,7 +203,7 @@ func (r *Replicas) update() error {
 		prm := &p.g.Params[j]
 		g, w := r.outerSums[j].Float, t.params.Flat[prm.Offset:][:prm.Size()]
 		if p.g.Spec.Exact {
-			g = r.moves[0][:prm.Size()] // no longer needed
+			g = r.moves[0][:prm.Size()] // The first lane's move is no longer needed, so reuse its memory.
 			if err := r.mean(g, r.outerSums[j].Int, j, p.g.Spec.SumBits()); err != nil {
 				return err
 			}
@@ -206,8 +216,8 @@ func (r *Replicas) update() error {
 	return nil
 }
 
-// merge combines the rest of the replicas' states: the highest exponents, and the means of
-// the buffers, which hold running statistics.
+// merge combines the remaining state of the replicas. Each gradient exponent becomes the highest of any lane, and the
+// running statistics become their mean over the lanes.
 func (r *Replicas) merge() {
 	t, sums := r.t, r.sums
 	clear(sums)

@@ -10,23 +10,24 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// meanState averages the state of the lanes' optimizers at the end of a round; all lanes begin the
-// next round with the mean. An optimizer that starts afresh needs many steps to estimate the moments
-// of the gradient, and rounds are short.
+// meanState averages the optimizer state of all lanes at the end of a round of local steps, and all lanes begin the
+// next round with that mean. Rounds are short, and an optimizer that started afresh would need many steps to estimate
+// the moments of the gradient.
 //
-// The state is averaged in the normalized form of optim.Moments, so that no rounding error can
-// enlarge an update without bound. Roots are summed in 32 bits, everything else in the job's width.
-// If that is below 32, only the optim.Factors of the roots are exchanged.
+// The state is averaged in the normalized form of optim.Moments, which consists of the square roots of the second
+// moments, and the ratios of the first moments to those roots. In this form no rounding error can make an update
+// arbitrarily large. The roots are summed in 32 bits, and everything else in the job's bit width. If that width is
+// below 32, the roots are exchanged only as row and column factors (optim.Factors).
 //
-// With Local.Restart those factors are all that a round leaves. Every lane begins with second moments that are
-// computed from them, and with zeros in the other slots.
+// With Local.Restart, those factors are the only optimizer state that survives a round. Every lane then computes its
+// second moments from them, and sets the rest of its optimizer state to zero.
 type meanState struct {
 	t       *Trainer
 	parts   []graph.StatePart
-	roots   []float32   // the mean of all parts; nil unless optimizers restart
-	lanes   [][]float32 // per local lane, all parts at the end of its round
+	roots   []float32   // the averaged factors of the second moments; nil unless optimizers restart
+	lanes   [][]float32 // per local lane: its optimizer state at the end of its round
 	buckets []Bucket
-	slots   [][]float32 // of the current parameter
+	slots   [][]float32 // a buffer for the result of slotsOf
 }
 
 func newMeanState(t *Trainer, mem *tensor.Arena) *meanState {
@@ -59,7 +60,7 @@ func newMeanState(t *Trainer, mem *tensor.Arena) *meanState {
 	return m
 }
 
-// shared returns the memory of the state that all lanes begin a round with.
+// shared returns the arrays that hold the optimizer state from which every lane begins a round.
 func (m *meanState) shared() [][]float32 {
 	if m.roots != nil {
 		return [][]float32{m.roots}
@@ -67,7 +68,8 @@ func (m *meanState) shared() [][]float32 {
 	return slices.Concat(m.t.opt.Slots...)
 }
 
-// restart sets the optimizer's slots from the roots, for local lane i.
+// restart initializes the optimizer for local lane i. It computes the second moments from their averaged factors, and
+// zeroes all other optimizer state.
 func (m *meanState) restart(i int) {
 	eng, plan := m.t.grad.Eng, m.t.plan.g
 	for n, slots := range m.t.opt.Slots {
@@ -82,14 +84,14 @@ func (m *meanState) restart(i int) {
 	}
 }
 
-// slotsOf returns the optimizer's slots for parameter j. They are valid until the next call.
+// slotsOf returns the optimizer's state arrays for parameter j. The result is valid until the next call.
 func (m *meanState) slotsOf(j int) [][]float32 {
 	m.slots = m.t.opt.SlotsOf(m.slots[:0], j)
 	return m.slots
 }
 
-// keep stores the optimizer's state as that of local lane i. The optimizer must be restored afterwards,
-// unless it restarts.
+// keep saves the optimizer's current state as the result of local lane i. Unless optimizers restart, it normalizes that
+// state in place, so the caller must restore the optimizer afterwards.
 func (m *meanState) keep(i int) {
 	plan := m.t.plan.g
 	for _, j := range plan.Order {
@@ -106,7 +108,7 @@ func (m *meanState) keep(i int) {
 	}
 }
 
-// measure writes the range of every part of local lane i to ranges, as bits.
+// measure writes the magnitude of each part of the optimizer state of local lane i to ranges, as the bits of a float32.
 func (m *meanState) measure(i int, ranges []int32) {
 	for k, p := range m.parts {
 		top := quant.Range(m.t.grad.Eng, m.lanes[i][p.At:][:len(p.Sums)], p.Width, m.t.plan.g.Spec.Lanes)
@@ -114,7 +116,7 @@ func (m *meanState) measure(i int, ranges []int32) {
 	}
 }
 
-// add fills the buckets with the sums of the local lanes.
+// add sums the optimizer states of the local lanes into the buckets.
 func (m *meanState) add(r *Replicas) error {
 	for k, p := range m.parts {
 		if err := r.add(tensor.Grad{Int: p.Sums}, len(m.t.plan.g.Params)+k, p.Width, m.lanes, p.At); err != nil {
@@ -130,7 +132,7 @@ func (m *meanState) merge(r *Replicas) error {
 		r.rounder.Round(m.t.grad.Eng, b.Int, cmp.Or(b.Bits, 32))
 	}
 	for k, p := range m.parts {
-		mean := m.lanes[0][p.At:][:len(p.Sums)] // no longer needed
+		mean := m.lanes[0][p.At:][:len(p.Sums)] // The first lane's state is no longer needed, so reuse its memory.
 		if err := r.mean(mean, p.Sums, len(m.t.plan.g.Params)+k, p.Width); err != nil {
 			return err
 		}

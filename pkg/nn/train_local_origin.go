@@ -5,17 +5,17 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// origin is all that the lanes start a round from.
+// origin is the training state from which every lane starts a round of local steps.
 type origin struct {
-	floats [][]float32 // the trained parameters, the buffers, and meanState.shared
-	ints   [][]int32   // the number of updates, and the exponents
+	floats [][]float32 // the trained parameters, the running statistics, and the optimizer state
+	ints   [][]int32   // the number of updates, and the gradient exponents
 }
 
 func (o *origin) weights() []float32 { return o.floats[0] }
 
 func (o *origin) updates() int { return int(o.ints[0][0]) }
 
-// allocate returns zeros of the same sizes.
+// allocate returns a zeroed origin whose arrays have the same sizes as those of o.
 func (o *origin) allocate(mem *tensor.Arena) (other origin) {
 	for _, x := range o.floats {
 		other.floats = append(other.floats, mem.Float32(len(x)))
@@ -35,8 +35,9 @@ func (o *origin) set(eng *tensor.Engine, from *origin) {
 	}
 }
 
-// idleRows finds the rows of sparse tables that a lane has not looked up in its round. If its optimizer has
-// restarted, only weight decay moves them. That is undone, so that they need not travel.
+// idleRows tracks which rows of the sparse embedding tables a lane has not looked up during a round of local steps. If
+// the optimizer restarts in every round, only weight decay changes these rows. That change is undone, so that the rows
+// need not be sent to other ranks.
 type idleRows []idleTable
 
 type idleTable struct {
@@ -45,7 +46,8 @@ type idleTable struct {
 	used   []bool // per row
 }
 
-// newIdleRows returns no tables unless optimizers restart.
+// newIdleRows returns a tracker for the plan's sparse embedding tables. It tracks no tables unless the optimizer
+// restarts in every round.
 func newIdleRows(p *graph.Plan) (tables idleRows) {
 	for _, j := range p.Order {
 		if prm := &p.Params[j]; prm.Sparse() && p.Local.Restart {
@@ -61,7 +63,7 @@ func (r idleRows) reset() {
 	}
 }
 
-// note marks the rows of a step's gradient.
+// note marks the rows that have a gradient in the current step as used.
 func (r idleRows) note(gradient []tensor.Grad) {
 	for _, t := range r {
 		for _, row := range gradient[t.number].Rows {
@@ -70,7 +72,7 @@ func (r idleRows) note(gradient []tensor.Grad) {
 	}
 }
 
-// restore returns the idle rows to the start of the round.
+// restore resets the rows that were never used to the weights that they had at the start of the round.
 func (r idleRows) restore(weights, start []float32) {
 	for _, t := range r {
 		columns := t.param.Columns()

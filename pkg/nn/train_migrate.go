@@ -7,8 +7,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
 )
 
-// migrate converts a state of edition 4 or earlier. It does not change the caller's tensors, and
-// leaves what it does not recognize for SetState to report.
+// migrate converts a training state of edition 4 or earlier to the current format. (The edition is the version of the
+// numerics.) It does not modify the caller's tensors. Tensors that it does not recognize are passed on, so that
+// SetState reports them.
 func (t *Trainer) migrate(from []Tensor) []Tensor {
 	find := func(name string) int { return slices.IndexFunc(from, func(f Tensor) bool { return f.Name == name }) }
 	if i := find("outer.optimizer"); i >= 0 && t.replicas != nil {
@@ -19,7 +20,9 @@ func (t *Trainer) migrate(from []Tensor) []Tensor {
 	if t.calibration == nil {
 		return from
 	}
-	for _, b := range t.plan.g.Buffers { // the moving average had no running statistics of its own
+	// In old states the moving average has no running statistics of its own, so start from those of the trained
+	// parameters.
+	for _, b := range t.plan.g.Buffers {
 		if i := find(b.FullName); i >= 0 && find("mean."+b.FullName) < 0 {
 			from = append(slices.Clip(from), Tensor{Name: "mean." + b.FullName, Shape: from[i].Shape, F32: from[i].F32})
 		}
@@ -27,9 +30,9 @@ func (t *Trainer) migrate(from []Tensor) []Tensor {
 	return from
 }
 
-// expandSlots returns the optimizer's slots from the single tensor in which jobs with local steps
-// stored them: all but the second moments, then the squares of the factors of those. It returns nil
-// if the tensor has another size.
+// expandSlots converts the optimizer state of an old checkpoint with local steps to the current tensors. The old format
+// was a single tensor. It held all state except the second moments, followed by the squared row and column factors of
+// the second moments. expandSlots returns nil if stored does not have the expected size.
 func expandSlots(p *graph.Plan, stored []float32) (all []Tensor) {
 	others, size := p.Rounds().StateParts(false, false)
 	seconds, rest := p.Rounds().StateParts(true, true)
@@ -55,7 +58,8 @@ func expandSlots(p *graph.Plan, stored []float32) (all []Tensor) {
 		for i, root := range slot {
 			slot[i] = root * root
 		}
-		// The moments were rounded independently. This clips their ratio.
+		// The first and second moments were rounded independently, so their ratio may be too large. A round trip
+		// through the normalized form clips it.
 		moments := p.Rule(part.Param).Moments()
 		moments.Normalize(slots[part.Param])
 		moments.Denormalize(slots[part.Param])

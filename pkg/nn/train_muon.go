@@ -1,24 +1,25 @@
 package nn
 
-// Directions are the orthogonalized updates of the optimizer muon in one step, rounded and packed. They are divided
-// into one part for each rank, of about equal work.
+// Directions holds the orthogonalized updates that the Muon optimizer makes in one step, in quantized and packed form.
+// They are divided into one part for each rank, so that all ranks have about the same amount of work.
 type Directions interface {
-	// Compute computes the updates that are assigned to a rank. The result is bit-identical on every rank. It fails
-	// only if the function given to WatchProgress does.
+	// Compute fills the part that is assigned to the given rank. The result is bit-identical on whichever machine
+	// computes it. Compute fails only if the function given to Trainer.WatchProgress returns an error.
 	Compute(rank int) error
-	// Parts returns the memory of the parts, by rank. Some may be empty.
+	// Parts returns the buffer of each rank's part. Some parts may be empty.
 	Parts() [][]int32
 }
 
-// division says how a trainer's Directions are computed.
+// division records how the computation of Muon's updates is divided among the ranks. Trainer.DivideUpdates sets it.
 type division struct {
-	ranks    int // see DivideUpdates
+	ranks    int
 	exchange func(Directions) error
-	due      []Directions // the result of Trainer.Directions, here so that it is not allocated
+	due      []Directions // the result of Trainer.Directions, kept here to avoid an allocation
 }
 
-// Directions returns those of each network that the step updates with muon, divided among some ranks. They are valid from
-// Settle until Apply or the next Gradient. The number of ranks changes no result.
+// Directions returns the Muon updates of the current step, divided among the given number of ranks. There is one entry
+// for each network that the step updates with Muon. The entries are valid from Settle until Apply or the next Gradient.
+// The number of ranks does not affect the result of training.
 func (t *Trainer) Directions(ranks int) []Directions {
 	due := t.division.due[:0]
 	for n := range t.plan.g.Nets {
@@ -30,13 +31,16 @@ func (t *Trainer) Directions(ranks int) []Directions {
 	return due
 }
 
-// WatchDirections sets a function that [Directions.Compute] calls after each matrix, with the number of words at the start of
-// its part that are final. Those may be sent while it continues. The calls come from any thread, but one at a time.
+// WatchDirections sets a function that [Directions.Compute] calls after each matrix. Its argument is the number of
+// leading words of the rank's part that are complete, and can be sent while Compute continues. The calls may come from
+// any thread, but never concurrently.
 func (t *Trainer) WatchDirections(computed func(words int)) { t.opt.Computed = computed }
 
-// DivideUpdates divides the Newton-Schulz iterations of muon among some ranks, which changes no result. Commit then
-// calls exchange, before it changes anything, to fill all parts: usually by computing its own and gathering the
-// others. With a nil exchange, as at first, and with local steps, the trainer computes everything itself.
+// DivideUpdates divides Muon's Newton-Schulz iterations among the given number of ranks, which does not affect the
+// result. Before Commit changes any state, it then calls exchange to fill all parts of the Directions. Usually exchange
+// computes this rank's part, and gathers the other parts.
+//
+// The trainer computes all parts itself if exchange is nil, which is the default, or if the job has local steps.
 func (t *Trainer) DivideUpdates(ranks int, exchange func(Directions) error) {
 	if exchange == nil || t.replicas != nil {
 		ranks, exchange = 1, nil
@@ -44,7 +48,8 @@ func (t *Trainer) DivideUpdates(ranks int, exchange func(Directions) error) {
 	t.division.ranks, t.division.exchange = ranks, exchange
 }
 
-// fillDirections fills all parts of the Directions, for Commit.
+// fillDirections obtains all of Muon's updates for the current step. It either computes them locally, or calls the
+// function that was given to DivideUpdates.
 func (t *Trainer) fillDirections() error {
 	fill := t.division.exchange
 	if fill == nil {

@@ -9,12 +9,11 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/training"
 )
 
-// Init resets all training and sets the initial values of the parameters. They come from
-// the tensors of Plan.StartFrom; the others depend only on the seed and the parameter's
-// place in the model.
+// Init resets the trainer to the start of training. Parameters that were given to Plan.StartFrom get those values. The
+// initial values of the others depend only on the seed and on the parameter's position in the model.
 func (t *Trainer) Init() {
 	t.params.Init(t.exec.run.Eng)
-	_ = t.loaded(t.outliers) // NewTrainer has read the files
+	_ = t.loaded(t.outliers) // This cannot fail, because NewTrainer has already read any files.
 	t.frozen.initial = true
 	t.opt.Reset()
 	t.grad.Reset()
@@ -28,7 +27,8 @@ func (t *Trainer) Init() {
 	}
 }
 
-// loaded must be called when frozen parameters or outlier channels may have changed.
+// loaded refreshes everything that is derived from the frozen parameters: the feature cache, and their int8 and packed
+// forms. It must be called whenever the frozen parameters or the outlier channels may have changed.
 func (t *Trainer) loaded(channels graph.Channels) error {
 	t.exec.run.Cache.Clear()
 	t.params.SetChannels(channels)
@@ -43,7 +43,8 @@ func (t *Trainer) loaded(channels graph.Channels) error {
 	return err
 }
 
-// load copies tensors into views that include the frozen parameters.
+// load copies the tensors from into the views to, which include the frozen parameters, and then refreshes the data
+// derived from those.
 func (t *Trainer) load(to, from []Tensor) error {
 	channels, err := t.plan.g.Precision().ReadChannels(from)
 	if err != nil {
@@ -55,7 +56,8 @@ func (t *Trainer) load(to, from []Tensor) error {
 	return t.loaded(channels)
 }
 
-// model returns the store of ParamTensors.
+// model returns the parameters that count as the result of training. In order of preference, these are a
+// temperature-scaled copy, the parameters with the best evaluation, the moving average, or the trained parameters.
 func (t *Trainer) model() *graph.Store {
 	if t.scaled != nil {
 		return t.scaled
@@ -66,15 +68,17 @@ func (t *Trainer) model() *graph.Store {
 	return t.opt.Model()
 }
 
-// ParamTensors returns the content of a model file: the parameters and buffers in the
-// order of the model, named "0.weight" and so on. If the job has a moving average of the
-// parameters, it returns that; if it restores the best parameters, those with the best
-// evaluation so far. Weights that came with a Stream still have it.
+// ParamTensors returns the tensors of a model file: the parameters and buffers in the order of the model, with names
+// such as "0.weight". If the job keeps a moving average of the parameters, it returns that average. If the job restores
+// the best parameters, it returns those with the best evaluation so far. Weights that were given with a Stream are
+// returned with that Stream.
 func (t *Trainer) ParamTensors() []Tensor { return t.model().Tensors() }
 
-// SetParams copies the tensors of a model file into the parameters. The names and shapes
-// must be exactly those of ParamTensors; otherwise nothing changes. Only the OutlierTensor is optional:
-// without it the trainer keeps its channels, and a trainer without channels ignores it.
+// SetParams copies the tensors of a model file into the parameters. Their names and shapes must be exactly those of
+// ParamTensors, or SetParams returns an error and changes nothing.
+//
+// Only the OutlierTensor is optional. If it is missing, the trainer keeps its outlier channels. A trainer without
+// outlier channels ignores it.
 func (t *Trainer) SetParams(from []Tensor) error {
 	err := t.load(t.params.Tensors(), t.params.MatchOutliers(from))
 	if err == nil {
@@ -83,16 +87,18 @@ func (t *Trainer) SetParams(from []Tensor) error {
 	return err
 }
 
-// State returns everything that decides how training continues: parameters, optimizer
-// state, exponents, the number of updates, and the consequences of evaluations. The
-// tensors are views: writing to them changes the state. Those of frozen parameters from
-// Plan.StartFrom belong to the plan and must not be written. The OutlierTensor is a copy.
+// State returns everything that determines how training continues: the parameters, the optimizer state, the gradient
+// exponents, the number of updates, and the state of early stopping and of the plateau schedule.
+//
+// The tensors are views, so writing to them changes the state. Frozen parameters from Plan.StartFrom belong to the
+// plan, and must not be written. The OutlierTensor is a copy.
 func (t *Trainer) State() []Tensor { return t.state(true) }
 
-// Checkpoint returns State without the frozen parameters. One tensor, "frozen.sha256", stands for
-// them: they are the plan's initial values, which every trainer can restore. If they came from
-// SetParams or from a State instead, they stay in the result, as float32. In the middle of an epoch, one more
-// tensor holds a copy of the statistics of EpochResult.
+// Checkpoint is like State, but replaces the frozen parameters by their hash, the tensor "frozen.sha256". That is
+// enough because they have the plan's initial values, which every trainer can restore. If they were loaded by SetParams
+// or from a State instead, they are included as float32.
+//
+// In the middle of an epoch, an additional tensor holds a copy of the statistics for EpochResult.
 func (t *Trainer) Checkpoint() []Tensor {
 	if !t.frozen.initial || t.plan.g.Trained == t.plan.g.Size {
 		all := t.State()
@@ -123,17 +129,19 @@ func (t *Trainer) state(frozen bool) []Tensor {
 	return append(all, t.monitor.Tensors(frozen)...)
 }
 
-// RestoreBuffers returns views of the state into which a checkpoint can be read, so that SetState needs no
-// second copy of it. The state is undefined from this call until SetState has succeeded.
+// RestoreBuffers returns views of the state, so that a checkpoint can be read directly into them and passed to SetState
+// without a second copy in memory. The state is undefined from this call until SetState has succeeded.
 func (t *Trainer) RestoreBuffers() []Tensor {
-	if !t.frozen.initial { // otherwise SetState would do this, and overwrite them
+	// Call Init now if it is needed. Otherwise SetState would call it, and overwrite what was read into the views.
+	if !t.frozen.initial {
 		t.Init()
 	}
 	return t.state(false)
 }
 
-// ForgetStart frees the plan's initial values of the trained parameters and their optimizer, and reports whether it had
-// any. Init then draws these parameters, in all trainers of the plan; none may be in use during the call.
+// ForgetStart frees the initial values that Plan.StartFrom gave to the trained parameters and their optimizer state,
+// and reports whether there were any. Afterwards Init initializes these parameters from the seed. This affects all
+// trainers of the plan, so none of them may be in use during the call.
 func (t *Trainer) ForgetStart() bool {
 	before := len(t.plan.g.Start)
 	for _, p := range t.plan.g.Params {
@@ -145,8 +153,8 @@ func (t *Trainer) ForgetStart() bool {
 	return hadSlots || len(t.plan.g.Start) < before
 }
 
-// SetState copies the State or the Checkpoint of a trainer of the same plan. The names and
-// shapes must be exactly those of either; otherwise nothing changes.
+// SetState restores the result of State or Checkpoint from a trainer of the same plan. The names and shapes must match
+// exactly, or SetState returns an error and changes nothing.
 func (t *Trainer) SetState(from []Tensor) error {
 	epoch, rest := training.NewEpochStats(t.plan.g), make([]Tensor, 0, len(from))
 	for _, f := range from {
@@ -168,7 +176,8 @@ func (t *Trainer) SetState(from []Tensor) error {
 	return err
 }
 
-// setState copies the tensors of State, or those without the frozen parameters and their hash.
+// setState loads a training state that either includes the frozen parameters, or has their hash in their place. In the
+// second case, the hash must match this plan's frozen parameters.
 func (t *Trainer) setState(from []Tensor) error {
 	i := slices.IndexFunc(from, func(f Tensor) bool { return f.Name == frozenName })
 	if i < 0 {
@@ -189,7 +198,9 @@ func (t *Trainer) setState(from []Tensor) error {
 	if !t.frozen.initial {
 		t.Init()
 	}
-	if t.params.SetChannels(channels) { // this trainer was made after ForgetStart, or the other had SetParams
+	// The checkpoint's outlier channels can differ from this trainer's, if this trainer was created after ForgetStart,
+	// or if SetParams was called on the trainer that saved the checkpoint.
+	if t.params.SetChannels(channels) {
 		if err := t.loaded(channels); err != nil {
 			return err
 		}
@@ -198,9 +209,9 @@ func (t *Trainer) setState(from []Tensor) error {
 	return t.params.Load(to, rest)
 }
 
-// EpochResult returns Loss, Metrics and Records over all steps that were committed since
-// ResetEpoch. They are computed from the statistics of all those records together, each measured
-// before the update of its step. The statistics are part of the Checkpoint.
+// EpochResult returns the Loss, Metrics and Records of all steps that were committed since ResetEpoch. The metrics are
+// computed over all of these records together, and are not an average of the steps' metrics. Each record was measured
+// before the update of its step. The underlying statistics are part of the Checkpoint.
 func (t *Trainer) EpochResult() Outcome {
 	e := t.epoch
 	metrics := make([]float64, len(t.stats.Metrics))
@@ -208,5 +219,5 @@ func (t *Trainer) EpochResult() Outcome {
 	return Outcome{Loss: loss, Metrics: metrics, Records: int(e.Total[0])}
 }
 
-// ResetEpoch starts the statistics of another epoch.
+// ResetEpoch clears the statistics of EpochResult, to begin a new epoch.
 func (t *Trainer) ResetEpoch() { t.epoch.Reset() }

@@ -1,4 +1,5 @@
 package nn
 
-// KeepAwake marks the beginning and the end of a step, for speed on many cores: see [tensor.Engine.KeepAwake].
+// KeepAwake should be called with true at the beginning of a step, and with false at its end. In between, idle threads
+// spin for longer instead of sleeping, which is faster on many cores. See [tensor.Engine.KeepAwake].
 func (t *Trainer) KeepAwake(on bool) { t.opt.Eng.KeepAwake(on) }

@@ -13,19 +13,23 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// maxUnderflow is the fraction of a gradient from which on underflow is reported. A third of the
-// bias of attention has a gradient of 0, up to rounding errors.
+// maxUnderflow is the fraction of a parameter's gradient that must underflow before a warning is given. It must be
+// above a third, because a third of an attention layer's bias has a gradient of 0, apart from rounding errors.
 const maxUnderflow = 0.5
 
-// smallRow is the fraction of a vocabulary's largest gradient below which a row is not examined. The gradient of
-// a token that is not the target is proportional to its probability, so most rows of a trained language model
-// underflow, and have nothing to learn from the batch. Badly scaled inputs show in the other rows too.
+// smallRow selects the rows that the underflow check ignores in a parameter with one row per token: those below this
+// fraction of the largest gradient.
+//
+// The gradient of a token other than the target is proportional to the token's probability. Most rows of a trained
+// language model therefore underflow, but they have nothing to learn from the batch anyway. Badly scaled inputs are
+// still detected in the remaining rows.
 const smallRow = 1.0 / 1024
 
-// Underflow returns a warning if much of a parameter's gradient on a batch is too small for the
-// integers in which gradients are summed, and otherwise "". It computes the gradient of the first
-// lane in floats, for as many records as a probe has. It needs no other rank and does not change the State.
-// Do not call it between Gradient and Commit.
+// Underflow checks whether much of some parameter's gradient is so small that it is lost when gradients are converted
+// to integers. It returns a warning if so, and otherwise "".
+//
+// It computes a float gradient for a few records from the first lane of b. It needs no other rank, and does not change
+// the State. Do not call it between Gradient and Commit.
 func (t *Trainer) Underflow(b *Batch) (string, error) {
 	if !t.plan.g.Spec.Exact || t.plan.g.HasBatchLoss() {
 		return "", nil
@@ -40,10 +44,10 @@ func (t *Trainer) Underflow(b *Batch) (string, error) {
 		g := views[j].Float
 		top := t.grad.Eng.MaxAbs(g)
 		if !graph.Finite(top) {
-			return "", nil // Commit reports it
+			return "", nil // Commit will report the gradient that is not finite.
 		}
-		// Rounding to nearest loses what is below half a unit in each lane. Stochastic rounding keeps it on
-		// average, but what is rounded to 0 in 63 of 64 steps is mostly noise.
+		// Rounding to nearest loses every element below half of the integer step size. Stochastic rounding preserves
+		// small elements on average, but an element that is rounded to 0 in 63 of 64 steps is mostly noise.
 		threshold := math.Ldexp(0.5, training.Exponent(top)+p.g.FixedPoint().Margin(j)-p.g.FixedPoint().Shift(j))
 		if bits := p.g.FixedPoint().StepBits(); bits < 32 {
 			threshold = max(threshold, quant.Unit(float64(quant.Range(t.grad.Eng, g, bits, 1)), bits, 1)) / 64
@@ -75,8 +79,8 @@ func clearSmallRows(eng *tensor.Engine, g []float32, columns int, limit float32)
 	}
 }
 
-// floatGradient returns the gradient of the sum of the loss over the first records of b in floats, by parameter. They
-// use the memory of the integer sums.
+// floatGradient computes the float32 gradient of the summed loss over the first few records of b, and returns it for
+// each parameter. The result reuses the memory of the integer sums.
 func (t *Trainer) floatGradient(b *Batch) ([]tensor.Grad, error) {
 	if err := t.exec.run.Check(b); err != nil {
 		return nil, err
