@@ -60,8 +60,8 @@ type Spec struct {
 	// records, and the gradients of embeddings stay dense unless the optimizer is lazy.
 	GlobalBatch int
 	// Int8 computes the matrix products of frozen dense, attention and conv2d layers in int8, by quantizing both their
-	// weights and their inputs. Model files keep the original weights. It is an error if the
-	// network has no such layers.
+	// weights and their inputs. Model files keep the original weights. It is an error if the network has no such
+	// layers.
 	Int8 bool
 	// Mixed enables mixed-precision training. Wide trained layers then use int8 for the matrix products of the forward
 	// pass, of the input gradient and of the weight gradient. Dense and attention layers keep the weight gradient in
