@@ -9,24 +9,26 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/record"
 )
 
-// Accumulator sums losses and metrics lane by lane. The totals of a lane consist of
+// Accumulator sums losses and metrics separately for each lane (a fixed slice of the batch). The lanes are later
+// combined in a fixed order, so the result does not depend on which worker computed which lane. The totals of a lane
+// are laid out as follows:
 //
-//	totals[0]        records
-//	totals[1+2n]     weighted sum of loss n: that of a network or, if the job lists outputs, of an output
-//	totals[2+2n]     weighted number of terms in that loss
-//	totals[numbers…] weight and weighted sum of each number of the recipe
-//	totals[metric…]  statistics of the metrics; those of r2, which are not sums, come last
+//	totals[0]        the number of records
+//	totals[1+2n]     the weighted sum of loss n, which belongs to a network or to one of several outputs
+//	totals[2+2n]     the weighted number of terms in that loss
+//	totals[numbers…] the total weight and the weighted sum of each metric that the recipe reports
+//	totals[metric…]  the statistics of the job's metrics; r2 comes last, because its statistics are not sums
 type Accumulator struct {
 	Plan       *Plan
-	LaneTotals []float64 // (V, Layout.Totals); those of other ranks are 0
-	Rankings   []ranking // per Layout.Ranking
+	LaneTotals []float64 // (lanes, Layout.Totals); zero for the lanes of other ranks
+	Rankings   []ranking // the samples of each roc_auc metric, in the order of Layout.Ranking
 	Confusion  *Confusion
-	Total      []float64 // the totals of all lanes, after Combine
-	decoded    []float64 // the totals of one lane, in combine
+	Total      []float64 // the totals over all lanes, which Combine computes
+	decoded    []float64 // scratch memory in which Combine decodes one lane
 	Metrics    []float64
 }
 
-// NewAccumulator returns sums of zero.
+// NewAccumulator returns an empty Accumulator for the losses and metrics of a plan.
 func NewAccumulator(p *Plan) Accumulator {
 	a := Accumulator{Plan: p, LaneTotals: make([]float64, p.Spec.Lanes*p.Layout.Totals), Total: make([]float64, p.Layout.Totals),
 		decoded: make([]float64, p.Layout.Totals), Metrics: make([]float64, len(p.Metrics)+len(p.Recipe.Numbers))}
@@ -49,14 +51,15 @@ func (a *Accumulator) Lane(lane int) []float64 {
 	return a.LaneTotals[lane*len(a.Total):][:len(a.Total)]
 }
 
-// Count adds the records of a batch.
+// Count adds the number of records in each lane of b to that lane's totals.
 func (a *Accumulator) Count(b *record.Batch) {
 	for i, lane := range b.Lanes {
 		a.Lane(lane)[0] += float64(b.Rows[i+1] - b.Rows[i])
 	}
 }
 
-// AddMetrics adds rows from to to, exclusive, of an output to the metrics of a lane.
+// AddMetrics adds the rows [from, to) of b to the metric statistics of a lane. head is the index of the model output
+// that b comes from. In training, only a limited number of rows is kept for roc_auc.
 func (a *Accumulator) AddMetrics(lane, head int, b *metric.Batch, from, to int, train bool) {
 	p := a.Plan
 	for j, m := range p.Metrics {
@@ -79,7 +82,8 @@ func (a *Accumulator) AddMetrics(lane, head int, b *metric.Batch, from, to int, 
 	}
 }
 
-// Merge adds the totals of other records to totals.
+// Merge adds the loss and metric statistics in other to totals. Most statistics are plain sums, but those of r2 have
+// their own rule for merging.
 func (p *Plan) Merge(totals, other []float64) {
 	for i, v := range other[:p.Layout.Sums] {
 		totals[i] += v
@@ -91,8 +95,8 @@ func (p *Plan) Merge(totals, other []float64) {
 	}
 }
 
-// Combine adds the totals of all lanes in the order of the lanes. stride is the distance
-// between the words of two lanes.
+// Combine computes a.Total from the encoded totals of all lanes, which lie stride words apart. It adds them in the
+// order of the lanes, so every rank gets a bit-identical result.
 func (a *Accumulator) Combine(words []int32, stride int) {
 	clear(a.Total)
 	for lane := range a.Plan.Spec.Lanes {
@@ -101,8 +105,8 @@ func (a *Accumulator) Combine(words []int32, stride int) {
 	}
 }
 
-// TakeRanked sets the rankings to the samples of all lanes. words returns the samples of a lane
-// in one or more steps, laid out as the words from Layout.Ranked on.
+// TakeRanked collects the roc_auc samples of all lanes. words must return the encoded samples of a lane for one or more
+// steps. Each step has the layout of a lane's statistics from Layout.Ranked on.
 func (a *Accumulator) TakeRanked(words func(lane int) []int32) {
 	l := &a.Plan.Layout
 	for i, slot := range l.Ranking {
@@ -116,11 +120,11 @@ func (a *Accumulator) TakeRanked(words func(lane int) []int32) {
 	}
 }
 
-// Terms returns the combined number of terms in loss n.
+// Terms returns the weighted number of terms in loss n, over all lanes. Combine must have been called.
 func (a *Accumulator) Terms(n int) float64 { return a.Total[2+2*n] }
 
-// Empty reports whether the combined totals lack the terms for a loss. Of several outputs, one
-// with terms is enough.
+// Empty reports whether the loss is undefined because it has no terms in any lane. For a model with several outputs,
+// that is so only if none of the outputs has terms.
 func (a *Accumulator) Empty() bool {
 	lacking := 0
 	for n := range a.Plan.Losses() {
@@ -137,11 +141,12 @@ func (a *Accumulator) Results() (loss float64, metrics []float64) {
 	return a.Plan.Results(a.Metrics, a.Total, func(i int) float64 { return a.Rankings[i].All.AUC() }), a.Metrics
 }
 
-// Results computes the metrics from totals and returns their mean loss. auc returns the value of
-// entry i of Layout.Ranking.
+// Results computes the metrics from totals, stores them in metrics, and returns the mean loss. The value of a roc_auc
+// metric is not part of the totals, so auc must return it, given its index in Layout.Ranking.
 func (p *Plan) Results(metrics, totals []float64, auc func(i int) float64) (loss float64) {
 	meanLoss := func(n int) float64 {
-		if sum := totals[1+2*n]; sum != 0 && totals[2+2*n] == 0 && p.HasRawLoss() { // as its gradient, it is not divided
+		// The divisors of a custom loss can add up to 0. The loss is then left undivided, like its gradient.
+		if sum := totals[1+2*n]; sum != 0 && totals[2+2*n] == 0 && p.HasRawLoss() {
 			return sum
 		}
 		return totals[1+2*n] / totals[2+2*n]
@@ -170,7 +175,8 @@ func (p *Plan) Results(metrics, totals []float64, auc func(i int) float64) (loss
 	return loss
 }
 
-// outputLoss reports the loss of one of several outputs, whose sums the totals already have.
+// outputLoss is the metric that reports the loss of one of several outputs. It needs no statistics of its own, because
+// the totals already contain that loss.
 type outputLoss struct{}
 
 func (outputLoss) Size() int                              { return 0 }

@@ -8,8 +8,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// fitter completes a plan that is being built, and collects the mistakes of its job. Each of the
-// three kinds runs once.
+// fitter holds a plan under construction, and collects the mistakes found in its job. The three types below are based
+// on it. Each of them builds one part of the plan, and runs once.
 type fitter struct {
 	*Plan
 	errs *schema.Errors
@@ -19,8 +19,8 @@ type (
 	// layerFitter adds the networks, with their nodes, values and parameters.
 	layerFitter struct {
 		fitter
-		valueNames  map[string]int // of the last network
-		tensorNames map[string]int // the index in Params, or aBuffer
+		valueNames  map[string]int // the index of each named value of the network being fitted
+		tensorNames map[string]int // the index of each tensor in Params, or aBuffer if it is a buffer
 	}
 	// headFitter pairs the outputs with their targets, losses and metrics.
 	headFitter fitter
@@ -28,11 +28,12 @@ type (
 	trainingFitter fitter
 )
 
-// compiler decides how a plan that fits is computed: what is fused, in which precision and layout,
-// and where its numbers lie. It finds no mistakes.
+// compiler decides how a valid plan is computed: which layers are fused, which precision and layout they use, and where
+// parameters and statistics lie in memory. It never finds mistakes in the job.
 type compiler struct{ *Plan }
 
-// New fits a network to records. It returns the mistakes of the spec as Errors.
+// New builds the plan of a network for the records that in describes. It returns any mistakes in the spec as
+// schema.Errors.
 func New(spec Spec, recipe Recipe, in record.Input) (*Plan, error) {
 	p, err := build(spec, recipe, in, false)
 	if err != nil {
@@ -45,7 +46,8 @@ func New(spec Spec, recipe Recipe, in record.Input) (*Plan, error) {
 	return p, nil
 }
 
-// build is New with the argument of markInt8. It accepts a precision that has no effect.
+// build implements New, but does not complain if the spec's precision applies to no layer. If trainedInInt8 is set,
+// trained weights are quantized as well as frozen ones.
 func build(spec Spec, recipe Recipe, in record.Input, trainedInInt8 bool) (*Plan, error) {
 	p := &Plan{Spec: spec, Recipe: recipe, In: WithTarget(in), Features: in.AllFeatures(), Targets: in.AllTargets()}
 	var errs schema.Errors
@@ -72,7 +74,7 @@ func build(spec Spec, recipe Recipe, in record.Input, trainedInInt8 bool) (*Plan
 	return p, nil
 }
 
-// compile runs the passes, each of which reads the results of those before it.
+// compile runs the compiler's passes. Their order matters, because each pass reads the results of the earlier ones.
 func (p compiler) compile(trainedInInt8 bool) {
 	p.fuse()
 	p.markInt8(trainedInInt8)
@@ -88,23 +90,26 @@ func (p compiler) compile(trainedInInt8 bool) {
 	p.Layout = p.newLayout()
 }
 
-// WithInt8 returns the plan with another precision: see markInt8.
+// WithInt8 rebuilds the plan without mixed precision. If frozen is set, its frozen weights are stored in int8. If
+// trained is set as well, so are its trained weights.
 func (p *Plan) WithInt8(frozen, trained bool) (*Plan, error) {
 	spec := p.Spec
 	spec.Int8, spec.Mixed = frozen, false
 	return p.rebuild(spec, trained)
 }
 
-// WithMixed is that of nn.Plan.
+// WithMixed implements nn.Plan.WithMixed. It rebuilds the plan for mixed-precision training.
 func (p *Plan) WithMixed() (*Plan, error) {
 	spec := p.Spec
 	spec.Int8, spec.Mixed = true, true
 	return p.rebuild(spec, false)
 }
 
-// rebuild returns the plan of a spec that differs in its precision.
+// rebuild builds the plan for a spec that differs from p.Spec only in its precision. The new plan starts from the same
+// tensors as p.
 func (p *Plan) rebuild(spec Spec, trained bool) (*Plan, error) {
-	out, err := build(spec, p.Recipe, p.In, trained) // the layouts of images depend on the precision
+	// Build from scratch, because the memory layouts of images depend on the precision.
+	out, err := build(spec, p.Recipe, p.In, trained)
 	if err != nil {
 		return nil, err
 	}

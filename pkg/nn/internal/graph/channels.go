@@ -7,26 +7,31 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
 )
 
-// An image has the shape (channels, height, width) everywhere, but between layers it may be stored
-// channels-last: (height, width, channels). The same goes for any value that keeps the channels on axis 0.
+// The logical shape of an image is always (channels, height, width), but between layers it may be stored channels-last,
+// as (height, width, channels). The same goes for any other value that has its channels on axis 0.
 //
-// Followers, such as batch_norm and pooling, keep the layout, so they join values into regions. The
-// borders of a region are convolutions, which read and write both layouts, and transposes. A region is
-// channels-last if it borders on a depthwise, int8 or mixed convolution, directly or through pointwise ones of stride 1, and
-// nothing needs its logical order: neither another kind of layer, nor an input or an output of a network.
-// Other convolutions are as fast with planes, or faster.
+// Layers such as batch_norm and pooling work in either layout, and their output has the layout of their input. The
+// values that they connect form a region with a common layout. Regions are bounded by convolutions, which can read and
+// write both layouts, and by transposes.
 //
-// So no node is added, and no other code needs to know the layout of a value. It changes no bit.
+// A region is stored channels-last if two conditions hold. First, it borders on a depthwise, int8 or mixed-precision
+// convolution, either directly or through pointwise convolutions of stride 1. (Other convolutions are at least as fast
+// with channels first.) Second, nothing needs the region's logical order: no other kind of layer reads it, and it is
+// not an input or an output of a network.
+//
+// This scheme adds no nodes, so no other code needs to know the layout of a value. The layout does not change any
+// result.
 
-// regions is a disjoint-set forest of the values of a plan.
+// regions groups the values of a plan that must have the same memory layout. It is a disjoint-set forest.
 type regions struct {
 	plan   *Plan
 	parent []int
-	// By the root of a region: a convolution prefers channels-last; something needs the logical order.
+	// Both slices are indexed by the root of a region. gains is true if an adjacent convolution is faster with
+	// channels-last. pinned is true if something needs the region in its logical order, channels first.
 	gains, pinned []bool
 }
 
-// chooseLayouts decides which values are stored channels-last, and tells their layers.
+// chooseLayouts decides which values are stored channels-last, and configures their layers accordingly.
 func (p compiler) chooseLayouts() {
 	r := p.findRegions()
 	for i := range p.Nodes {
@@ -70,7 +75,7 @@ func (p compiler) findRegions() *regions {
 	return r
 }
 
-// add records what a node needs of its values.
+// add records the constraints that node n puts on the layouts of its inputs and its output.
 func (r *regions) add(n *Node) {
 	values := slices.DeleteFunc(append([]int{n.OutValue}, n.In...), r.indifferent)
 	converter, converts := n.Layer.(layer.Converter)
@@ -91,8 +96,8 @@ func (r *regions) add(n *Node) {
 	}
 }
 
-// spread passes channels-last on through the layers that prefer one layout on both sides, and reports
-// whether that changed a region.
+// spread propagates the channels-last layout through convolutions that prefer the same layout for their input and their
+// output. It reports whether any region has changed.
 func (r *regions) spread() (changed bool) {
 	for i := range r.plan.Nodes {
 		n := &r.plan.Nodes[i]
@@ -108,7 +113,7 @@ func (r *regions) spread() (changed bool) {
 	return changed
 }
 
-// follows reports whether a node works in either layout.
+// follows reports whether a node works in either layout, so that its output simply has the layout of its input.
 func (r *regions) follows(n *Node) bool {
 	if n.Alias {
 		in, out := r.plan.Values[n.In[0]].Shape, r.plan.Values[n.OutValue].Shape
@@ -118,7 +123,7 @@ func (r *regions) follows(n *Node) bool {
 	return ok && l.ChannelsLast() != nil
 }
 
-// indifferent reports whether both layouts of a value are the same.
+// indifferent reports whether value v is the same in memory with channels first and with channels last.
 func (r *regions) indifferent(v int) bool { return autodiff.OneLayout(r.plan.Values[v].Shape) }
 
 func (r *regions) find(v int) int {
@@ -146,8 +151,9 @@ func (r *regions) last(v int) bool { return r.gains[r.find(v)] && !r.pinned[r.fi
 // transposes reports whether the node swaps the two axes of its input in memory.
 func (n *Node) transposes() bool { return n.Kind == "transpose" && !n.Alias && !n.custom }
 
-// skipTranspose makes an alias of a transpose that has one side channels-last, and so would move
-// nothing. The node keeps its layer for those who convert the network.
+// skipTranspose turns a transpose into an alias of its input. It is used if one side of the transpose is stored
+// channels-last, because no data need to move then. The node keeps its Layer, which converters to other formats still
+// need.
 func (p compiler) skipTranspose(n *Node) {
 	root := p.Values[n.In[0]].Root
 	n.Alias, n.Work = true, 0

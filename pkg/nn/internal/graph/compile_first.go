@@ -6,14 +6,16 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
 )
 
-// markFirstOnly finds the dense layers of whose output only the first position matters. Skipping the others changes
-// no result, except in mixed precision, where the rows of a lane are quantized together.
+// markFirstOnly marks the dense layers that need to compute only the first position of each sequence, because nothing
+// reads the other positions. Skipping them does not change the result, except in mixed precision, where the rows of a
+// lane are quantized together.
 func (p compiler) markFirstOnly() {
 	if !p.Recipe.Supervised || p.Spec.Mixed && !p.Spec.SkipUnreadPositions {
 		return
 	}
 
-	whole := make([]bool, len(p.Values)) // by root: something reads more than its first position
+	// whole is indexed by root value, and is true if something reads more than the value's first position.
+	whole := make([]bool, len(p.Values))
 	for _, h := range p.Heads {
 		whole[p.Values[h.Value].Root] = true
 		whole[p.Values[h.Logits].Root] = true
@@ -35,7 +37,8 @@ func (p compiler) markFirstOnly() {
 	}
 }
 
-// plainSequence reports whether value v is (positions, features), and was computed in that shape.
+// plainSequence reports whether value v has the shape (positions, features), and was computed in that shape instead of
+// being reshaped or transposed to it.
 func (p compiler) plainSequence(v int) bool {
 	value := &p.Values[v]
 	root := &p.Values[value.Root]

@@ -2,17 +2,19 @@ package graph
 
 import "github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
 
-// findFixed finds the fixed layers of the model, which compute the same for a record in
-// every epoch, and the values that other layers read from them. It keeps no values if no
-// fixed layer multiplies matrices, because recomputing them is then cheap, or if one has
-// a variable length.
+// findFixed finds the part of the model whose output can be cached between epochs. A layer is fixed if it computes the
+// same output for a record in every epoch, as the leading frozen layers do. The values to cache, Plan.Edges, are the
+// outputs of fixed layers that the rest of the model reads.
+//
+// Nothing is cached if no fixed layer multiplies matrices, because recomputing is then cheap. Nothing is cached either
+// if one of the values has a variable length.
 func (p compiler) findFixed() {
 	net := &p.Nets[0]
 	if p.Recipe.Drawn || net.InputGradient {
 		return
 	}
 	p.Fixed = make([]bool, net.To)
-	fixed := make([]bool, len(p.Values)) // by root
+	fixed := make([]bool, len(p.Values)) // indexed by root value
 	for v := range p.Features {
 		fixed[v] = true
 	}
@@ -30,7 +32,8 @@ func (p compiler) findFixed() {
 			work += n.MACs
 		}
 	}
-	clear(fixed[:len(p.Features)]) // the record itself needs no copy
+	clear(fixed[:len(p.Features)]) // The inputs come with every batch, so they need not be cached.
+	// Find the values that the losses or the remaining layers read.
 	read := make([]bool, len(p.Values))
 	read[p.Values[net.Logits].Root], read[p.Values[net.Output].Root] = true, true
 	for _, h := range p.Heads[1:] {
@@ -53,7 +56,8 @@ func (p compiler) findFixed() {
 	}
 }
 
-// findMaskedLayer marks the dense layer whose positions only the loss reads, if there is one.
+// findMaskedLayer marks the final dense layer of a sequence model, if only the loss reads its output. That layer can
+// skip the positions that the target's mask excludes.
 func (p compiler) findMaskedLayer() {
 	if len(p.Heads) > 1 || p.Heads[0].Truth.Along == "" || !p.Recipe.Supervised {
 		return

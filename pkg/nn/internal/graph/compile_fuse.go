@@ -2,8 +2,8 @@ package graph
 
 import "github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
 
-// fuse merges activations and sums into the layers before them, so that their output is
-// read and written once. This saves memory and time and changes no bit.
+// fuse merges activations and additions into the layers that precede them, so that the intermediate result is not
+// written and read again. This saves memory and time, and does not change any result.
 func (p compiler) fuse() {
 	for i := range p.Nodes {
 		if act, ok := p.Nodes[i].Layer.(layer.Activation); ok {
@@ -17,14 +17,14 @@ func (p compiler) fuse() {
 	}
 }
 
-// fuseActivation merges an activation into the layer before it if nothing else reads that
-// layer's output.
+// fuseActivation merges an activation into the preceding layer, if nothing else reads that layer's output.
 func (p compiler) fuseActivation(n *Node, act layer.Activation) {
 	producer := p.only(n.In[0])
 	if producer == nil {
 		return
 	}
-	if d, ok := producer.Layer.(layer.Dense); ok && d.Softcap > 0 { // its backward pass needs its own output
+	// The backward pass of a soft cap needs the layer's output before the activation.
+	if d, ok := producer.Layer.(layer.Dense); ok && d.Softcap > 0 {
 		return
 	}
 	_, full := producer.Layer.(layer.FullFuser)
@@ -37,8 +37,8 @@ func (p compiler) fuseActivation(n *Node, act layer.Activation) {
 	}
 }
 
-// fuseAdd merges a sum into the layer that computes one of its inputs, if the other input
-// is computed earlier.
+// fuseAdd merges an addition into the layer that computes one of its two inputs. The other input must be computed
+// before that layer.
 func (p compiler) fuseAdd(n *Node, sum layer.Add) {
 	for i, v := range n.In {
 		producer, other := p.only(v), n.In[1-i]
@@ -58,7 +58,8 @@ func (p compiler) fuseAdd(n *Node, sum layer.Add) {
 	}
 }
 
-// only returns the node that computes v if it has a single reader, otherwise nil.
+// only returns the node that computes value v, provided that v owns its memory and has exactly one reader. Otherwise it
+// returns nil.
 func (p *Plan) only(v int) *Node {
 	source := p.Values[v]
 	if source.Root != v || source.users != 1 || source.Node < 0 {
@@ -67,14 +68,15 @@ func (p *Plan) only(v int) *Node {
 	return &p.Nodes[source.Node]
 }
 
-// join gives the output of n to producer, which now does the work of n.
+// join completes the fusion of n into producer, which now does the work of both. The output of n becomes an alias of
+// the output of producer.
 func (p compiler) join(n, producer *Node) {
 	n.Layer, n.Alias = nil, true
 	p.Values[producer.OutValue].users = p.Values[n.OutValue].users
 	p.moveRoot(n.OutValue, producer.OutValue)
 }
 
-// moveRoot lets a value and its aliases use the memory of another.
+// moveRoot makes the value from, and all of its aliases, share the memory of the value to.
 func (p compiler) moveRoot(from, to int) {
 	moved := append(p.Values[from].aliases, from)
 	for _, v := range moved {

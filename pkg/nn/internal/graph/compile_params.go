@@ -6,8 +6,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
 )
 
-// markGradients marks the values that need a gradient: those that depend on a parameter,
-// or on an input whose gradient the recipe needs.
+// markGradients marks the values that need a gradient. These are the values that depend on a trained parameter, or on a
+// network input whose gradient the recipe needs.
 func (p compiler) markGradients() {
 	for _, net := range p.Nets {
 		p.Values[net.InputValue].Grad = net.InputGradient
@@ -23,12 +23,13 @@ func (p compiler) markGradients() {
 	}
 }
 
-// detaches reports whether the backward pass leaves out the inputs of a node, whose gradients are 0. Other recipes than
-// those of a single pass may read and write the gradient of any input or output.
+// detaches reports whether the backward pass can skip the inputs of node n, because the node passes no gradient to
+// them. That is safe only for recipes with a single forward and backward pass. Other recipes may read and write the
+// gradient of any input or output of a network.
 func (p *Plan) detaches(n *Node) bool { return p.Recipe.SinglePass && layer.Detached(&n.Fitted) }
 
-// placeParams lays out the parameters in the order in which the backward pass completes
-// their gradients: the last layer first. Frozen parameters follow all others.
+// placeParams lays out the parameters in the order in which the backward pass completes their gradients, which is the
+// last layer first. Frozen parameters come after all trained ones.
 func (p compiler) placeParams() {
 	for _, frozen := range []bool{false, true} {
 		for i := len(p.Nodes) - 1; i >= 0; i-- {
@@ -52,7 +53,7 @@ func (p compiler) placeParams() {
 	}
 }
 
-// placeNode places either the frozen parameters of n or the others.
+// placeNode assigns offsets to the frozen parameters of n if frozen is set, and otherwise to its trained parameters.
 func (p compiler) placeNode(n Node, frozen bool) {
 	for _, j := range n.ParamIndices {
 		if p.Params[j].Node != n.Number || (p.Params[j].Factor == 0) != frozen {
@@ -66,8 +67,8 @@ func (p compiler) placeNode(n Node, frozen bool) {
 	}
 }
 
-// lookups returns how many rows of parameter j a lane can look up, or 0 if a layer other than
-// embedding uses the parameter.
+// lookups returns the largest number of rows of embedding table j that one lane can look up in a step. It returns 0 if
+// any layer other than an embedding uses parameter j.
 func (p compiler) lookups(j int) (n int) {
 	for i := p.Params[j].Node; i < len(p.Nodes); i++ {
 		node := &p.Nodes[i]
@@ -83,7 +84,8 @@ func (p compiler) lookups(j int) (n int) {
 	return n
 }
 
-// placeSums chooses the sparse tables, and lays out the dense gradient of the other parameters.
+// placeSums decides which embedding tables get a sparse gradient. It lays out the gradients of all other trained
+// parameters in one dense array.
 func (p compiler) placeSums() {
 	for _, j := range p.Order {
 		prm, n := &p.Params[j], p.lookups(j)

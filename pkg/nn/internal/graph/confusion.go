@@ -2,11 +2,10 @@ package graph
 
 import "github.com/lockstep-ml/lockstep/pkg/nn/internal/metric"
 
-// MaxConfused is the largest number of classes for a Confusion.
+// MaxConfused is the largest number of classes for which a confusion matrix is computed.
 const MaxConfused = 1000
 
-// Confusion counts, for every pair of classes, how often an evaluation took one for the
-// other.
+// Confusion is the confusion matrix of an evaluation. It counts how often each class was predicted as each other class.
 type Confusion struct {
 	// Classes is the number of classes.
 	Classes int
@@ -16,23 +15,23 @@ type Confusion struct {
 	Weights []float64
 }
 
-// addConfusion counts rows from to to, exclusive, of b.
+// addConfusion adds the predictions in the rows [from, to) of b to the confusion matrix.
 func addConfusion(c *Confusion, b *metric.Batch, from, to int) {
 	for r := from; r < to; r++ {
 		c.Weights[int(b.Classes[r])*c.Classes+b.Predicted(r)] += float64(b.Weight[r])
 	}
 }
 
-// ClassRates says how well one class was recognized.
+// ClassRates holds the precision, recall and F1 score of one class.
 type ClassRates struct {
 	// Weight is the total weight of the records of the class.
 	Weight float64
-	// Precision is NaN if the class is never predicted, Recall if it has no records, and F1 if
-	// both hold.
+	// Precision is NaN if the class was never predicted. Recall is NaN if the class has no records. F1 is NaN if both
+	// are NaN.
 	Precision, Recall, F1 float64
 }
 
-// Rates returns the rates of a class.
+// Rates returns the precision, recall and F1 score of a class.
 func (c *Confusion) Rates(class int) ClassRates {
 	n := metric.Counts{Correct: c.Weights[class*c.Classes+class]}
 	for i := range c.Classes {

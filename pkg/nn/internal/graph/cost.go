@@ -7,13 +7,14 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
 )
 
-// costModel counts the work of a plan for records whose inputs have some mean lengths, by name.
+// costModel counts the operations and the traffic of a training step. lengths maps the name of each input of variable
+// length to its mean length.
 type costModel struct {
 	*Plan
 	lengths map[string]float64
 }
 
-// Cost is that of nn.Plan.
+// Cost implements nn.Plan.Cost. It counts the operations and the traffic of a step, for time estimates.
 func (p *Plan) Cost(lengths map[string]float64) cost.Network { return costModel{p, lengths}.total() }
 
 func (p costModel) total() cost.Network {
@@ -31,10 +32,11 @@ func (p costModel) total() cost.Network {
 			backward += outliers
 		}
 
-		passes := 1 // forward
+		passes := 1 // the number of times that the node's forward pass runs
 		if recomputed[i] {
 			passes, backward = 2, backward+forward
 		}
+		// Count separately the operations that run in int8, so that the estimate can apply their speedup.
 		switch frozen := p.Precision().inInt8(n); {
 		case frozen && p.Precision().MixesInt8(n) && !p.Params[n.ParamIndices[0]].filters:
 			c.Int8Mixed += p.weightProducts(n, passes)
@@ -44,6 +46,7 @@ func (p costModel) total() cost.Network {
 			products, factor := p.mixedProducts(n)
 			c.Mixed, backward = c.Mixed+float64(factor*products), backward+float64((factor-1)*products)
 		}
+		// The output of a leading frozen layer can be cached between epochs, so its work is counted separately.
 		if p.FeatureSize > 0 && i < len(p.Fixed) && p.Fixed[i] {
 			c.Cached += forward
 			continue
@@ -61,7 +64,7 @@ func (p costModel) total() cost.Network {
 	return c
 }
 
-// recomputedProducts returns the nodes with LoRA that the backward pass computes again.
+// recomputedProducts returns the LoRA nodes whose output the backward pass recomputes to save memory.
 func (p costModel) recomputedProducts() map[int]bool {
 	if !p.Spec.Int8 {
 		return nil
@@ -87,8 +90,9 @@ func (p costModel) fill(v int) float64 {
 	return 1
 }
 
-// multiplied returns the mean fraction of the positions of its input that a layer multiplies. Jobs of
-// earlier editions count all of them, because the defaults of their releases depend on this count.
+// multiplied returns the mean fraction of its input's maximum length that a layer actually multiplies by its weights.
+// Without SkipUnreadPositions, a layer that computes only the first position is counted as if it computed all. The
+// defaults that earlier releases chose for their jobs depend on that count.
 func (p costModel) multiplied(n *Node) float64 {
 	if n.FirstOnly && p.Spec.SkipUnreadPositions {
 		return 1 / float64(p.Values[n.In[0]].Shape[0])
@@ -101,7 +105,7 @@ func (p costModel) nodeCost(n *Node) (forward, backward float64) {
 	fill := p.multiplied(n)
 	product := float64(cost.PerMultiplyAdd * float64(n.Each) * float64(n.MACs) * fill)
 	elements := float64(cost.PerElement * float64(p.Values[n.OutValue].Size) * p.fill(n.OutValue))
-	gradients := 0.0 // matrix products in the backward pass
+	gradients := 0.0 // the number of matrix products in the backward pass, per product of the forward pass
 	if slices.ContainsFunc(n.In, func(v int) bool { return p.Values[p.Values[v].Root].Grad }) {
 		gradients++
 	}
@@ -109,11 +113,11 @@ func (p costModel) nodeCost(n *Node) (forward, backward float64) {
 		gradients++
 	}
 	switch l := n.Layer.(type) {
-	case layer.SDPA: // the backward pass recomputes the probabilities
+	case layer.SDPA: // The backward pass of attention also recomputes the attention probabilities.
 		product, gradients = float64(product*l.Seen(fill)), 2.5
-	case layer.DeltaRule: // and here the forward pass, nearly twice
+	case layer.DeltaRule: // The backward pass of the delta rule also recomputes the forward pass, nearly twice.
 		gradients = 3.5
-	case layer.LoRA: // the weight is frozen, and the adapter small
+	case layer.LoRA: // The main weight is frozen and the adapter is small, so count no weight gradient.
 		gradients = max(gradients-1, 0)
 	case interface{ RelativeCost() float64 }:
 		product = float64(product * l.RelativeCost())
@@ -122,17 +126,20 @@ func (p costModel) nodeCost(n *Node) (forward, backward float64) {
 	return float64(passes * (product + elements)), float64(passes * (float64(gradients*product) + elements))
 }
 
-// weightProducts returns the part of nodeCost that int8 makes faster, in a number of products with the weights, and in
-// another one if the input needs a gradient.
+// weightProducts returns the operations of a node's matrix products with its weights, which are the part of nodeCost
+// that int8 speeds up. It counts the given number of products, and one more if the node's input needs a gradient.
 func (p costModel) weightProducts(n *Node, products int) float64 {
 	if p.Values[p.Values[n.In[0]].Root].Grad {
 		products++
 	}
 	macs := float64(n.MACs)
 	switch l := n.Layer.(type) {
-	case interface{ Inner() layer.SDPA }: // the products between the projections are float32
+	// Only the projections of attention use int8. The products between them stay in float32.
+	case interface{ Inner() layer.SDPA }:
 		macs -= float64(2 * l.Inner().Steps * p.Values[n.OutValue].Size)
-	case layer.LoRA: // so is the adapter, which has three products for two of the weight, and no count of its own
+	// The LoRA adapter stays in float32. It needs three products for every two of the main weight, and nodeCost does
+	// not count it separately.
+	case layer.LoRA:
 		adapter := 0
 		for _, j := range n.ParamIndices[len(n.ParamIndices)-2:] {
 			adapter += p.Params[j].Size()
@@ -142,8 +149,8 @@ func (p costModel) weightProducts(n *Node, products int) float64 {
 	return float64(cost.PerQuantizable * float64(products*p.Nets[n.Net].Runs()) * float64(n.Each) * macs * p.multiplied(n))
 }
 
-// outlierProduct returns the operations per record that outlier channels add to the forward pass of a node, and
-// again to the gradient of its input.
+// outlierProduct returns the operations per record that the float32 outlier channels add to the forward pass of a node.
+// They add the same amount to the gradient of its input.
 func (p costModel) outlierProduct(n *Node) float64 {
 	if !p.Spec.OutlierChannels || !p.Recipe.Supervised {
 		return 0
@@ -158,7 +165,7 @@ func (p costModel) outlierProduct(n *Node) float64 {
 	return float64(cost.PerOutlier * outlierChannels * float64(outputs) * float64(n.Each) * p.multiplied(n))
 }
 
-// perMixedWeight returns the operations of quantizing a trained weight in a step.
+// perMixedWeight returns the cost, in operations per step, of quantizing one trained weight for mixed precision.
 func (p costModel) perMixedWeight() float64 {
 	if p.Spec.OutlierChannels {
 		return cost.PerMixedWeight
@@ -166,8 +173,8 @@ func (p costModel) perMixedWeight() float64 {
 	return cost.PerMixedWeight07
 }
 
-// mixedProducts returns the weightProducts of a node in mixed precision, and their time over that of as many
-// products in the layer that speedups are measured with.
+// mixedProducts returns the operations that a mixed-precision node runs in int8. factor is the time that such an
+// operation takes in this node, relative to the reference layer with which speedups are measured.
 func (p costModel) mixedProducts(n *Node) (products, factor float64) {
 	prm := &p.Params[n.ParamIndices[0]]
 	if products = p.weightProducts(n, 1); n.MixedLanes || prm.filters {
@@ -176,7 +183,8 @@ func (p costModel) mixedProducts(n *Node) (products, factor float64) {
 	return products, cost.MixedTime(prm.Size()/prm.Shape[0], prm.Shape[0])
 }
 
-// addParameterCost adds what depends on the parameters: gradients, all-reduce and update.
+// addParameterCost adds the costs that grow with the number of parameters and not with the batch: converting gradients
+// to integers, the all-reduce and the update.
 func (p costModel) addParameterCost(c *cost.Network) {
 	for j := range p.Params {
 		if prm := &p.Params[j]; prm.Shared && p.Start[prm.FullName].BF16 != nil {
@@ -211,7 +219,8 @@ func (p costModel) addParameterCost(c *cost.Network) {
 	}
 }
 
-// addDirectionCost adds the Newton-Schulz iterations of Muon. Networks that take turns count for their fraction of the steps.
+// addDirectionCost adds the cost of Muon's Newton-Schulz iterations. If several networks take turns, each counts with
+// the fraction of the steps that update it.
 func (p costModel) addDirectionCost(c *cost.Network) {
 	d, turns := p.Directions(), p.Recipe.Alternation
 	for n := range p.Nets {
@@ -222,7 +231,7 @@ func (p costModel) addDirectionCost(c *cost.Network) {
 		for _, j := range d.Of(n) {
 			size := float64(often * float64(p.Params[j].Size()))
 			work := float64(often*cost.PerMultiplyAdd*d.Work(j)) + float64(cost.PerDirection*size)
-			c.Update += float64(cost.PerUpdate * size) // unpacking
+			c.Update += float64(cost.PerUpdate * size) // the cost of unpacking the update
 			if p.Local.Steps > 0 {
 				c.PerLane += work
 				continue
@@ -233,7 +242,8 @@ func (p costModel) addDirectionCost(c *cost.Network) {
 	}
 }
 
-// touched returns the largest number of elements of parameter j that have a gradient in some steps.
+// touched returns the largest number of elements of parameter j that can get a gradient within the given number of
+// steps. That is less than its size only for a sparse embedding table.
 func (p costModel) touched(j, steps int) float64 {
 	prm := &p.Params[j]
 	if !prm.Sparse() {
@@ -243,17 +253,21 @@ func (p costModel) touched(j, steps int) float64 {
 	return min(float64(prm.Size()), float64(rows*float64(prm.Columns())))
 }
 
-// addRoundCost replaces the all-reduce of a step by that of a round.
+// addRoundCost adjusts c for a job with local steps, which communicates once per round of steps instead of once per
+// step.
 func (p costModel) addRoundCost(c *cost.Network) {
 	moments, roots := p.Rounds().exchangedState()
 	sent, l := float64(p.Trained+moments), p.Local
 	c.PerLane += c.Update
-	c.Exchanges, c.ExchangeBytes = 1, float64(4*p.Spec.Lanes*2*len(p.Params)) // the ranges of each lane's moves and roots
-	if !l.Restart || p.Rounds().RoundBits() == 0 {                            // the state may not travel with the moves
+	// In this exchange, each lane reports the magnitudes of its parameter changes and of its optimizer state.
+	c.Exchanges, c.ExchangeBytes = 1, float64(4*p.Spec.Lanes*2*len(p.Params))
+	// The optimizer state may have to be sent separately from the parameter changes.
+	if !l.Restart || p.Rounds().RoundBits() == 0 {
 		c.Exchanges++
 	}
 	if l.Restart {
-		sent, c.StateBytes = 0, float64(4*(2*p.Trained+p.BufferSize+roots)) // with the momentum of the outer optimizer
+		// The parameters count twice, because the outer optimizer keeps a momentum for each.
+		sent, c.StateBytes = 0, float64(4*(2*p.Trained+p.BufferSize+roots))
 		for _, j := range p.Order {
 			sent += p.touched(j, l.Steps)
 		}

@@ -1,6 +1,7 @@
 package graph
 
-// Ends is that of nn.Plan.
+// Ends implements nn.Plan.Ends. It returns the names of the tensors of the first and of the last layers that have
+// parameters.
 func (p *Plan) Ends() (input, output []string) {
 	net := p.Nets[0]
 	names := func(n Node) (names []string) {
@@ -12,7 +13,7 @@ func (p *Plan) Ends() (input, output []string) {
 		}
 		return names
 	}
-	plain := make([]bool, len(p.Values)) // made of the input without parameters
+	plain := make([]bool, len(p.Values)) // plain marks the values that are computed from the input without any parameters.
 	for v := range p.Features {
 		plain[v] = true
 	}
@@ -27,7 +28,7 @@ func (p *Plan) Ends() (input, output []string) {
 			plain[n.OutValue] = reads
 		}
 	}
-	open := make([]bool, len(p.Values)) // becomes the output without parameters
+	open := make([]bool, len(p.Values)) // open marks the values from which the output is computed without any parameters.
 	for i := range p.Heads {
 		open[p.OutputValue(i)] = true
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// groupSettings returns the fields of optimizers that a group may replace.
+// groupSettings returns the optimizer fields that a parameter group may override.
 func groupSettings() (fields []schema.Field) {
 	const summary = "replaces the optimizer's"
 	for _, name := range []string{"beta1", "beta2", "rho", "momentum"} {
@@ -18,7 +18,8 @@ func groupSettings() (fields []schema.Field) {
 	return append(fields, schema.Field{Name: "epsilon", Type: schema.TypeNumber, Summary: summary}.Over(0))
 }
 
-// fitGroups gives parameters the rules and schedules of their groups. All else must be free of errors.
+// fitGroups gives each trained parameter the update rule and the schedule of its parameter group. It must be called
+// only if the rest of the job has no errors.
 func (p trainingFitter) fitGroups() {
 	type key struct {
 		group *schema.Group
@@ -45,7 +46,8 @@ func (p trainingFitter) fitGroups() {
 	}
 }
 
-// groupRule returns the rule of a network with the settings of a group, or nil if that has none.
+// groupRule returns the network's update rule with the overrides of group g applied. It returns nil if the group
+// overrides no optimizer settings.
 func (p trainingFitter) groupRule(g *schema.Group, net *Network) optim.Rule {
 	if len(g.Optimizer) == 0 {
 		return nil
@@ -80,8 +82,9 @@ func (p trainingFitter) groupSchedule(g *schema.Group) schedule {
 	return nil
 }
 
-// Scheduled returns the factor of the learning rate of parameter j in update t of total, given that of the job's
-// schedule. The momentum is 0 unless the schedule sets it.
+// Scheduled returns the learning rate factor and the momentum for parameter j in update t of total. jobFactor is the
+// factor of the job's schedule, which applies unless the parameter's group has its own schedule. The momentum is 0
+// unless the schedule sets it.
 func (p *Plan) Scheduled(j, t, total int, jobFactor float64) (factor, momentum float64) {
 	if own := p.Params[j].schedule; own != nil {
 		return own.Factor(t, total), momentumOf(own, t, total)

@@ -13,7 +13,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// findTargets makes a head for every output, and finds its target.
+// findTargets creates a Head for every output of the model, and finds the target in the data that the output predicts.
 func (p headFitter) findTargets() {
 	s := &p.Spec
 	var names []string
@@ -36,6 +36,7 @@ func (p headFitter) findTargets() {
 	if !p.Recipe.Supervised {
 		p.errs.Addf("outputs", "need the supervised recipe; remove the recipe, or use loss")
 	}
+	// An output can refer to a layer or to a block. Map both kinds of names to the layer that computes the output.
 	layers := map[string]string{}
 	for _, n := range s.Model {
 		for _, name := range append([]string{n.Name}, n.Blocks...) {
@@ -65,7 +66,7 @@ func (p headFitter) findTargets() {
 	}
 }
 
-// fitLosses fits the loss of every output.
+// fitLosses fits each output's loss to the shapes of that output and its target.
 func (p headFitter) fitLosses() {
 	for i := range p.Heads {
 		h := &p.Heads[i]
@@ -97,6 +98,8 @@ func (p headFitter) fitLoss(h *Head) {
 		kind.Contains = base.Contains
 	}
 	last := &p.Nodes[p.Values[h.Value].Node]
+	// If the loss computes the last activation itself, as cross_entropy does with softmax, it reads the activation's
+	// input.
 	if kind.Contains != nil && kind.Contains(last.Layer) {
 		h.Logits, last.InLoss = last.In[0], !p.isRead(h.Value)
 	}
@@ -120,7 +123,7 @@ func (p headFitter) fitLoss(h *Head) {
 	}
 }
 
-// checkIgnored checks that a loss can leave out single classes, if the target has missing ones.
+// checkIgnored checks that the loss can skip individual class labels, if the job ignores some labels of the target.
 func (p headFitter) checkIgnored(h *Head) {
 	switch t := h.Truth; {
 	case h.Objective == nil || !record.MasksClasses(t):
@@ -136,7 +139,8 @@ func (p headFitter) isRead(v int) bool {
 	return slices.ContainsFunc(p.Nodes, func(n Node) bool { return slices.Contains(n.In, v) })
 }
 
-// checkLengths checks that an output has a variable length just if its target has the same.
+// checkLengths checks that an output has a variable length if and only if its target does, and that their lengths are
+// equal.
 func (p headFitter) checkLengths(h *Head, path string) {
 	switch v := &p.Values[h.Value]; {
 	case v.Variable && h.Truth.Along == "":
@@ -148,8 +152,8 @@ func (p headFitter) checkLengths(h *Head, path string) {
 	}
 }
 
-// lossSite returns the place of a loss or a metric. Those of variable-length outputs treat
-// every position as a record.
+// lossSite describes an output and its target to a loss or a metric that is being fitted. For an output of variable
+// length it describes one position, because losses and metrics treat every position as a record.
 func (p headFitter) lossSite(h *Head, a schema.Args, path string) *objective.LossSite {
 	v := &p.Values[h.Value]
 	s := objective.NewLossSite(a, v.Shape, h.Truth,
@@ -161,7 +165,7 @@ func (p headFitter) lossSite(h *Head, a schema.Args, path string) *objective.Los
 	return s
 }
 
-// fitMetrics fits the metrics in the order of MetricNames.
+// fitMetrics fits the metrics of all outputs, and adds them to the plan in the order of MetricNames.
 func (p headFitter) fitMetrics() {
 	for i := range p.Heads {
 		h := &p.Heads[i]
@@ -192,7 +196,8 @@ func (p headFitter) fitMetrics() {
 	}
 }
 
-// separateLosses lets the members of an ensemble that computes the logits of h have their own losses.
+// separateLosses handles an output whose logits come from an ensemble_head layer. It makes each member of the ensemble
+// train with a loss of its own.
 func (p headFitter) separateLosses(h *Head) {
 	at := p.Values[h.Logits].Node
 	if at < 0 || p.TowerInputs != nil || h.Loss.Fields["batch"] != nil {

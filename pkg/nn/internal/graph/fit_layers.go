@@ -35,8 +35,8 @@ func (p layerFitter) fitNetworks() {
 	}
 }
 
-// fitNetwork fits the layers one after the other. It stops at the first that does not
-// fit, because later errors would only follow from it.
+// fitNetwork adds a network to the plan, and fits its layers one after the other. It stops at the first layer that does
+// not fit, because later errors would only be consequences of that one.
 func (p layerFitter) fitNetwork(spec NetworkSpec) {
 	net := Network{NetworkSpec: spec, InputValue: len(p.Values), From: len(p.Nodes)}
 	inputs := []record.Feature{{Name: record.InputName, Value: spec.Input}}
@@ -49,7 +49,8 @@ func (p layerFitter) fitNetwork(spec NetworkSpec) {
 		p.Values = append(p.Values, Value{Value: f.Value, Size: shapes.Size(f.Shape), Root: len(p.Values), Node: -1, named: f.Name, Feature: i})
 	}
 	if len(inputs) == 1 && !slices.ContainsFunc(spec.Model, func(n schema.Node) bool { return n.Name == record.InputName }) {
-		p.valueNames[record.InputName] = net.InputValue // whatever the data calls it
+		// A single input can always be referred to as "input", whatever its name in the data.
+		p.valueNames[record.InputName] = net.InputValue
 	}
 	p.Nets = append(p.Nets, net)
 	kinds := slices.Concat(p.Spec.Custom, layer.SharedKinds())
@@ -67,8 +68,9 @@ func (p layerFitter) fitNetwork(spec NetworkSpec) {
 	p.checkUsed(last)
 }
 
-// modelInputs returns what the model reads. A recipe decides that for records with a single feature
-// of fixed size, which is also the second result. Otherwise the model reads the features of the batch.
+// modelInputs returns the inputs that the model reads. If records have a single feature of fixed size, the recipe
+// determines the model's input, which is then also the second result. Otherwise the model reads the features of the
+// batch directly.
 func (p layerFitter) modelInputs() ([]record.Feature, record.Value) {
 	f, ok := Single(p.Features)
 	in := p.Recipe.Input
@@ -81,7 +83,8 @@ func (p layerFitter) modelInputs() ([]record.Feature, record.Value) {
 	return []record.Feature{{Name: f.Name, Value: in}}, in
 }
 
-// fitNode fits layer i of the last network.
+// fitNode fits n, which is layer i of the network being built, to its inputs, and adds it to the plan. It reports
+// whether that succeeded.
 func (p layerFitter) fitNode(i int, n schema.Node, kinds []layer.LayerKind) bool {
 	before := len(*p.errs)
 	kind, ok := schema.Lookup(kinds, n, "layer", p.errs)
@@ -137,7 +140,8 @@ func (p layerFitter) checkSequence(s *layer.Site, kind string, ins []int, f *lay
 	}
 }
 
-// lengthsAfter returns Value.Lengths of a layer's output.
+// lengthsAfter returns Value.Lengths for the output of layer f, given its input. That table maps the length of a
+// record's input sequence to the length of the layer's output.
 func lengthsAfter(f *layer.Fitted, in *Value) []int {
 	resize := layer.Resize(f)
 	switch {
@@ -153,7 +157,7 @@ func lengthsAfter(f *layer.Fitted, in *Value) []int {
 	return resize(all)
 }
 
-// inputs finds the values that a node reads.
+// inputs returns the indices of the values that node n reads. By default, that is the output of the previous layer.
 func (p layerFitter) inputs(net *Network, n schema.Node) []int {
 	p.checkName(n)
 	if len(n.From) == 0 {
@@ -165,7 +169,7 @@ func (p layerFitter) inputs(net *Network, n schema.Node) []int {
 	var ins []int
 	for _, from := range n.From {
 		v := p.named(net, from, n.Path+".from")
-		if v < 0 { // each hint compares all names
+		if v < 0 { // Stop at the first unknown name, because each error searches all names for a suggestion.
 			break
 		}
 		ins = append(ins, v)
@@ -173,7 +177,7 @@ func (p layerFitter) inputs(net *Network, n schema.Node) []int {
 	return ins
 }
 
-// names returns the names of the values of the last network.
+// names returns the names of the inputs and layers of the network being built.
 func (p layerFitter) names(net *Network) (names []string) {
 	for _, v := range p.Values[net.InputValue:] {
 		if v.named != "" {
@@ -183,7 +187,8 @@ func (p layerFitter) names(net *Network) (names []string) {
 	return names
 }
 
-// named finds a value of the last network by its name, or reports a mistake and returns -1.
+// named returns the index of the value with the given name in the network being built. If there is none, it reports a
+// mistake at path, and returns -1.
 func (p layerFitter) named(net *Network, name, path string) int {
 	v, ok := p.valueNames[name]
 	if !ok {
@@ -205,7 +210,7 @@ func (p layerFitter) checkName(n schema.Node) {
 	}
 }
 
-// addNode adds layer index to the last network.
+// addNode appends a fitted layer and its output value to the plan. index is the layer's position in its network.
 func (p layerFitter) addNode(index int, n schema.Node, ins []int, args schema.Args, f layer.Fitted) {
 	number := len(p.Nodes)
 	out := Value{Value: record.Value{Shape: f.Out, Padding: f.Padding}, Size: shapes.Size(f.Out), Root: len(p.Values), Node: number, named: n.Name}
@@ -272,7 +277,8 @@ func (p layerFitter) checkUsed(net *Network) {
 	}
 }
 
-// findOutputs finds the value of every head in the last network.
+// findOutputs sets the value that each head reads. net must be the last network of the plan, whose outputs the losses
+// are applied to.
 func (p layerFitter) findOutputs(net *Network) {
 	for i := range p.Heads {
 		h := &p.Heads[i]

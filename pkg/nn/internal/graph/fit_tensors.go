@@ -14,13 +14,13 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// A tensor has the name LAYER.TENSOR, unless the field tensors gives it another. A layer that gives the name
-// of an earlier parameter uses that one.
+// A tensor is named LAYER.TENSOR, unless the layer's field "tensors" gives it another name. If a layer gives a
+// parameter the name of an earlier parameter, the two layers share that parameter.
 
-// aBuffer stands for any buffer in layerFitter.tensorNames.
+// aBuffer marks a name in layerFitter.tensorNames as belonging to a buffer instead of a parameter.
 const aBuffer = -1
 
-// ownNames returns the names that the parameters and then the buffers have within a layer.
+// ownNames returns the short names, such as "weight", of a layer's parameters, followed by those of its buffers.
 func ownNames(f layer.Fitted) (names []string) {
 	for _, prm := range f.Params {
 		names = append(names, prm.Name)
@@ -31,7 +31,7 @@ func ownNames(f layer.Fitted) (names []string) {
 	return names
 }
 
-// nameTensors returns the full names of a layer's parameters and then of its buffers.
+// nameTensors returns the full names, such as "3.weight", of a layer's parameters, followed by those of its buffers.
 func (p layerFitter) nameTensors(s *layer.Site, layerName string, f layer.Fitted) (names []string) {
 	given, own := s.Map(layer.TensorsField), ownNames(f)
 	for _, key := range slices.Sorted(maps.Keys(given)) {
@@ -54,8 +54,8 @@ func (p layerFitter) nameTensors(s *layer.Site, layerName string, f layer.Fitted
 	return names
 }
 
-// sharedParams returns, for each parameter of a layer, the parameter of an earlier layer that it uses instead of its
-// own, or -1.
+// sharedParams finds the parameters that a layer shares with earlier layers. For each of the layer's parameters, it
+// returns the index of the shared parameter in Plan.Params, or -1 if the parameter is new.
 func (p layerFitter) sharedParams(s *layer.Site, n schema.Node, f layer.Fitted, names []string) []int {
 	if original := p.original(); original != nil && len(names) > 0 {
 		return original.shareWith(s, f)
@@ -84,7 +84,8 @@ func (p layerFitter) sharedParams(s *layer.Site, n schema.Node, f layer.Fitted, 
 	return shared
 }
 
-// checkShared checks that a layer can use an earlier parameter as one of its own.
+// checkShared checks that a layer can use an earlier layer's parameter in place of its own. Both must have the same
+// network, shape and learning rate factor.
 func (p layerFitter) checkShared(s *layer.Site, n schema.Node, own layer.Param, earlier *Param) {
 	owner, field := &p.Nodes[earlier.Node], layer.TensorsField+"."+own.Name
 	switch _, ownFactor := n.Fields[layer.LRFactor]; {
@@ -97,7 +98,8 @@ func (p layerFitter) checkShared(s *layer.Site, n schema.Node, own layer.Param, 
 	}
 }
 
-// addTensors adds the parameters and buffers of a node, given the results of nameTensors and sharedParams.
+// addTensors adds the parameters and buffers of node n to the plan. names comes from nameTensors, and shared from
+// sharedParams.
 func (p layerFitter) addTensors(n *Node, names []string, shared []int) {
 	for i, prm := range n.Params {
 		prm.Uses = max(prm.Uses, 1) * p.Nets[n.Net].Runs()
@@ -124,11 +126,12 @@ func (p layerFitter) addTensors(n *Node, names []string, shared []int) {
 	}
 }
 
-// checkStateNames reports the tensors whose names a checkpoint needs for the rest of the training state.
+// checkStateNames reports an error for each model tensor whose name collides with a name that checkpoints use for other
+// training state.
 func (p trainingFitter) checkStateNames() {
 	prefixes := []string{"outer.momentum."}
 	for _, net := range p.Nets {
-		if net.Rule == nil { // the optimizer is wrong
+		if net.Rule == nil { // The optimizer is invalid, which has already been reported.
 			return
 		}
 		for _, slot := range net.Rule.Slots() {

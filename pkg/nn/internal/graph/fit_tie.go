@@ -9,8 +9,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// tiedParams returns, for each parameter of a layer, the parameter of an earlier layer that it
-// uses because of the field tie, or -1.
+// tiedParams resolves a layer's field "tie", which shares the parameters of an earlier layer. For each of the layer's
+// parameters, it returns the index of the tied parameter in Plan.Params, or -1 if there is none.
 func (p layerFitter) tiedParams(s *layer.Site, n schema.Node, f layer.Fitted) []int {
 	tied := slices.Repeat([]int{-1}, len(f.Params))
 	name := s.Text(layer.TieField)

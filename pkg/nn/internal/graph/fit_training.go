@@ -46,7 +46,8 @@ func (n *Network) fitOptimizer(errs *schema.Errors) {
 	}
 }
 
-// warnOfAverage warns if the job ends before the moving average has forgotten the initial parameters.
+// warnOfAverage warns if the job is so short that the initial parameters still make up more than a tenth of the moving
+// average at its end.
 func (p trainingFitter) warnOfAverage(net *Network) {
 	steps := p.Spec.Total()
 	if left := detmath.Power(net.Training.EMA, steps); steps > 0 && left > 0.1 {
@@ -55,7 +56,8 @@ func (p trainingFitter) warnOfAverage(net *Network) {
 	}
 }
 
-// fitSchedule returns a schedule with its warm-up, or nil after an error.
+// fitSchedule builds the learning rate schedule that n describes, including its warm-up. It returns nil after reporting
+// an error.
 func (p trainingFitter) fitSchedule(n schema.Node) schedule {
 	if n.Kind == "" {
 		n.Kind = "constant"
@@ -86,7 +88,7 @@ func (p trainingFitter) fitSchedule(n schema.Node) schedule {
 	return sched
 }
 
-// fitEarlyStop resolves Spec.EarlyStop.
+// fitEarlyStop checks the settings in Spec.EarlyStop, and stores them in the plan.
 func (p trainingFitter) fitEarlyStop() {
 	n := p.Spec.EarlyStop
 	if n == nil {
@@ -99,7 +101,7 @@ func (p trainingFitter) fitEarlyStop() {
 	}
 }
 
-// fitWatch finds the metric that early stopping or a schedule follows.
+// fitWatch creates the watch for early stopping or for the plateau schedule, and looks up the metric that it tracks.
 func (p trainingFitter) fitWatch(a schema.Args, path string) *watch {
 	w := &watch{name: a.Text("metric"), metric: -1, delta: a.Float("min_delta"), patience: a.Int("patience")}
 	if !p.Spec.Tested {
@@ -119,7 +121,8 @@ func (p trainingFitter) fitWatch(a schema.Args, path string) *watch {
 	return w
 }
 
-// applyGroups multiplies the factors of every parameter by those of its group.
+// applyGroups assigns each parameter to the first parameter group that matches its name. It applies that group's
+// factors for the learning rate and the weight decay.
 func (p trainingFitter) applyGroups() {
 	used := make([]bool, len(p.Spec.Groups))
 	for i := range p.Params {
@@ -148,7 +151,7 @@ func (p trainingFitter) applyGroups() {
 	}
 }
 
-// paramNames lists the names of the first parameters.
+// paramNames lists the names of the first few parameters, for an error message.
 func (p trainingFitter) paramNames() string {
 	const most = 12
 	var names []string
@@ -161,7 +164,7 @@ func (p trainingFitter) paramNames() string {
 	return strings.Join(names, ", ")
 }
 
-// fitLocalSteps resolves Spec.LocalSteps.
+// fitLocalSteps checks the settings in Spec.LocalSteps, and stores them in the plan.
 func (p trainingFitter) fitLocalSteps() {
 	n := p.Spec.LocalSteps
 	if n == nil {
@@ -184,7 +187,7 @@ func (p trainingFitter) fitLocalSteps() {
 	}
 }
 
-// checkQuantized reports an invalid bit width.
+// checkQuantized reports an error if Spec.GradientBits is not a supported width, or is used without exact arithmetic.
 func (p trainingFitter) checkQuantized() {
 	switch s := &p.Spec; {
 	case !s.Quantized():
@@ -195,7 +198,8 @@ func (p trainingFitter) checkQuantized() {
 	}
 }
 
-// checkInt8 refuses int8 if it would have no effect. Mixed precision only warns, because its effect depends on the batch.
+// checkInt8 reports an error if the job asks for int8, but no layer can use it. For mixed precision it only warns,
+// because whether that applies depends on the batch size.
 func (p trainingFitter) checkInt8() {
 	switch {
 	case !p.Spec.Int8 || p.Precision().Int8Weights() > 0 || p.Precision().MixedWeights() > 0:

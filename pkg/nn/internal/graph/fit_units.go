@@ -10,8 +10,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// outputSize returns how many numbers layer i of the last network so far must compute for the
-// target, or 0 if it does not make an output. byRow says that the number is that of the last axis.
+// outputSize returns the number of outputs that layer i of the network being built needs in order to match its target.
+// It returns 0 if the layer does not produce an output of the network. If byRow is true, n is the size of the last
+// axis, and not of the whole output.
 func (p layerFitter) outputSize(i int) (n int, byRow bool) {
 	net := &p.Nets[len(p.Nets)-1]
 	if len(p.Nets) <= len(p.Recipe.Networks) {
@@ -32,8 +33,8 @@ func (p layerFitter) outputSize(i int) (n int, byRow bool) {
 	return 0, false
 }
 
-// makesOutput reports whether only activations and changes of shape lie between layer i and the
-// layer with a name, or the last one.
+// makesOutput reports whether layer i determines the size of an output, because only activations and reshapes lie
+// between the two. name is the layer that computes the output. If it is empty, the last layer does.
 func makesOutput(model []schema.Node, i int, name string) bool {
 	at := len(model) - 1
 	named := func(name string) int {

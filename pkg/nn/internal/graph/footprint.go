@@ -7,13 +7,15 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// Footprint counts the memory that trainers and executors of a plan allocate.
+// Footprint estimates the memory that the trainers and executors of a plan allocate. Its methods count 4-byte values
+// unless they say otherwise.
 type Footprint struct{ *Plan }
 
 // Footprint returns the memory model of the plan.
 func (p *Plan) Footprint() Footprint { return Footprint{p} }
 
-// FixedValues counts the numbers that a trainer for maxRows records allocates besides BatchValues.
+// FixedValues returns the number of 4-byte values that a trainer for maxRows records allocates, apart from those that
+// BatchValues counts per record and per lane.
 func (p Footprint) FixedValues(maxRows int) float64 {
 	values := p.stateValues() + float64(p.WorkSize()) + p.chunkValues(maxRows)
 	if l, ok := p.Heads[0].Objective.(objective.Gatherer); ok {
@@ -22,7 +24,8 @@ func (p Footprint) FixedValues(maxRows int) float64 {
 	return values
 }
 
-// PredictMemory is that of nn.Plan.
+// PredictMemory implements nn.Plan.PredictMemory. It returns the bytes that inference on maxRows records needs, without
+// the parameters.
 func (p Footprint) PredictMemory(maxRows int) float64 {
 	logits, rows, _ := p.LossSizes()
 	perRow := float64(p.PlanMemory(false, 0).Size) + float64(logits+3*rows)
@@ -38,7 +41,8 @@ func (p Footprint) PredictMemory(maxRows int) float64 {
 	return float64(4*(float64(p.WorkSize())+float64(float64(maxRows)*perRow))) + p.ThreadMemory()
 }
 
-// ThreadMemory is that of nn.Plan.
+// ThreadMemory implements nn.Plan.ThreadMemory. It returns an upper bound on the scratch memory of each thread, in
+// bytes.
 func (p Footprint) ThreadMemory() float64 {
 	largest := 0
 	for _, n := range p.Nodes {
@@ -55,11 +59,12 @@ func (p Footprint) ThreadMemory() float64 {
 	_, _, mixed := p.mixedScratch()
 	_, _, direction := p.directionValues()
 	largest = max(largest, direction)
-	return 1.25 * 4 * (float64(largest) + mixed) // tensor.Engine.Scratch grows by a quarter
+	// Add a quarter, because tensor.Engine.Scratch allocates that much extra when it grows.
+	return 1.25 * 4 * (float64(largest) + mixed)
 }
 
-// stateValues counts the numbers that do not depend on the batch: parameters, gradients and
-// what optimizers keep.
+// stateValues returns the number of 4-byte values whose count does not depend on the batch: the parameters, their
+// gradients and the optimizer state.
 func (p Footprint) stateValues() float64 {
 	size := float64(p.Trained)
 	sums := float64(p.Dense) + float64(p.Updates().SparseSize())
@@ -90,8 +95,8 @@ func (p Footprint) stateValues() float64 {
 	return total
 }
 
-// gradientScratch counts the floats in which the updater works on one thread, in which a lane is quantized, and
-// Muon's directions.
+// gradientScratch returns the number of floats of scratch memory for processing gradients. They serve to update
+// parameters on one thread, to quantize the gradient of one lane, and to hold Muon's orthogonalized updates.
 func (p Footprint) gradientScratch() float64 {
 	update, lane := 0, 0
 	for _, j := range p.Order {
@@ -104,7 +109,8 @@ func (p Footprint) gradientScratch() float64 {
 	return max(float64(update), 1.25*float64(shared)) + max(float64(lane), mixed) + float64(packed)
 }
 
-// directionValues counts the words of Muon's packed directions, and its scratch: that which all threads share, and that of each.
+// directionValues returns the memory that Muon needs, in 4-byte values: for its packed updates, for the scratch buffer
+// that all threads share, and for the scratch buffer of each thread.
 func (p Footprint) directionValues() (packed, shared, perThread int) {
 	d := p.Directions()
 	for _, j := range p.Order {
@@ -118,7 +124,8 @@ func (p Footprint) directionValues() (packed, shared, perThread int) {
 	return packed, shared, perThread
 }
 
-// BatchValues counts the numbers per record and per lane of a batch.
+// BatchValues returns the number of 4-byte values that a trainer allocates for each record and for each lane of its
+// largest batch.
 func (p Footprint) BatchValues() (perRow, perLane float64) {
 	_, perRow, _ = p.mixedScratch()
 	perRow += float64(p.PlanMemory(true, 0).Size) + total64(p.Recipe.Keep)
@@ -142,7 +149,8 @@ func total64(sizes []int) (sum float64) {
 	return sum
 }
 
-// WorkSize returns the largest Fitted.Work, or what a composed loss needs in its place.
+// WorkSize returns the size of the work buffer that all layers and losses share. It is the largest size that any layer
+// or custom loss requests.
 func (p Footprint) WorkSize() (n int) {
 	for _, node := range p.Nodes {
 		n = max(n, node.Work)
@@ -155,7 +163,8 @@ func (p Footprint) WorkSize() (n int) {
 	return n
 }
 
-// LossSizes returns the most that any loss needs: LossPass.Scratch and rows per record, and LossPass.Work.
+// LossSizes returns the buffer sizes that suffice for all losses of the plan. logits is the size of LossPass.Scratch
+// per record, rows is the number of loss rows per record, and work is the size of LossPass.Work.
 func (p Footprint) LossSizes() (logits, rows, work int) {
 	for _, h := range p.Heads {
 		v := &p.Values[h.Logits]
@@ -170,8 +179,9 @@ func (p Footprint) LossSizes() (logits, rows, work int) {
 	return logits, rows, work
 }
 
-// ChunkSizes returns the rows of a chunk for batches of at most that many records, and the size of
-// the float gradient of a lane. That is 0 if it is not needed.
+// ChunkSizes returns the buffer sizes of a ChunkedHead for batches of at most the given number of records. rows is the
+// number of rows in a chunk. lane is the size of the float buffer for the gradient of a lane that spans several chunks,
+// or 0 if that buffer is not needed.
 func (p Footprint) ChunkSizes(records int, train bool) (rows, lane int) {
 	h := p.Chunked
 	all := records * h.Node.Each * h.Each
@@ -181,7 +191,8 @@ func (p Footprint) ChunkSizes(records int, train bool) (rows, lane int) {
 	return min(all, h.Rows), lane
 }
 
-// chunkValues returns the number of elements that a trainer allocates for its chunker.
+// chunkValues returns the number of 4-byte values that a trainer allocates to compute the logits of a large vocabulary
+// in chunks.
 func (p Footprint) chunkValues(records int) float64 {
 	if p.Chunked == nil {
 		return 0
@@ -190,8 +201,9 @@ func (p Footprint) chunkValues(records int) float64 {
 	return float64(2*rows*(p.Chunked.In+p.Chunked.Out) + lane)
 }
 
-// mixedScratch bounds the floats that an engine keeps for mixed products: for the gradient of a lane and
-// a reordered copy of it, for each record of images that it reorders, and for each thread.
+// mixedScratch returns upper bounds on the floats that an engine keeps for mixed-precision products. lane covers the
+// gradient of one lane and a reordered copy of it. perRow covers the reordered images of one record, and perThread the
+// scratch memory of one thread.
 func (p Footprint) mixedScratch() (lane, perRow, perThread float64) {
 	for i := range p.Nodes {
 		n := &p.Nodes[i]
@@ -217,7 +229,8 @@ func (p Footprint) weightBytes(prm *Param) (bytes float64) {
 		bytes += float64(4 * outlierChannels * prm.Shape[0])
 	}
 	switch start := p.Start[prm.FullName]; {
-	case prm.Shared && prm.Int8 && (p.IsOutline && !prm.filters || start.Stream != nil): // the original stays in its file
+	// The original weights stay in their file, so only the int8 form takes memory.
+	case prm.Shared && prm.Int8 && (p.IsOutline && !prm.filters || start.Stream != nil):
 		return bytes
 	case prm.Shared && start.BF16 != nil:
 		return bytes + float64(2*float64(prm.Size()))
@@ -225,7 +238,8 @@ func (p Footprint) weightBytes(prm *Param) (bytes float64) {
 	return bytes + float64(4*float64(prm.Size()))
 }
 
-// replicaValues counts the numbers that local steps need in addition, given those in the optimizer's slots.
+// replicaValues returns the number of additional 4-byte values that local steps need, once and for each lane. slots is
+// the size of the optimizer state.
 func (p Footprint) replicaValues(slots float64) (fixed, perLane float64) {
 	moments, roots := p.Rounds().exchangedState()
 	size, sums := float64(p.Trained), float64(p.Trained+moments+roots)

@@ -2,18 +2,18 @@ package graph
 
 import "github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
 
-// writing is the way in which a node writes the gradient with respect to one of its inputs.
+// writing describes how a node's backward pass stores the gradient with respect to one of its inputs.
 type writing int
 
 const (
-	writeNone   writing = iota // not at all: it is not needed
-	WriteFirst                 // in place, as the first
-	WritePassed                // by leaving the gradient of the output in its block
-	WriteAdd                   // in place, by adding
-	WriteSum                   // to a buffer of its own, which is added afterwards
+	writeNone   writing = iota // The gradient is not needed.
+	WriteFirst                 // The node is the first to write it, and overwrites the buffer.
+	WritePassed                // The input takes over the buffer that holds the output's gradient.
+	WriteAdd                   // The node adds to what the buffer already holds.
+	WriteSum                   // The node writes to a temporary buffer, which is added afterwards.
 )
 
-// addLossGradients adds the gradients that the losses, or the recipe, write for a network.
+// addLossGradients reserves memory for the gradients of a network's outputs, which the losses or the recipe write.
 func (m *MemoryPlan) addLossGradients(net *Network) {
 	p := m.Plan
 	outputs := []int{net.Logits}
@@ -27,8 +27,9 @@ func (m *MemoryPlan) addLossGradients(net *Network) {
 	}
 }
 
-// addGradients adds the gradients that the backward pass of node i reads and writes. It returns
-// the node in whose backward pass the work of node i ends: see Postponer.
+// addGradients reserves memory for the gradients that the backward pass of node i reads and writes. It returns the node
+// during whose backward pass node i finishes its work. That is i itself, unless the node postpones its weight gradient
+// (see layer.Postponer).
 func (m *MemoryPlan) addGradients(i int) (until int) {
 	p, n, blocks, now := m.Plan, &m.Plan.Nodes[i], &m.Nodes[i], m.backwardTime(i)
 	blocks.How, blocks.Sums = make([]writing, len(n.In)), make([]*Block, len(n.In))
@@ -46,7 +47,8 @@ func (m *MemoryPlan) addGradients(i int) (until int) {
 	if dy == nil {
 		return i
 	}
-	// In a shared block, the gradient would change before the postponed work has read it.
+	// Postpone work only if no other value shares the block of the output's gradient. A shared block would be
+	// overwritten before the postponed work reads it.
 	until = i
 	if dy.holders--; dy.holders == 0 {
 		until = p.PostponedUntil(i)
@@ -58,13 +60,14 @@ func (m *MemoryPlan) addGradients(i int) (until int) {
 	return until
 }
 
-// hold puts the gradient of a value into a block.
+// hold records that block b stores the gradient of the value root.
 func (m *MemoryPlan) hold(root int, b *Block) {
 	m.Gradients[root] = b
 	b.holders++
 }
 
-// write decides how a node writes the gradient of one of its inputs.
+// write decides how node n stores the gradient of one of its inputs. It reserves memory for that gradient if n is the
+// first node to write it.
 func (m *MemoryPlan) write(n *Node, input int) writing {
 	root := m.Plan.Values[n.In[input]].Root
 	switch v := &m.Plan.Values[root]; {
@@ -83,10 +86,9 @@ func (m *MemoryPlan) write(n *Node, input int) writing {
 	return WriteSum
 }
 
-// mayPass reports whether the gradient of an input can stay in the block of the output's
-// gradient, which must hold nothing else. Two inputs can share the block if the gradient
-// of one has been read for the last time, unchanged, before anything is added to the
-// other.
+// mayPass reports whether an input of n can take over the block that holds the gradient of n's output, which saves a
+// copy. The block must not hold any other gradient. As an exception, two inputs can share the block if the gradient of
+// one has been read for the last time, unchanged, before anything is added to the other.
 func (m *MemoryPlan) mayPass(n *Node, input int) bool {
 	l, ok := n.Layer.(layer.Passer)
 	if !ok || !l.Passes(input) {
@@ -101,8 +103,8 @@ func (m *MemoryPlan) mayPass(n *Node, input int) bool {
 	return holders == 1
 }
 
-// apart reports whether, on the way back from n, the gradient of one of the two values is
-// read for the last time, and left unchanged, before the other is read.
+// apart reports whether the gradients of a and b, two inputs of n, can share a block. They can if the backward pass
+// reads one of them for the last time, without modifying it, before it uses the other.
 func (m *MemoryPlan) apart(n *Node, a, b int) bool {
 	p := m.Plan
 	if p.Values[a].Node < p.Values[b].Node {
@@ -126,14 +128,15 @@ func (m *MemoryPlan) apart(n *Node, a, b int) bool {
 	return true
 }
 
-// Backward reports whether node i takes part in the backward pass: its output has a
-// gradient, and it is not an activation behind the logits.
+// Backward reports whether node i takes part in the backward pass. It does if its output needs a gradient, unless it is
+// a final activation that the loss computes itself.
 func (p *Plan) Backward(i int) bool {
 	return p.Values[p.Values[p.Nodes[i].OutValue].Root].Grad && !p.Nodes[i].InLoss
 }
 
-// PostponedUntil returns the node in whose exchange node i can compute the gradient of its
-// weights, or i if there is none. Only the last such layer before an exchange postpones its work.
+// PostponedUntil finds an idle time in which node i can compute its weight gradient. Layers such as batch_norm wait for
+// other ranks during the backward pass, and PostponedUntil returns the index of the next such layer. It returns i if
+// the gradient cannot be postponed. Only the last layer with postponable work before each wait gets to use it.
 func (p *Plan) PostponedUntil(i int) int {
 	if !p.Nodes[i].Postpones() {
 		return i
@@ -141,7 +144,7 @@ func (p *Plan) PostponedUntil(i int) int {
 	for j := i - 1; j >= p.Nets[p.Nodes[i].Net].From; j-- {
 		switch n := &p.Nodes[j]; {
 		case n.Alias || !p.Backward(j):
-		case n.Postpones() || n.Spends: // a layer that spends may overwrite the input of node i
+		case n.Postpones() || n.Spends: // A layer that destroys its saved data (Spends) may overwrite the input of node i.
 			return i
 		case layer.Exchanges(&n.Fitted) > 0 && n.Factor > 0 && p.Values[p.Values[n.In[0]].Root].Grad:
 			return j
@@ -150,7 +153,7 @@ func (p *Plan) PostponedUntil(i int) int {
 	return i
 }
 
-// Postpones reports whether the node has work that can be postponed.
+// Postpones reports whether the node can compute its weight gradient later than the rest of its backward pass.
 func (n *Node) Postpones() bool {
 	_, ok := n.Layer.(layer.Postponer)
 	return ok && n.Factor > 0
@@ -161,7 +164,8 @@ func (n *Node) saved() layer.Saved {
 	if !ok {
 		return layer.SavesAll
 	}
-	return l.Saves(n.Factor > 0 || n.Masked) // the executor moves the input
+	// A masked node needs its input even if it is frozen, because the executor rearranges the input's rows.
+	return l.Saves(n.Factor > 0 || n.Masked)
 }
 
 func (n *Node) recomputable() bool {

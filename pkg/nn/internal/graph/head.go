@@ -7,32 +7,34 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/objective"
 )
 
-// ChunkedHead is the last layer of a language model together with its cross-entropy. The logits,
-// (positions, vocabulary), would be the largest buffer of a step. Instead, a chunk of rows at a time
-// goes through the layer, the loss, the metrics and the layer's backward pass. Rows of weight 0 are
-// skipped. A chunk holds whole lanes or a piece of one, whose sums continue in the next chunk, so
-// no bit depends on the size of chunks.
+// ChunkedHead is the last layer of a language model, computed together with its cross-entropy loss. The logits, of
+// shape (positions, vocabulary), would otherwise be the largest buffer of a step. Instead, one chunk of rows at a time
+// goes through the layer, the loss, the metrics and the layer's backward pass. Rows of weight 0 are skipped.
+//
+// A chunk holds either whole lanes (slices of the batch) or a part of one lane, whose sums continue in the next chunk.
+// The result therefore does not depend on the size of the chunks.
 type ChunkedHead struct {
 	layer.Dense
 	Node *Node
-	Rows int // the most in a chunk
+	Rows int // the largest number of rows in a chunk
 }
 
 const (
-	// chunkedClasses is the smallest vocabulary for chunks.
+	// chunkedClasses is the smallest vocabulary whose logits are computed in chunks.
 	chunkedClasses = 1024
-	// chunkRows is enough rows to pay for reading the weights once for each chunk.
+	// chunkRows is the largest number of rows in a chunk of logits. It is large enough to amortize reading the weights
+	// once per chunk.
 	chunkRows = 256
 )
 
-// FindChunkedHead returns the head of a model that predicts one of at least that many classes at
-// each position, or nil.
+// FindChunkedHead returns a ChunkedHead with the given number of rows per chunk, if the model ends in a dense layer
+// that predicts one of at least classes classes at each position. Otherwise it returns nil.
 func (p *Plan) FindChunkedHead(classes, rows int) *ChunkedHead {
 	h := &p.Heads[0]
 	_, isCrossEntropy := h.Objective.(objective.CrossEntropy)
 	if !isCrossEntropy || p.MultiOutput() || !p.Recipe.Supervised || h.Logits != h.Value ||
 		h.Truth.Mixed || h.Truth.Classes < classes || len(h.Truth.Shape) == 0 ||
-		h.Truth.Along != "" && h.Truth.Names != nil { // metrics of tags need whole records
+		h.Truth.Along != "" && h.Truth.Names != nil { // Tagging metrics need whole records, which chunks would split.
 		return nil
 	}
 	n := p.only(p.Values[h.Logits].Root)
@@ -45,7 +47,7 @@ func (p *Plan) FindChunkedHead(classes, rows int) *ChunkedHead {
 	return nil
 }
 
-// IsChunked reports whether n is the node of a ChunkedHead.
+// IsChunked reports whether n is the final layer whose logits are computed in chunks.
 func (p *Plan) IsChunked(n *Node) bool {
 	return p.Chunked != nil && p.Chunked.Node.Number == n.Number
 }

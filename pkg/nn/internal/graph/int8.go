@@ -8,23 +8,26 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// minInt8Table is the number of elements from which a table that is only looked up is quantized. That
-// saves memory but no time, so smaller ones stay exact.
+// minInt8Table is the smallest number of elements for which an embedding table is quantized, if no layer multiplies by
+// it. Quantizing such a table saves memory but no time, so smaller tables keep their exact values.
 const minInt8Table = 1 << 26
 
-// constantPrefix begins the names of tensors that are never quantized. They stand for an operator, as the triangular
-// matrix of a cumulative sum does, whose results may be counts or indices. Release 0.6 named them
-// "constant:…" and quantized them, so its models keep their predictions.
+// constantPrefix is the name prefix of tensors that must never be quantized. Such a tensor implements an operator, like
+// the triangular matrix of a cumulative sum, and its results may be counts or indices.
+//
+// Release 0.6 named these tensors "constant:…" and quantized them. The prefix does not match those names, so the models
+// of that release keep their predictions.
 const constantPrefix = "constant:exact:"
 
-// quantizable reports whether the parameter can be held in int8. A matrix that is narrower than a block
-// would be mostly padding, and is often a head, whose error nothing averages out.
+// quantizable reports whether the parameter can be stored in int8. Matrices that are narrower than a quantization block
+// are excluded. They would consist mostly of padding, and they are often output layers, whose rounding errors no later
+// layer averages out.
 func (p *Param) quantizable() bool {
 	return p.filters || p.bf16 && min(p.Shape[0], p.Shape[1]) >= tensor.Int8Block && (p.multiplied || p.Size() >= minInt8Table)
 }
 
-// markInt8 chooses the parameters that are held in int8: frozen ones if the job asks for that, and with
-// trained, the others too.
+// markInt8 chooses the parameters that are stored in int8, if the job asks for int8. Only frozen parameters qualify,
+// unless trained is set.
 func (p compiler) markInt8(trained bool) {
 	for j := range p.Params {
 		prm := &p.Params[j]
@@ -37,7 +40,7 @@ func (p Precision) inInt8(n *Node) bool {
 	return len(n.ParamIndices) > 0 && p.Params[n.ParamIndices[0]].Int8
 }
 
-// Int8Weights is that of nn.Plan.
+// Int8Weights returns the number of weights that are stored in int8.
 func (p Precision) Int8Weights() (n int) {
 	for _, prm := range p.Params {
 		if prm.Int8 {
@@ -47,17 +50,19 @@ func (p Precision) Int8Weights() (n int) {
 	return n
 }
 
-// quantizePiece bounds the elements that are widened and quantized at once. Each thread gets at most one block of
-// their rows, so that a piece stays in the caches.
+// quantizePiece limits the number of elements that are converted to float32 and quantized at once. A piece also has at
+// most one block of rows for each thread, so that it stays in the CPU caches.
 const quantizePiece = 1 << 20
 
-// quantized is what layers read of a parameter in int8.
+// quantized is the int8 form of a parameter, together with its float32 outlier channels.
 type quantized struct {
-	matrix   *tensor.Int8Matrix // filters are rows, with their channels last
+	matrix   *tensor.Int8Matrix // each filter of a convolution is one row, in channels-last order
 	outliers tensor.Outliers
 }
 
-// complete adds what q lacks for a tensor with these outlier channels, in one pass. Only a tensor with a Stream can fail.
+// complete brings q up to date for tensor t and the given outlier channels. It quantizes the matrix unless q already
+// has it, and extracts the float32 weights of the channels, in a single pass over t. It can fail only if t is read from
+// a file through a Stream.
 func (q *quantized) complete(eng *tensor.Engine, t Tensor, channels []int) error {
 	hasMatrix := q.matrix != nil
 	if hasMatrix && slices.Equal(q.outliers.Channels, channels) {
@@ -90,8 +95,11 @@ func (q *quantized) complete(eng *tensor.Engine, t Tensor, channels []int) error
 	})
 }
 
-// Quantize makes the int8 form of the parameters that have one. It must follow every change of their values or
-// outlier channels. It remembers those of Plan.Start with their first channels, so a return to them reads no file and cannot fail.
+// Quantize computes the int8 form of all parameters that are stored in int8. It must be called after every change of
+// their values or of their outlier channels.
+//
+// Quantize caches the int8 form of the initial weights (Plan.Start), with the first outlier channels that they get.
+// Returning to those weights therefore reads no file, and cannot fail.
 func (s *Store) Quantize(eng *tensor.Engine) error {
 	for j, p := range s.Plan.Params {
 		if !p.Int8 {

@@ -1,6 +1,6 @@
 package graph
 
-// Latent is that of nn.Plan.
+// Latent returns the size of the model's latent space, or 0 if the model cannot generate records.
 func (p *Plan) Latent() int {
 	if v := p.LatentValue(); v >= 0 {
 		return p.Values[v].Size
@@ -8,8 +8,8 @@ func (p *Plan) Latent() int {
 	return 0
 }
 
-// LatentValue returns the value with nearly the distribution of normal numbers on which alone
-// the output depends, or -1 if there is none.
+// LatentValue returns the index of the model's latent code, or -1 if it has none. The latent code is a value that is
+// roughly normally distributed, and that alone determines the output.
 func (p *Plan) LatentValue() int {
 	net := &p.Nets[0]
 	if p.Recipe.Drawn {
@@ -29,8 +29,8 @@ func (p *Plan) LatentValue() int {
 	return -1
 }
 
-// drawnBefore reports whether value v is the last drawn value before node i, or follows
-// it.
+// drawnBefore reports whether value v is the output of the last sampling layer before node i, or is computed after that
+// layer.
 func (p *Plan) drawnBefore(i, v int) bool {
 	for i--; i >= p.Nets[0].From; i-- {
 		if p.Nodes[i].Drawn {

@@ -9,29 +9,35 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/objective"
 )
 
-// layout says where the numbers of one lane are in Stats: first the totals of an accumulator, as
-// float64s of two words each, then the largest |gradient| of every parameter, then the words of
-// the layers, then the records that are ranked.
+// layout describes where each statistic of a step lies among the int32 words that one lane (a slice of the batch)
+// contributes to the exchange between ranks. The words hold, in this order:
+//
+//   - the totals of an Accumulator, as float64s of two words each
+//   - the largest absolute gradient of every parameter
+//   - the batch statistics of layers
+//   - the samples for roc_auc
 type layout struct {
+	// Totals is the number of float64 totals.
 	Totals  int
-	Sums    int // the leading entries of the totals that are combined by addition
+	Sums    int // the number of leading totals that are combined by addition
 	Numbers int
-	Metric  []int // index of each metric's first sum
+	Metric  []int // the index of each metric's first total
 	Ranking []rankingSlot
-	Layer   []int // index of each node's first word
-	Ranked  int   // index of the first ranked record
+	Layer   []int // the index of each node's first word
+	Ranked  int   // the index of the first word of the roc_auc samples
 	Words   int
 
-	// The pooled statistics of layers belong to no lane, and are not exchanged with the words.
-	Pooled     []int // index of each node's first
+	// Pooled statistics are those that layers compute over the whole batch. They belong to no lane, and are stored in a
+	// separate array that is not exchanged.
+	Pooled     []int // the index of each node's first pooled statistic
 	PooledSize int
 }
 
-// rankingSlot is the place of the samples of a roc_auc in the words of a lane.
+// rankingSlot locates the samples of one roc_auc metric among the words of a lane.
 type rankingSlot struct {
-	Metric  int // of Plan.Metrics
-	Offset  int // from Layout.Ranked
-	samples int // of two words each
+	Metric  int // an index into Plan.Metrics
+	Offset  int // in words, relative to Layout.Ranked
+	samples int // the largest number of samples; each takes two words
 }
 
 func (p compiler) newLayout() layout {
@@ -51,7 +57,7 @@ func (p compiler) newLayout() layout {
 	sets := p.parameterSets()
 	for _, n := range p.Nodes {
 		l.Layer, l.Pooled = append(l.Layer, l.Words), append(l.Pooled, l.PooledSize)
-		if n.Factor > 0 { // a frozen layer commits nothing
+		if n.Factor > 0 { // A frozen layer does not update its running statistics, so it needs no words.
 			passes := p.Nets[n.Net].Runs() * sets
 			l.Words, l.PooledSize = l.Words+passes*n.Words, l.PooledSize+passes*layer.Pooled(&n.Fitted)
 		}
@@ -67,7 +73,8 @@ func (p compiler) newLayout() layout {
 	return l
 }
 
-// Calibrates reports whether a network with a moving average trains a layer with running statistics.
+// Calibrates reports whether the moving average of the parameters needs running statistics of its own. That is the case
+// if a network with a moving average trains a layer such as batch_norm.
 func (p *Plan) Calibrates() bool {
 	return slices.ContainsFunc(p.Nodes, func(n Node) bool {
 		_, ok := n.Layer.(layer.Committer)
@@ -75,7 +82,8 @@ func (p *Plan) Calibrates() bool {
 	})
 }
 
-// parameterSets returns the number of parameter sets that have running statistics.
+// parameterSets returns how many sets of running statistics the trainer keeps: one for the trained parameters, and
+// possibly one for their moving average.
 func (p compiler) parameterSets() int {
 	if p.Calibrates() {
 		return 2
@@ -93,32 +101,32 @@ func AllFinite[T float32 | float64](values []T) bool {
 	return !slices.ContainsFunc(values, func(v T) bool { return !Finite(v) })
 }
 
-// PutFloat stores a float64 as pair i of words, the low word first.
+// PutFloat stores the bits of v in words[2*i] and words[2*i+1], with the low half first.
 func PutFloat(words []int32, i int, v float64) {
 	b := math.Float64bits(v)
 	words[2*i], words[2*i+1] = int32(uint32(b)), int32(uint32(b>>32))
 }
 
-// PutFloats stores float64s as pairs of words.
+// PutFloats stores the bits of each float64 of x in two consecutive words.
 func PutFloats(words []int32, x []float64) {
 	for i, v := range x {
 		PutFloat(words, i, v)
 	}
 }
 
-// GetFloats reads what PutFloats has stored.
+// GetFloats fills x with the float64s that PutFloats has stored in words.
 func GetFloats(x []float64, words []int32) {
 	for i := range x {
 		x[i] = GetFloat(words, i)
 	}
 }
 
-// GetFloat reads what PutFloat has stored.
+// GetFloat returns the float64 that PutFloat has stored at index i.
 func GetFloat(words []int32, i int) float64 {
 	return math.Float64frombits(uint64(uint32(words[2*i])) | uint64(uint32(words[2*i+1]))<<32)
 }
 
-// laneSamples returns how many samples of an output a lane may have in a training step.
+// laneSamples returns the largest number of roc_auc samples that one lane contributes for output h in a training step.
 func (p compiler) laneSamples(h *Head) int {
 	return min(min(p.LaneRecords(), maxLaneSamples)*h.Truth.Size(), maxLaneSamples)
 }

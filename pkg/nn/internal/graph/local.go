@@ -5,11 +5,15 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// localSteps holds the settings of a training in which every lane takes steps by itself.
+// localSteps holds the settings for local steps, where each lane (a slice of the batch) trains on its own for a round
+// of steps before the lanes are combined.
 type localSteps struct {
-	Steps        int // from one combination of the lanes to the next; 0 combines them in every step
+	Steps int // the largest number of steps in a round; 0 if the lanes are combined in every step
+	// LR and Momentum configure the outer optimizer, which combines the lanes.
 	LR, Momentum float64
-	Restart      bool // the optimizers keep only the factors of their second moments from round to round
+	// Restart resets the lanes' optimizers in every round. They keep only the row and column factors of their second
+	// moments.
+	Restart bool
 }
 
 // LocalStepsFields returns the fields of Spec.LocalSteps.
@@ -24,22 +28,26 @@ func localStepsEntry() schema.Entry {
 	}}
 }
 
-// Rounds says what the lanes of a plan exchange at the end of a round of local steps.
+// Rounds describes the data that the lanes of a plan exchange at the end of a round of local steps.
 type Rounds struct{ *Plan }
 
-// Rounds returns the exchanges of the plan with local steps.
+// Rounds returns the description of what the plan's lanes exchange after a round of local steps.
 func (p *Plan) Rounds() Rounds { return Rounds{p} }
 
-// StatePart is what lanes exchange of one slot of one parameter.
+// StatePart describes one optimizer state array of one parameter, in the form in which lanes exchange it after a round
+// of local steps.
 type StatePart struct {
 	Param, Slot int
-	Factors     optim.Factors // the slot as it is, unless it holds roots
-	At          int           // in the state of a lane
-	Sums        []int32
-	Width       int
+	// Factors gives the exchanged shape. Second moments may be reduced to row and column factors, and other arrays are
+	// exchanged in full.
+	Factors optim.Factors
+	At      int // the offset of this part in a lane's exchanged state
+	Sums    []int32
+	Width   int
 }
 
-// StateParts lists the slots that hold second moments, or all others. It also returns their size.
+// StateParts lists the optimizer's state arrays that hold second moments if second is set, and all other arrays if it
+// is not. With factored, second moments are reduced to row and column factors. size is the total number of elements.
 func (p Rounds) StateParts(second, factored bool) (parts []StatePart, size int) {
 	for _, j := range p.Order {
 		prm, rule := &p.Params[j], p.Rule(j)
@@ -57,7 +65,8 @@ func (p Rounds) StateParts(second, factored bool) (parts []StatePart, size int) 
 	return parts, size
 }
 
-// ExchangedParts lists the parts of the optimizer's state that lanes exchange in a round, as StateParts does.
+// ExchangedParts is like StateParts, but lists only the optimizer state that lanes actually exchange after a round of
+// local steps.
 func (p Rounds) ExchangedParts(second bool) (parts []StatePart, size int) {
 	if p.Local.Restart && !second {
 		return nil, 0
@@ -65,11 +74,11 @@ func (p Rounds) ExchangedParts(second bool) (parts []StatePart, size int) {
 	return p.StateParts(second, p.Factored())
 }
 
-// Factored reports whether lanes exchange only the factors of second moments.
+// Factored reports whether lanes exchange the optimizer's second moments as row and column factors instead of in full.
 func (p Rounds) Factored() bool { return p.Local.Restart || p.Spec.Quantized() }
 
-// RoundBits returns Bucket.Bits for the sums of a round that are as large as the parameters. They are
-// packed if that saves bytes.
+// RoundBits returns Bucket.Bits for the parameter-sized sums that lanes exchange after a round of local steps. It is
+// nonzero if packing those sums saves traffic.
 func (p Rounds) RoundBits() int {
 	if p.Spec.Quantized() || p.Spec.Exact && p.Local.Restart && p.Updates().SparseSize() > 0 {
 		return p.Spec.SumBits()
@@ -77,7 +86,8 @@ func (p Rounds) RoundBits() int {
 	return 0
 }
 
-// exchangedState counts the numbers of the optimizer's state that lanes exchange in a round.
+// exchangedState returns how many elements of optimizer state the lanes exchange after a round of local steps. roots
+// counts the second moments, and moments counts everything else.
 func (p Rounds) exchangedState() (moments, roots int) {
 	_, moments = p.ExchangedParts(false)
 	_, roots = p.ExchangedParts(true)

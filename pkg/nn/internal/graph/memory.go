@@ -7,27 +7,27 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
 )
 
-// MemoryPlan places the buffers that grow with the batch in one arena: activations, their
-// gradients, and Fitted.Keep and Scratch. Buffers share memory if their lifetimes do not overlap.
-// With N nodes, time is counted as follows:
+// MemoryPlan places all buffers that grow with the batch in one arena: the activations, their gradients, and the Keep
+// and Scratch buffers of layers. Buffers share memory if their lifetimes do not overlap. With N nodes, time is counted
+// as follows:
 //
 //	forward pass of node i   i
 //	loss                     N
 //	backward pass of node i  2N - i
 //
-// An activation lives until its last reader has run. In training, the readers include the backward
-// passes that have saved it: see layer.Saver. The plan changes no bit of any result.
+// An activation lives until its last reader has run. In training, its readers include the backward passes that need it
+// (see layer.Saver). Sharing memory does not change any result.
 type MemoryPlan struct {
 	Plan   *Plan
 	Blocks []*Block
 	Size   int // of the arena, in elements per record
-	budget int // the elements per record that may still be recomputed
-	// products means that int8 layers with LoRA are recomputed too, besides the budget.
+	budget int // how many more elements per record may be recomputed instead of kept
+	// products allows the outputs of int8 layers with LoRA to be recomputed too. They do not count against the budget.
 	products bool
 
-	// Per root value; nil if there is none.
+	// The next three slices are indexed by root value. An entry is nil if the value needs no such block.
 	Values     []*Block
-	Recomputed []*Block // the copy that the backward pass reads
+	Recomputed []*Block // the recomputed copy of the value, which the backward pass reads
 	Gradients  []*Block
 
 	Nodes []NodeBlocks
@@ -36,8 +36,8 @@ type MemoryPlan struct {
 // Block is one buffer of a MemoryPlan. Its size and offset are in elements per record.
 type Block struct {
 	Size, Offset int
-	first, last  int // its lifetime, inclusive
-	holders      int // the number of values whose gradient is in it
+	first, last  int // the first and the last time at which the block is in use
+	holders      int // the number of values whose gradient the block currently stores
 }
 
 // NodeBlocks is the part of a MemoryPlan that belongs to one node.
@@ -45,31 +45,33 @@ type NodeBlocks struct {
 	Keep      []*Block
 	Scratch   [2]*Block // of the forward and the backward pass
 	Saved     layer.Saved
-	Recompute []int // the nodes whose output is recomputed before its backward pass, in order
+	Recompute []int // Recompute lists, in order, the nodes whose output must be recomputed before this node's backward pass.
 
-	How     []writing // per input
-	Sums    []*Block  // per input: the buffer for WriteSum
-	Pending bool      // postponed work may remain after its backward pass
-	ZeroDY  bool      // no reader of its output writes a gradient
+	How     []writing // per input: how its gradient is stored
+	Sums    []*Block  // per input: the temporary buffer for WriteSum
+	Pending bool      // a postponed weight gradient may still be outstanding after this node's backward pass
+	ZeroDY  bool      // no reader of the output writes its gradient, so that gradient must be zeroed
 }
 
-// blockAlignment is a cache line, in elements.
+// blockAlignment is the size of a cache line, in float32 elements.
 const blockAlignment = 16
 
-// Recomputing an activation saves its memory, and costs a pass over it.
+// The backward pass can recompute an activation instead of keeping it. That saves its memory, but costs time. These
+// constants control the trade-off.
 const (
-	// recomputeAbove is the size of the arena, in elements per record, up to which nothing is recomputed.
+	// recomputeAbove is the size of the live activations, in elements per record, above which some are recomputed.
 	recomputeAbove = 1 << 20
-	// macsPerRecomputed is the number of multiply-adds that a network must have for each element
-	// that it recomputes. It limits the cost to a few percent of a step.
+	// macsPerRecomputed is the number of multiply-adds that a network must have for each element that it recomputes. It
+	// limits the cost of recomputing to a few percent of a step.
 	macsPerRecomputed = 256
-	// recomputeProductsAbove is the size from which activations would undo what int8 saves. Recomputing
-	// the products of a transformer leaves a fifth of them, and adds a third to the operations.
+	// recomputeProductsAbove is the size of the live activations, in elements per record, above which they would cancel
+	// the memory that int8 saves. Matrix products are then recomputed too. For a transformer, that shrinks the
+	// activations to a fifth, and adds a third to the operations.
 	recomputeProductsAbove = 1 << 28
 )
 
-// PlanMemory returns the plan for training or for inference. If chunk is not 0, sequences of
-// variable length have at most that many positions.
+// PlanMemory lays out the activations for training or for inference. If chunk is not 0, sequences of variable length
+// get memory for only that many positions.
 func (p *Plan) PlanMemory(train bool, chunk int) *MemoryPlan {
 	m := p.FindLifetimes(train, 0, chunk)
 	if train && m.liveAt(m.lossTime()) > recomputeAbove {
@@ -86,13 +88,13 @@ func (p *Plan) PlanMemory(train bool, chunk int) *MemoryPlan {
 	return m
 }
 
-// FindLifetimes returns a plan whose blocks are not placed yet. It recomputes at most budget
-// elements per record, those of the last layers first.
+// FindLifetimes returns a MemoryPlan whose blocks have lifetimes, but no offsets yet. The plan recomputes at most
+// budget elements per record, preferring those of the last layers.
 func (p *Plan) FindLifetimes(train bool, budget, chunk int) *MemoryPlan {
 	return (&MemoryPlan{Plan: p, budget: budget}).findLifetimes(train, chunk)
 }
 
-// FindShortestLifetimes is FindLifetimes for training that also recomputes int8 layers with LoRA.
+// FindShortestLifetimes is like FindLifetimes for training, but also recomputes the outputs of int8 layers with LoRA.
 func (p *Plan) FindShortestLifetimes(budget int) *MemoryPlan {
 	return (&MemoryPlan{Plan: p, budget: budget, products: true}).findLifetimes(true, 0)
 }
@@ -115,11 +117,14 @@ func (m *MemoryPlan) findLifetimes(train bool, chunk int) *MemoryPlan {
 		for i := range p.Nets {
 			m.addBackward(&p.Nets[i])
 		}
-		for _, v := range p.Edges { // the feature cache runs all fixed layers first, or none
+		// The feature cache fills in all cached values at once, out of the usual order of the layers, so they cannot
+		// share memory.
+		for _, v := range p.Edges {
 			m.Values[v].Pin()
 		}
 	}
 	m.pinCustom()
+	// A recipe with several passes may run them in any order, so a buffer that outlives one pass cannot be shared.
 	for _, b := range m.Blocks {
 		if !p.Recipe.SinglePass && b.livesAt(m.lossTime()) {
 			b.Pin()
@@ -128,8 +133,8 @@ func (m *MemoryPlan) findLifetimes(train bool, chunk int) *MemoryPlan {
 	return m
 }
 
-// pinCustom gives the inputs, output and Keep buffers of custom layers memory of their own. Such a
-// layer may rely on zeros where it never writes, or hold a slice from Forward until Backward.
+// pinCustom gives the inputs, the output and the Keep buffers of custom layers memory that nothing else shares. A
+// custom layer may rely on zeros in elements that it never writes, or hold on to a slice from Forward until Backward.
 func (m *MemoryPlan) pinCustom() {
 	for i, n := range m.Plan.Nodes {
 		if n.Alias || !n.custom {
@@ -148,10 +153,10 @@ func (m *MemoryPlan) pinCustom() {
 func (m *MemoryPlan) lossTime() int          { return len(m.Nodes) }
 func (m *MemoryPlan) backwardTime(i int) int { return 2*len(m.Nodes) - i }
 
-// value returns the block of a value, or nil for the input of a network.
+// value returns the block that stores value v. It returns nil for the input of a network, which lies outside the arena.
 func (m *MemoryPlan) value(v int) *Block { return m.Values[m.Plan.Values[v].Root] }
 
-// add returns a new block that is first used at a time, or nil if its size is 0.
+// add creates a block of the given size that is first used at the given time. It returns nil if size is 0.
 func (m *MemoryPlan) add(size, time int) *Block {
 	if size == 0 {
 		return nil
@@ -161,14 +166,14 @@ func (m *MemoryPlan) add(size, time int) *Block {
 	return b
 }
 
-// use extends the lifetime of a block, which may be nil.
+// use extends the lifetime of the block to include the given time. It does nothing if b is nil.
 func (b *Block) use(time int) {
 	if b != nil {
 		b.last = max(b.last, time)
 	}
 }
 
-// Pin gives a block, which may be nil, memory of its own.
+// Pin makes the block live forever, so that no other block shares its memory. It does nothing if b is nil.
 func (b *Block) Pin() {
 	if b != nil {
 		b.first, b.last = 0, math.MaxInt
@@ -187,7 +192,7 @@ func (m *MemoryPlan) liveAt(time int) (size int) {
 	return size
 }
 
-// addForward adds the forward pass of node i.
+// addForward records which buffers the forward pass of node i reads, and creates blocks for those that it writes.
 func (m *MemoryPlan) addForward(i int, train bool, chunk int) {
 	n, blocks := &m.Plan.Nodes[i], &m.Nodes[i]
 	if n.Alias {
@@ -213,7 +218,7 @@ func (m *MemoryPlan) addForward(i int, train bool, chunk int) {
 	}
 }
 
-// addBackward adds the backward pass of a network.
+// addBackward records which buffers the backward pass of a network reads, and creates blocks for its gradients.
 func (m *MemoryPlan) addBackward(net *Network) {
 	p := m.Plan
 	m.addLossGradients(net)
@@ -225,7 +230,8 @@ func (m *MemoryPlan) addBackward(net *Network) {
 		until := m.backwardTime(m.addGradients(i))
 		_, scratch := layer.ScratchSizes(&n.Fitted, n.Factor > 0)
 		blocks.Saved, blocks.Scratch[1] = n.saved(), m.add(n.Each*scratch, m.backwardTime(i))
-		if m.save(i, blocks.Saved, i, until); p.IsChunked(n) { // also if it is frozen
+		// A chunked head runs its forward pass during the backward pass, so it needs its input even if it is frozen.
+		if m.save(i, blocks.Saved, i, until); p.IsChunked(n) {
 			blocks.Saved = layer.SavesX
 			m.restore(n.In[0], i, until)
 		}
@@ -238,8 +244,8 @@ func (m *MemoryPlan) addBackward(net *Network) {
 	}
 }
 
-// save makes some inputs and the Keep buffers of node i available from the backward pass of
-// a reader on, until a time.
+// save makes the selected inputs and the Keep buffers of node i available to the backward pass. They are needed from
+// the backward pass of node reader up to the time until.
 func (m *MemoryPlan) save(i int, inputs layer.Saved, reader, until int) {
 	n := &m.Plan.Nodes[i]
 	for j, v := range n.In {
@@ -252,9 +258,11 @@ func (m *MemoryPlan) save(i int, inputs layer.Saved, reader, until int) {
 	}
 }
 
-// restore makes value v available from the backward pass of a reader on, until a time. It either
-// keeps the value, or has it recomputed. That may in turn recompute a chain of residual sums: they then
-// take memory only from the backward pass of the last one on.
+// restore makes value v available from the backward pass of node reader up to the time until. It either extends the
+// lifetime of the value, or schedules the value to be recomputed.
+//
+// Recomputing a value may in turn recompute its inputs, such as a whole chain of residual sums. The chain then takes
+// memory only from the backward pass of its last sum on.
 func (m *MemoryPlan) restore(v, reader, until int) {
 	p := m.Plan
 	root := p.Values[v].Root
@@ -267,7 +275,8 @@ func (m *MemoryPlan) restore(v, reader, until int) {
 	cmp.Or(m.Recomputed[root], m.Values[root]).use(until)
 }
 
-// recomputes decides whether the output of a node is recomputed, and charges its size to the budget.
+// recomputes decides whether the output of node n is recomputed instead of kept. If so, it deducts size from the
+// budget, except for LoRA layers.
 func (m *MemoryPlan) recomputes(n *Node, size int) bool {
 	if _, ok := n.Layer.(layer.LoRA); ok {
 		return m.products && m.Plan.Params[n.ParamIndices[0]].Int8

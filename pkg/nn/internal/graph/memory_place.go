@@ -31,20 +31,23 @@ func (m *MemoryPlan) Place() {
 	}
 }
 
-// occupancy is a segment tree over time. A block is compared with a logarithmic number of its
-// periods, instead of with all other blocks.
+// occupancy is a segment tree over time that records which addresses are in use. With it, a block is checked against a
+// logarithmic number of time periods instead of against all other blocks.
 type occupancy struct {
 	periods []period // in preorder
-	// visit lists the memory that a block must avoid, and the sets that it joins.
+	// These are the results of visit: the address sets that the block must avoid, and the sets to which its own
+	// addresses must be added.
 	conflicts []extents
 	updates   []*extents
 }
 
-// period holds the memory of the blocks that cover it but not its parent, and that of these and of
-// all that cover a part of it.
+// period is a node of the segment tree, and stands for an interval of time. whole holds the addresses of the blocks
+// that live throughout this interval, but not throughout its parent's. some also includes the addresses of the blocks
+// that are stored further down, which live for only a part of the interval.
 type period struct{ whole, some extents }
 
-// visit follows a block through period i, which lasts from first to last, inclusive.
+// visit descends into period i, which spans the times first to last inclusive, and collects the conflicts and updates
+// for block b.
 func (t *occupancy) visit(b *Block, i, first, last int) {
 	switch p, middle := &t.periods[i], (first+last)/2; {
 	case b.last < first || last < b.first:
@@ -57,12 +60,12 @@ func (t *occupancy) visit(b *Block, i, first, last int) {
 	}
 }
 
-// extents is a set of addresses: ascending ranges that do not touch each other.
+// extents is a set of addresses, stored as sorted ranges that neither overlap nor touch.
 type extents []extent
 
 type extent struct{ from, to int }
 
-// skip returns the lowest offset from a given one on at which size addresses are free.
+// skip returns the lowest offset, not below the given one, at which size consecutive addresses are free.
 func (e extents) skip(offset, size int) int {
 	for i := sort.Search(len(e), func(i int) bool { return e[i].to > offset }); i < len(e) && e[i].from < offset+size; i++ {
 		offset = e[i].to

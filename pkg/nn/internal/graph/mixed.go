@@ -8,22 +8,25 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// A mixed product quantizes both operands, which pays only if each element is then used often enough.
+// A mixed-precision product quantizes both of its operands. That pays off only if each quantized element is used often
+// enough, so a layer must reach these sizes.
 const (
-	minMixedWidth = 128 // inputs and outputs of a layer
-	minMixedRows  = 128 // in a step of the whole job, with sequences at their greatest length
-	// Rows per lane. With fewer, rescaling the weight gradient of each lane costs more than int8 saves.
+	minMixedWidth = 128 // the number of inputs and of outputs of the layer
+	minMixedRows  = 128 // the rows in a step over all lanes, with sequences at their maximum length
+	// minMixedLane is the number of rows that each lane needs for an int8 weight gradient. With fewer rows, rescaling
+	// the gradient of each lane costs more than int8 saves.
 	minMixedLane = 32
 )
 
-// Precision says which weights of a plan are multiplied in int8 or in mixed precision, and which are packed.
+// Precision reports which weights of a plan are multiplied in int8 or in mixed precision, and which are packed for
+// faster products.
 type Precision struct{ *Plan }
 
-// Precision returns the forms of the weights of the plan.
+// Precision returns the description of how the plan's weights are stored and multiplied.
 func (p *Plan) Precision() Precision { return Precision{p} }
 
-// markMixed chooses the nodes that train in mixed precision. That depends on the job alone, not on
-// the lanes of a worker.
+// markMixed chooses the nodes that train in mixed precision. The choice depends only on the job, and not on how much of
+// the batch a worker has, so all workers compute the same results.
 func (p compiler) markMixed() {
 	if !p.Spec.Mixed {
 		return
@@ -42,11 +45,13 @@ func (p compiler) markMixed() {
 	}
 }
 
-// MixesInt8 reports whether training multiplies the int8 matrices of node n by GemmInt8Mixed. Layers that the
-// gradient does not reach compute as in evaluation, so that both can share cached features.
+// MixesInt8 reports whether training uses the faster kernel GemmInt8Mixed for the frozen int8 weights of node n. Layers
+// that the gradient does not reach use the same kernel as in evaluation, so that training and evaluation can share
+// their cached outputs.
 func (p Precision) MixesInt8(n *Node) bool { return p.Spec.Mixed && p.Backward(n.Number) }
 
-// suitsMixed reports whether parameter j is a trained matrix that node n multiplies by enough rows.
+// suitsMixed reports whether node n should multiply by parameter j in mixed precision. The parameter must be a trained
+// matrix of suitable width, and a step must multiply enough rows by it.
 func (p Precision) suitsMixed(n *Node, j int) bool {
 	prm := &p.Params[j]
 	if prm.Factor == 0 || p.stepRows(n, j) < minMixedRows {
@@ -56,7 +61,8 @@ func (p Precision) suitsMixed(n *Node, j int) bool {
 	return min(out, in) >= minMixedWidth && max(out, in) <= tensor.MaxMixedDepth
 }
 
-// stepRows returns the rows by which node n multiplies parameter j in a step, or 0 if mixed precision does not apply to it.
+// stepRows returns the number of rows that node n multiplies by parameter j in a step, over all lanes. It returns 0 if
+// the layer does not support mixed precision for that parameter.
 func (p Precision) stepRows(n *Node, j int) float64 {
 	records := cmp.Or(p.Spec.GlobalBatch, 64*p.Spec.Lanes)
 	rows := float64(n.Each) * float64(layer.MixedRows(n.Params[slices.Index(n.ParamIndices, j)]))
@@ -66,7 +72,8 @@ func (p Precision) stepRows(n *Node, j int) float64 {
 	return float64(records) * rows
 }
 
-// unmarkHead keeps the last layers with parameters before value v in float32: nothing averages their error out.
+// unmarkHead keeps the output layers in float32, because no later layer averages out their rounding errors. The output
+// layers are the last layers with parameters before value v.
 func (p compiler) unmarkHead(v int, seen []bool) {
 	i := p.Values[v].Node
 	if i < 0 || seen[i] {
@@ -80,7 +87,7 @@ func (p compiler) unmarkHead(v int, seen []bool) {
 	}
 }
 
-// mixedWeights returns the number of elements that node n multiplies by in mixed precision.
+// mixedWeights returns the number of weights that node n multiplies by in mixed precision.
 func (p Precision) mixedWeights(n *Node) (size int) {
 	for _, j := range n.ParamIndices {
 		if n.Mixed && p.Params[j].Node == n.Number && p.suitsMixed(n, j) {
@@ -90,7 +97,7 @@ func (p Precision) mixedWeights(n *Node) (size int) {
 	return size
 }
 
-// MixedWeights is that of nn.Plan.
+// MixedWeights returns the number of weights of the whole plan that train in mixed precision.
 func (p Precision) MixedWeights() (size int) {
 	for i := range p.Nodes {
 		size += p.mixedWeights(&p.Nodes[i])

@@ -9,12 +9,12 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/optim"
 )
 
-// minMatrixSide is the smallest number of rows and of columns with which a matrix is orthogonalized. The filters of a
-// depthwise convolution, for example, are matrices of one row.
+// minMatrixSide is the smallest number of rows and of columns that a matrix must have for Muon to orthogonalize it.
+// This excludes, for example, the filters of a depthwise convolution, which are matrices with a single row.
 const minMatrixSide = 8
 
-// markMatrices chooses the parameters that Muon orthogonalizes: the matrices of hidden layers. A parameter that is
-// tied to an embedding, an input layer or a head is not among them.
+// markMatrices chooses the parameters whose updates Muon orthogonalizes, which are the matrices of the hidden layers. A
+// parameter that is shared with an embedding, an input layer or an output layer is excluded.
 func (p trainingFitter) markMatrices() {
 	hidden := p.hiddenNodes()
 	for i, n := range p.Nodes {
@@ -35,7 +35,8 @@ func (p trainingFitter) markMatrices() {
 	}
 }
 
-// hiddenNodes reports for each node whether there are layers with weights both before and behind it.
+// hiddenNodes reports for each node whether it is a hidden layer, which has layers with weight matrices both before and
+// after it.
 func (p trainingFitter) hiddenNodes() []bool {
 	weighted := func(n *Node) bool {
 		return slices.ContainsFunc(n.Params, func(prm layer.Param) bool { return len(prm.Shape) > 1 })
@@ -59,32 +60,35 @@ func (p trainingFitter) hiddenNodes() []bool {
 	return behind
 }
 
-// Matrix returns the shape of each of the matrices of a parameter that Muon orthogonalizes.
+// Matrix returns the shape in which Muon orthogonalizes the parameter. If the parameter is a stack of several matrices,
+// this is the shape of each.
 func (p *Param) Matrix() optim.Matrix {
 	return optim.Matrix{Rows: p.Shape[0] / p.Matrices, Columns: p.Columns()}
 }
 
-// Directions describes the orthogonalized updates of Muon. Each is rounded to a few bits and packed, piece by piece,
-// so that one rank can compute it for all.
+// Directions describes the sizes and costs of Muon's orthogonalized updates. The update of one parameter is called its
+// direction. A direction is quantized to a few bits and packed in pieces, so that one rank can compute it and send it
+// to all others.
 type Directions struct{ *Plan }
 
-// Directions returns the orthogonalized updates of the plan.
+// Directions returns the description of the plan's Muon updates.
 func (p *Plan) Directions() Directions { return Directions{p} }
 
-// Of lists the parameters of network n that have a direction, those with the most work first.
+// Of lists the parameters of network n that Muon orthogonalizes, sorted by decreasing work.
 func (p Directions) Of(n int) []int {
 	params := slices.DeleteFunc(slices.Clone(p.Order), func(j int) bool { return p.Params[j].Matrices == 0 || p.Network(j) != &p.Nets[n] })
 	slices.SortStableFunc(params, func(i, j int) int { return cmp.Compare(p.Work(j), p.Work(i)) })
 	return params
 }
 
-// Work returns the multiply-adds for the direction of parameter j.
+// Work returns the number of multiply-adds needed to orthogonalize the update of parameter j.
 func (p Directions) Work(j int) float64 {
 	return float64(float64(p.Params[j].Matrices) * p.Params[j].Matrix().MultiplyAdds())
 }
 
-// Bits returns the width of a direction. With 8 bits the relative RMS error is about 1 %, less than that of iterations
-// in bfloat16. Jobs that send their gradients in 8 bits or fewer have slow links, and get 4.
+// Bits returns the number of bits to which each element of a Muon update is quantized. With 8 bits the relative RMS
+// error is about 1 %, which is less than the error of running the iterations in bfloat16. A job that sends its
+// gradients in 8 bits or fewer has a slow network, and so gets 4 bits.
 func (p Directions) Bits() int {
 	if p.FixedPoint().StepBits() <= 8 {
 		return 4
@@ -92,35 +96,38 @@ func (p Directions) Bits() int {
 	return 8
 }
 
-// PieceWords returns the room for a packed piece of the direction of parameter j: see Updates.PieceSize.
+// PieceWords returns the number of int32s reserved for one packed piece of the Muon update of parameter j.
+// Updates.PieceSize gives the number of elements in a piece.
 func (p Directions) PieceWords(j int) int {
 	blocks := (p.Updates().PieceSize(j) + bitpack.Block - 1) / bitpack.Block
 	return (blocks*(2+p.Bits()*bitpack.Block/8) + 3) / 4
 }
 
-// Words returns the room for all pieces.
+// Words returns the number of int32s reserved for the whole packed Muon update of parameter j.
 func (p Directions) Words(j int) int {
 	size := p.Updates().PieceSize(j)
 	return (p.Params[j].Size() + size - 1) / size * p.PieceWords(j)
 }
 
-// packingRoom is the number of words that bitpack.Append may need beyond a piece.
+// packingRoom is the number of extra int32s that bitpack.Append may need beyond the end of a packed piece.
 const packingRoom = 128
 
-// ScratchSize returns the number of floats in which the direction of parameter j is computed: the direction, and
-// the room for the iterations or for packing a piece.
+// ScratchSize returns the number of floats needed to compute the Muon update of parameter j. They hold the update
+// itself, followed by working memory for the Newton-Schulz iterations or for packing.
 func (p Directions) ScratchSize(j int) int {
 	prm := &p.Params[j]
 	return prm.Size() + max(prm.Matrix().ScratchSize(), p.PackSize(j))
 }
 
-// PackSize returns the number of floats in which a piece of parameter j is packed.
+// PackSize returns the number of floats of scratch memory needed to pack one piece of the Muon update of parameter j.
 func (p Directions) PackSize(j int) int {
 	return p.Updates().PieceSize(j) + p.PieceWords(j) + packingRoom
 }
 
-// maxThreadScratch is the largest ScratchSize of a direction that a thread computes by itself: 8 MiB.
+// maxThreadScratch is the largest scratch memory, in floats, that a single thread may use to orthogonalize a matrix. It
+// amounts to 8 MiB.
 const maxThreadScratch = 2 << 20
 
-// Large reports whether all threads compute the direction of parameter j together, so that they share its scratch.
+// Large reports whether parameter j is too large for each thread to have its own scratch memory for Muon. All threads
+// then orthogonalize it together.
 func (p Directions) Large(j int) bool { return p.ScratchSize(j) > maxThreadScratch }

@@ -2,24 +2,26 @@ package graph
 
 import "github.com/lockstep-ml/lockstep/pkg/nn/internal/optim"
 
-// Network is a run of nodes that are computed together: the model of the job, or
-// another network of its recipe. Its parameters are adjacent in the flat buffers.
+// Network is a range of nodes that are computed together. It is either the job's model, or an additional network of its
+// recipe, such as a GAN's discriminator. Its trained parameters are contiguous in the flat parameter array.
 type Network struct {
 	NetworkSpec
-	InputValue int         // the first value that it reads
-	From, To   int         // its nodes
-	Output     int         // the value that it returns: its first output
-	Logits     int         // the value that the loss of that output reads
-	Begin, End int         // range of its trained parameters in the flat buffers
-	Rule       optim.Rule  // of the parameters without Matrices; its slots begin with those of Muon
-	Muon       *optim.Muon // may be nil
-	Training   training
+	InputValue int // the index of its first input in Plan.Values
+	From, To   int // its nodes are Plan.Nodes[From:To]
+	Output     int // the index of its first output in Plan.Values
+	Logits     int // the index of the value that the loss of the first output reads
+	Begin, End int // the range of its trained parameters in the flat parameter array
+	// Rule updates the parameters that Muon does not orthogonalize. If the network uses Muon, the state arrays of Rule
+	// begin with those that Muon needs.
+	Rule     optim.Rule
+	Muon     *optim.Muon // nil unless the optimizer is muon
+	Training training
 }
 
-// Runs returns how often the network is applied in a step.
+// Runs returns the largest number of forward passes that the network makes in a step.
 func (n *Network) Runs() int { return max(n.Passes, 1) }
 
-// Prefix returns what the names of its tensors begin with.
+// Prefix returns the prefix of the names of the network's tensors. It is empty for the model.
 func (n *Network) Prefix() string {
 	if n.Name == "" {
 		return ""
@@ -44,7 +46,7 @@ func (p *Plan) Rule(j int) optim.Rule {
 	return p.Network(j).Rule
 }
 
-// Rate returns the learning rate of parameter j for a factor of the schedule.
+// Rate returns the learning rate of parameter j, given the current factor of the schedule.
 func (p *Plan) Rate(j int, factor float64) float64 {
 	net, prm := p.Network(j), &p.Params[j]
 	if net.Muon != nil && prm.Matrices == 0 {

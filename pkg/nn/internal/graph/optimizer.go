@@ -5,7 +5,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// optimizerKind describes an optimizer in job files, and makes its rule.
+// optimizerKind describes the fields of an optimizer in job files, and creates its update rule from their values.
 type optimizerKind struct {
 	schema.Entry
 	fit func(a schema.Args) optim.Rule
@@ -21,7 +21,8 @@ type training struct {
 	lazy                bool
 }
 
-// optimizerEntry returns an entry with the fields that all optimizers have.
+// optimizerEntry returns the catalogue entry of an optimizer. It adds the fields that all optimizers have, such as lr,
+// to the given ones.
 func optimizerEntry(name, summary string, lr float64, fields ...schema.Field) schema.Entry {
 	all := []schema.Field{schema.Number("lr", lr, "learning rate").AtLeast(0).Nameless()}
 	all = append(all, fields...)
@@ -34,7 +35,7 @@ func optimizerEntry(name, summary string, lr float64, fields ...schema.Field) sc
 	return schema.Entry{Name: name, Class: schema.ClassOptimizer, Summary: summary, Fields: all}
 }
 
-// lazyField is a field of the optimizers that update each element by itself.
+// lazyField returns the field "lazy", which is offered by the optimizers that update each element independently.
 func lazyField() schema.Field {
 	return schema.Boolean("lazy", false, "updates only the rows of embeddings that the batch looks up, as PyTorch's SparseAdam does; "+
 		"other rows keep their weights and their state, and get no weight decay or l1")
@@ -159,7 +160,7 @@ func adadeltaKind() optimizerKind {
 	}
 }
 
-// Optimizers lists the optimizers.
+// Optimizers lists the optimizers that a job can use.
 func Optimizers() []optimizerKind {
 	return []optimizerKind{sgdKind(), adamKind(), adamWKind(), muonKind(), lambKind(), lionKind(), rmspropKind(), adagradKind(), adadeltaKind()}
 }

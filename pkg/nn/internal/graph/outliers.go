@@ -9,24 +9,29 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// In a pretrained transformer, a few input channels of a layer hold most of the norm of a row, and so set the rounding
-// error of all others. Quantized products therefore compute the largest channels of each wide matrix in float32.
-// The constants are part of the numerics, and of the format of model files.
+// In a pretrained transformer, a few input channels of a layer are much larger than the others. If they were quantized
+// together, these outliers would determine the rounding error of all channels. Quantized products therefore compute the
+// largest input channels of each wide matrix in float32.
+//
+// Changing these constants would change the results of training, and the format of model files.
 const (
-	// OutlierTensor is the name of the tensor (wide matrices, outlierChannels) that lists the channels.
+	// OutlierTensor is the name of the tensor that lists the outlier channels. It has one row for each wide matrix, and
+	// outlierChannels columns.
 	OutlierTensor   = "lockstep.outlier_channels"
 	outlierChannels = 16
-	// With fewer inputs, the float32 part would cost too much of what int8 saves.
+	// minOutlierInputs is the smallest number of inputs for which a matrix gets outlier channels. With fewer, the
+	// float32 part would cost too much of the time that int8 saves.
 	minOutlierInputs = 256
 )
 
-// wide reports whether the parameter has a row in the OutlierTensor. That does not depend on the precision
-// or on what is frozen, so the tensor fits every plan of the same layers.
+// wide reports whether the parameter is a matrix that is large enough to have outlier channels, and so has a row in the
+// OutlierTensor. The answer does not depend on the precision or on which parameters are frozen, so the tensor fits
+// every plan with the same layers.
 func (p *Param) wide() bool {
 	return p.multiplied && p.bf16 && p.Shape[0] >= tensor.Int8Block && p.Shape[1] >= minOutlierInputs
 }
 
-// wideMatrices returns the indices of the wide parameters.
+// wideMatrices returns the indices of the parameters that are large enough to have outlier channels.
 func (p Precision) wideMatrices() (all []int) {
 	for j := range p.Params {
 		if p.Params[j].wide() {
@@ -46,13 +51,15 @@ func (p Precision) HasOutliers() bool {
 	})
 }
 
-// Channels lists the outlier channels of each of Plan.Params. It is nil for a model without any.
+// Channels lists, for each parameter of a plan, the input channels that int8 products compute in float32. It is nil for
+// a model without such outlier channels.
 type Channels [][]int
 
-// InputSquares sums the squares of each input channel, for the wide ones of Plan.Params.
+// InputSquares accumulates the sum of squares of each input channel of a matrix, in order to find the outlier channels.
+// It is indexed by parameter, and is nil for parameters that are too small to have any.
 type InputSquares [][]float64
 
-// NewInputSquares returns sums of zero.
+// NewInputSquares returns zeroed sums for the matrices of p that can have outlier channels.
 func NewInputSquares(p *Plan) InputSquares {
 	s := make(InputSquares, len(p.Params))
 	for _, j := range p.Precision().wideMatrices() {
@@ -61,7 +68,7 @@ func NewInputSquares(p *Plan) InputSquares {
 	return s
 }
 
-// Add adds rows that are multiplied by parameter j.
+// Add accumulates the squares of some input rows that a layer multiplies by parameter j.
 func (s InputSquares) Add(j int, rows []float32) {
 	if s[j] == nil {
 		return
@@ -73,7 +80,8 @@ func (s InputSquares) Add(j int, rows []float32) {
 	}
 }
 
-// Largest returns the channels with the greatest sums. The first one wins a tie, and NaN counts least.
+// Largest returns, for each matrix, the input channels with the largest sums of squares. The lower channel wins a tie,
+// and NaN counts as the smallest value.
 func (s InputSquares) Largest() Channels {
 	chosen := make(Channels, len(s))
 	for j, sums := range s {
@@ -93,7 +101,8 @@ func (s InputSquares) Largest() Channels {
 
 func isOutlierTensor(t Tensor) bool { return t.Name == OutlierTensor }
 
-// ReadChannels returns the channels in the OutlierTensor, if that is among the tensors.
+// ReadChannels decodes and validates the outlier channels in the OutlierTensor. It returns nil if tensors does not
+// include that tensor.
 func (p Precision) ReadChannels(tensors []Tensor) (Channels, error) {
 	at := slices.IndexFunc(tensors, isOutlierTensor)
 	if at < 0 {
@@ -123,7 +132,8 @@ func (p Precision) ReadChannels(tensors []Tensor) (Channels, error) {
 	return channels, nil
 }
 
-// SetChannels sets the outlier channels of the store and its variants. If it reports a change, Quantize must follow.
+// SetChannels sets the outlier channels of the store, and of the stores that Variant has derived from it. If it reports
+// a change, the caller must call Quantize.
 func (s *Store) SetChannels(channels Channels) (changed bool) {
 	for j, own := range channels {
 		if !slices.Equal(own, s.Outliers[j].Channels) {
@@ -134,8 +144,8 @@ func (s *Store) SetChannels(channels Channels) (changed bool) {
 	return changed
 }
 
-// OutlierTensors returns a copy of the channels as the OutlierTensor, or nothing if the store has none. Its numbers
-// are float32, like the other tensors of a model file.
+// OutlierTensors returns a slice that holds the OutlierTensor, or nil if the store has no outlier channels. The tensor
+// is a copy. It stores the channel numbers as float32, like the other tensors of a model file.
 func (s *Store) OutlierTensors() []Tensor {
 	var all []float32
 	for _, o := range s.Outliers {
@@ -149,8 +159,9 @@ func (s *Store) OutlierTensors() []Tensor {
 	return []Tensor{{Name: OutlierTensor, Shape: []int{len(all) / outlierChannels, outlierChannels}, F32: all}}
 }
 
-// MatchOutliers returns the tensors of a model with an OutlierTensor exactly if the store has one, so that
-// weights can move between editions and precisions.
+// MatchOutliers adapts the tensors of a model file to this store, so that weights can be loaded across numerics
+// versions and precisions. It drops the OutlierTensor if the store has no outlier channels. If the store has some and
+// the tensor is missing, it adds the store's own.
 func (s *Store) MatchOutliers(tensors []Tensor) []Tensor {
 	own := s.OutlierTensors()
 	switch {

@@ -9,29 +9,32 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// Head is an output of the last network with its loss.
+// Head is an output of the last network, together with its target and its loss.
 type Head struct {
 	schema.Output
-	Layer     string // the layer that From names, or that computes the output of that block
-	Value     int    // the value that is predicted
-	Logits    int    // the value that the loss reads: the output, or the input of its activation
-	Column    int    // of Plan.Targets
+	Layer     string // the name of the layer that computes the output; From may name its block instead
+	Value     int    // the index of the output in Plan.Values
+	Logits    int    // the index of the value that the loss reads: the output, or the input of its activation
+	Column    int    // the index of the target in Plan.Targets
 	Truth     record.Target
 	Objective objective.Loss
 	Factor    float64
-	Whole     bool // metrics read the output behind an activation that is part of the loss
-	// Ensemble computes the logits if its members have their own losses; otherwise it is nil.
+	// Whole means that the final activation must be computed even though the loss skips it, because metrics read its
+	// output.
+	Whole bool
+	// Ensemble is the node that computes the logits, if it is an ensemble whose members have their own losses.
+	// Otherwise it is nil.
 	Ensemble *Node
 }
 
-// planMetric is a metric of an output.
+// planMetric is a metric, together with the index of the output that it measures.
 type planMetric struct {
 	metric.Metric
 	head int
 }
 
-// MultiOutput reports whether the job lists its outputs. Each loss is then divided by its number
-// of terms before the backward pass; a single loss is divided afterwards.
+// MultiOutput reports whether the job lists its outputs, each with its own loss. Each loss is then divided by its
+// number of terms before the backward pass. With a single loss, the gradient is divided after the all-reduce instead.
 func (p *Plan) MultiOutput() bool { return len(p.Spec.Outputs) > 0 }
 
 // SumsLoss reports whether training minimizes the sum of the loss over a batch, and not its mean.
@@ -40,34 +43,36 @@ func (p *Plan) SumsLoss() bool {
 	return ok && l.Sum
 }
 
-// HasRawLoss reports whether the only loss is one of whole records.
+// HasRawLoss reports whether the job's only loss is a custom function of a whole record (objective.Raw).
 func (p *Plan) HasRawLoss() bool {
 	_, ok := p.Heads[0].Objective.(objective.Raw)
 	return ok && p.Losses() == 1
 }
 
-// Gathers reports whether the loss reads the whole global batch.
+// Gathers reports whether the ranks must gather data from the whole global batch to compute the loss, as for the
+// contrastive loss.
 func (p *Plan) Gathers() bool {
 	_, ok := p.Heads[0].Objective.(objective.Gatherer)
 	return ok
 }
 
-// HasBatchLoss reports whether the loss is a composed function of the whole batch. That may be undefined for a few
-// records, so nothing is estimated from a probe.
+// HasBatchLoss reports whether the loss is a custom function of the whole batch. Such a loss may be undefined for a
+// small number of records, so the trainer cannot estimate anything from a trial run on a few.
 func (p *Plan) HasBatchLoss() bool {
 	_, ok := p.Heads[0].Objective.(objective.OfBatch)
 	return ok
 }
 
-// Losses returns the number of losses that are accumulated apart.
+// Losses returns the number of losses that are accumulated separately: one for each network or for each output.
 func (p *Plan) Losses() int { return max(len(p.Nets), len(p.Heads)) }
 
-// LengthsOf returns the feature whose offsets target i has, or -1 if it has a fixed size.
+// LengthsOf returns the index of the variable-length input whose length target i shares, or -1 if the target has a
+// fixed size.
 func (p *Plan) LengthsOf(i int) int {
 	return slices.IndexFunc(p.Features, func(f record.Feature) bool { return f.Variable && f.Name == p.Targets[i].Along })
 }
 
-// OutputValue returns the value of output i of the model.
+// OutputValue returns the index in Plan.Values of the model's output i.
 func (p *Plan) OutputValue(i int) int {
 	if i == 0 {
 		return p.Nets[0].Output
@@ -75,7 +80,8 @@ func (p *Plan) OutputValue(i int) int {
 	return p.Heads[i].Value
 }
 
-// Terms returns the number of terms in the loss of a row.
+// Terms returns how many terms one row of output h contributes to its loss. The mean loss is the sum divided by the
+// total number of terms.
 func (p *Plan) Terms(h *Head) float64 {
 	if p.Recipe.PerRecord {
 		return 1

@@ -2,16 +2,19 @@ package graph
 
 import "github.com/lockstep-ml/lockstep/pkg/tensor"
 
-// Weights that never change are packed once for the forward product, instead of in every product. No bit
-// changes. The packed form is a second copy, so the first weights get it, up to these numbers of elements.
-// Inference gains more, because it often multiplies few rows.
+// A matrix product first packs its weights into a layout that suits the kernel. Weights that never change can be packed
+// once instead of in every product, with the same result.
+//
+// The packed form is a second copy, so these constants limit its total number of elements. The first weights of the
+// model are packed until the limit is reached. Inference has a higher limit, because it often multiplies only a few
+// rows and so gains more.
 const (
 	maxPackedFrozen    = 1 << 26
 	maxPackedInference = 1 << 27
 )
 
-// packed returns the parameters that are packed, of those that qualify. Narrow matrices have kernels
-// of their own.
+// packed chooses the parameters to pack in advance from those for which qualifies returns true, up to a total of limit
+// elements. It skips narrow matrices, which have their own kernels.
 func (p Precision) packed(limit int, qualifies func(j int) bool) (chosen []int) {
 	for j, prm := range p.Params {
 		if prm.multiplied && !prm.Int8 && min(prm.Shape[0], prm.Shape[1]) >= 64 && prm.Size() <= limit && qualifies(j) {
@@ -21,15 +24,18 @@ func (p Precision) packed(limit int, qualifies func(j int) bool) (chosen []int) 
 	return chosen
 }
 
-// packedFrozen returns the parameters that a trainer packs: shared ones in float32.
+// packedFrozen returns the parameters that a trainer packs in advance: the frozen float32 matrices that came from
+// Plan.StartFrom.
 func (p Precision) packedFrozen() []int {
 	return p.packed(maxPackedFrozen, func(j int) bool { return p.Params[j].Shared && p.Start[p.Params[j].FullName].BF16 == nil })
 }
 
-// PackFrozen packs weights that training does not change. It must follow every change of their values.
+// PackFrozen packs frozen weights into the layout that the matrix kernels read. It must be called after every change of
+// their values.
 func (s *Store) PackFrozen(eng *tensor.Engine) { s.pack(eng, s.Plan.Precision().packedFrozen()) }
 
-// PackAll is Pack of nn.Parameters.
+// PackAll implements nn.Parameters.Pack. It packs the float32 weights into the layout that the matrix kernels read, for
+// faster inference.
 func (s *Store) PackAll(eng *tensor.Engine) {
 	s.pack(eng, s.Plan.Precision().packed(maxPackedInference, func(j int) bool { return s.Values[j] != nil }))
 }

@@ -11,65 +11,68 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// Plan is a network with known shapes, fitted to its data. It never changes.
+// Plan is a network whose shapes have been fitted to a dataset. It is immutable once it has been built.
 type Plan struct {
 	Spec        Spec
 	In          record.Input
 	Features    []record.Feature
 	Targets     []record.Target
 	Recipe      Recipe
-	Nets        []Network // the model, then the networks of the recipe
-	Values      []Value   // network by network; each begins with its inputs
+	Nets        []Network // the model, followed by the additional networks of the recipe
+	Values      []Value   // grouped by network; each network's inputs come first
 	Nodes       []Node    // in order of computation
 	Params      []Param   // in order of the model
 	Buffers     []planBuffer
-	Order       []int // trained params, in the order in which their gradients become final
-	Size        int   // elements of all params
-	Trained     int   // elements of the trained params, which come first
-	Dense       int   // elements of the dense gradient
-	shared      int   // elements of the shared params, which come last
-	BufferSize  int   // elements of all buffers
+	Order       []int // the indices of the trained Params, in the order in which their gradients become final
+	Size        int   // the number of elements in all parameters
+	Trained     int   // the number of elements in the trained parameters, which are stored first
+	Dense       int   // the number of elements in the gradient, without sparse embedding tables
+	shared      int   // the number of elements in parameters with Param.Shared, which are stored last
+	BufferSize  int   // the number of elements in all buffers
 	Heads       []Head
-	Chunked     *ChunkedHead // may be nil
-	TowerInputs []int        // with the contrastive loss: the feature that each tower reads
+	Chunked     *ChunkedHead // nil unless the logits are computed in chunks
+	TowerInputs []int        // with the contrastive loss: the input feature that each copy of the model reads
 	Warnings    schema.Errors
 	Sched       schedule
-	Plateau     plateau // if slow is not nil
-	Slow, Stop  *watch  // what lowers the learning rate, and what ends training; may be nil
-	KeepBest    bool    // keep the parameters with the best evaluation
+	Plateau     plateau // valid only if Slow is not nil
+	Slow, Stop  *watch  // the watches of the plateau schedule and of early stopping; each may be nil
+	KeepBest    bool    // whether the parameters with the best evaluation become the model
 	Local       localSteps
 	Metrics     []planMetric
 	Layout      layout
-	Start       map[string]Tensor // initial values that are not drawn, by name of the tensor
-	IsOutline   bool              // the tensors of start have no elements
-	Fixed       []bool            // per node of the model: computes the same in every epoch
-	Edges       []int             // roots of the values that other nodes read from fixed ones
-	FeatureSize int               // elements of the edges
+	Start       map[string]Tensor // the initial tensors that StartFrom was given, by name
+	IsOutline   bool              // true if the tensors in Start have shapes but no data
+	Fixed       []bool            // per node of the model: whether its output for a record is the same in every epoch
+	Edges       []int             // the outputs of Fixed nodes that the rest of the model reads, and that can be cached
+	FeatureSize int               // the number of elements per record in all Edges
 
 	OptimizerStart []OptimizerStart // per parameter; nil if the optimizer starts afresh
 }
 
-// Value is one edge of the graph. Values that share memory have the same root.
+// Value is the data on one edge of the graph. Values that share memory, such as a tensor and its reshaped form, have
+// the same Root.
 type Value struct {
 	record.Value
 	Size  int // elements per record
 	Root  int // the value that owns the memory
 	Node  int // the node that computes it; -1 for the input of a network
 	Grad  bool
-	users int // if it is a root: the number of nodes that read it or an alias
+	users int // for a root value: the number of nodes that read it or one of its aliases
 	named string
 	// aliases are the other values that have this one as their root.
 	aliases []int
-	// Feature is the input of the record that has the tokens or the lengths of this value.
+	// Feature is the index of the record's input from which this value gets its tokens or its sequence lengths.
 	Feature int
-	// Lengths[n] is the length of this value if the feature has n positions. It is nil if that is n.
+	// Lengths[n] is the length of this value for an input sequence of n positions. Lengths is nil if the value always
+	// has the length of the input.
 	Lengths []int
-	// Transposed means that the job sees this packed sequence as (features, positions): see layer.FitMarked.
+	// Transposed means that the job treats this sequence as (features, positions), although it is stored as (positions,
+	// features). See layer.FitMarked.
 	Transposed bool
 }
 
-// MaxRows returns how many rows a record can have for layers and losses that treat positions as
-// records.
+// MaxRows returns the largest number of rows that one record has, for layers and losses that treat each position as a
+// row. That is the maximum length of a variable-length value, and otherwise 1.
 func (v *Value) MaxRows() int {
 	if v.Variable {
 		return v.Shape[0]
@@ -77,7 +80,7 @@ func (v *Value) MaxRows() int {
 	return 1
 }
 
-// Positions returns the total length of a variable value in records from to to, exclusive, of a window.
+// Positions returns the total length of a variable-length value over the records [from, to) of b.
 func (v *Value) Positions(b *record.Batch, from, to int) (n int) {
 	offsets := b.Inputs[v.Feature].Offsets
 	if v.Lengths == nil {
@@ -89,7 +92,8 @@ func (v *Value) Positions(b *record.Batch, from, to int) (n int) {
 	return n
 }
 
-// Offsets returns Column.Offsets of the value in a window. It may use the memory of buf.
+// Offsets returns the position at which each record of b begins in a variable-length value, like Column.Offsets. It
+// returns nil for a value of fixed size. The result may use the memory of buf.
 func (v *Value) Offsets(b *record.Batch, buf []int) []int {
 	switch {
 	case !v.Variable:
@@ -104,7 +108,7 @@ func (v *Value) Offsets(b *record.Batch, buf []int) []int {
 	return buf
 }
 
-// Elements returns the size of the value for the records of a window.
+// Elements returns the number of elements that the value has for all records of b together.
 func (v *Value) Elements(b *record.Batch) int {
 	if v.Variable {
 		return v.Positions(b, 0, b.Len()) * (v.Size / v.Shape[0])
@@ -112,62 +116,68 @@ func (v *Value) Elements(b *record.Batch) int {
 	return b.Len() * v.Size
 }
 
-// Node is one layer with its edges.
+// Node is one layer of the graph, together with its inputs and its output.
 type Node struct {
 	layer.Fitted
-	Number        int // in the plan
+	Number        int // the node's index in Plan.Nodes
 	Net           int // the network that it belongs to
-	index         int // in the model of the network
+	index         int // the node's index among the layers of its network
 	name          string
 	Kind          string
 	path          string
-	custom        bool // a layer of the user's program
+	custom        bool // true for a layer that the user's program implements
 	In            []int
-	Extra         int // number of inputs at the end of in that belong to a fused sum
+	Extra         int // the number of inputs at the end of In that belong to a fused addition
 	OutValue      int
 	ParamIndices  []int
 	BufferIndices []int
 	Args          schema.Args
-	Factor        float64 // of the learning rate: the highest of its parameters; 0 is frozen
-	Each          int     // the most rows of its Pass per record
-	Masked        bool    // skips the positions that the mask of the target leaves out
-	FirstOnly     bool    // a dense layer that skips all positions but the first
-	Mixed         bool    // in training, its products with its weights are in mixed precision
-	MixedLanes    bool    // with Mixed, so is the gradient of a dense matrix
-	InLoss        bool    // an activation that only a loss reads, and which that contains
+	Factor        float64 // the highest learning rate factor of its parameters; 0 if the node is frozen
+	Each          int     // the largest number of rows that the layer processes per record
+	Masked        bool    // the layer skips the positions that the target's mask excludes
+	FirstOnly     bool    // the layer is a dense layer that computes only the first position
+	Mixed         bool    // in training, the layer multiplies by its weights in mixed precision
+	MixedLanes    bool    // with Mixed: a dense weight's gradient is computed in mixed precision too
+	InLoss        bool    // the layer is a final activation that only a loss reads, and that the loss computes itself
 }
 
-// Param is one parameter with its place in the flat buffers.
+// Param is one parameter tensor of a plan, together with its position in the flat parameter array.
 type Param struct {
 	layer.Param
-	FullName   string  // "0.weight"
-	Offset     int     // in the flat buffers
+	FullName   string  // the name in a model file, such as "0.weight"
+	Offset     int     // in the flat parameter array
 	Node       int     // the first node that uses it
-	Factor     float64 // of the learning rate; 0 is frozen
-	Decay      float64 // factor of the weight decay
-	bf16       bool    // all its layers can read it as bfloat16
-	multiplied bool    // some layer multiplies with it; others only look up rows
-	filters    bool    // all its layers are convolutions that can read it as int8
+	Factor     float64 // multiplies the learning rate; 0 if the parameter is frozen
+	Decay      float64 // multiplies the weight decay
+	bf16       bool    // all layers that use it can read it as bfloat16
+	multiplied bool    // some layer uses it in a matrix product, and does not just look up rows
+	filters    bool    // all layers that use it are convolutions that can read it as int8
 	Int8       bool    // layers read it as a tensor.Int8Matrix
-	Shared     bool    // frozen and given to StartFrom: trainers read that tensor instead of a copy
+	// Shared means that the parameter is frozen and was given to StartFrom. Trainers read that tensor directly instead
+	// of copying it.
+	Shared bool
 
-	DenseAt int  // offset in the dense gradient, unless it is sparse
-	Lookups int  // of a table with a sparse gradient: the most rows that a lane looks up; otherwise 0
+	DenseAt int // its offset in the dense gradient array, unless its gradient is sparse
+	// Lookups is the largest number of rows that one lane looks up in a step, if the parameter is an embedding table
+	// with a sparse gradient. Otherwise it is 0.
+	Lookups int
 	Lazy    bool // a step updates only the rows that it looks up
 
 	Matrices int // the number of stacked matrices that Muon orthogonalizes; 0 if another rule updates it
 
-	group    *schema.Group // may be nil
-	rule     optim.Rule    // nil unless its group has settings of its own
-	schedule schedule      // likewise
+	group    *schema.Group // its parameter group; may be nil
+	rule     optim.Rule    // nil unless its group overrides optimizer settings
+	schedule schedule      // nil unless its group has its own schedule
 }
 
-// Tensor returns the parameter as a tensor with the first elements of data.
+// Tensor returns a tensor with the parameter's shape whose elements are the start of data. Its name is the parameter's
+// name with the given prefix.
 func (p *Param) Tensor(prefix string, data []float32) Tensor {
 	return Tensor{Name: prefix + p.FullName, Shape: slices.Clone(p.Shape), F32: data[:p.Size()]}
 }
 
-// planBuffer is one tensor that is not trained, with its place in the flat buffers.
+// planBuffer is a tensor that is not trained by gradient descent, such as a running mean, together with its position in
+// the flat array of buffers.
 type planBuffer struct {
 	layer.Buffer
 	FullName string
@@ -175,12 +185,12 @@ type planBuffer struct {
 	node     int // the node that it belongs to
 }
 
-// MetricNames is that of nn.Plan.
+// MetricNames returns the names of the job's metrics, followed by those that the recipe reports.
 func (p *Plan) MetricNames() []string {
 	return append(objective.AllMetricNames(p.Spec.Metrics, p.Spec.Outputs), p.Recipe.Numbers...)
 }
 
-// OwnName returns the node's name in its network.
+// OwnName returns the node's name within its network, or its index there if it has no name.
 func (n *Node) OwnName() string {
 	if n.name == "" {
 		return strconv.Itoa(n.index)
@@ -188,7 +198,8 @@ func (n *Node) OwnName() string {
 	return n.name
 }
 
-// WholeBatch is that of nn.Plan.
+// WholeBatch describes the part of the network that must see all of a worker's records at once. It returns "" if there
+// is none.
 func (p *Plan) WholeBatch() string {
 	switch {
 	case p.TowerInputs != nil:
@@ -201,8 +212,8 @@ func (p *Plan) WholeBatch() string {
 	return ""
 }
 
-// SharedWords returns the largest number of words per lane that a layer exchanges. A
-// frozen layer exchanges none.
+// SharedWords returns the largest number of int32s per lane that any layer, such as batch_norm, exchanges with other
+// ranks during a step. Frozen layers exchange nothing.
 func (p *Plan) SharedWords() (most int) {
 	for _, n := range p.Nodes {
 		if n.Factor > 0 {

@@ -8,10 +8,10 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/record"
 )
 
-// Quantized reports whether ranks exchange sums of fewer than 32 bits.
+// Quantized reports whether gradients are quantized to fewer than 32 bits before ranks exchange them.
 func (s *Spec) Quantized() bool { return s.GradientBits != 0 && s.GradientBits != 32 }
 
-// SumBits returns the bit width of the sums that ranks exchange.
+// SumBits returns the bit width of the gradient sums that ranks exchange.
 func (s *Spec) SumBits() int {
 	if s.Quantized() {
 		return s.GradientBits
@@ -19,17 +19,19 @@ func (s *Spec) SumBits() int {
 	return 32
 }
 
-// QuantizedSteps reports whether they do so in every step, and not only at the end of a round of
-// local ones.
+// QuantizedSteps reports whether the gradient of every step is quantized to fewer than 32 bits. It is false with local
+// steps, where only the exchange at the end of a round is quantized.
 func (p *Plan) QuantizedSteps() bool { return p.Spec.Quantized() && p.Local.Steps == 0 }
 
-// FixedPoint says how the gradients of a plan become integers.
+// FixedPoint defines the integer format in which the gradients of a plan are summed. The file gradient.go of package
+// training explains why and how gradients become integers.
 type FixedPoint struct{ *Plan }
 
-// FixedPoint returns the format of the gradients of the plan.
+// FixedPoint returns the integer format of the plan's gradients.
 func (p *Plan) FixedPoint() FixedPoint { return FixedPoint{p} }
 
-// smallVocabulary is the largest number of tokens or classes of which a batch has most.
+// smallVocabulary is the largest vocabulary, in tokens or classes, for which a batch is expected to contain most
+// entries.
 const smallVocabulary = 256
 
 // HasVocabulary reports whether parameter i has a row for each token or class of a large vocabulary.
@@ -42,7 +44,7 @@ func (p FixedPoint) HasVocabulary(i int) bool {
 		slices.ContainsFunc(p.Targets, func(t record.Target) bool { return t.Classes == shape[0] })
 }
 
-// StepBits returns the bit width of the gradient of a step.
+// StepBits returns the bit width to which the gradient of each step is quantized, or 32 if it is not quantized.
 func (p FixedPoint) StepBits() int {
 	if p.QuantizedSteps() {
 		return p.Spec.GradientBits
@@ -50,15 +52,18 @@ func (p FixedPoint) StepBits() int {
 	return 32
 }
 
-// Shift returns k+e for parameter i: the number of bits that a gradient below 2^e has as an integer. Such
-// gradients of all lanes and uses add up to at most 2^30.
+// Shift returns the number of bits that one lane's gradient of parameter i has as an integer. If the parameter's
+// exponent is e, each element g is stored as round(g * 2^(Shift-e)). Shift is small enough that the integers of all
+// lanes and uses add up to at most 2^30, as long as every |g| is below 2^e.
 func (p FixedPoint) Shift(i int) int { return quant.Shift(p.StepBits(), p.terms(i)) }
 
-// terms returns the number of terms in a sum of parameter i.
+// terms returns the number of integers that are added to each element of the gradient of parameter i: one for each lane
+// and each use of the parameter.
 func (p FixedPoint) terms(i int) int { return p.Spec.Lanes * max(p.Params[i].Uses, 1) }
 
-// Margin returns the number of powers of two by which the exponent of parameter i exceeds the largest gradient
-// of the last steps, at least. All lanes may then reach 4 times that gradient, or in 32 bits one of them 16 times.
+// Margin returns the minimum headroom, in bits, between the largest recent gradient of parameter i and its exponent.
+// With this headroom, the gradients of all lanes can grow to 4 times that size without an overflow. With 32-bit sums, a
+// single lane can instead grow to 16 times that size.
 func (p FixedPoint) Margin(i int) int {
 	if p.QuantizedSteps() {
 		return 3

@@ -7,17 +7,17 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/metric"
 )
 
-// These bound the samples of one lane that a training step exchanges for roc_auc.
+// These constants limit the number of samples that each lane contributes to roc_auc in a training step.
 const (
-	defaultLaneRecords = 64 // if Spec.GlobalBatch is 0
+	defaultLaneRecords = 64 // the assumed number of records per lane if Spec.GlobalBatch is 0
 	maxLaneSamples     = 1 << 16
 )
 
-// ranking holds the samples of one roc_auc.
+// ranking holds the scores and labels from which one roc_auc metric is computed.
 type ranking struct {
-	Lanes []metric.Ranking // of the local lanes, since clear
-	All   metric.Ranking   // of all lanes
-	words []int32          // of an exchange
+	Lanes []metric.Ranking // the samples that this rank has collected for each lane since the last clear
+	All   metric.Ranking   // the samples of all lanes
+	words []int32          // the buffer for the exchange between ranks
 }
 
 func (r *ranking) clear() {
@@ -26,8 +26,8 @@ func (r *ranking) clear() {
 	}
 }
 
-// Exchange completes all with the samples of the other ranks. count returns how many a lane
-// has on its rank, and sum adds words over the ranks; it is nil if there is one.
+// Exchange gathers the samples of all ranks into r.All. count returns the number of samples that a lane has, on
+// whichever rank computed it. sum adds its argument over all ranks, and is nil if there is only one rank.
 func (r *ranking) Exchange(count func(lane int) int, sum func(words []int32) error) error {
 	total := 0
 	for lane := range r.Lanes {

@@ -12,7 +12,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// CheckInput reports what is wrong with the records, or missing from the spec.
+// CheckInput adds an error to errs for each invalid feature or target in the description of the records. It also
+// reports a spec without layers or lanes.
 func CheckInput(spec *Spec, in record.Input, errs *schema.Errors) {
 	p := &Plan{Features: in.AllFeatures(), Targets: in.AllTargets()}
 	if len(spec.Model) == 0 {
@@ -38,7 +39,8 @@ func CheckInput(spec *Spec, in record.Input, errs *schema.Errors) {
 	}
 }
 
-// CheckInputs checks the inputs of the first rows of a batch.
+// CheckInputs checks that the inputs of the first rows records of b have the sizes and the token ranges that the
+// network needs.
 func (p *Plan) CheckInputs(b *record.Batch, rows int) error {
 	if n, _ := b.Columns(); n != len(p.Features) {
 		return fmt.Errorf("nn: a batch has %d inputs; the network needs %d", len(b.Inputs), len(p.Features))
@@ -83,7 +85,7 @@ func Outside(ids []int32, n int) (id int32, found bool) {
 	return 0, false
 }
 
-// ChecksTargets is that of nn.Plan.
+// ChecksTargets reports whether some loss accepts only certain target values, which CheckTargets tests.
 func (p *Plan) ChecksTargets() bool {
 	return p.Recipe.Supervised && slices.ContainsFunc(p.Heads, func(h Head) bool {
 		_, ok := h.Objective.(objective.Divergence)
@@ -91,7 +93,8 @@ func (p *Plan) ChecksTargets() bool {
 	})
 }
 
-// CheckTargets is that of nn.Plan.
+// CheckTargets returns the row of the first record in b whose kl_divergence target is not a probability distribution,
+// together with an error.
 func (p *Plan) CheckTargets(b *record.Batch) (row int, err error) {
 	for _, h := range p.Heads {
 		l, ok := h.Objective.(objective.Divergence)
@@ -113,11 +116,11 @@ func (p *Plan) CheckTargets(b *record.Batch) (row int, err error) {
 	return 0, nil
 }
 
-// distributionTolerance is how far the probabilities of a target may sum away from 1. It allows for
-// files that hold them with two decimals.
+// distributionTolerance is how much the sum of a target's probabilities may differ from 1. It is large enough for files
+// that store probabilities with two decimals.
 const distributionTolerance = 0.05
 
-// WithTarget repeats an unnamed target in Target, where older recipes read it.
+// WithTarget copies a single unnamed target to the deprecated field Input.Target, where older recipes expect it.
 func WithTarget(in record.Input) record.Input {
 	if len(in.Targets) == 1 && in.Targets[0].Name == "" {
 		//lint:ignore SA1019 released recipes read it

@@ -5,7 +5,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// schedule returns the learning rate over time, as a factor of the optimizer's rate.
+// schedule gives the learning rate of each update, as a factor of the optimizer's base rate.
 type schedule interface {
 	// Factor returns the factor for update t, 0 <= t < total.
 	Factor(t, total int) float64
@@ -14,19 +14,20 @@ type schedule interface {
 type scheduleKind struct {
 	schema.Entry
 	fit func(a schema.Args, stepsPerEpoch int) schedule
-	// check, unless it is nil, reports fields that contradict each other.
+	// check, if not nil, reports fields that contradict each other.
 	check func(a schema.Args, path string, errs *schema.Errors)
 }
 
-// scheduleEntry returns an entry with the warm-up that all schedules have.
+// scheduleEntry returns the catalogue entry of a schedule. It adds the warm-up fields, which all schedules have, to the
+// given ones.
 func scheduleEntry(name, summary string, fields ...schema.Field) schema.Entry {
 	fields = append(fields, schema.Integer("warmup", 0, "number of updates over which the rate first rises linearly from 0").AtLeast(0),
 		schema.Number("max_warmup", 1, "if below 1, the largest fraction of all updates that the warm-up takes").Over(0).AtMost(1))
 	return schema.Entry{Name: name, Class: schema.ClassSchedule, Summary: summary, Fields: fields}
 }
 
-// warmup raises the factor to 1 over the first n updates, and then follows another
-// schedule over the remaining ones.
+// warmup is a schedule that raises the learning rate factor linearly to 1 over the first n updates. It follows another
+// schedule over the remaining updates.
 type warmup struct {
 	n    int
 	then schedule
@@ -124,7 +125,7 @@ func oneCycleKind() scheduleKind {
 	}
 }
 
-// between goes from a to b along half a cosine while x goes from 0 to 1.
+// between interpolates from a to b along half a cosine wave, as x goes from 0 to 1.
 func between(a, b, x float64) float64 {
 	return b + float64((a-b)*float64((1+detmath.CosPi(x))/2))
 }

@@ -5,7 +5,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// plateau lowers the learning rate when evaluations stop improving.
+// plateau is the schedule that lowers the learning rate when evaluations stop improving.
 type plateau struct {
 	gamma, end float64
 }
@@ -22,8 +22,9 @@ func plateauKind() scheduleKind {
 	}
 }
 
-// Factor returns 1. Evaluations lower the rate: see AfterDrops.
+// Factor always returns 1, because this schedule depends on evaluations and not on time. AfterDrops gives the actual
+// factor.
 func (plateau) Factor(int, int) float64 { return 1 }
 
-// AfterDrops returns the factor after n drops.
+// AfterDrops returns the learning rate factor after the rate has been lowered n times.
 func (s plateau) AfterDrops(n int) float64 { return max(detmath.Power(s.gamma, n), s.end) }

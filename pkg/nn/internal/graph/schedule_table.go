@@ -8,7 +8,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// rateTable divides a training into equal parts, and lists the factors of some of them. So it fits a job of any length.
+// rateTable is a schedule that is given as a table. It divides the training into equal parts, so it fits a job of any
+// length. It lists the learning rate factors of some parts, and interpolates linearly between them.
 type rateTable struct {
 	length   int
 	at       []int
@@ -61,7 +62,7 @@ func (s *rateTable) period() int { return s.at[len(s.at)-1] + 1 }
 
 func (s *rateTable) Factor(t, total int) float64 { return s.lookUp(s.factors, t, total) }
 
-// lookUp returns the value of a column for update t.
+// lookUp returns the value that a column of the table, such as the factors, has in update t of total.
 func (s *rateTable) lookUp(column []float64, t, total int) float64 {
 	total = max(total, 1)
 	high, low := bits.Mul64(uint64(min(max(t, 0), total-1)), uint64(s.length))
@@ -75,7 +76,7 @@ func (s *rateTable) lookUp(column []float64, t, total int) float64 {
 	return column[i-1] + float64(x*(column[i]-column[i-1]))
 }
 
-// momentumOf returns the momentum that a schedule sets for update t, or 0 if it leaves that to the optimizer.
+// momentumOf returns the momentum that schedule s sets for update t, or 0 if the optimizer's own momentum applies.
 func momentumOf(s schedule, t, total int) float64 {
 	if w, ok := s.(warmup); ok {
 		s, t, total = w.then, t-w.n, total-w.n

@@ -6,7 +6,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// Spec is nn.Spec without its recipes, and with the blocks expanded.
+// Spec holds the fields of nn.Spec that a plan is built from, and is documented there. It has no recipes, and the
+// blocks of its model are already expanded to plain layers.
 type Spec struct {
 	Model                     []schema.Node
 	Custom                    []layer.LayerKind
@@ -24,7 +25,8 @@ type Spec struct {
 	OutlierChannels, SkipUnreadPositions bool
 }
 
-// Recipe is nn.FittedRecipe without the recipe itself.
+// Recipe holds the networks, inputs and buffers that a training recipe needs. Most of its fields are documented at
+// nn.FittedRecipe.
 type Recipe struct {
 	Input                       record.Value
 	Target                      record.Target
@@ -34,12 +36,12 @@ type Recipe struct {
 	Drawn, OwnTarget, PerRecord bool
 
 	Supervised bool
-	// SinglePass means that a step is known to be one forward pass, the losses and one backward pass.
-	// Other recipes may run passes in any order, so what lasts beyond a pass shares no memory.
+	// SinglePass means that a step is known to consist of one forward pass, the losses and one backward pass. Other
+	// recipes may run passes in any order, so their buffers cannot share memory if they outlive a pass.
 	SinglePass bool
 }
 
-// Total returns the number of updates.
+// Total returns the number of updates in the whole training.
 func (s *Spec) Total() int {
 	if s.Steps > 0 {
 		return s.Steps
@@ -47,24 +49,24 @@ func (s *Spec) Total() int {
 	return s.Epochs * s.StepsPerEpoch
 }
 
-// NetworkSpec describes a network that a recipe trains besides the model.
+// NetworkSpec describes a network that a recipe trains in addition to the model, such as a GAN's discriminator.
 type NetworkSpec struct {
 	// Name is the prefix of the names of its tensors.
 	Name string
-	// Model lists its layers, Input describes what they read.
+	// Model lists the network's layers, and Input describes what they read.
 	Model []schema.Node
 	Input record.Value
-	// Optimizer updates its parameters. The schedule is that of the job.
+	// Optimizer updates the network's parameters. It follows the job's learning rate schedule.
 	Optimizer schema.Node
-	// Passes is the largest number of forward passes in a step, and of calls of
-	// Network.Backward; 0 means 1.
+	// Passes is the largest number of times that a step may call Network.Forward. The same limit applies to
+	// Network.Backward. 0 means 1.
 	Passes int
 	// InputGradient means that Backward also computes the gradient with respect to the
 	// input.
 	InputGradient bool
 }
 
-// inGroup reports whether the group matches the name.
+// inGroup reports whether any pattern of parameter group g matches the parameter name.
 func inGroup(g *schema.Group, name string) bool {
 	for _, m := range g.Match {
 		if m.MatchString(name) {

@@ -8,10 +8,10 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 )
 
-// ErrOutline means that a plan without its weights was asked to compute.
+// ErrOutline is returned for an attempt to train or run a plan whose weights have not been loaded.
 var ErrOutline = errors.New("nn: the plan is an outline, whose weights are not loaded; use prepare.New, Job.WithWeights or Plan.StartFrom")
 
-// Tensors is that of nn.Plan.
+// Tensors lists the names and shapes of the tensors in a model file of this network, without their data.
 func (p *Plan) Tensors() []Tensor {
 	var all []Tensor
 	p.eachTensor(func(j int) {
@@ -23,8 +23,8 @@ func (p *Plan) Tensors() []Tensor {
 	return all
 }
 
-// eachTensor calls one of the functions for every tensor of a model file, in the order of
-// the model.
+// eachTensor visits the tensors of a model file in the order of the model. It calls ofParam with the index of each
+// parameter, and ofBuffer with the index of each buffer.
 func (p *Plan) eachTensor(ofParam, ofBuffer func(index int)) {
 	i, j := 0, 0
 	for n := range p.Nodes {
@@ -37,12 +37,12 @@ func (p *Plan) eachTensor(ofParam, ofBuffer func(index int)) {
 	}
 }
 
-// StartFrom is that of nn.Plan.
+// StartFrom implements nn.Plan.StartFrom. It returns a copy of the plan whose training starts from the given tensors.
 func (p *Plan) StartFrom(tensors []Tensor) (*Plan, error) {
 	return p.startFrom(tensors, true)
 }
 
-// Outline is that of nn.Plan.
+// Outline implements nn.Plan.Outline. It is like StartFrom, but accepts tensors without data.
 func (p *Plan) Outline(tensors []Tensor) (*Plan, error) { return p.startFrom(tensors, false) }
 
 func (p *Plan) startFrom(tensors []Tensor, elements bool) (*Plan, error) {
@@ -54,7 +54,8 @@ func (p *Plan) startFrom(tensors []Tensor, elements bool) (*Plan, error) {
 	for _, t := range tensors {
 		want, ok := shapeOf[t.Name]
 		switch {
-		case isOutlierTensor(t): // a new training chooses its own channels
+		// Ignore the outlier channels of an earlier training, because a new training chooses its own.
+		case isOutlierTensor(t):
 			continue
 		case !ok:
 			return nil, fmt.Errorf("nn: tensor %q does not belong to this network", t.Name)
@@ -77,7 +78,8 @@ func (p *Plan) startFrom(tensors []Tensor, elements bool) (*Plan, error) {
 	return &out, nil
 }
 
-// loadStreams reads the tensors into memory that cannot stay in their files: all but those of int8 parameters.
+// loadStreams reads the data of file-backed tensors into memory. It skips the int8 parameters, whose original values
+// can stay in their files.
 func (p *Plan) loadStreams(tensors map[string]Tensor) (err error) {
 	stays := map[string]bool{}
 	for _, prm := range p.Params {
@@ -93,7 +95,8 @@ func (p *Plan) loadStreams(tensors map[string]Tensor) (err error) {
 	return nil
 }
 
-// shareFrozen marks the frozen parameters that have an initial tensor, and places them after all others.
+// shareFrozen marks the frozen parameters that have an initial tensor as Shared, so that trainers read that tensor
+// instead of copying it. It moves their offsets behind those of all other parameters.
 func (p *Plan) shareFrozen() {
 	p.Params, p.shared = slices.Clone(p.Params), 0
 	offset := p.Trained
@@ -112,7 +115,7 @@ func (p *Plan) shareFrozen() {
 	}
 }
 
-// readable returns t in a type that all layers which use the parameter can read.
+// readable converts t to float32, unless all layers that use the parameter can read bfloat16.
 func (p *Param) readable(t Tensor) Tensor {
 	if p.bf16 {
 		return t

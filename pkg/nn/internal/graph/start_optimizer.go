@@ -7,18 +7,21 @@ import (
 	"slices"
 )
 
-// stepsSlot takes the place of a slot's name in the tensor that counts a parameter's earlier updates.
+// stepsSlot is the middle part of tensor names such as optimizer.steps.0.weight, which hold the number of updates that
+// a parameter had in an earlier training.
 const stepsSlot = "steps"
 
-// maxEarlierSteps leaves room for the job's own updates in 32 bits.
+// maxEarlierSteps limits the number of updates from an earlier training, so that the count still fits 32 bits after
+// this job has added its own.
 const maxEarlierSteps = 1 << 30
 
-// slotName returns the name that a slot of parameter j has in a checkpoint.
+// slotName returns the name under which a checkpoint stores an optimizer state array of parameter j.
 func (p *Plan) slotName(j int, slot string) string {
 	return "optimizer." + slot + "." + p.Params[j].FullName
 }
 
-// OptimizerTensors implements nn.Plan.OptimizerTensors.
+// OptimizerTensors implements nn.Plan.OptimizerTensors. It lists the tensors through which StartFrom accepts an earlier
+// optimizer state.
 func (p *Plan) OptimizerTensors() (all []Tensor) {
 	if p.Local.Restart {
 		return nil
@@ -33,7 +36,7 @@ func (p *Plan) OptimizerTensors() (all []Tensor) {
 	return all
 }
 
-// takeOptimizerStart moves the tensors that are not in the model from Start to OptimizerStart.
+// takeOptimizerStart moves the tensors that hold optimizer state from p.Start to p.OptimizerStart.
 func (p *Plan) takeOptimizerStart() error {
 	given := maps.Clone(p.Start)
 	for _, t := range p.Tensors() {
@@ -66,9 +69,10 @@ func (p *Plan) takeOptimizerStart() error {
 	return nil
 }
 
-// OptimizerStart is the state that an earlier training has left for one parameter.
+// OptimizerStart is the optimizer state of one parameter at the end of an earlier training, from which this training
+// continues.
 type OptimizerStart struct {
-	Slots []Tensor // in the order of the rule's slots; one without elements starts at 0
+	Slots []Tensor // the state arrays of the update rule, in order; an empty tensor stands for zeros
 	Steps int
 }
 
@@ -80,7 +84,7 @@ func (p *Plan) EarlierSteps(j int) int {
 	return p.OptimizerStart[j].Steps
 }
 
-// ForgetSlots frees the initial values of the optimizer's slots, and reports whether there were any.
+// ForgetSlots frees the initial values of the optimizer's state arrays, and reports whether there were any.
 func (p *Plan) ForgetSlots() (had bool) {
 	for j, start := range p.OptimizerStart {
 		had = had || len(start.Slots) > 0

@@ -13,25 +13,27 @@ import (
 // Store holds the parameters and buffers of a model. Layers refer to them by index.
 type Store struct {
 	Plan    *Plan
-	Values  [][]float32 // per Plan.Params; nil if bf16 has the parameter
-	BF16    [][]uint16  // per Plan.Params: those that are stored as bfloat16
-	Buffers [][]float32 // per Plan.Buffers
+	Values  [][]float32 // per parameter: its float32 values; nil if it is stored as bfloat16
+	BF16    [][]uint16  // per parameter: its bfloat16 values, or nil
+	Buffers [][]float32 // indexed like Plan.Buffers
 
-	// Int8 has, per Plan.Params, the quantized form that layers read instead of the values: see Quantize.
+	// Int8 holds the quantized form of each parameter that is stored in int8. Layers read it instead of the values.
+	// Quantize computes it.
 	Int8     []*tensor.Int8Matrix
-	Outliers []tensor.Outliers // per Plan.Params; variants share the slice
-	initial  []quantized       // per Plan.Params: the form of Plan.Start
-	streams  []Stream          // per Plan.Params: the values of those that stay in their file
+	Outliers []tensor.Outliers // per parameter; shared with the stores that Variant returns
+	initial  []quantized       // per parameter: the cached int8 form of its tensor in Plan.Start
+	streams  []Stream          // per parameter: the source of its values, if they stay in a file
 
-	// Packed has, per Plan.Params, a copy of the values for the forward product, or nil.
+	// Packed holds, for some parameters, a copy of the values in the layout that the forward matrix product reads. The
+	// other entries are nil.
 	Packed []*tensor.Packed
 
-	// The memory behind both, if a trainer allocated it. Trained parameters come first; shared
-	// ones are not in it.
+	// Flat and FlatBuffers are the arrays behind Values and Buffers, if a trainer has allocated the store. In Flat, the
+	// trained parameters come first. Frozen parameters that are shared with the plan are not part of it.
 	Flat, FlatBuffers []float32
 }
 
-// NewStore returns a store of the tensors of a model file, without copying them.
+// NewStore returns a store that uses the tensors of a model file, without copying them.
 func NewStore(plan *Plan, tensors []Tensor) (*Store, error) {
 	found, err := MatchTensors(plan.Tensors(), slices.DeleteFunc(slices.Clone(tensors), isOutlierTensor))
 	if err != nil {
@@ -56,8 +58,8 @@ func NewStore(plan *Plan, tensors []Tensor) (*Store, error) {
 	return s, nil
 }
 
-// For returns a store of the same memory for a new plan of the same layers, with other inputs. That
-// plan takes the precision of the store.
+// For returns a store that shares the tensors of s, for a newly built plan with the same layers but different inputs.
+// It modifies that plan, so that the same parameters are in int8 as in s.
 func (s *Store) For(plan *Plan) (*Store, error) {
 	for j := range min(len(plan.Params), len(s.Int8)) {
 		plan.Params[j].Int8 = s.Plan.Params[j].Int8
@@ -71,7 +73,7 @@ func (s *Store) For(plan *Plan) (*Store, error) {
 	return other, err
 }
 
-// InitialStore returns a store of the values with which training starts, for inference.
+// InitialStore returns a store with the parameters that training would start from, for use in inference.
 func InitialStore(eng *tensor.Engine, plan *Plan) (*Store, error) {
 	if plan.IsOutline {
 		return nil, ErrOutline
@@ -97,7 +99,8 @@ func emptyParameters(plan *Plan) *Store {
 		Packed: make([]*tensor.Packed, n)}
 }
 
-// AllocateParameters returns a store of zeros, except for the shared parameters.
+// AllocateParameters allocates a zeroed store for a trainer. Frozen parameters that were given to Plan.StartFrom are
+// not allocated, but refer to the plan's tensors.
 func AllocateParameters(plan *Plan, mem *tensor.Arena) *Store {
 	s := emptyParameters(plan)
 	s.sliceParams(mem.Float32(plan.Size - plan.shared))
@@ -107,8 +110,8 @@ func AllocateParameters(plan *Plan, mem *tensor.Arena) *Store {
 	return s
 }
 
-// Variant returns a store with trained parameters of its own and the given buffers. It shares
-// the frozen parameters and the outlier channels of s.
+// Variant returns a second set of parameters for the same model, such as their moving average. It has its own trained
+// parameters, and uses the given buffers. It shares the frozen parameters and the outlier channels of s.
 func (s *Store) Variant(mem *tensor.Arena, buffers []float32) *Store {
 	v := emptyParameters(s.Plan)
 	v.sliceParams(mem.Float32(s.Plan.Trained))
@@ -118,7 +121,8 @@ func (s *Store) Variant(mem *tensor.Arena, buffers []float32) *Store {
 	return v
 }
 
-// sliceParams divides memory among the parameters that lie within it.
+// sliceParams points the values of each parameter at its part of flat. It skips the parameters whose offset lies beyond
+// the end of flat.
 func (s *Store) sliceParams(flat []float32) {
 	s.Flat = flat
 	for j, p := range s.Plan.Params {
@@ -138,7 +142,7 @@ func (s *Store) sliceBuffers(flat []float32) {
 // set makes the store read parameter j from t.
 func (s *Store) set(j int, t Tensor) { s.Values[j], s.BF16[j], s.streams[j] = t.F32, t.BF16, t.Stream }
 
-// Tensor returns a view of parameter j, with a prefix before its name.
+// Tensor returns a view of parameter j, with prefix prepended to its name.
 func (s *Store) Tensor(prefix string, j int) Tensor {
 	p := &s.Plan.Params[j]
 	return Tensor{Name: prefix + p.FullName, Shape: slices.Clone(p.Shape), F32: s.Values[j], BF16: s.BF16[j], Stream: s.streams[j]}
@@ -154,8 +158,9 @@ func (s *Store) UseFrozen(base *Store) {
 	}
 }
 
-// share gives the shared parameters the values of the named tensors. Their memory is never written:
-// the store reads the plan's tensor if that has these values, and otherwise a new float32 copy.
+// share sets the frozen parameters that are shared with the plan to the values in from. It never writes to the plan's
+// tensors. The store refers to the plan's tensor if that already has the same values, and otherwise to a new float32
+// copy.
 func (s *Store) share(from map[string]Tensor) {
 	for j, p := range s.Plan.Params {
 		given, ok := from[p.FullName]
@@ -177,8 +182,8 @@ func (s *Store) CopyFrom(from *Store) {
 	copy(s.FlatBuffers, from.FlatBuffers)
 }
 
-// Init sets the initial values. They come from the tensors of Plan.StartFrom; the others
-// depend only on the seed and the parameter's place in the model.
+// Init sets all parameters and buffers to their initial values. Those that were given to Plan.StartFrom get those
+// values. The others depend only on the seed and on their position in the model.
 func (s *Store) Init(eng *tensor.Engine) {
 	for j, p := range s.Plan.Params {
 		if !p.Shared {
@@ -206,8 +211,9 @@ func (p *Plan) InitParam(eng *tensor.Engine, j int, dst []float32) {
 	}
 }
 
-// Load copies tensors into views with the same names and shapes, or changes nothing. Views of the
-// shared parameters are not written; the store reads those from other memory afterwards.
+// Load copies the tensors from into the views to, which must have the same names and shapes. If it returns an error, it
+// has changed nothing. The views of frozen parameters that are shared with the plan are never written. If their values
+// change, the store switches to a new copy instead.
 func (s *Store) Load(to, from []Tensor) error {
 	found, err := MatchTensors(to, from)
 	if err != nil {
@@ -226,7 +232,8 @@ func (s *Store) Load(to, from []Tensor) error {
 			shared[&s.Values[j][0]] = true
 		}
 	}
-	// Averaged and best parameters use the frozen ones too, which come first and must win.
+	// The averaged and the best parameters share their frozen tensors with the model. Copy in reverse order, so that
+	// the model's own tensors, which come first, are written last.
 	for _, w := range slices.Backward(to) {
 		if len(w.F32) > 0 && !shared[&w.F32[0]] {
 			CopyTensor(found[w.Name], w.F32, 0)
@@ -237,10 +244,12 @@ func (s *Store) Load(to, from []Tensor) error {
 	return nil
 }
 
-// Tensors is that of nn.Parameters.
+// Tensors returns views of all tensors that a model file contains, followed by a copy of the OutlierTensor if there is
+// one.
 func (s *Store) Tensors() []Tensor { return append(s.Named("", true), s.OutlierTensors()...) }
 
-// Named returns the parameters and buffers with a prefix before their names, with or without the frozen parameters.
+// Named returns views of the parameters and buffers, with prefix prepended to their names. Frozen parameters are
+// included only if frozen is set.
 func (s *Store) Named(prefix string, frozen bool) (all []Tensor) {
 	s.Plan.eachTensor(func(j int) {
 		if frozen || s.Plan.Params[j].Factor > 0 {

@@ -15,20 +15,23 @@ type Tensor struct {
 	Shape []int
 	F32   []float32
 	I32   []int32
-	// BF16 holds bfloat16 numbers, the upper halves of float32. A tensor that this package returns
-	// has it only if it was given as bfloat16.
+	// BF16 holds bfloat16 numbers, which are the upper halves of float32s. This package returns a tensor in bfloat16
+	// only if the tensor was passed to it in that type.
 	BF16 []uint16
-	// Stream, unless it is nil, has the elements, which are not in memory. F32 or BF16 is then empty, and
-	// tells their type. Only weights that are computed in int8 stay in their file like this: see Load.
+	// Stream, if not nil, supplies the elements from a file instead of from memory. Either F32 or BF16 is then an
+	// empty, non-nil slice that indicates their type. Only weights that are computed in int8 stay in their file like
+	// this. Load reads the elements into memory.
 	Stream Stream `json:"-"`
 }
 
 // Stream reads the elements of a tensor from a file. Several goroutines may use it at once.
 type Stream interface {
-	// Pieces calls each with n elements at a time, and then with the rest. They are in the slice of the
-	// tensor's type, and valid during the call. After an error, no piece must be used.
+	// Pieces calls each for consecutive pieces of n elements, of which the last may be shorter. A piece is passed in
+	// the slice that matches the tensor's type, and is valid only during the call. If Pieces returns an error, none of
+	// the pieces may be used.
 	Pieces(n int, each func(f32 []float32, bf16 []uint16) error) error
-	// Checksum identifies the elements, against accidents.
+	// Checksum returns a checksum of the elements. It guards against accidental changes, but not against deliberate
+	// ones.
 	Checksum() uint32
 }
 
@@ -50,7 +53,7 @@ func (t Tensor) Load() (Tensor, error) {
 	return loaded, err
 }
 
-// pieces calls each with n elements of a floating-point tensor at a time, and then with the rest.
+// pieces calls each for consecutive pieces of n elements of t, converted to float32. The last piece may be shorter.
 func pieces(t Tensor, n int, each func([]float32)) error {
 	wide := make([]float32, n)
 	widen := func(f32 []float32, bf16 []uint16) error {
@@ -65,7 +68,7 @@ func pieces(t Tensor, n int, each func([]float32)) error {
 	return widen(t.F32, t.BF16)
 }
 
-// Widen returns a bfloat16 tensor as a new float32 tensor of the same numbers, and any other as it is.
+// Widen converts a bfloat16 tensor to a new float32 tensor with the same values. It returns any other tensor unchanged.
 // A tensor with a Stream must be loaded first.
 func (t Tensor) Widen() Tensor {
 	if t.BF16 == nil || t.Stream != nil {
@@ -84,7 +87,8 @@ func holds(t Tensor, n int) bool {
 	return len(t.F32)+len(t.I32)+len(t.BF16) == n && max(len(t.F32), len(t.I32), len(t.BF16)) == n && (t.BF16 == nil || len(t.BF16) == n)
 }
 
-// CopyTensor copies as many floating-point numbers as fit into dst, from element from on, and returns their count.
+// CopyTensor copies the elements of t to dst as float32, starting at element from, until dst is full or t ends. It
+// returns the number of elements copied.
 func CopyTensor(t Tensor, dst []float32, from int) int {
 	if t.BF16 == nil {
 		return copy(dst, t.F32[from:])
@@ -97,7 +101,8 @@ func CopyTensor(t Tensor, dst []float32, from int) int {
 	return n
 }
 
-// sameNumbers reports whether two floating-point tensors of one size are bit-identical as float32.
+// sameNumbers reports whether two floating-point tensors of the same size are bit-identical after conversion to
+// float32.
 func sameNumbers(t Tensor, u Tensor) bool {
 	if t.Stream != nil || u.Stream != nil {
 		return t.Stream == u.Stream
@@ -108,7 +113,7 @@ func sameNumbers(t Tensor, u Tensor) bool {
 	return slices.EqualFunc(t.Widen().F32, u.Widen().F32, func(a, b float32) bool { return math.Float32bits(a) == math.Float32bits(b) })
 }
 
-// MatchTensors returns the tensors by name, if their names and shapes are exactly those of want.
+// MatchTensors checks that tensors has exactly the names and shapes of want, and returns the tensors indexed by name.
 func MatchTensors(want, tensors []Tensor) (map[string]Tensor, error) {
 	found, known := make(map[string]Tensor, len(tensors)), make(map[string]bool, len(want))
 	for _, f := range tensors {

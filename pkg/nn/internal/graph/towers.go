@@ -11,18 +11,19 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// With the contrastive loss, the model of a job describes one tower: a network that turns one input
-// into an embedding. The plan applies a copy of the tower to every input of a record. The copies
-// share the parameters of the first, and a last layer concatenates their embeddings:
+// With the contrastive loss, the model of a job describes one tower, which is a network that turns one input into an
+// embedding. The plan applies a copy of the tower to every input of a record. The copies share the parameters of the
+// first tower, and a final layer concatenates their embeddings:
 //
 //	anchor    -> tower -+
 //	positive  -> tower -+-> concat -> contrastive
 //	negative… -> tower -+
 //
-// For records with a single input the plan is the tower alone. It has the same tensors, and can
-// predict, but not train.
+// For records with a single input, the plan is just one tower. Such a plan has the same tensors, and can make
+// predictions, but it cannot be trained.
 
-// Towers is that of nn.Plan.
+// Towers returns the names of the inputs that a job with the contrastive loss applies its model to. It returns nil for
+// other jobs.
 func (p *Plan) Towers() (inputs []string) {
 	for _, f := range p.TowerInputs {
 		inputs = append(inputs, p.Features[f].Name)
@@ -30,7 +31,8 @@ func (p *Plan) Towers() (inputs []string) {
 	return inputs
 }
 
-// findTowers orders the inputs of a job with the contrastive loss.
+// findTowers sets p.TowerInputs for a job with the contrastive loss. It orders the inputs as the anchor, the positive,
+// and then the negatives.
 func (p headFitter) findTowers() {
 	kind, n := objective.ContrastiveKind(), p.Spec.Loss
 	for _, o := range p.Spec.Outputs {
@@ -71,7 +73,7 @@ func (p headFitter) findTowers() {
 	}
 }
 
-// alike reports whether two inputs are equal but for their maximum length.
+// alike reports whether two inputs have the same shape and type, apart from their maximum length.
 func alike(v record.Value, o record.Value) bool {
 	if v.Variable && o.Variable {
 		v.Shape, o.Shape = v.Shape[1:], o.Shape[1:]
@@ -79,7 +81,8 @@ func alike(v record.Value, o record.Value) bool {
 	return slices.Equal(v.Shape, o.Shape) && v.Tokens == o.Tokens && v.Variable == o.Variable
 }
 
-// checkGlobalBatch refuses the settings with which no step sees its whole batch. needs begins the messages.
+// checkGlobalBatch reports the settings that would prevent a loss from seeing the whole batch of a step. needs is the
+// beginning of the error messages, and explains why the loss requires that.
 func (p headFitter) checkGlobalBatch(needs string) {
 	switch path := p.Spec.Loss.Path; {
 	case !p.Recipe.Supervised:
@@ -93,7 +96,8 @@ func (p headFitter) checkGlobalBatch(needs string) {
 	}
 }
 
-// withTowers returns the layers of the model: the job's, followed by a copy for every further tower.
+// withTowers returns the layers of the model. With the contrastive loss, it repeats the job's layers for every input,
+// and concatenates the outputs of these copies.
 func (p layerFitter) withTowers() []schema.Node {
 	if len(p.TowerInputs) < 2 {
 		return p.Spec.Model
@@ -123,13 +127,16 @@ func (p layerFitter) withTowers() []schema.Node {
 			}
 			model = append(model, n)
 		}
-		output := input + ":" // the last layer may have no name, and its tensors must keep theirs
+		// Name the tower's output through an extra identity layer. Naming the last layer itself would rename its
+		// tensors.
+		output := input + ":"
 		model, join.From = append(model, schema.Node{Kind: "identity", Name: output, Path: join.Path}), append(join.From, output)
 	}
 	return append(model, join)
 }
 
-// original returns the layer of the first tower that the next layer is a copy of, or nil.
+// original applies to the contrastive loss, whose plan has a copy of the model for each input. If the next layer to be
+// fitted belongs to a copy, original returns the corresponding layer of the first copy. Otherwise it returns nil.
 func (p layerFitter) original() *Node {
 	each := len(p.Spec.Model) + 1
 	if len(p.TowerInputs) < 2 || len(p.Nodes) < each {
@@ -138,7 +145,8 @@ func (p layerFitter) original() *Node {
 	return &p.Nodes[len(p.Nodes)%each]
 }
 
-// shareWith returns the parameters of the original for its copy.
+// shareWith checks that f, a copy of this node for another input, can share the node's parameters, and returns their
+// indices.
 func (original *Node) shareWith(s *layer.Site, f layer.Fitted) []int {
 	switch {
 	case len(f.Buffers) > 0:
@@ -149,7 +157,8 @@ func (original *Node) shareWith(s *layer.Site, f layer.Fitted) []int {
 	return original.ParamIndices
 }
 
-// ShownNodes returns the layers without the copies of the first tower.
+// ShownNodes returns the layers to display to users. It leaves out the copies of the model that the contrastive loss
+// makes for its other inputs.
 func (p *Plan) ShownNodes() []Node {
 	if len(p.TowerInputs) > 1 {
 		return p.Nodes[:len(p.Spec.Model)]

@@ -8,15 +8,16 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/quant"
 )
 
-// The gradient of an embedding table is 0 except in the rows that the batch looks up. A table that
-// only embedding layers read can therefore have a sparse gradient, which holds just those rows: see
-// sparseSums. That changes the cost of a step and not its result, unless the optimizer is lazy.
+// The gradient of an embedding table is zero except in the rows that the batch looks up. A table that only embedding
+// layers read can therefore have a sparse gradient, which holds just those rows (see sparseSums in package training).
+// That makes a step cheaper, and does not change its result unless the optimizer is lazy.
 
 const (
-	// MinSparse is the number of elements from which on a table is worth two more all-reduces.
+	// MinSparse is the smallest number of elements for which a table gets a sparse gradient. For smaller tables, the
+	// savings are not worth the two additional all-reduces.
 	MinSparse = quant.BucketSize
-	// minPerLookup is the number of elements that such a table has for each token of a batch, so
-	// that the ids cost much less than a dense gradient.
+	// minPerLookup is the smallest number of table elements per looked-up id of a batch for which a table gets a sparse
+	// gradient. It ensures that exchanging the ids costs much less than a dense gradient would.
 	minPerLookup = 16
 )
 
@@ -31,10 +32,11 @@ func (p *Param) Sparse() bool { return p.Lookups > 0 }
 // Columns returns the number of elements in a row.
 func (p *Param) Columns() int { return shapes.Size(p.Shape[1:]) }
 
-// Updates says how much of each parameter a step of a plan changes, and in which pieces.
+// Updates describes how much of each parameter a step can change, and how the optimizer cuts the parameters into
+// pieces.
 type Updates struct{ *Plan }
 
-// Updates returns the extent of the steps of the plan.
+// Updates returns the description of the plan's parameter updates.
 func (p *Plan) Updates() Updates { return Updates{p} }
 
 // maxTouched returns the largest number of rows of a sparse table that a step can look up.
@@ -60,7 +62,8 @@ func (p Updates) SparseSize() (n int) {
 	return n
 }
 
-// Updated is that of nn.Plan.
+// Updated returns the largest number of parameter elements that one step can change. That is less than Plan.Trained
+// only with a lazy optimizer.
 func (p Updates) Updated() int {
 	n := p.Trained
 	for _, j := range p.Order {
@@ -71,30 +74,32 @@ func (p Updates) Updated() int {
 	return n
 }
 
-// updatePiece is the number of elements that a thread takes through all stages of an update while
-// they are in its cache.
+// updatePiece is the number of elements that a thread takes through all stages of an optimizer update at once, so that
+// they stay in its CPU cache.
 const updatePiece = 1 << 13
 
-// WholeTensors reports whether the network's rule needs the gradient of a whole tensor at once.
+// WholeTensors reports whether the network's optimizer needs the gradient of a whole tensor at once, as LAMB does.
 func (n *Network) WholeTensors() bool {
 	_, ok := n.Rule.(optim.LAMB)
 	return ok
 }
 
-// PieceSize returns the number of elements in a full piece of parameter j.
+// PieceSize returns the size of the pieces in which the optimizer updates parameter j. The last piece may be shorter.
 func (p Updates) PieceSize(j int) int {
 	prm, net, n := &p.Params[j], p.Network(j), updatePiece
 	switch {
 	case net.WholeTensors():
 		n = prm.Size()
-	case prm.Sparse() || net.Training.MaxNorm > 0 && len(prm.Shape) > 1: // whole rows
+	// Sparse gradients and max_norm work row by row, so a piece must consist of whole rows.
+	case prm.Sparse() || net.Training.MaxNorm > 0 && len(prm.Shape) > 1:
 		n = max(n/prm.Columns(), 1) * prm.Columns()
 	}
 	return max(min(n, prm.Size()), 1)
 }
 
-// ScratchSize returns the number of floats in which a thread updates parameter j: a piece of the
-// gradient, for a lazy table one of the weights and of every slot, and for Muon two to unpack the direction.
+// ScratchSize returns the number of floats of scratch memory that a thread needs to update parameter j. It always needs
+// one piece for the gradient. A lazily updated table also needs one piece for the weights and one for each optimizer
+// state array. Muon needs two more pieces to unpack its update.
 func (p Updates) ScratchSize(j int) int {
 	switch {
 	case p.Params[j].Lazy:

@@ -7,9 +7,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// watch follows one metric of the evaluations and notices when it stops improving. All
-// ranks see the same sums over the lanes, so they reach the same conclusion in the same
-// step.
+// watch tracks one metric over the evaluations of a training, and detects when it stops improving. All ranks see the
+// same evaluation results, so they reach the same conclusion in the same step.
 type watch struct {
 	name     string
 	metric   int  // index in Plan.Metrics; -1 for the loss
@@ -18,7 +17,8 @@ type watch struct {
 	patience int
 }
 
-// watchFields returns the fields of a watch.
+// watchFields returns the job file fields that early stopping and the plateau schedule have in common. then describes,
+// for the documentation, what happens when patience runs out.
 func watchFields(patience int, then string) []schema.Field {
 	return []schema.Field{
 		{Name: "metric", Type: schema.TypeText, Default: "loss", Summary: "the metric to watch: the loss or one of the job's metrics, on the validation data or, without them, on the test data"},
@@ -27,8 +27,8 @@ func watchFields(patience int, then string) []schema.Field {
 	}
 }
 
-// See records an evaluation and reports whether it is the best so far. An undefined metric is no
-// improvement, and does not count at all until the metric has had a value.
+// See records an evaluation in state, and reports whether it is the best so far. A metric that is NaN counts as no
+// improvement. Evaluations before the metric's first defined value are ignored.
 func (w *watch) See(state []int32, loss float64, metrics []float64) bool {
 	now, best := loss, GetFloat(state[watchBest:], 0)
 	if w.metric >= 0 {
@@ -53,10 +53,10 @@ func (w *watch) See(state []int32, loss float64, metrics []float64) bool {
 	return better
 }
 
-// Exhausted reports whether patience has run out.
+// Exhausted reports whether the metric has failed to improve for as many evaluations as the patience allows.
 func (w *watch) Exhausted(state []int32) bool { return int(state[WatchSince]) >= w.patience }
 
-// Explain says why patience has run out.
+// Explain returns a message for the user that states how long the metric has failed to improve.
 func (w *watch) Explain(state []int32) string {
 	than := "below"
 	if w.Higher {
@@ -76,11 +76,11 @@ func earlyStopEntry() schema.Entry {
 		schema.Boolean("restore_best", true, "the model is that of the best evaluation instead of the last"))}
 }
 
-// These are the indices in a watch's state, which is part of the replicated state.
+// These are the indices into the state of a watch, an int32 array that is saved in checkpoints.
 const (
-	watchBest  = 0 // the best metric, two words
+	watchBest  = 0 // the best value of the metric, a float64 in two words
 	WatchSince = 2 // evaluations since the best one, or since the last drop of the learning rate
-	WatchSeen  = 3 // all evaluations that counted
-	WatchDrops = 4 // drops of the learning rate
+	WatchSeen  = 3 // the number of evaluations that have counted
+	WatchDrops = 4 // the number of times that the learning rate was lowered
 	WatchWords = 5
 )
