@@ -9,40 +9,42 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/training"
 )
 
-// backprop holds what an executor needs for training beyond a forward pass: the destination of
-// parameter gradients, and the exchanges with other ranks.
+// backprop holds what an executor needs for training in addition to a forward pass: the destination of the parameter
+// gradients, and the means to exchange data with other ranks.
 type backprop struct {
 	plan  *graph.Plan
-	Opt   *training.Optimizer // has the parameters that are trained
+	Opt   *training.Optimizer // holds the parameters that are trained
 	Grad  *training.Gradient
 	stats *training.Stats
 
-	Share     func(words []int32) error // sums words over all ranks; nil if there is one
-	shared    []int32                   // (V, words), which layers exchange within a step
-	Postponed Pass                      // the pass that CatchUp completes; its node is nil if there is none
-	Watch     func(running bool)        // see Trainer.WatchBackward; may be nil
-	Progress  func(done float64) error  // see Trainer.WatchProgress; may be nil
+	Share     func(words []int32) error // sums its argument over all ranks; nil if there is only one rank
+	shared    []int32                   // (lanes, words per lane); the buffer for the exchanges of layers such as batch_norm
+	Postponed Pass                      // the pass whose weight gradient CatchUp must compute; its N is nil if there is none
+	Watch     func(running bool)        // called when a backward pass begins and ends; may be nil
+	Progress  func(done float64) error  // called before each layer with the fraction of the work that is done; may be nil
 
-	head window // see Executor.Head
+	head window // the batch that Executor.Head returns
 
-	counts []int32   // (V, outputs), float64s: the terms of each loss in each lane
-	scales []float32 // per output: the factor of its gradient
+	counts []int32   // (lanes, outputs) float64s: the number of terms of each loss in each lane
+	scales []float32 // per output: the factor by which the gradient of its loss is multiplied
 
-	ready    func(bucket int) // may be nil
-	lastTurn bool             // no further lanes follow
-	// The numbers of final parameters, of their elements, and of announced buckets.
+	ready    func(bucket int) // called for each bucket of the gradient once it is final; may be nil
+	lastTurn bool             // true while the last lanes of the batch are being computed
+	// These count the parameters whose gradients are final, the elements of those gradients, and the buckets that were
+	// passed to ready.
 	params, elements, buckets int
 }
 
-// NewBackprop returns what an executor needs to add to these sums.
+// NewBackprop returns the training state for an executor that adds its gradients to grad, and its losses and metrics to
+// stats.
 func NewBackprop(opt *training.Optimizer, grad *training.Gradient, stats *training.Stats) *backprop {
 	p := opt.Plan
 	return &backprop{plan: p, Opt: opt, Grad: grad, stats: stats,
 		shared: make([]int32, p.Spec.Lanes*p.SharedWords()), counts: make([]int32, p.Spec.Lanes*2*len(p.Heads)), scales: make([]float32, len(p.Heads))}
 }
 
-// Backpropagate adds the gradients of a batch to the sums. It calls ready, which may be nil,
-// for every bucket as soon as the bucket is final.
+// Backpropagate runs the forward and the backward pass on a batch, and adds the gradients to e.Back.Grad. It calls
+// ready, which may be nil, for each bucket of the gradient as soon as that bucket is final.
 func (e *Executor) Backpropagate(b *record.Batch, ready func(bucket int)) error {
 	k := e.Back
 	k.ready, k.Postponed = ready, Pass{}
@@ -59,9 +61,10 @@ func (e *Executor) Backpropagate(b *record.Batch, ready func(bucket int)) error 
 	return nil
 }
 
-// scaleOutputs counts the terms of every loss over the global batch, which takes an exchange
-// between the ranks. The gradients of several losses meet in the backward pass, so each must be
-// divided by its count before. With local steps a lane is a batch of its own.
+// scaleOutputs computes the gradient scale for each loss of a model with several outputs. Their gradients mix in the
+// backward pass, so each must be divided by its own number of terms beforehand. The terms are counted over the global
+// batch, which takes an exchange between the ranks. With local steps there is no exchange, because each lane trains on
+// its own.
 func (e *Executor) scaleOutputs(b *record.Batch) error {
 	k, heads := e.Back, e.Plan.Heads
 	clear(k.counts)
@@ -88,7 +91,8 @@ func (e *Executor) scaleOutputs(b *record.Batch) error {
 	return nil
 }
 
-// turn prepares the computation of lanes from to to, exclusive, of b.
+// turn prepares the gradient for a pass over the lanes [from, to) of b. It returns an error if more lanes follow, but a
+// layer needs the whole batch at once.
 func (k *backprop) turn(b *record.Batch, from, to int) error {
 	if k.lastTurn = to == len(b.Lanes); !k.lastTurn && len(k.shared) > 0 {
 		return fmt.Errorf("nn: batch_norm over the batch needs all %d rows at once, but the trainer was made for fewer", b.Len())
@@ -97,7 +101,8 @@ func (k *backprop) turn(b *record.Batch, from, to int) error {
 	return nil
 }
 
-// addInputs adds the gradients that a layer could not write in place.
+// addInputs adds the input gradients that a layer has written to temporary buffers to the actual gradients of those
+// inputs.
 func (k *backprop) addInputs(p *Pass) {
 	for j, d := range p.unit.sinks {
 		if d.sum != nil {
@@ -107,9 +112,11 @@ func (k *backprop) addInputs(p *Pass) {
 	}
 }
 
-// announce hands over the buckets that are final after the backward pass of node i of a network.
-// A network is complete after its last backward pass, or at once if the step does not update it.
-// A tied parameter belongs to the first layer that uses it, which the backward pass reaches last.
+// announce calls ready for the gradient buckets that have become final now that the backward pass of network net has
+// passed node i.
+//
+// A gradient can be final only in its network's last backward pass of the step, or at once if the step does not update
+// that network. A tied parameter belongs to the first layer that uses it, which the backward pass reaches last.
 func (k *backprop) announce(s *Step, net, i int) {
 	if k.ready == nil || !k.lastTurn {
 		return
@@ -122,7 +129,8 @@ func (k *backprop) announce(s *Step, net, i int) {
 		if !complete || owner == net && prm.Node < i {
 			break
 		}
-		if !prm.Sparse() { // the sparse bucket comes after the whole backward pass
+		// Sparse gradients do not count, because their bucket is announced only after the whole backward pass.
+		if !prm.Sparse() {
 			k.elements += prm.Size()
 		}
 	}
@@ -131,7 +139,8 @@ func (k *backprop) announce(s *Step, net, i int) {
 	}
 }
 
-// flush hands over the buckets within the first elements of the gradient.
+// flush calls ready for each remaining bucket that lies entirely within the given number of leading elements of the
+// gradient.
 func (k *backprop) flush(elements int) {
 	for ; k.buckets < len(k.Grad.Ends) && k.Grad.Ends[k.buckets] <= elements; k.buckets++ {
 		if k.ready != nil {
@@ -140,7 +149,7 @@ func (k *backprop) flush(elements int) {
 	}
 }
 
-// CatchUp does the postponed work, if there is any.
+// CatchUp computes the weight gradient that a layer has postponed, if there is one.
 func (k *backprop) CatchUp() {
 	if p := &k.Postponed; p.N != nil {
 		p.N.Layer.(layer.Postponer).BackwardWeights(&p.Pass)

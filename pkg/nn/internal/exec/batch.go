@@ -9,12 +9,12 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/training"
 )
 
-// window is a view of some lanes of a Batch. Its offsets begin at 0.
+// window is a view of some lanes (slices) of a Batch. Its row numbers and offsets are rebased to begin at 0.
 type window struct {
 	record.Batch
-	offsets [][]int // per input: memory for Column.Offsets
-	bounds  [][]int // per input: Batch.Rows, counted in positions
-	lane    [1]int  // the only lane of a batch that has none
+	offsets [][]int // per input: the memory behind Column.Offsets
+	bounds  [][]int // per input: the lane boundaries of Batch.Rows, counted in positions instead of records
+	lane    [1]int  // the memory behind Batch.Lanes for predictions, which use only lane 0
 }
 
 func (w *window) allocate(p *graph.Plan, rows, lanes int) {
@@ -27,12 +27,12 @@ func (w *window) allocate(p *graph.Plan, rows, lanes int) {
 	}
 }
 
-// whole makes the window one lane of records without weights or ids.
+// whole resets the window to a single lane with the given number of records, without weights or record ids.
 func (w *window) whole(rows int) {
 	w.Batch = record.Batch{Lanes: w.lane[:], Rows: append(w.Rows[:0], 0, rows), Inputs: w.Inputs, Targets: w.Targets}
 }
 
-// cut makes the window show lanes from to to, exclusive, of b.
+// cut points the window at the lanes [from, to) of b.
 func (w *window) cut(p *graph.Plan, b *record.Batch, from, to int) {
 	first, end := b.Rows[from], b.Rows[to]
 	rows := append(w.Rows[:0], b.Rows[from:to+1]...)
@@ -53,7 +53,8 @@ func (w *window) cut(p *graph.Plan, b *record.Batch, from, to int) {
 	}
 }
 
-// maskWidth returns the number of weights in Column.Mask for a record or position with width targets.
+// maskWidth returns the number of entries that Column.Mask has for each record or position, given that it has width
+// targets. That is 1, unless individual class labels can be masked.
 func maskWidth(t record.Target, width int) int {
 	if record.MasksClasses(t) {
 		return width
@@ -61,8 +62,8 @@ func maskWidth(t record.Target, width int) int {
 	return 1
 }
 
-// Head returns a batch of lane i of b with as many of its records as a probe has, or with none if empty
-// is set. It is valid until the next call.
+// Head returns a batch with only the first few records of lane i of b, for a trial run that estimates the scale of the
+// gradients. If empty is set, the batch has no records at all. It is valid until the next call.
 func (e *Executor) Head(b *record.Batch, i int, empty bool) *record.Batch {
 	if len(b.Lanes) == 0 {
 		return b
@@ -78,7 +79,7 @@ func (e *Executor) Head(b *record.Batch, i int, empty bool) *record.Batch {
 	return &w.Batch
 }
 
-// cutInputs makes the window show the inputs of records first to end, exclusive, of b.
+// cutInputs points the window's inputs at those of the records [first, end) of b.
 func (w *window) cutInputs(p *graph.Plan, b *record.Batch, first, end int) {
 	for i, f := range p.Features {
 		c, at := b.Input(i), first*shapes.Size(f.Shape)
@@ -101,7 +102,8 @@ func after[T any](x []T, n int) []T {
 	return x[n:]
 }
 
-// checkLanes checks a batch, but not its targets, before anything is computed.
+// checkLanes checks that the lanes and the inputs of a batch are valid and fit this executor. It does not check the
+// targets.
 func (e *Executor) checkLanes(b *record.Batch) error {
 	if len(b.Rows) != len(b.Lanes)+1 || len(b.Lanes) > e.Mem.maxLanes {
 		return fmt.Errorf("nn: a batch of %d lanes with %d bounds does not fit a trainer for %d lanes", len(b.Lanes), len(b.Rows), e.Mem.maxLanes)
@@ -117,7 +119,7 @@ func (e *Executor) checkLanes(b *record.Batch) error {
 	return e.Plan.CheckInputs(b, b.Len())
 }
 
-// Check checks a batch with its targets.
+// Check returns an error if the lanes, the inputs or the targets of a batch are invalid for this executor.
 func (e *Executor) Check(b *record.Batch) error {
 	if err := e.checkLanes(b); err != nil {
 		return err

@@ -6,17 +6,16 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/record"
 )
 
-// featureCache keeps the output of the model's fixed layers, by record id. A layer is fixed
-// if it has no trained parameters, draws nothing, and reads only the record or other
-// fixed layers. Its output for a record then has the same bits in every epoch, whatever
-// else the batch contains.
+// featureCache caches the output of the model's fixed layers for each record, keyed by the record's id. A layer is
+// fixed if it has no trained parameters, uses no random numbers, and reads only the record or other fixed layers. Its
+// output for a record is then bit-identical in every epoch, whatever else the batch contains.
 type featureCache struct {
-	train, Test *featureStore // may be nil
-	missing     []int         // rows of the batch whose features are not cached
-	missed      record.Batch  // the records of those rows
+	train, Test *featureStore // the caches for training and for evaluation; each may be nil
+	missing     []int         // the rows of the current batch whose features are not cached
+	missed      record.Batch  // a batch of only those records
 }
 
-// featureStore holds the features of one split.
+// featureStore holds the cached features of either the training or the test records.
 type featureStore struct {
 	slot  map[int64]int
 	data  []float32 // (slots, Plan.FeatureSize)
@@ -32,7 +31,8 @@ const (
 	freeLayers
 )
 
-// Allocate makes room for the features of at most train and test records in a number of bytes.
+// Allocate sizes the cache for at most train training records and test test records, within the given number of bytes.
+// The training records take priority.
 func (c *featureCache) Allocate(e *Executor, bytes, train, test int64) {
 	*c = featureCache{}
 	each, rows := int64(e.Plan.FeatureSize), e.Mem.maxRows
@@ -61,7 +61,7 @@ func (c *featureCache) Allocate(e *Executor, bytes, train, test int64) {
 	}
 }
 
-// Clear discards the features.
+// Clear discards all cached features, but keeps the memory.
 func (c *featureCache) Clear() {
 	for _, s := range [...]*featureStore{c.train, c.Test} {
 		if s != nil {
@@ -70,8 +70,8 @@ func (c *featureCache) Clear() {
 	}
 }
 
-// cached returns the store for the features of the batch, or nil if they are not cached or
-// the network reads other data than the batch.
+// cached returns the feature cache that applies to the current batch. It returns nil if caching is off, or if the
+// network's input x is something other than the batch's own records.
 func (n *Network) cached(x []float32) *featureStore {
 	b, s := n.S.Batch, n.S.E.Cache.train
 	if !n.Pass.Train {
@@ -84,8 +84,9 @@ func (n *Network) cached(x []float32) *featureStore {
 	return s
 }
 
-// Run applies the network to its input. It applies the fixed layers only to records whose
-// features are not cached.
+// Run applies the network to its input x. If the outputs of its leading frozen layers are cached, it runs those layers
+// only for the records that are missing from the cache. If whole is false, it skips final activations that the loss
+// computes itself.
 func (n *Network) Run(x []float32, whole bool) {
 	e, store, b := n.S.E, n.cached(x), n.S.Batch
 	if n.part = allLayers; store == nil {
@@ -99,6 +100,7 @@ func (n *Network) Run(x []float32, whole bool) {
 			c.missing = append(c.missing, r)
 		}
 	}
+	// Run the fixed layers on the missing records alone, and cache their output.
 	if m := len(c.missing); m > 0 {
 		if m < b.Len() {
 			n.Pass.Batch = c.gather(e.Plan, b)
@@ -112,12 +114,13 @@ func (n *Network) Run(x []float32, whole bool) {
 		}
 		store.keep(e, b)
 	}
+	// Assemble the features of the whole batch, and run the remaining layers on them.
 	store.spread(e, b)
 	n.part = freeLayers
 	n.apply(n.Plan().From, whole, freeLayers)
 }
 
-// gather returns a batch of the missing records of b.
+// gather copies the records of b whose features are not cached into a batch of their own, and returns it.
 func (c *featureCache) gather(p *graph.Plan, b *record.Batch) *record.Batch {
 	m := &c.missed
 	m.Epoch, m.Step, m.Lanes, m.Rows = b.Epoch, b.Step, b.Lanes, m.Rows[:0]
@@ -147,8 +150,8 @@ func (c *featureCache) gather(p *graph.Plan, b *record.Batch) *record.Batch {
 	return m
 }
 
-// keep stores the features of the missing records, which are in the first rows, while
-// there is room.
+// keep adds the newly computed features to the cache, as long as it has free slots. These features occupy the first
+// rows of the activations.
 func (s *featureStore) keep(e *Executor, b *record.Batch) {
 	for k, r := range e.Cache.missing {
 		slot := len(s.slot)
@@ -164,8 +167,9 @@ func (s *featureStore) keep(e *Executor, b *record.Batch) {
 	}
 }
 
-// spread moves the features of every record to its row: those of missing records from the
-// first rows, starting with the last, all others from the store.
+// spread puts the features of every record of b into that record's row of the activations. Cached features are copied
+// from the store. Newly computed features are moved from the first rows, last record first, so that none is overwritten
+// before it has been moved.
 func (s *featureStore) spread(e *Executor, b *record.Batch) {
 	at, missing := 0, e.Cache.missing
 	for _, v := range e.Plan.Edges {

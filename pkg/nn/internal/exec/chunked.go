@@ -7,27 +7,30 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// chunker computes a ChunkedHead.
+// chunker computes the last layer of a language model and its loss in chunks of rows, so that the logits never exist as
+// a whole. See graph.ChunkedHead.
 type chunker struct {
 	*graph.ChunkedHead
 	p       *Pass
-	weights []float32 // of all rows of the batch
+	weights []float32 // the loss weight of every row of the batch
 
-	// The current chunk.
-	source       []int // for each of its rows, the row in the batch
-	from         int   // its first local lane
-	bounds       []int // its rows of each lane, from that one on
-	x, dx        []float32
-	logits, dy   []float32
-	classes      []int32
-	loss         objective.LossPass
-	metric       metric.Batch
-	laneSums     []float32 // the gradient of a lane that takes several chunks: weight, then bias
+	// The remaining fields describe the current chunk.
+	source     []int // for each row of the chunk, its row in the batch
+	from       int   // the first local lane that the chunk covers
+	bounds     []int // the boundaries between the lanes within the chunk, in rows
+	x, dx      []float32
+	logits, dy []float32
+	classes    []int32
+	loss       objective.LossPass
+	metric     metric.Batch
+	// laneSums accumulates the float gradient of a lane that spans several chunks. It holds the weight gradient,
+	// followed by the bias gradient.
+	laneSums     []float32
 	grad         tensor.Grad
 	gradRounding tensor.Rounding
 }
 
-// newChunker returns nil if the plan has no ChunkedHead.
+// newChunker allocates the buffers for computing the logits in chunks. It returns nil if the plan has no ChunkedHead.
 func newChunker(p *graph.Plan, m *Workspace) *chunker {
 	h := p.Chunked
 	if h == nil {
@@ -43,12 +46,13 @@ func newChunker(p *graph.Plan, m *Workspace) *chunker {
 	return c
 }
 
-// run adds the loss and the metrics of the batch to the sums. In training it is the backward pass
-// of the layer, too.
+// run computes the last layer and its loss for the whole batch, chunk by chunk, and accumulates the loss and the
+// metrics. In training it also performs the layer's backward pass.
 func (c *chunker) run(p *Pass) {
 	h := &p.E.Plan.Heads[0]
 	c.p, c.weights = p, p.E.rowWeights(h, p.Batch.Targets[h.Column].Mask)
 	c.begin(0)
+	// Fill each chunk with as many whole lanes as fit. A lane that is longer than a chunk is split.
 	for lane := range p.LaneCount() {
 		first, end := p.Lane(lane)
 		first, end = first*c.Each, end*c.Each
@@ -67,7 +71,8 @@ func (c *chunker) run(p *Pass) {
 	c.compute(false)
 }
 
-// count returns how many of the rows from first to end have a weight. It clears the gradient of the others.
+// count returns how many of the rows [first, end) have a nonzero weight in the loss. The other rows are never computed,
+// so count zeroes their input gradient.
 func (c *chunker) count(first, end int) (rows int) {
 	dx := c.inputGradient()
 	for r := first; r < end; r++ {
@@ -87,12 +92,13 @@ func (c *chunker) inputGradient() []float32 {
 	return c.p.DX(0)
 }
 
-// begin starts an empty chunk at a local lane.
+// begin starts an empty chunk whose first rows will come from the given local lane.
 func (c *chunker) begin(lane int) {
 	c.from, c.source, c.bounds = lane, c.source[:0], append(c.bounds[:0], 0)
 }
 
-// take adds at most n rows with a weight to the chunk, as its next lane. It returns the row after them.
+// take appends the next lane to the chunk. It adds at most n of the rows [row, end), skipping those of weight 0, and
+// returns the row at which to continue.
 func (c *chunker) take(row, end, n int) int {
 	for ; row < end && n > 0; row++ {
 		if c.weights[row] != 0 {
@@ -104,7 +110,8 @@ func (c *chunker) take(row, end, n int) int {
 	return row
 }
 
-// longLane computes a lane in chunks of equal size. Its integer gradient is rounded once, at the end.
+// longLane computes a lane that has too many rows for one chunk, in chunks of equal size. Its gradient is accumulated
+// in floats, and converted to integers only once at the end, so the result does not depend on the chunk size.
 func (c *chunker) longLane(lane, row, end, rows int) {
 	chunks := (rows + c.Rows - 1) / c.Rows
 	apart := c.p.back && (c.p.Grad(0).Int != nil || c.Bias && c.p.Grad(1).Int != nil)
@@ -121,7 +128,7 @@ func (c *chunker) longLane(lane, row, end, rows int) {
 	}
 }
 
-// laneSum returns the part of laneSums for parameter j.
+// laneSum returns the part of laneSums that holds the gradient of the weight (j is 0) or of the bias (j is 1).
 func (c *chunker) laneSum(j int) []float32 {
 	if j == 0 {
 		return c.laneSums[:c.Out*c.In]
@@ -129,7 +136,8 @@ func (c *chunker) laneSum(j int) []float32 {
 	return c.laneSums[c.Out*c.In:]
 }
 
-// compute computes the chunk. With apart, the gradients of parameters are added to laneSums.
+// compute runs the layer and the loss on the current chunk, and in training also the backward pass. If apart is set, it
+// adds the parameter gradients to c.laneSums instead of to the step's gradient.
 func (c *chunker) compute(apart bool) {
 	p, rows := c.p, len(c.source)
 	if rows == 0 {
@@ -158,7 +166,8 @@ func (c *chunker) compute(apart bool) {
 	}
 }
 
-// score adds the loss and the metrics of the logits to the sums and, in training, sets dy.
+// score accumulates the loss and the metrics for the logits of the current chunk. In training it also stores their
+// gradient in c.dy.
 func (c *chunker) score() {
 	p, l, rows := c.p, &c.loss, len(c.source)
 	h := &p.E.Plan.Heads[0]
@@ -179,7 +188,8 @@ func (c *chunker) score() {
 	}
 }
 
-// destination returns what the lanes of the chunk add the gradient of parameter j to.
+// destination returns the accumulator to which the current chunk adds the gradient of the layer's parameter j. If apart
+// is set, that is the float buffer of a lane that spans several chunks.
 func (c *chunker) destination(j int, apart bool) *tensor.Grad {
 	c.grad = *c.p.Grad(j)
 	switch g := &c.grad; {

@@ -9,21 +9,21 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// Executor runs a network on batches. It owns the activations, and reads a store.
+// Executor runs a network on batches. It owns the activations, and only reads the parameters.
 type Executor struct {
 	Eng    *tensor.Engine
 	Plan   *graph.Plan
 	Params *graph.Store
 	Mem    Workspace
-	Part   window // the lanes that are computed now
+	Part   window // the lanes of the batch that are currently being computed
 	Step   Step
 	Cache  featureCache
 	Back   *backprop // nil unless the executor belongs to a Trainer
 	joined joined
 }
 
-// NewExecutor allocates an executor for batches of at most maxLanes lanes, of which it computes at most
-// maxRows records at once. recipe computes a step.
+// NewExecutor allocates an executor for batches of at most maxLanes lanes. It computes at most maxRows records at once.
+// The executor calls recipe to run the networks and the losses on the current records.
 func NewExecutor(eng *tensor.Engine, params *graph.Store, mem Workspace, maxRows, maxLanes int, recipe func()) (*Executor, error) {
 	plan := params.Plan
 	if maxRows < 1 || maxLanes < 1 || maxLanes > plan.Spec.Lanes {
@@ -41,7 +41,8 @@ func (e *Executor) allocate(rows, lanes int) {
 	e.Step.allocate(e)
 }
 
-// Predict is that of nn.Executor.
+// Predict implements nn.Executor.Predict. It runs the model on the first rows records of b, and returns its first
+// output.
 func (e *Executor) Predict(b *record.Batch, rows int) ([]float32, error) {
 	if e.Plan.Recipe.Drawn {
 		return nil, errors.New("nn: the model generates records and reads none; use Sample")
@@ -58,19 +59,20 @@ func (e *Executor) Predict(b *record.Batch, rows int) ([]float32, error) {
 	return e.infer(0, nil)
 }
 
-// Output is that of nn.Executor.
+// Output returns the model's output i for the records of the last Predict.
 func (e *Executor) Output(i int) record.Column {
 	v := e.Plan.OutputValue(i)
 	return record.Column{F32: e.Activation(v, &e.Part.Batch), Offsets: e.Plan.Values[v].Offsets(&e.Part.Batch, nil)}
 }
 
-// infer runs the model from a node on, without randomness, and returns its first output. texts
-// is nil without KV caches.
+// infer runs the model in inference mode, starting at the node with index from, and returns its first output. texts
+// holds the KV caches when text is being generated, and is otherwise nil.
 func (e *Executor) infer(from int, texts *joined) ([]float32, error) {
 	model := &e.Step.Nets[0]
 	e.Step.Err = nil
 	model.Pass = Pass{E: e, Net: model, Batch: &e.Part.Batch, Params: e.Params, texts: texts, predicts: true}
-	if c := e.Plan.Chunked; c != nil && e.Mem.Acts[c.Node.OutValue] == nil { // trainers seldom predict
+	// Training never stores all logits, and trainers seldom predict, so this buffer is allocated on first use.
+	if c := e.Plan.Chunked; c != nil && e.Mem.Acts[c.Node.OutValue] == nil {
 		e.Mem.Acts[c.Node.OutValue] = e.Mem.Arena.Float32(e.Mem.maxRows * e.Plan.Values[c.Node.OutValue].Size)
 	}
 	if texts != nil {
@@ -81,16 +83,16 @@ func (e *Executor) infer(from int, texts *joined) ([]float32, error) {
 	return e.Activation(e.Plan.Nets[0].Output, &e.Part.Batch), e.Step.Err
 }
 
-// bind makes the inputs of a batch those of the model.
+// bind points the model's input values at the inputs of b, without copying them.
 func (e *Executor) bind(b *record.Batch) {
 	for i, c := range b.Inputs {
 		e.Mem.Acts[i] = c.F32
 	}
 }
 
-// Run applies the recipe to a batch, and adds losses and metrics to sums. If the batch has more
-// rows than the executor was made for, some lanes are computed after the others. That changes no
-// bit, because sums over rows are computed lane by lane anyway.
+// Run applies the recipe to a batch, and adds the losses and metrics to sums. If the batch has more rows than the
+// executor can hold, Run computes its lanes (slices of the batch) in several turns. That does not change the result,
+// because sums over rows are computed lane by lane anyway.
 func (e *Executor) Run(b *record.Batch, sums *graph.Accumulator, train bool) error {
 	for from, to := 0, 0; from < len(b.Lanes); from = to {
 		for to = from + 1; to < len(b.Lanes) && b.Rows[to+1]-b.Rows[from] <= e.Mem.maxRows; {
@@ -113,7 +115,7 @@ func (e *Executor) Run(b *record.Batch, sums *graph.Accumulator, train bool) err
 	return nil
 }
 
-// Activation returns value v for the records of a batch.
+// Activation returns the data of the graph's value v for the records of b.
 func (e *Executor) Activation(v int, b *record.Batch) []float32 {
 	value := &e.Plan.Values[v]
 	return e.Mem.Acts[value.Root][:value.Elements(b)]

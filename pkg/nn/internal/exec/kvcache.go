@@ -36,7 +36,8 @@ func NewKVCache(p *graph.Plan) (*KVCache, error) {
 	return c, nil
 }
 
-// Extend is that of nn.Executor.
+// Extend implements nn.Executor.Extend. It appends tokens to the text in cache c, and returns the model's output for
+// the last token.
 func (e *Executor) Extend(c *KVCache, tokens []int32) ([]float32, error) {
 	if c.Plan != e.Plan || len(tokens) == 0 || c.Length+len(tokens) > c.Plan.Features[0].Shape[0] {
 		return nil, fmt.Errorf("nn: cannot append %d tokens to %d of at most %d in this model", len(tokens), c.Length, c.Plan.Features[0].Shape[0])
@@ -53,26 +54,29 @@ func (e *Executor) Extend(c *KVCache, tokens []int32) ([]float32, error) {
 	return part[0].Output, nil
 }
 
-// Part is the next part of a text: from 1 to PrefillChunk tokens, for which its cache has room.
+// Part holds the next tokens of one text for ExtendAll. It must have between 1 and PrefillChunk tokens, and they must
+// fit into its cache.
 type Part struct {
 	Cache  *KVCache
 	Tokens []int32
-	// Last asks for the Output at the last token, which is valid until the executor computes again.
+	// Last requests the model's output for the part's last token. ExtendAll stores it in Output, which is valid until
+	// the executor's next computation.
 	Last   bool
 	Output []float32
 }
 
-// joined holds the parts of several texts as one record.
+// joined concatenates the new tokens of several texts, so that the model can process them as a single record.
 type joined struct {
 	parts   []Part
 	tokens  []int32
-	wanted  []float32   // per position: whether its output is needed
-	x       [][]float32 // the inputs of a layer
+	wanted  []float32   // per position: 1 if its output is needed, and otherwise 0
+	x       [][]float32 // the inputs of the current layer, for all texts together
 	offsets [2]int
 }
 
-// ExtendAll appends to several texts in one pass, which reads the weights once. Together, the parts must fit the
-// workspace. Each gets the bits that it would get alone.
+// ExtendAll appends tokens to several texts in one forward pass, so that the weights are read only once. The output for
+// each text is bit-identical to what a pass over that text alone would give. The tokens of all parts together must fit
+// into the executor's workspace.
 func (e *Executor) ExtendAll(parts []Part) {
 	j := &e.joined
 	j.parts, j.tokens = append(j.parts[:0], parts...), j.tokens[:0]
@@ -89,7 +93,7 @@ func (e *Executor) ExtendAll(parts []Part) {
 	}
 	e.Part.whole(1)
 	e.Part.Inputs[0] = record.Column{I32: j.tokens, Offsets: append(e.Part.offsets[0][:0], 0, end)}
-	y, _ := e.infer(0, j) // a layer that fails outputs NaN
+	y, _ := e.infer(0, j) // Ignore the error: a layer that fails outputs NaN, which the caller sees.
 	width := len(y) / end
 	for i := range parts {
 		n := len(parts[i].Tokens)
@@ -98,7 +102,7 @@ func (e *Executor) ExtendAll(parts []Part) {
 	}
 }
 
-// forward runs a layer over sequences once for each part, with the cache of its text.
+// forward runs a layer that mixes positions, such as attention, separately for each text, using that text's KV cache.
 func (j *joined) forward(p *Pass) {
 	v := p.view()
 	y, from := v.Y, 0
@@ -119,8 +123,8 @@ func (j *joined) forward(p *Pass) {
 	}
 }
 
-// Resized returns a copy of the cache with room for a number of tokens, at least its Length. The caller of
-// ExtendAll must not exceed that.
+// Resized returns a copy of the cache with capacity for the given number of tokens, which must be at least c.Length.
+// Callers of ExtendAll must not exceed that capacity.
 func (c *KVCache) Resized(tokens int) *KVCache {
 	resized := &KVCache{Plan: c.Plan, Length: c.Length, layers: make([][]float32, len(c.layers))}
 	for i, values := range c.layers {
@@ -133,6 +137,7 @@ func (c *KVCache) Resized(tokens int) *KVCache {
 	return resized
 }
 
-// PrefillChunk is the largest number of tokens that Extend computes at once. It bounds the memory
-// for activations, and changes no bit. The cache of a sliding window has room for no more.
+// PrefillChunk is the largest number of tokens of one text that are computed at once. It bounds the memory for
+// activations, and does not affect the result. The KV cache of sliding-window attention cannot take more new tokens
+// than this at a time.
 const PrefillChunk = layer.QueryBlock

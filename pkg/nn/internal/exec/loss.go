@@ -7,13 +7,15 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/objective"
 )
 
-// Score computes the loss and the metrics of an output, and adds them to loss `to` of the
-// accumulator, together with the losses of layers, which may be nil.
+// Score computes the loss and the metrics of the output with index head, and adds them to the step's totals. The loss
+// is credited to the total with index to. layerLoss, which may be nil, holds additional per-record losses from layers,
+// and is added to the same total.
 func (n *Network) Score(head int, y Targets, to int, layerLoss []float32) {
 	e, p := n.S.E, &n.Pass
 	h := &e.Plan.Heads[head]
 	if c := e.Plan.Chunked; c != nil {
-		if p.Enter(c.Node.Number, layer.SavesNothing); !n.S.Train { // otherwise it is part of the backward pass
+		// In training, the chunked logits and their loss are computed during the backward pass instead.
+		if p.Enter(c.Node.Number, layer.SavesNothing); !n.S.Train {
 			e.Mem.chunker.run(p)
 		}
 		return
@@ -24,6 +26,7 @@ func (n *Network) Score(head int, y Targets, to int, layerLoss []float32) {
 	if n.Compute(head, y); p.Rows() == 0 || n.S.Err != nil {
 		return
 	}
+	// Describe the outputs and the targets to the metrics.
 	m := &n.metric
 	*m = metric.Batch{Logits: n.Loss.X, Output: n.Loss.X, Cols: len(n.Loss.X) / len(n.Loss.Loss), Classes: y.Classes, Y: y.Y, Weight: n.Loss.Counts, Loss: n.Loss.Loss}
 	if e.Plan.TowerInputs != nil {
@@ -42,7 +45,7 @@ func (n *Network) Score(head int, y Targets, to int, layerLoss []float32) {
 	if _, ok := h.Objective.(objective.Multinomial); ok {
 		m.Logits = n.Loss.Scratch
 	}
-	// Rows are added one by one, so that the result does not depend on how a lane is cut into batches.
+	// Add the rows one by one, so that the result does not depend on how a lane is cut into batches.
 	terms, each := e.Plan.Terms(h), h.Objective.Rows()
 	for i, lane := range p.Batch.Lanes {
 		from, end := p.Lane(i)
@@ -55,7 +58,8 @@ func (n *Network) Score(head int, y Targets, to int, layerLoss []float32) {
 	}
 }
 
-// Compute computes the loss of every row of an output and, in training, its weighted gradient.
+// Compute computes the loss for every row of the output with index head. In training it also computes the weighted
+// gradient of that loss.
 func (n *Network) Compute(head int, y Targets) {
 	e, b := n.S.E, n.S.Batch
 	h := &e.Plan.Heads[head]
@@ -64,13 +68,14 @@ func (n *Network) Compute(head int, y Targets) {
 		n.applyLoss(head, y, x, nil)
 	case h.Ensemble != nil && e.Plan.Backward(h.Ensemble.Number):
 		n.computeMembers(head, y)
-		n.Loss.X = x // for the metrics
+		n.Loss.X = x // The metrics read the output of the whole ensemble, and not that of its last member.
 	default:
 		n.applyLoss(head, y, x, e.Gradient(h.Logits, b))
 	}
 }
 
-// computeMembers is Compute for an ensemble in training. The loss of a row is the mean of the members' losses.
+// computeMembers implements Compute for an ensemble in training. It applies the loss to each member separately, and
+// sets the loss of a row to the mean over the members.
 func (n *Network) computeMembers(head int, y Targets) {
 	e := n.S.E
 	node := e.Plan.Heads[head].Ensemble
@@ -89,7 +94,8 @@ func (n *Network) computeMembers(head int, y Targets) {
 	}
 }
 
-// applyLoss applies the loss of an output to x, and sets dx unless it is nil.
+// applyLoss computes the loss of the output with index head, for the predictions x and the targets y. If dx is not nil,
+// it receives the gradient.
 func (n *Network) applyLoss(head int, y Targets, x, dx []float32) {
 	e, p := n.S.E, &n.Loss
 	h, mem := &e.Plan.Heads[head], &e.Mem.loss
@@ -107,8 +113,8 @@ func (n *Network) applyLoss(head int, y Targets, x, dx []float32) {
 	}
 }
 
-// rowWeights returns the weight of every row of a loss in the current lanes: that of its record,
-// times the mask, which may be nil.
+// rowWeights returns the weight of each row of the loss of h, for the records that are currently being computed. It is
+// the weight of the row's record, multiplied by the row's entry in mask. mask may be nil.
 func (e *Executor) rowWeights(h *graph.Head, mask []float32) []float32 {
 	b, v, weights := &e.Part.Batch, &e.Plan.Values[h.Logits], e.Mem.loss.weight[:0]
 	rows := h.Objective.Rows()
@@ -134,8 +140,8 @@ func (e *Executor) rowWeights(h *graph.Head, mask []float32) []float32 {
 	return weights
 }
 
-// countTerms returns the weighted number of terms of a loss in the current lanes. It needs no
-// forward pass.
+// countTerms returns the weighted number of terms in the loss of h, for the records that are currently being computed.
+// It reads only the targets, so it needs no forward pass.
 func (e *Executor) countTerms(h *graph.Head) (sum float64) {
 	y := e.Part.Targets[h.Column]
 	weigher, byClass := h.Objective.(objective.ClassWeigher)

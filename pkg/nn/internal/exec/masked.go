@@ -2,15 +2,15 @@ package exec
 
 import "github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
 
-// The last layer of a language model is its largest, and instruction tuning has a loss only at
-// the positions of answers. That layer therefore runs on the positions with a nonzero mask alone,
-// which are moved together for it. The logits and gradients of the others are 0. A ChunkedHead
-// skips them by itself.
+// The last layer of a language model is its largest, but in instruction tuning only the positions of answers have a
+// loss. That layer therefore runs only on the positions with a nonzero mask, which are moved next to each other for it.
+// The logits and gradients of all other positions are set to 0. A ChunkedHead does not need this, because it skips
+// those positions by itself.
 
-// Forward runs the layer of the pass.
+// Forward runs the forward pass of the current layer.
 func (p *Pass) Forward() {
 	if p.E.Plan.IsChunked(p.N) && !p.predicts {
-		return // the loss runs it
+		return // A chunked head is computed together with its loss.
 	}
 	if p.texts != nil && p.N.Sequence != layer.PerPosition {
 		p.texts.forward(p)
@@ -25,7 +25,7 @@ func (p *Pass) Forward() {
 	scatterRows(y, mask)
 }
 
-// backward runs the layer of the pass backward.
+// backward runs the backward pass of the current layer.
 func (p *Pass) backward() {
 	if p.E.Plan.IsChunked(p.N) {
 		p.E.Mem.chunker.run(p)
@@ -39,7 +39,7 @@ func (p *Pass) backward() {
 	}
 	dx, mask := p.DX(0), p.Mask[:p.view().Rows]
 	gatherRows(p.DY(), mask)
-	if d, _ := p.N.Layer.(layer.Dense); d.Softcap > 0 { // it reads its output
+	if d, _ := p.N.Layer.(layer.Dense); d.Softcap > 0 { // With a soft cap, the backward pass also reads the layer's output.
 		gatherRows(p.Y(), mask)
 		defer scatterRows(p.Y(), mask)
 	}
@@ -47,7 +47,8 @@ func (p *Pass) backward() {
 	scatterRows(dx, mask)
 }
 
-// onMaskedRows calls f while the pass and its input consist of the rows with a nonzero mask.
+// onMaskedRows calls f on only the rows that have a nonzero mask. It moves these rows to the front of the layer's input
+// for the duration of the call.
 func (p *Pass) onMaskedRows(f func(*layer.Pass)) {
 	x, rows, bounds := p.X(0), p.view().Rows, p.view().Bounds
 	width, kept, keptBounds := len(x)/rows, 0, append(p.E.Mem.Room.LaneRows[:0], 0)
@@ -69,7 +70,7 @@ func (p *Pass) onMaskedRows(f func(*layer.Pass)) {
 		f(&p.Pass)
 	}
 	p.view().Rows, p.view().Bounds = rows, bounds
-	for r := rows - 1; r >= 0; r-- { // other layers may need the input
+	for r := rows - 1; r >= 0; r-- { // Restore the order of the rows, because other layers may read this input too.
 		if p.Mask[r] != 0 {
 			kept--
 			swap(kept, r)
@@ -87,7 +88,8 @@ func gatherRows(x, mask []float32) {
 	}
 }
 
-// scatterRows moves the first rows of x to those with a nonzero mask, and clears the others.
+// scatterRows reverses gatherRows. It moves the leading rows of x back to the positions with a nonzero mask, and zeroes
+// all other rows.
 func scatterRows(x, mask []float32) {
 	width, kept := len(x)/len(mask), 0
 	for _, m := range mask {

@@ -6,21 +6,22 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// Workspace holds the memory of forward and backward passes. Buffers have room for sequences of
-// the maximum length; packed sequences use only their beginning.
+// Workspace holds the memory for forward and backward passes. Its buffers are sized for sequences of the maximum
+// length. Shorter sequences are packed together, and use only the beginning of each buffer.
 type Workspace struct {
 	Arena             *tensor.Arena
 	maxRows, maxLanes int
-	Train             bool // there are backward passes
-	Chunk             int  // if not 0, the workspace is only for Extend with at most that many positions at once
+	Train             bool // true if the workspace must support backward passes
+	Chunk             int  // Chunk, if not 0, restricts the workspace to text generation with at most that many positions per pass.
 
-	Shared []float32 // holds the blocks of the MemoryPlan
-	// Per root value; nil if there is none.
+	Shared []float32 // the arena in which all blocks of the MemoryPlan lie
+	// These hold the activations, their recomputed copies and their gradients, indexed by root value. An entry is nil
+	// if the value has no such buffer.
 	Acts, recomputed, gradients [][]float32
 
 	Units   []nodeMemory
 	Room    layer.Room
-	words   []int32 // what layers write to Pass.Words outside of training
+	words   []int32 // a dummy destination for the batch statistics that layers write outside of training
 	loss    lossMemory
 	chunker *chunker // nil without a ChunkedHead
 }
@@ -32,14 +33,16 @@ type nodeMemory struct {
 	sinks []sink // per input
 }
 
-// sink is the buffer for the gradient with respect to one input of a node. The first
-// node that writes a gradient writes it in place; the gradients of others are added.
+// sink is the buffer to which a node writes the gradient with respect to one of its inputs. If several nodes read the
+// same value, the first of them in the backward pass writes its gradient directly, and the gradients of the others are
+// added to it.
 type sink struct {
 	buf []float32 // nil if the gradient is not needed
-	sum []float32 // buf is added to it afterwards; nil if buf is in place
+	sum []float32 // the gradient to which buf is added afterwards; nil if buf is that gradient itself
 }
 
-// lossMemory holds the buffers of a LossPass, which the outputs use in turn.
+// lossMemory holds the buffers for computing a loss. If the model has several outputs, they use the same buffers one
+// after the other.
 type lossMemory struct {
 	loss, weight, counts, scratch []float32
 	work                          []float64

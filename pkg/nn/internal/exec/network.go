@@ -7,29 +7,30 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/objective"
 )
 
-// Network is one of the networks during a step.
+// Network holds the state of one network, such as the model or a discriminator, during a step.
 type Network struct {
 	S                   *Step
 	Number              int
-	Forwards, Backwards int  // number of calls in this step
-	Spent               bool // a backward pass has destroyed what the last forward pass kept
+	Forwards, Backwards int  // the number of forward and of backward passes so far in this step
+	Spent               bool // true if a backward pass has destroyed data that the last forward pass saved
 	Pass                Pass
 	Loss                objective.LossPass
 	metric              metric.Batch
-	LayerLoss           []float32 // losses from layers, per record; nil without
+	LayerLoss           []float32 // the loss that layers add for each record; nil if no layer adds one
 	part                layerPart // the layers that the last forward pass ran
 }
 
-// Plan returns the layers of the network.
+// Plan returns the network's description in the plan.
 func (n *Network) Plan() *graph.Network { return &n.S.E.Plan.Nets[n.Number] }
 
-// ReadsBatch reports whether the network takes its input from the batch, not from the recipe.
+// ReadsBatch reports whether the network reads its input directly from the batch, instead of getting it from the
+// recipe.
 func (n *Network) ReadsBatch() bool {
 	return n.Plan().Input.Tokens > 0 || n.Number == 0 && n.Plan().Input.Shape == nil
 }
 
-// apply runs the given part of the layers, starting at a node. If whole is false, it
-// skips activations that are part of a loss.
+// apply runs the forward pass of the layers that part selects, starting at the node with index from. If whole is false,
+// it skips final activations that the loss computes itself.
 func (n *Network) apply(from int, whole bool, part layerPart) {
 	p := n.S.E.Plan
 	for i := from; i < n.Plan().To; i++ {
@@ -46,14 +47,15 @@ func (n *Network) apply(from int, whole bool, part layerPart) {
 	}
 }
 
-// proceeds reports the progress before node i, and whether the step may go on.
+// proceeds calls the progress callback before node i. It returns false if the step has failed, so that the remaining
+// layers are skipped.
 func (n *Network) proceeds(i int) bool {
 	s, net := n.S, n.Plan()
 	if s.E.Back == nil || s.E.Back.Progress == nil || n.Pass.predicts {
 		return true
 	}
 	done := float64(i-net.From) / float64(net.To-net.From)
-	switch { // a backward pass is twice the work of a forward pass
+	switch { // Count a backward pass as twice the work of a forward pass.
 	case n.Pass.back:
 		done = (3 - float64(2*done)) / 3
 	case s.Train:
@@ -65,13 +67,14 @@ func (n *Network) proceeds(i int) bool {
 	return s.Err == nil
 }
 
-// idle reports whether the layer of the pass has nothing to do. In a step without records only
-// the layers that exchange words with other ranks run.
+// idle reports whether the current layer can be skipped, because this rank has no records. In training, a layer that
+// exchanges data with other ranks must run even then.
 func (n *Network) idle() bool {
 	return n.Pass.Rows() == 0 && (layer.Exchanges(&n.Pass.N.Fitted) == 0 || !n.Pass.Train)
 }
 
-// Backward propagates the gradient of the output; without params, only to the input.
+// Backward propagates the gradient of the network's output back through its layers. If params is false, it computes
+// only the gradient of the input, and leaves the gradients of the parameters unchanged.
 func (n *Network) Backward(params bool) {
 	net, p, k := n.Plan(), n.S.E.Plan, n.S.E.Back
 	if !n.S.Train {
@@ -81,6 +84,7 @@ func (n *Network) Backward(params bool) {
 		k.Watch(true)
 		defer k.Watch(false)
 	}
+	// An earlier backward pass has destroyed saved activations, so run the forward pass again.
 	if n.Spent {
 		clear(n.LayerLoss)
 		n.apply(net.From, false, n.part)
@@ -101,7 +105,9 @@ func (n *Network) Backward(params bool) {
 			}
 		}
 		if n.S.E.Mem.Units[i].Pending {
-			continue // also on a rank without records: all announce a bucket between the same exchanges
+			// A postponed weight gradient may be outstanding, so announce no bucket yet. A rank without records waits
+			// too, because all ranks must announce a bucket between the same two exchanges.
+			continue
 		}
 		k.CatchUp()
 		if params {
@@ -110,7 +116,8 @@ func (n *Network) Backward(params bool) {
 	}
 }
 
-// recompute computes the activations again that the backward pass of node i is the first to read.
+// recompute restores the activations that were dropped to save memory, and that the backward pass of node i is the
+// first to need.
 func (n *Network) recompute(i int) {
 	for _, j := range n.S.E.Mem.Units[i].Recompute {
 		if n.Pass.Enter(j, layer.SavesNothing); n.Pass.Rows() > 0 {

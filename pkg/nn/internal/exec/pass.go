@@ -6,31 +6,33 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/record"
 )
 
-// Pass is one run of a network over a batch. It shows each layer its part, as a layer.Pass.
+// Pass is one forward or backward run of a network over a batch. For each layer in turn, it sets up the embedded
+// layer.Pass with that layer's inputs, outputs and parameters.
 type Pass struct {
 	layer.Pass
 	E        *Executor
 	Net      *Network
 	Params   *graph.Store
 	Batch    *record.Batch
-	texts    *joined   // nil without KV caches
-	Mask     []float32 // per position: 0 if the output of the network is not needed; may be nil
+	texts    *joined   // nil unless text is being generated with KV caches
+	Mask     []float32 // per position: 0 if the network's output is not needed there; may be nil
 	Train    bool
-	Draws    bool // see Pass.Drawing
-	Nth      int  // number of earlier passes of the network in this step
-	fixed    bool // Backward must not change the parameters' gradients
-	predicts bool // the outputs are the result; no loss follows
-	back     bool // this is a backward pass
+	Draws    bool // whether layers such as gaussian_sample draw random numbers; false in predictions
+	Nth      int  // the number of earlier forward passes of the network in this step
+	fixed    bool // if set, the backward pass must not change the gradients of the parameters
+	predicts bool // if set, the outputs are the final result, and no loss follows
+	back     bool // true during a backward pass
 
 	N     *graph.Node
-	index int // of N in the plan
+	index int // the index of N in Plan.Nodes
 	unit  *nodeMemory
 }
 
-// view returns what the layer sees.
+// view returns the buffers and settings that the current layer sees.
 func (p *Pass) view() *layer.View { return layer.ViewOf(&p.Pass) }
 
-// Enter makes the pass that of node i, which cannot read the unsaved activations.
+// Enter makes node i the current node of the pass, and gives its layer access to its buffers. The activations in
+// unsaved were not kept for the backward pass, so the layer gets nil for them.
 func (p *Pass) Enter(i int, unsaved layer.Saved) {
 	e, v := p.E, p.view()
 	n, u := &e.Plan.Nodes[i], &e.Mem.Units[i]
@@ -43,13 +45,16 @@ func (p *Pass) Enter(i int, unsaved layer.Saved) {
 	for j, in := range n.In {
 		u.node.X[j] = p.activation(in, unsaved&layer.SavesInput(j))
 	}
-	for j, sink := range u.sinks { // also forward, where a layer may ask whether it must keep anything
+	// Set these in the forward pass too. A layer may check them to decide whether it must save anything for the
+	// backward pass.
+	for j, sink := range u.sinks {
 		u.node.DX[j] = cut(sink.buf, e.Plan.Values[n.In[j]].Elements(p.Batch))
 	}
 	first := &e.Plan.Values[n.In[0]]
 	v.Tokens, v.Offsets = p.Batch.Inputs[first.Feature].I32, first.Offsets(p.Batch, e.Mem.Room.Offsets)
 	v.Training, v.Words, v.Stride = p.Train && n.Factor > 0, e.Mem.words, 0
-	v.Mixed = v.Training && n.Mixed && !e.Step.Calibrating // which serves predictions in float32
+	// Calibration measures running statistics for predictions, which use float32.
+	v.Mixed = v.Training && n.Mixed && !e.Step.Calibrating
 	v.MixedLanes = v.Mixed && n.MixedLanes
 	v.MixedInt8 = p.Train && !e.Step.Calibrating && e.Plan.Precision().MixesInt8(n)
 	v.FirstOnly = n.FirstOnly && v.Room.WatchInput == nil
@@ -66,7 +71,8 @@ func (p *Pass) Enter(i int, unsaved layer.Saved) {
 	}
 }
 
-// enterBackward shows the layer its gradients.
+// enterBackward gives the current layer access to the gradient of its output, and to the accumulators for its parameter
+// gradients.
 func (p *Pass) enterBackward() {
 	e, v, n := p.E, p.view(), p.N
 	v.DY = cut(e.Mem.gradients[e.Plan.Values[n.OutValue].Root], e.Plan.Values[n.OutValue].Elements(p.Batch))
@@ -76,7 +82,8 @@ func (p *Pass) enterBackward() {
 	v.MayPostpone, v.Postponed = p.unit.Pending && n.Postpones() && e.Back.Share != nil, false
 }
 
-// over makes the rows those of a value: its positions if it has a variable length.
+// over prepares the layer's view for a computation on the rows of the given value. The rows are the value's positions
+// if it has a variable length, and otherwise the records of the batch.
 func (p *Pass) over(of *graph.Value) {
 	e, v := p.E, p.view()
 	v.Room, v.Batch, v.Draws, v.Nth, v.Losses, v.Err = &e.Mem.Room, p.Batch, p.Draws, p.Nth, p.Net.LayerLoss, &e.Step.Err
@@ -94,7 +101,8 @@ func (p *Pass) over(of *graph.Value) {
 	v.Rows = v.Bounds[len(v.Bounds)-1]
 }
 
-// activation returns value v, or nil if it is unsaved.
+// activation returns the data of value v, or its recomputed copy during a backward pass. It returns nil if unsaved
+// indicates that the value was not kept.
 func (p *Pass) activation(v int, unsaved layer.Saved) []float32 {
 	value := &p.E.Plan.Values[v]
 	buf := p.E.Mem.Acts[value.Root]
@@ -107,7 +115,8 @@ func (p *Pass) activation(v int, unsaved layer.Saved) []float32 {
 	return cut(buf, value.Elements(p.Batch))
 }
 
-// cut returns the first n elements of a buffer, or nil for a value that has no such memory.
+// cut returns the first n elements of buf. It returns nil if buf is nil or too small, which is the case for a value
+// that has no such buffer.
 func cut(buf []float32, n int) []float32 {
 	if buf == nil || cap(buf) < n {
 		return nil

@@ -8,10 +8,11 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/record"
 )
 
-// sampleUse separates the random numbers of Sample from those of recipes.
+// sampleUse selects the random stream of Sample, so that its numbers are independent of those that recipes draw.
 const sampleUse = 1 << 15
 
-// Sample is that of nn.Executor.
+// Sample implements nn.Executor.Sample. It generates records from random latent vectors, of which vector i depends only
+// on seed and first+i.
 func (e *Executor) Sample(seed uint64, first, rows int) ([]float32, error) {
 	size := e.Plan.Latent()
 	z := make([]float32, max(rows, 0)*size)
@@ -21,7 +22,7 @@ func (e *Executor) Sample(seed uint64, first, rows int) ([]float32, error) {
 	return e.Decode(z, rows)
 }
 
-// Decode is that of nn.Executor.
+// Decode implements nn.Executor.Decode. It generates one record from each latent vector in z.
 func (e *Executor) Decode(z []float32, rows int) ([]float32, error) {
 	v := e.Plan.LatentValue()
 	if v < 0 {
@@ -39,7 +40,8 @@ func (e *Executor) Decode(z []float32, rows int) ([]float32, error) {
 	return e.infer(e.Plan.Values[v].Node+1, nil)
 }
 
-// Reconstruct is that of nn.Executor.
+// Reconstruct implements nn.Executor.Reconstruct. It runs an autoencoder on b, and returns the model's input and
+// output.
 func (e *Executor) Reconstruct(b *record.Batch) (seen, made []float32, err error) {
 	if !e.Plan.Recipe.OwnTarget {
 		return nil, nil, fmt.Errorf("nn: the model is not an autoencoder, so its output is not a record")

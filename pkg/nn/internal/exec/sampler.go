@@ -12,26 +12,26 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/objective"
 )
 
-// Choice says how the next token of a text is chosen from the model's output.
+// Choice holds the sampling settings that determine how the next token of a text is chosen from the model's output.
 type Choice struct {
-	// Temperature divides the logarithms of the probabilities. Below 1 it favours likely
-	// tokens; 0 always takes the likeliest.
+	// Temperature divides the log-probabilities. Values below 1 favor likely tokens, and 0 always takes the likeliest
+	// token.
 	Temperature float64
-	// TopK considers only that many of the likeliest tokens; 0 considers all.
+	// TopK restricts the choice to this number of the likeliest tokens. 0 allows all tokens.
 	TopK int
-	// Seed decides the random choices.
+	// Seed determines the random choices.
 	Seed uint64
-	// First is the lowest token that may be chosen.
+	// First is the lowest token id that may be chosen.
 	First int32
-	// TopP considers, of the tokens that TopK leaves, only the likeliest that together have this
-	// probability (nucleus sampling); 0 and 1 consider all.
+	// TopP enables nucleus sampling. Of the tokens that TopK allows, it keeps only the likeliest ones that together
+	// have this probability. 0 and 1 keep all tokens.
 	TopP float64
-	// RepetitionPenalty divides the positive logits of the tokens in the text so far, and multiplies the
-	// negative ones, as in transformers; 0 and 1 change nothing.
+	// RepetitionPenalty discourages tokens that already occur in the text, as in Hugging Face transformers. Their
+	// positive logits are divided by it, and their negative logits are multiplied by it. 0 and 1 have no effect.
 	RepetitionPenalty float64
 }
 
-// CheckChoice checks a choice for a vocabulary of that size.
+// CheckChoice returns an error if the sampling settings are invalid for a vocabulary of the given number of tokens.
 func CheckChoice(c Choice, tokens int) error {
 	if !(c.Temperature >= 0) || math.IsInf(c.Temperature, 0) || c.TopK < 0 || !(c.TopP >= 0 && c.TopP <= 1) ||
 		!(c.RepetitionPenalty >= 0) || math.IsInf(c.RepetitionPenalty, 0) || c.First < 0 || int(c.First) >= tokens {
@@ -40,22 +40,23 @@ func CheckChoice(c Choice, tokens int) error {
 	return nil
 }
 
-// Sampler chooses tokens. It ranks them with a heap, and only as far as a choice needs: a token of
-// rank k costs O(vocabulary + k log vocabulary).
+// Sampler chooses the next token from a model's output. It sorts the tokens lazily with a heap, only as far as each
+// choice requires. Choosing the k-th likeliest token costs O(vocabulary + k log vocabulary).
 type Sampler struct {
 	Choice
 	softmax bool   // the model's outputs are probabilities, not logits
 	drawn   uint64 // number of tokens chosen
 
-	seen      map[int32]bool // the tokens of the text; nil without a repetition penalty
+	seen      map[int32]bool // the tokens that occur in the text; nil without a repetition penalty
 	penalized []float32
 
-	y            []float32
-	heap, ranked []int32   // the tokens without a rank yet, and the others, the likeliest first
-	weights      []float64 // per token: its probability, up to a factor
+	y []float32
+	// heap holds the tokens that have not been sorted yet. ranked holds the sorted tokens, the likeliest first.
+	heap, ranked []int32
+	weights      []float64 // per token: its unnormalized probability
 }
 
-// NewSampler returns a sampler for the output of a model that continues a text.
+// NewSampler returns a sampler that chooses tokens to continue text, from the output of the model p.
 func NewSampler(p *graph.Plan, c Choice, text []int32) Sampler {
 	s := Sampler{Choice: c, softmax: layer.IsSoftmax(p.Nodes[p.Nets[0].To-1].Layer)}
 	if c.RepetitionPenalty != 0 && c.RepetitionPenalty != 1 {
@@ -67,7 +68,7 @@ func NewSampler(p *graph.Plan, c Choice, text []int32) Sampler {
 	return s
 }
 
-// Choose chooses a token by the model's output for each.
+// Choose returns the next token. y holds the model's logit or probability for each token of the vocabulary.
 func (s *Sampler) Choose(y []float32) (int32, error) {
 	if s.seen == nil {
 		return s.choose(y)
@@ -77,7 +78,8 @@ func (s *Sampler) Choose(y []float32) (int32, error) {
 	return token, err
 }
 
-// penalize returns a copy of y with the repetition penalty. Probabilities count as the logits that their logarithms are.
+// penalize returns a copy of y with the repetition penalty applied. If y holds probabilities, their logarithms are
+// treated as the logits.
 func (s *Sampler) penalize(y []float32) []float32 {
 	s.penalized = append(s.penalized[:0], y...)
 	for token := range s.seen {
@@ -129,8 +131,8 @@ func (s *Sampler) choose(y []float32) (int32, error) {
 	return s.rank(n - 1), nil
 }
 
-// prefix returns the smallest number of the n likeliest tokens whose weights exceed a limit, and
-// their sum. It never includes a token of weight 0.
+// prefix returns the smallest number of the likeliest tokens whose weights add up to more than limit, and that sum. It
+// takes at most n tokens, and never a token of weight 0.
 func (s *Sampler) prefix(n int, limit float64) (count int, sum float64) {
 	for ; count < n && sum <= limit && s.weights[s.rank(count)] > 0; count++ {
 		sum += s.weights[s.rank(count)]
@@ -138,7 +140,8 @@ func (s *Sampler) prefix(n int, limit float64) (count int, sum float64) {
 	return count, sum
 }
 
-// load builds the heap. A greedy choice needs only the likeliest token in it.
+// load builds the heap of candidate tokens from the model's output y. For greedy decoding, the heap holds only the
+// likeliest token.
 func (s *Sampler) load(y []float32) error {
 	s.y, s.heap, s.ranked = y, s.heap[:0], s.ranked[:0]
 	for i := s.First; int(i) < len(y); i++ {
@@ -158,7 +161,7 @@ func (s *Sampler) load(y []float32) error {
 	return nil
 }
 
-// rank returns the token of rank i. Of equally likely tokens the lower comes first.
+// rank returns the i-th likeliest token, counted from 0. Among equally likely tokens, the lower id comes first.
 func (s *Sampler) rank(i int) int32 {
 	for len(s.ranked) <= i {
 		last := len(s.heap) - 1
@@ -197,7 +200,7 @@ func (s *Sampler) log(y float32) float64 {
 	return objective.Never
 }
 
-// draw returns a number in [0, 1) with 53 random bits, a new one for every token.
+// draw returns the next random number in [0, 1), with 53 random bits.
 func (s *Sampler) draw() float64 {
 	w := philox.New(s.Seed, philox.Tokens, 0, 0, 0).Block(s.drawn)
 	s.drawn++

@@ -7,7 +7,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/record"
 )
 
-// Step is the computation of some lanes of a batch.
+// Step holds the state of a recipe while it computes some or all lanes (slices) of a batch.
 type Step struct {
 	E      *Executor
 	Nets   []Network
@@ -17,9 +17,11 @@ type Step struct {
 	Sums   *graph.Accumulator
 	Err    error
 	recipe func()
-	// The rows of the whole batch, and those of them that were computed before the current lanes.
+	// allRows is the number of rows in the whole batch, and rowsBefore is the number that were computed before the
+	// current lanes. They serve to report progress.
 	allRows, rowsBefore int
-	// Calibrating means that this evaluation runs the layers in training mode: see calibration.
+	// Calibrating is set while the moving average of the parameters is run to measure its own running statistics. The
+	// layers then work in training mode, but no backward pass follows.
 	Calibrating bool
 }
 
@@ -38,21 +40,21 @@ func (s *Step) allocate(e *Executor) {
 	}
 }
 
-// Targets holds the targets of a batch: Classes or Y, as in Batch.
+// Targets holds the targets of a batch. As in Batch, class targets are in Classes, and numeric targets are in Y.
 type Targets struct {
 	Classes []int32
 	Y       []float32
-	// Shares and Others are those of Batch, nil if no records are mixed.
+	// Shares and Others describe the records that mixup has blended, as in Batch. They are nil if no records are mixed.
 	Shares []float32
 	Others []int32
-	// Mask is that of Column.
+	// Mask holds the weights of the targets in the loss, as in Column.Mask. It may be nil.
 	Mask []float32
 }
 
-// Rows is that of nn.Step.
+// Rows returns the number of records that are currently being computed.
 func (s *Step) Rows() int { return s.Batch.Len() }
 
-// Target returns one of the targets of the batch.
+// Target returns the batch's target with the given index.
 func (s *Step) Target(column int) Targets {
 	c := s.Batch.Targets[column]
 	y := Targets{Classes: c.I32, Y: c.F32, Mask: c.Mask}
@@ -62,20 +64,21 @@ func (s *Step) Target(column int) Targets {
 	return y
 }
 
-// run applies the recipe to the current lanes. It adds their losses to sums.
+// run applies the recipe to the current lanes of the batch, and adds their losses and metrics to sums.
 func (s *Step) run(sums *graph.Accumulator, train bool) error {
 	s.Train, s.Sums, s.Err = train, sums, nil
 	for i := range s.Nets {
 		s.Nets[i].Forwards, s.Nets[i].Backwards = 0, 0
 	}
 	s.E.bind(s.Batch)
-	if s.Rows() > 0 || s.E.Plan.Gathers() || (train || s.Calibrating) && len(s.E.Back.shared) > 0 { // a rank without records still takes part in exchanges
+	// A rank without records must still run the recipe if the step exchanges data between ranks.
+	if s.Rows() > 0 || s.E.Plan.Gathers() || (train || s.Calibrating) && len(s.E.Back.shared) > 0 {
 		s.recipe()
 	}
 	return s.Err
 }
 
-// Fail ends the step with an error, unless it has one.
+// Fail records an error for the step, unless it already has one.
 func (s *Step) Fail(format string, args ...any) {
 	if s.Err == nil {
 		s.Err = fmt.Errorf("nn: recipe: "+format, args...)
