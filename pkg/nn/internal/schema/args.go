@@ -1,7 +1,7 @@
 package schema
 
-// Args holds the values of the fields of one mapping after Check, as their Go types and
-// with defaults filled in. A field whose value was wrong is present as nil.
+// Args holds the checked values of one mapping of a job file, keyed by field name. The values have their Go types, and
+// defaults are filled in. A field whose value was invalid is present with the value nil.
 type Args map[string]any
 
 // Has reports whether a field was given or has a default.
@@ -10,7 +10,7 @@ func (a Args) Has(name string) bool { _, ok := a[name]; return ok }
 // Int returns an integer field.
 func (a Args) Int(name string) int { v, _ := a[name].(int); return v }
 
-// Uint64 returns an integer field that may use all 64 bits; -1 becomes 2^64-1.
+// Uint64 returns an integer field that may use all 64 bits. Negative values wrap around, so -1 becomes 2^64-1.
 func (a Args) Uint64(name string) uint64 {
 	if v, ok := a[name].(uint64); ok {
 		return v
@@ -27,23 +27,22 @@ func (a Args) Bool(name string) bool { v, _ := a[name].(bool); return v }
 // Text returns a text field.
 func (a Args) Text(name string) string { v, _ := a[name].(string); return v }
 
-// Ints returns an integers field. A single integer becomes a list of one.
+// Ints returns a field of TypeIntegers. A single integer is returned as a list with one element.
 func (a Args) Ints(name string) []int { v, _ := a[name].([]int); return v }
 
-// Floats returns a numbers field.
+// Floats returns a field of TypeNumbers.
 func (a Args) Floats(name string) []float64 { v, _ := a[name].([]float64); return v }
 
-// Weights returns a weights field that was given as a mapping from names to numbers,
-// otherwise nil.
+// Weights returns a field of TypeWeights if it was given as a mapping from names to numbers. Otherwise it returns nil.
 func (a Args) Weights(name string) map[string]float64 {
 	v, _ := a[name].(map[string]float64)
 	return v
 }
 
-// Texts returns a texts field.
+// Texts returns a field of TypeTexts.
 func (a Args) Texts(name string) []string { v, _ := a[name].([]string); return v }
 
-// Map returns a map field.
+// Map returns a field of TypeMap.
 func (a Args) Map(name string) map[string]string { v, _ := a[name].(map[string]string); return v }
 
 // TextsMap returns a field of TypeTextsMap.
@@ -52,10 +51,10 @@ func (a Args) TextsMap(name string) map[string][]string {
 	return v
 }
 
-// Mapping returns the fields of a mapping, nil if it is not given.
+// Mapping returns the values of a nested mapping, or nil if the mapping was not given.
 func (a Args) Mapping(name string) Args { v, _ := a[name].(Args); return v }
 
-// Mappings returns a list of mappings.
+// Mappings returns a field that holds a list of nested mappings.
 func (a Args) Mappings(name string) []Args { v, _ := a[name].([]Args); return v }
 
 // Nodes returns a field that lists entries of the catalogue, such as layers.

@@ -14,15 +14,16 @@ const (
 	kindRepeat   = "repeat"
 )
 
-// Bounds of an expansion, which a few lines could otherwise make arbitrarily large.
+// These constants limit the expansion of blocks. Without them, a few lines of nested repeat blocks could produce an
+// arbitrarily large model.
 const (
 	maxExpandedLayers = 4096
 	maxBlockDepth     = 16
 	maxNameLength     = 255
 )
 
-// Blocks lists the blocks: entries of a model that stand for several layers. They are not
-// part of nn.Catalogue, because they are expanded before layers are fitted.
+// Blocks lists the kinds of blocks, such as residual. A block is an entry of a model that stands for several layers.
+// Blocks are not part of nn.Catalogue, because they are expanded before the layers are fitted to the data.
 func Blocks() []Entry {
 	return []Entry{
 		{Name: kindResidual, Class: classBlock, Summary: "residual connection: adds the block's input to the output of its layers", Fields: []Field{
@@ -53,19 +54,20 @@ func Repeat(name string, times int, layers ...Node) Node {
 	return Node{Kind: kindRepeat, Name: name, Fields: map[string]any{"layers": layers, "times": times}}
 }
 
-// isBlock tells a block from a program's own layer of the same kind.
+// isBlock reports whether n is a residual or repeat block. It also checks the fields, because a program may define a
+// custom layer with one of these names.
 func (n Node) isBlock() bool {
 	_, ok := n.Fields["layers"].([]Node)
 	return ok && (n.Kind == kindResidual || n.Kind == kindRepeat)
 }
 
-// Expand replaces the blocks of a model by plain layers, as NewPlan does. A model without blocks
-// is returned as it is.
+// Expand replaces the blocks of a model by plain layers, as nn.NewPlan does. A model without blocks is returned
+// unchanged.
 //
-// Every layer of the result has a name: its own, or its kind with a count, as in dense and
-// dense_1. Each repetition and each named residual block is a scope whose name is the prefix
-// of the names in it. From and the field tie resolve names from the innermost scope outwards;
-// the name of a block stands for its output.
+// Every layer of an expanded model has a name. A layer without a name of its own is named after its kind, with a
+// counter if needed, as in dense and dense_1. Each repetition and each named residual block forms a scope, whose name
+// is the prefix of the names inside it. The fields from and tie look up names from the innermost scope outwards. The
+// name of a block refers to the block's output.
 func Expand(model []Node) ([]Node, Errors) {
 	if !slices.ContainsFunc(model, Node.isBlock) {
 		return model, nil
@@ -83,13 +85,13 @@ func Expand(model []Node) ([]Node, Errors) {
 // scope is a namespace of layers.
 type scope struct {
 	outer      *scope
-	prefix     string          // of the full names; empty, or ends in a dot
+	prefix     string          // the prefix of all full names in the scope; empty, or ending in a dot
 	repetition string          // full name of the innermost repetition, for errors
-	taken      map[string]bool // local names
+	taken      map[string]bool // the names that are in use within the scope, without the prefix
 }
 
-// newScope returns the scope of the given full name. It reserves the names that layers have
-// of their own, so that no generated name takes one.
+// newScope returns a scope with the given full name. It reserves the explicit names of the layers in advance, so that
+// no generated name collides with one of them.
 func newScope(outer *scope, name string, layers []Node) *scope {
 	s := &scope{outer: outer, taken: map[string]bool{}}
 	if outer != nil {
@@ -114,7 +116,8 @@ func (n Node) branches() []Node {
 	return slices.Concat(Args(n.Fields).Nodes("layers"), Args(n.Fields).Nodes("shortcut"))
 }
 
-// fullName returns the name of n in the model, and generates one if n has none.
+// fullName returns the name of n, including the prefix of the scope. If n has no name, fullName generates one from its
+// kind.
 func (s *scope) fullName(n Node) string {
 	name := cmp.Or(n.Name, n.Kind)
 	for i := 1; n.Name == "" && s.taken[name]; i++ {
@@ -124,16 +127,17 @@ func (s *scope) fullName(n Node) string {
 	return s.prefix + name
 }
 
-// expander appends plain layers. It stops at the first error.
+// expander flattens nested blocks into a list of plain layers. It stops at the first error.
 type expander struct {
 	layers []Node
-	// outputs maps the full name of a block or of a layer that was given a name to the layer
-	// that computes its output.
+	// outputs maps the full name of each block, and of each explicitly named layer, to the name of the layer that
+	// computes its output.
 	outputs map[string]string
 	errs    Errors
 }
 
-// sequence expands layers of which the first reads from, or the last layer if from is empty.
+// sequence expands a list of layers and blocks. Unless the first of them specifies its own input, it reads the layer
+// named from. If from is empty, it reads the most recently added layer.
 func (e *expander) sequence(s *scope, layers []Node, from string) {
 	for _, n := range layers {
 		if len(e.errs) > 0 {
@@ -162,8 +166,9 @@ func (e *expander) sequence(s *scope, layers []Node, from string) {
 	}
 }
 
-// resolve returns the layer that a name means in s. Any other name stays: it is a full name,
-// an input of the network, or a mistake that NewPlan reports.
+// resolve looks up a name from scope s outwards, and returns the full name of the layer that it refers to. A name that
+// is not found is returned unchanged. It may be a full name already, an input of the network, or a mistake that NewPlan
+// will report.
 func (e *expander) resolve(s *scope, name string) string {
 	for ; s != nil; s = s.outer {
 		if layer, ok := e.outputs[s.prefix+name]; ok {
@@ -173,7 +178,7 @@ func (e *expander) resolve(s *scope, name string) string {
 	return name
 }
 
-// last returns the name of the latest output.
+// last returns the name of the most recently added layer, or "input" if there is none yet.
 func (e *expander) last() string {
 	if len(e.layers) == 0 {
 		return "input"
@@ -181,7 +186,8 @@ func (e *expander) last() string {
 	return e.layers[len(e.layers)-1].Name
 }
 
-// define makes a full name stand for the latest output.
+// define makes the given full name refer to the most recently added layer. It reports an error if the name is already
+// in use.
 func (e *expander) define(name, path string) {
 	if _, taken := e.outputs[name]; taken {
 		e.errs.Addf(path+".name", "%q is taken; choose another name", name)
@@ -213,7 +219,8 @@ func (e *expander) layer(s *scope, n Node) {
 	}
 }
 
-// residual appends the branch, the shortcut, and their sum, which takes the block's name.
+// residual expands a residual block into its branch, its shortcut, and an add layer that sums the two. The add layer
+// gets the block's name.
 func (e *expander) residual(s *scope, n Node) {
 	from := strings.Join(n.From, "")
 	input, inner := cmp.Or(from, e.last()), s
@@ -229,7 +236,8 @@ func (e *expander) residual(s *scope, n Node) {
 	e.layer(s, Node{Kind: "add", Name: n.Name, From: []string{branch, input}, Path: n.Path})
 }
 
-// repeat appends the repetitions of all stages. Stages of one name are numbered together.
+// repeat expands a repeat block into the repetitions of all its stages. Stages with the same name share one sequence of
+// repetition numbers.
 func (e *expander) repeat(s *scope, n Node) {
 	from, block := strings.Join(n.From, ""), s.fullName(n)
 	stages := Args(n.Fields).Nodes("stages")

@@ -8,25 +8,24 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 )
 
-// Check checks a mapping of a job file against its fields and fills in defaults. It
-// reports unknown keys, missing or empty fields, wrong types and values out of bounds,
-// all at once. A key that looks like a misspelt field counts as that field, so that its
-// value is checked too.
+// Check validates a mapping of a job file against its fields, and fills in defaults. It reports all unknown keys,
+// missing or empty fields, wrong types and values out of bounds at once. A key that looks like a misspelling of a field
+// is also checked as if it were that field.
 //
-// Values have the types that YAML and JSON decode to: int, int64, uint64, float64, bool,
-// string, []any and map[string]any. path is the place of the mapping in the job, and
-// catalogue lists the entries that its fields may name.
+// Values must have the types that YAML and JSON decode to: int, int64, uint64, float64, bool, string, []any and
+// map[string]any. path is the location of the mapping in the job, for error messages. catalogue lists the entries, such
+// as layers, that the fields may refer to.
 func Check(path string, given map[string]any, fields []Field, catalogue []Entry) (Args, Errors) {
 	c := checker{catalogue: catalogue}
 	args := c.mapping(path, given, fields)
 	return args, c.errs
 }
 
-// Args checks the fields of n against those of e and fills in defaults. The second result
-// lists the mistakes. It is for the catalogues of other packages.
+// Args validates the fields of node n against the entry's fields, and returns their values with defaults filled in,
+// along with any mistakes. It is meant for packages that have their own catalogue of entries.
 func (e Entry) Args(n Node) (Args, Errors) { return Check(n.Path, n.Fields, e.Fields, nil) }
 
-// CheckArgs is Entry.Args, but adds the mistakes to errs.
+// CheckArgs is like Entry.Args, but appends the mistakes to errs.
 func CheckArgs(e Entry, n Node, errs *Errors) Args {
 	a, wrong := e.Args(n)
 	*errs = append(*errs, wrong...)
@@ -38,16 +37,17 @@ type checker struct {
 	catalogue []Entry
 	errs      Errors
 
-	variables map[string]variable // of the enclosing stages; nil outside of them
+	variables map[string]variable // the $NAME variables of the enclosing repeat stages; nil outside of stages
 	depth     int                 // number of enclosing lists of layers
 	inBlocks  int                 // number of layers read inside blocks
-	tooLarge  bool                // the blocks exceed their bounds, which is reported once
+	tooLarge  bool                // set once the blocks have exceeded their limits, so that this is reported only once
 }
 
-// maxErrors bounds the mistakes that a check looks for. A generated job may have millions, and each costs a search for a hint.
+// maxErrors is the number of mistakes after which a check stops looking for more. A generated job may have millions,
+// and each one costs a search for a spelling suggestion.
 const maxErrors = 2000
 
-// full reports whether the check has found enough mistakes.
+// full reports whether the check has reached maxErrors mistakes.
 func (c *checker) full() bool { return len(c.errs) >= maxErrors }
 
 func (c *checker) mapping(path string, given map[string]any, fields []Field) Args {
@@ -68,7 +68,8 @@ func (c *checker) mapping(path string, given map[string]any, fields []Field) Arg
 	return args
 }
 
-// match finds the key that is meant for each field, and reports unknown keys.
+// match maps each field's name to the key that sets it, and reports unknown keys. A key that is a near misspelling of
+// an unset field is mapped to that field, so that its value is checked too.
 func (c *checker) match(path string, given map[string]any, fields []Field) map[string]string {
 	names, keys := fieldNames(fields), map[string]string{}
 	for _, name := range names {
@@ -99,18 +100,20 @@ func (c *checker) absent(path string, f Field, args Args) {
 		}
 		c.errs.Addf(path, "%q is missing: %s; expected %s", f.Name, f.Summary, what)
 	case f.Default != nil:
-		var own checker // a default may lie outside the bounds
+		// A default may lie outside the field's bounds, so convert it with a separate checker whose errors are dropped.
+		var own checker
 		if args[f.Name] = own.value("", f.Default, f); len(own.errs) > 0 {
 			args[f.Name] = f.Default
 		}
 	}
 }
 
-// value returns v as the Go type of the field, or nil if v is wrong.
+// value validates v against field f, and converts it to the field's Go type. If v is invalid, value reports a mistake
+// and returns nil.
 func (c *checker) value(path string, v any, f Field) any {
 	v, path = located(v, path)
 	switch f.Type {
-	case typeStages: // repeat reads the valid ones
+	case typeStages: // checker.repeat consumes valid stages, so any value that arrives here is invalid.
 		return c.mismatch(path, v, f, Field.expected)
 	case TypeIntegers:
 		return list[int](c, path, v, f)
@@ -145,8 +148,8 @@ func (c *checker) value(path string, v any, f Field) any {
 	return c.mismatch(path, v, f, Field.expected)
 }
 
-// mismatch reports a value that f does not accept. expected is Field.expected, or
-// Field.expectedOne for an element of a list or a map.
+// mismatch reports that field f does not accept the value v, and returns nil. expected describes the valid values. It
+// is Field.expected, or Field.expectedOne if v is an element of a list or a map.
 func (c *checker) mismatch(path string, v any, f Field, expected func(Field) string) any {
 	if c.full() {
 		return nil
@@ -174,9 +177,10 @@ func isScalar(v any) bool {
 	return number || boolean
 }
 
-// list reads a list of T. A single T becomes a list of one.
+// list validates v as a list of T, and returns a []T, or nil after a mistake. A single T is accepted as a list with one
+// element.
 func list[T any](c *checker, path string, v any, f Field) any {
-	if typed, ok := v.([]T); ok { // from a program
+	if typed, ok := v.([]T); ok { // Go programs may pass a typed slice, which decoders never produce.
 		v = toAny(typed)
 	}
 	items, many := v.([]any)
@@ -226,7 +230,7 @@ func byName[T any](c *checker, path string, v any, f Field) any {
 	return out
 }
 
-// textsMap reads a mapping from names to one text or a list.
+// textsMap reads a mapping in which each value is a string or a list of strings.
 func (c *checker) textsMap(path string, v any, f Field) any {
 	m, ok := v.(map[string]any)
 	if !ok {
@@ -239,7 +243,7 @@ func (c *checker) textsMap(path string, v any, f Field) any {
 	return out
 }
 
-// parts reads a mapping, or the value of its short field alone.
+// parts reads a nested mapping. If one of its fields is marked Short, v may also be just the value of that field.
 func (c *checker) parts(path string, v any, f Field) any {
 	if m, ok := v.(map[string]any); ok {
 		return c.mapping(path, m, f.Fields)
@@ -250,7 +254,8 @@ func (c *checker) parts(path string, v any, f Field) any {
 	return c.alone(path, v, f.Fields)
 }
 
-// alone reads the value of the short field without its name, as in "dense: 128".
+// alone reads the abbreviated form of a mapping, as in "dense: 128", where v is the value of the field that is marked
+// Short. All other fields get their defaults.
 func (c *checker) alone(path string, v any, fields []Field) Args {
 	args := Args{}
 	for _, f := range fields {

@@ -9,17 +9,17 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 )
 
-// typeStages is the type of the stages of a repeat block: a list of mappings with any keys.
+// typeStages is the type of the field "stages" of a repeat block. It is a list of mappings with arbitrary keys.
 const typeStages = "stages"
 
-// variable is a value that a stage gives to a $NAME.
+// variable is the value that one stage of a repeat block assigns to a $NAME in the block's layers.
 type variable struct {
-	value any    // nil if this stage leaves it out
-	path  string // where the value is written
-	used  *bool  // shared by all stages of the block
+	value any    // nil if this stage does not set the variable
+	path  string // where the job sets the value, for error messages
+	used  *bool  // whether any layer refers to the variable; shared by all stages of the block
 }
 
-// layers reads a list of layers and blocks. The outermost list is returned expanded.
+// layers reads a list of layers and blocks. For the outermost list, it also expands the blocks into plain layers.
 func (c *checker) layers(path string, items []any) []Node {
 	if c.depth > 0 {
 		c.inBlocks += len(items)
@@ -27,7 +27,8 @@ func (c *checker) layers(path string, items []any) []Node {
 	switch {
 	case c.tooLarge:
 		return nil
-	case c.depth > maxBlockDepth || c.inBlocks > 2*maxExpandedLayers: // blocks count too
+	// The limit is doubled because inBlocks counts nested blocks as well as layers.
+	case c.depth > maxBlockDepth || c.inBlocks > 2*maxExpandedLayers:
 		c.tooLarge = true
 		c.errs.Addf(path, "the blocks expand to more than %d layers or %d levels; use fewer", maxExpandedLayers, maxBlockDepth)
 		return nil
@@ -64,7 +65,8 @@ func (c *checker) repeat(n Node, body any, fields []Field, entry Entry) Node {
 	n = c.repeat(n, own, fields, entry)
 	declared := declare(items)
 	var stages []Node
-	for i := 0; i < len(items) && len(c.errs) == before; i++ { // later stages would repeat the errors
+	// Stop at the first stage with errors, because later stages would only repeat them.
+	for i := 0; i < len(items) && len(c.errs) == before; i++ {
 		stages = append(stages, c.stage(n, i, items[i], given["layers"], declared))
 	}
 	if len(c.errs) > before {
@@ -81,7 +83,7 @@ func (c *checker) repeat(n Node, body any, fields []Field, entry Entry) Node {
 	return n
 }
 
-// declare returns the variables that any of the stages sets, without values.
+// declare returns an entry for every variable that any of the stages sets. The entries have no values yet.
 func declare(stages []any) map[string]variable {
 	declared := map[string]variable{}
 	for _, stage := range stages {
@@ -95,7 +97,8 @@ func declare(stages []any) map[string]variable {
 	return declared
 }
 
-// stage reads stage i of a block as a repeat block of its own.
+// stage reads stage i of a repeat block, and returns it as a repeat block of its own, with the stage's variables
+// substituted into the layers.
 func (c *checker) stage(block Node, i int, item, layers any, declared map[string]variable) Node {
 	path := fmt.Sprintf("%s.stages[%d]", block.Path, i)
 	values, ok := item.(map[string]any)
@@ -123,8 +126,8 @@ func (c *checker) stage(block Node, i int, item, layers any, declared map[string
 	return Node{Kind: kindRepeat, Name: args.Text("name"), Path: path, Fields: map[string]any{"times": args["times"], "layers": nodes}}
 }
 
-// substitute replaces each $NAME among the values of a mapping by its variable. It drops the
-// keys whose variable the current stage leaves out, so that they get their defaults.
+// substitute replaces each value of the form $NAME in a mapping by that variable. If the current stage does not set the
+// variable, substitute removes the key, so that the field gets its default.
 func (c *checker) substitute(path string, given map[string]any) map[string]any {
 	out := maps.Clone(given)
 	for _, key := range slices.Sorted(maps.Keys(given)) {
@@ -145,15 +148,16 @@ func (c *checker) substitute(path string, given map[string]any) map[string]any {
 	return out
 }
 
-// reference returns NAME if v is $NAME. Outside of stages that is ordinary text.
+// reference returns NAME if v is a string of the form $NAME. Outside of the stages of a repeat block, such a string is
+// ordinary text, and ok is false.
 func (c *checker) reference(v any) (name string, ok bool) {
 	text, _ := v.(string)
 	name, ok = strings.CutPrefix(text, "$")
 	return name, ok && c.variables != nil
 }
 
-// located returns the value of a variable with the path where it is written, and any other
-// value with the given path.
+// located unwraps a variable into its value and the path at which the job sets it, so that errors point there. Any
+// other value is returned unchanged, with the given path.
 func located(value any, path string) (any, string) {
 	if v, ok := value.(variable); ok {
 		return v.value, v.path

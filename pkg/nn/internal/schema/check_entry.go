@@ -17,8 +17,8 @@ func LayerFields() []Field {
 	}
 }
 
-// class returns the class of the entries that the field may name, if any, and
-// whether it lists them.
+// class returns the class of catalogue entries, such as "loss", that the field refers to, or "" for a plain value. many
+// is true if the field holds a list of such entries.
 func (f Field) class() (class string, many bool) {
 	switch f.Type {
 	case TypeLoss, TypeOptimizer, TypeSchedule, TypeRecipe, TypeFormat:
@@ -29,13 +29,14 @@ func (f Field) class() (class string, many bool) {
 	return "", false
 }
 
-// namesEntries reports whether the field needs the catalogue. A node keeps such a field as nodes.
+// namesEntries reports whether the field refers to catalogue entries, such as layers. Node.Fields stores the value of
+// such a field as a Node or a []Node.
 func (f Field) namesEntries() bool {
 	class, _ := f.class()
 	return class != ""
 }
 
-// asGiven returns checked mappings in a form that can be checked again.
+// asGiven converts checked mappings back to the types that a decoder produces, so that they can be checked again.
 func asGiven(mappings []Args) []any {
 	items := make([]any, len(mappings))
 	for i, m := range mappings {
@@ -44,15 +45,15 @@ func asGiven(mappings []Args) []any {
 	return items
 }
 
-// takes reports whether the entry is allowed where class is expected.
+// takes reports whether entry e may be used where the given class is expected. Activations and blocks count as layers.
 func takes(e Entry, class string) bool {
 	return e.Class == class || class == ClassLayer && (e.Class == ClassActivation || e.Class == classBlock)
 }
 
-// components reads a list of nodes. A single node counts as a list of one, except for
-// layers, where that would be ambiguous.
+// components reads a list of catalogue entries, such as metrics or layers. A single entry is accepted as a list with
+// one element, except for layers, where that would be ambiguous.
 func (c *checker) components(path string, v any, f Field, class string) any {
-	if nodes, ok := v.([]Node); ok { // from a program
+	if nodes, ok := v.([]Node); ok { // Go programs may pass nodes directly.
 		return nodes
 	}
 	items, ok := v.([]any)
@@ -60,7 +61,8 @@ func (c *checker) components(path string, v any, f Field, class string) any {
 	case !ok && class != ClassLayer:
 		node, _ := c.component(path, v, class).(Node)
 		return []Node{node}
-	case len(items) == 0 && f.Type != TypeAugmentations: // none, where a job would inherit some
+	// An empty list is valid only for augmentations, where it turns off those that the job would inherit.
+	case len(items) == 0 && f.Type != TypeAugmentations:
 		return c.mismatch(path, v, f, Field.expected)
 	case class == ClassLayer:
 		return c.layers(path, items)
@@ -80,7 +82,7 @@ func (c *checker) components(path string, v any, f Field, class string) any {
 //
 // It returns nil if the entry is unknown.
 func (c *checker) component(path string, v any, class string) any {
-	if node, ok := v.(Node); ok { // from a program
+	if node, ok := v.(Node); ok { // Go programs may pass a node directly.
 		return node
 	}
 	m, _ := v.(map[string]any)
@@ -112,7 +114,7 @@ func (c *checker) component(path string, v any, class string) any {
 	return c.node(n, m[name], fields, entry)
 }
 
-// node reads the fields of n from body.
+// node fills in the fields of n from body, which is either a mapping or the value of the entry's Short field.
 func (c *checker) node(n Node, body any, fields []Field, entry Entry) Node {
 	short := slices.IndexFunc(fields, isShort)
 	if _, ok := c.reference(body); ok && short >= 0 {
@@ -152,8 +154,8 @@ func (c *checker) node(n Node, body any, fields []Field, entry Entry) Node {
 	return n
 }
 
-// format reads the mapping that describes the data files. Its key "format" names an
-// entry, whose fields the other keys are.
+// format reads the mapping that describes the data files. Its key "format" selects an entry of the catalogue, and the
+// other keys are that entry's fields.
 func (c *checker) format(path string, v any) any {
 	kind := Field{Name: TypeFormat, Type: TypeText, Required: true, Summary: "the format of the data files", Values: c.names(TypeFormat)}
 	m, ok := v.(map[string]any)
@@ -180,8 +182,8 @@ func (c *checker) format(path string, v any) any {
 	return node
 }
 
-// find returns the entry with the given class and name, or reports that there is none.
-// The name is a key of the mapping at path, or its value.
+// find returns the catalogue entry with the given name and class. If there is none, it reports a mistake at path. isKey
+// tells whether the name was written as a key of the mapping at path, or as the value there.
 func (c *checker) find(path, name, class string, isKey bool) (Entry, bool) {
 	other := ""
 	for _, e := range c.catalogue {
@@ -202,7 +204,7 @@ func (c *checker) find(path, name, class string, isKey bool) (Entry, bool) {
 	return Entry{}, false
 }
 
-// names lists the entries that are allowed where class is expected.
+// names lists the names of the catalogue entries that may be used where the given class is expected.
 func (c *checker) names(class string) []string {
 	var names []string
 	for _, e := range c.catalogue {
@@ -213,7 +215,8 @@ func (c *checker) names(class string) []string {
 	return names
 }
 
-// example returns an example of an entry with fields: " (dense: {units: …})".
+// example returns an example of an entry of the given class with its fields, such as " (dense: {units: …})", for an
+// error message.
 func (c *checker) example(class string) string {
 	for _, e := range c.catalogue {
 		if takes(e, class) && len(e.Fields) > 0 {
@@ -223,7 +226,8 @@ func (c *checker) example(class string) string {
 	return ""
 }
 
-// describeKeys describes a value that should name one entry.
+// describeKeys describes v for an error message, where the name of one entry was expected. For a mapping with several
+// keys, it lists the keys.
 func describeKeys(v any) string {
 	if m, ok := v.(map[string]any); ok && len(m) > 1 {
 		return "one mapping with " + strings.Join(slices.Sorted(maps.Keys(m)), ", ")

@@ -7,7 +7,7 @@ import (
 
 // Error is one mistake in a Spec.
 type Error struct {
-	// Path is the place: a node's Path, then its field, as in "model[3].units".
+	// Path locates the mistake in the job. It is a node's Path followed by the field, as in "model[3].units".
 	Path string
 	// Key is set if the error is about a key of the mapping at Path, not about a value.
 	Key string
@@ -44,12 +44,12 @@ func (e Errors) Unwrap() []error {
 	return errs
 }
 
-// addKey reports a key of the mapping at path.
+// addKey appends a mistake that concerns a key of the mapping at path, rather than its value.
 func (e *Errors) addKey(path, key, format string, args ...any) {
 	*e = append(*e, Error{Path: path, Key: key, Msg: fmt.Sprintf(format, args...)})
 }
 
-// Addf reports a mistake at a path.
+// Addf appends a mistake at the given path, with a formatted message.
 func (e *Errors) Addf(path, format string, args ...any) {
 	*e = append(*e, Error{Path: path, Msg: fmt.Sprintf(format, args...)})
 }

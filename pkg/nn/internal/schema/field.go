@@ -16,15 +16,15 @@ const (
 	TypeText     = "text"
 	TypeIntegers = "integers"     // one integer or a list
 	TypeNumbers  = "numbers"      // one number or a list
-	TypeTexts    = "texts"        // one text or a list
+	TypeTexts    = "texts"        // one string or a list
 	TypeWeights  = "weights"      // a list of numbers, or a number for each name
-	TypeMap      = "map"          // a text for each key, whatever the keys are
-	TypeTextsMap = "map of texts" // one text or a list for each key
+	TypeMap      = "map"          // a mapping from arbitrary keys to strings
+	TypeTextsMap = "map of texts" // a mapping from arbitrary keys to one string or a list
 	TypeMapping  = "mapping"      // a mapping with the keys of Field.Fields
 	TypeMappings = "mappings"     // a list of such mappings
 
-	// Fields of these types name entries of the catalogue.
-	TypeFormat        = "format" // a mapping: the key format names the entry, the others are its fields
+	// Fields of the following types refer to entries of the catalogue, such as layers and losses.
+	TypeFormat        = "format" // a mapping whose key "format" selects the entry; the other keys are its fields
 	TypeLoss          = "loss"
 	TypeOptimizer     = "optimizer"
 	TypeSchedule      = "schedule"
@@ -44,17 +44,18 @@ type Field struct {
 	// has no default.
 	Default  any  `json:"default,omitempty"`
 	Required bool `json:"required,omitempty"`
-	// Min and Max are inclusive bounds of a number, Above and Below exclusive ones. An
-	// integer without bounds must fit 32 bits.
+	// Min and Max are inclusive bounds of a number, and Above and Below are exclusive bounds. An integer without bounds
+	// must fit into 32 bits.
 	Min   *float64 `json:"min,omitempty"`
 	Max   *float64 `json:"max,omitempty"`
 	Above *float64 `json:"above,omitempty"`
 	Below *float64 `json:"below,omitempty"`
-	// Values lists the allowed words of a text, or of each text of a map; nil allows any.
+	// Values lists the allowed strings for a text field, or for each value of a map field. If it is nil, any string is
+	// allowed.
 	Values []string `json:"values,omitempty"`
 	// Summary describes the field in a few words, without a full stop.
 	Summary string `json:"summary"`
-	// Short marks the field whose name may be omitted: "dense: 128".
+	// Short marks the field whose name may be omitted, as "units" is in "dense: 128".
 	Short bool `json:"short,omitempty"`
 	// Fields lists the fields of a mapping.
 	Fields []Field `json:"fields,omitempty"`
@@ -80,15 +81,15 @@ func Boolean(name string, def bool, summary string) Field {
 	return Field{Name: name, Type: TypeBoolean, Default: def, Summary: summary}
 }
 
-// Word returns a field for one of some words.
+// Word returns a text field whose value must be one of values.
 func Word(name, def string, values []string, summary string) Field {
 	return Field{Name: name, Type: TypeText, Default: def, Values: values, Summary: summary}
 }
 
-// Needed returns the field as one that must be given.
+// Needed returns a copy of the field that is required, and has no default.
 func (f Field) Needed() Field { f.Required, f.Default = true, nil; return f }
 
-// Nameless returns the field as the one whose name may be omitted.
+// Nameless returns a copy of the field whose name may be omitted, as "units" is in "dense: 128".
 func (f Field) Nameless() Field { f.Short = true; return f }
 
 // AtLeast returns the field with an inclusive lower bound.
@@ -103,9 +104,8 @@ func (f Field) Over(v float64) Field { f.Above = &v; return f }
 // Under returns the field with an exclusive upper bound.
 func (f Field) Under(v float64) Field { f.Below = &v; return f }
 
-// scalar returns v, or one element of a list, as the Go type of the field: int (uint64
-// above the range of int), float64, bool or string. ok is false if v has another type or
-// is out of bounds.
+// scalar converts v, a single value or one element of a list, to the field's Go type: int, float64, bool or string. An
+// integer that is too large for int becomes a uint64. ok is false if v has another type, or is out of bounds.
 func (f Field) scalar(v any) (out any, ok bool) {
 	switch f.Type {
 	case TypeInteger, TypeIntegers:
@@ -122,7 +122,7 @@ func (f Field) scalar(v any) (out any, ok bool) {
 	return s, ok && (len(f.Values) == 0 || slices.Contains(f.Values, s))
 }
 
-// within32 limits an integer without bounds to 32 bits.
+// within32 returns the field with the limits of int32 in place of any bound that an integer field lacks.
 func (f Field) within32() Field {
 	if f.Type != TypeInteger && f.Type != TypeIntegers {
 		return f
@@ -142,8 +142,8 @@ func (f Field) inBounds(v float64) bool {
 		(f.Above == nil || v > *f.Above) && (f.Below == nil || v < *f.Below)
 }
 
-// wholeNumber returns an integer as int, or as uint64 if it is too large for that, and as
-// float64. 1e3 counts as an integer.
+// wholeNumber converts v to an integer, and also returns it as a float64. n is an int, or a uint64 if it is too large
+// for int. A float without a fractional part, such as 1e3, counts as an integer.
 func wholeNumber(v any) (n any, x float64, ok bool) {
 	switch v := v.(type) {
 	case int:
@@ -169,7 +169,8 @@ func realNumber(v any) (float64, bool) {
 	return x, ok
 }
 
-// expected describes what the field accepts: "a number above 0 and at most 1".
+// expected describes the values that the field accepts, for error messages. An example is "a number above 0 and at most
+// 1".
 func (f Field) expected() string {
 	switch f.Type {
 	case TypeIntegers, TypeNumbers, TypeTexts:
@@ -197,7 +198,7 @@ func (f Field) expected() string {
 	return f.expectedOne()
 }
 
-// expectedOne describes one element of a list or a map.
+// expectedOne describes a valid single value of the field, or a valid element if the field is a list or a map.
 func (f Field) expectedOne() string {
 	if n := len(f.Values); n > 1 {
 		return strings.Join(f.Values[:n-1], ", ") + " or " + f.Values[n-1]
@@ -222,7 +223,7 @@ func expectedMapping(fields []Field) string {
 	return list
 }
 
-// bounds describes the bounds of a number.
+// bounds describes the bounds of a numeric field in words, such as "from 0 to 1".
 func (f Field) bounds() string {
 	if f.Min != nil && f.Max != nil {
 		return "from " + FormatNumber(*f.Min) + " to " + FormatNumber(*f.Max)
@@ -243,10 +244,10 @@ func (f Field) bounds() string {
 	return words
 }
 
-// FormatNumber formats a bound or a value of a field for people.
+// FormatNumber formats a bound or a value of a field for messages and documentation.
 func FormatNumber(v float64) string {
 	switch {
-	case v == 1<<64: // the bounds of 64 bits, which float64 rounds
+	case v == 1<<64: // float64 cannot represent the largest uint64, and rounds it to 2^64.
 		return "2^64-1"
 	case v == -1<<63:
 		return "-2^63"
@@ -256,7 +257,7 @@ func FormatNumber(v float64) string {
 	return strconv.FormatFloat(v, 'g', -1, 64)
 }
 
-// describe names a value for messages of the form "expected …, got …".
+// describe returns a short description of v, for messages of the form "expected …, got …".
 func describe(v any) string {
 	switch v := v.(type) {
 	case nil:

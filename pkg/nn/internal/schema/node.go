@@ -6,39 +6,41 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 )
 
-// Node names an entry of nn.Catalogue in a job: a layer of the model, the loss, the
-// optimizer, the schedule, the recipe or a metric.
+// Node is one use of an entry of nn.Catalogue in a job. It can be a layer of the model, the loss, the optimizer, the
+// schedule, the recipe or a metric.
 type Node struct {
 	// Kind is the name of the catalogue entry, such as "dense".
 	Kind string
 	// Name lets other nodes refer to this one. It may be empty.
 	Name string
-	// From names the inputs of a layer: earlier layers, or features of the record, where
-	// "input" is the only one. If it is empty, the layer reads the one before it.
+	// From lists the inputs of a layer by name. Each is an earlier layer or a feature of the record. If the record has
+	// only one feature, its name is "input". If From is empty, the layer reads the output of the previous layer.
 	From []string
-	// Fields holds the fields that were given: int64, float64, bool, string, or []any of
-	// these; a Node or []Node for fields that name other entries.
+	// Fields holds the fields that were given. A value is an int64, float64, bool or string, or an []any of these. A
+	// field that refers to other catalogue entries holds a Node or a []Node.
 	Fields map[string]any
-	// Path is the node's place in the job, for errors: "model[3]", "loss".
+	// Path is the node's location in the job, such as "model[3]" or "loss", for error messages.
 	Path string
-	// Blocks names the blocks whose output this layer computes. Expand sets it.
+	// Blocks lists the names of the blocks whose output this layer computes. Expand sets it.
 	Blocks []string
 }
 
 // Output connects a layer with a target, a loss and metrics.
 type Output struct {
-	// From names a layer or a block, and Target one of Input.Targets. Target may be empty if there is only one.
+	// From is the name of the layer or block that computes the output. Target is the name of one of Input.Targets, and
+	// may be empty if there is only one target.
 	From, Target string
 	Loss         Node
-	// Weight multiplies the mean loss; 0 stands for 1.
+	// Weight multiplies this output's mean loss in the total loss. 0 means 1.
 	Weight float64
-	// Metrics are reported as "FROM/accuracy", after "FROM/loss".
+	// Metrics are computed for this output. They are reported after "FROM/loss", with names such as "FROM/accuracy",
+	// where FROM is the value of From.
 	Metrics []Node
-	// Path is the output's place in the job, for errors: "outputs[1]".
+	// Path is the output's location in the job, such as "outputs[1]", for error messages.
 	Path string
 }
 
-// Entry describes one thing that a job file can name, such as a layer.
+// Entry describes one item that a job file can refer to by name, such as a kind of layer.
 type Entry struct {
 	Name string `json:"name"`
 	// Class is layer, activation, loss, optimizer, schedule, recipe, metric, or a class
@@ -53,7 +55,7 @@ type Entry struct {
 // SameShape is the value of Entry.Shapes for layers that work element by element.
 const SameShape = "(…) -> (…)"
 
-// These are the classes of entries.
+// These are the classes of catalogue entries.
 const (
 	ClassLayer      = "layer"
 	ClassActivation = "activation"
@@ -65,7 +67,8 @@ const (
 	ClassRecipe     = "recipe"
 )
 
-// Lookup finds the kind that n names. If there is none, it suggests the nearest name.
+// Lookup returns the element of kinds whose name is n.Kind. If there is none, it adds an error that suggests the most
+// similar name, and returns false. noun, such as "layer", is used in that error.
 func Lookup[K interface{ entry() Entry }](kinds []K, n Node, noun string, errs *Errors) (K, bool) {
 	names := make([]string, len(kinds))
 	for i, k := range kinds {
@@ -96,10 +99,11 @@ type Group struct {
 	LRFactor float64
 	// DecayFactor multiplies the optimizer's weight_decay and l1.
 	DecayFactor float64
-	// Optimizer replaces fields of the optimizer: beta1, beta2, rho, momentum or epsilon.
+	// Optimizer overrides fields of the optimizer for this group. The keys can be beta1, beta2, rho, momentum and
+	// epsilon.
 	Optimizer map[string]float64
 	// Schedule replaces the schedule of the Spec, unless its Kind is empty.
 	Schedule Node
-	// Path is the group's place in the job, for errors: "groups[0]".
+	// Path is the group's location in the job, such as "groups[0]", for error messages.
 	Path string
 }
