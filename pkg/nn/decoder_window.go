@@ -30,7 +30,7 @@ func newWindowDecoder(eng *tensor.Engine, params *Parameters, c Choice, text []i
 	d := &Decoder{sampler: exec.NewSampler(p.g, c, text), exec: e, window: len(trial), text: trial}
 	// Layers that accept a KV cache are causal, so only the other models need to be tested.
 	if d.tryCache(); d.cache == nil {
-		if err := d.tryOrder(); err != nil {
+		if err := d.checkCausal(); err != nil {
 			return nil, err
 		}
 	}
@@ -62,9 +62,9 @@ func (d *Decoder) pass() ([]float32, error) {
 	return y[:len(y)/d.window*len(d.text)], err
 }
 
-// tryOrder returns an error if the model is not causal. It changes the later tokens of the text, and checks that the
+// checkCausal returns an error if the model is not causal. It changes the later tokens of the text, and checks that the
 // outputs at the earlier positions stay the same.
-func (d *Decoder) tryOrder() error {
+func (d *Decoder) checkCausal() error {
 	y, err := d.pass()
 	if err != nil {
 		return err

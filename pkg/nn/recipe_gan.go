@@ -104,8 +104,8 @@ func (g gan) Step(s *Step) {
 	s.Normal(latent, 0)
 	made := generator.Forward(latent)
 
-	g.judge(s, s.X(), g.real)
-	g.judge(s, made, 0)
+	g.discriminate(s, s.X(), g.real)
+	g.discriminate(s, made, 0)
 
 	// The generator's loss reuses the discriminator's output for the generated records, but with the target for "real".
 	discriminator.LossFor(generator, g.target(s, 1))
@@ -117,9 +117,9 @@ func (g gan) Step(s *Step) {
 	}
 }
 
-// judge runs the discriminator on x, which holds either real or generated records, and reports its loss and accuracy.
-// If the step updates the discriminator, judge also runs its backward pass.
-func (g gan) judge(s *Step, x []float32, target float32) {
+// discriminate runs the discriminator on x, which holds either real or generated records, and reports its loss and
+// accuracy. If the step updates the discriminator, discriminate also runs its backward pass.
+func (g gan) discriminate(s *Step, x []float32, target float32) {
 	discriminator := s.Network(discriminatorNet)
 	out := discriminator.Forward(x)
 	discriminator.Loss(g.target(s, target))

@@ -79,11 +79,11 @@ func (t *Trainer) completeSums() (Outcome, error) {
 	}
 	p, s := t.plan, t.stats
 	// Compact statistics are integer sums too, so they can overflow like the gradient.
-	late := s.Brief != nil && s.Brief.Read(s.Words, p.g.Spec.Lanes)
+	statsOverflowed := s.Brief != nil && s.Brief.Read(s.Words, p.g.Spec.Lanes)
 	if err := s.CheckFinite(); err != nil {
-		return Outcome{Repeat: late}, err
+		return Outcome{Repeat: statsOverflowed}, err
 	}
-	if t.grad.Overflowed(s) || late {
+	if t.grad.Overflowed(s) || statsOverflowed {
 		return Outcome{Repeat: true}, nil
 	}
 	if t.grad.Quantizer != nil {

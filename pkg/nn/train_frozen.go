@@ -90,9 +90,9 @@ func appendHalves(to []byte, x []uint16) []byte {
 	return to
 }
 
-// releasedHash returns the hash of the frozen parameters as earlier releases computed it, so that their checkpoints
+// legacyHash returns the hash of the frozen parameters as earlier releases computed it, so that their checkpoints
 // still load. It is a single SHA-256 over all values as float32.
-func (t *Trainer) releasedHash() []int32 {
+func (t *Trainer) legacyHash() []int32 {
 	var block [hashBlock]float32
 	var bytes []byte
 	return t.hashFrozen(func(h hash.Hash, initial Tensor, size int) {

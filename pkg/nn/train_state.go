@@ -13,7 +13,7 @@ import (
 // initial values of the others depend only on the seed and on the parameter's position in the model.
 func (t *Trainer) Init() {
 	t.params.Init(t.exec.run.Eng)
-	_ = t.loaded(t.outliers) // This cannot fail, because NewTrainer has already read any files.
+	_ = t.refreshDerived(t.outliers) // This cannot fail, because NewTrainer has already read any files.
 	t.frozen.initial = true
 	t.opt.Reset()
 	t.grad.Reset()
@@ -27,9 +27,9 @@ func (t *Trainer) Init() {
 	}
 }
 
-// loaded refreshes everything that is derived from the frozen parameters: the feature cache, and their int8 and packed
-// forms. It must be called whenever the frozen parameters or the outlier channels may have changed.
-func (t *Trainer) loaded(channels graph.Channels) error {
+// refreshDerived rebuilds everything that is derived from the frozen parameters: the feature cache, and their int8 and
+// packed forms. It must be called whenever the frozen parameters or the outlier channels may have changed.
+func (t *Trainer) refreshDerived(channels graph.Channels) error {
 	t.exec.run.Cache.Clear()
 	t.params.SetChannels(channels)
 	err := t.params.Quantize(t.exec.run.Eng)
@@ -53,7 +53,7 @@ func (t *Trainer) load(to, from []Tensor) error {
 	if err := t.params.Load(to, from); err != nil {
 		return err
 	}
-	return t.loaded(channels)
+	return t.refreshDerived(channels)
 }
 
 // model returns the parameters that count as the result of training. In order of preference, these are a
@@ -187,7 +187,7 @@ func (t *Trainer) setState(from []Tensor) error {
 	if _, err := graph.MatchTensors(to, rest); err != nil {
 		return err
 	}
-	if !slices.Equal(from[i].I32, t.initialHash()) && !slices.Equal(from[i].I32, t.releasedHash()) {
+	if !slices.Equal(from[i].I32, t.initialHash()) && !slices.Equal(from[i].I32, t.legacyHash()) {
 		return errors.New("nn: the checkpoint was trained with other frozen weights; restore the weights that the job started from")
 	}
 	channels, err := t.plan.g.Precision().ReadChannels(rest)
@@ -201,7 +201,7 @@ func (t *Trainer) setState(from []Tensor) error {
 	// The checkpoint's outlier channels can differ from this trainer's, if this trainer was created after ForgetStart,
 	// or if SetParams was called on the trainer that saved the checkpoint.
 	if t.params.SetChannels(channels) {
-		if err := t.loaded(channels); err != nil {
+		if err := t.refreshDerived(channels); err != nil {
 			return err
 		}
 		t.frozen.initial = true

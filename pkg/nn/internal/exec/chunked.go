@@ -114,16 +114,16 @@ func (c *chunker) take(row, end, n int) int {
 // in floats, and converted to integers only once at the end, so the result does not depend on the chunk size.
 func (c *chunker) longLane(lane, row, end, rows int) {
 	chunks := (rows + c.Rows - 1) / c.Rows
-	apart := c.p.back && (c.p.Grad(0).Int != nil || c.Bias && c.p.Grad(1).Int != nil)
-	if apart {
+	splitLane := c.p.back && (c.p.Grad(0).Int != nil || c.Bias && c.p.Grad(1).Int != nil)
+	if splitLane {
 		c.p.Engine().Fill(c.laneSums, 0)
 	}
 	for range chunks {
 		c.begin(lane)
 		row = c.take(row, end, (rows+chunks-1)/chunks)
-		c.compute(apart)
+		c.compute(splitLane)
 	}
-	for j := 0; apart && j < len(c.Node.ParamIndices); j++ {
+	for j := 0; splitLane && j < len(c.Node.ParamIndices); j++ {
 		c.p.Engine().AddLane(c.p.Grad(j), lane, c.laneSum(j))
 	}
 }
@@ -136,9 +136,9 @@ func (c *chunker) laneSum(j int) []float32 {
 	return c.laneSums[c.Out*c.In:]
 }
 
-// compute runs the layer and the loss on the current chunk, and in training also the backward pass. If apart is set, it
-// adds the parameter gradients to c.laneSums instead of to the step's gradient.
-func (c *chunker) compute(apart bool) {
+// compute runs the layer and the loss on the current chunk, and in training also the backward pass. If splitLane is
+// set, it adds the parameter gradients to c.laneSums instead of to the step's gradient.
+func (c *chunker) compute(splitLane bool) {
 	p, rows := c.p, len(c.source)
 	if rows == 0 {
 		return
@@ -155,9 +155,9 @@ func (c *chunker) compute(apart bool) {
 		c.SoftcapBackward(c.dy[:rows*c.Out], c.logits)
 	}
 	if c.Bias {
-		p.Engine().ColSumLanes(c.destination(1, apart), c.dy, c.Out, c.bounds)
+		p.Engine().ColSumLanes(c.destination(1, splitLane), c.dy, c.Out, c.bounds)
 	}
-	p.Engine().GemmLanes(c.destination(0, apart), c.dy, c.x, c.Out, c.In, c.bounds)
+	p.Engine().GemmLanes(c.destination(0, splitLane), c.dy, c.x, c.Out, c.In, c.bounds)
 	if dx := p.DX(0); dx != nil {
 		c.ProjectBack(&p.Pass, c.dx, c.dy, rows)
 		for i, r := range c.source {
@@ -188,13 +188,13 @@ func (c *chunker) score() {
 	}
 }
 
-// destination returns the accumulator to which the current chunk adds the gradient of the layer's parameter j. If apart
-// is set, that is the float buffer of a lane that spans several chunks.
-func (c *chunker) destination(j int, apart bool) *tensor.Grad {
+// destination returns the accumulator to which the current chunk adds the gradient of the layer's parameter j. If
+// splitLane is set, that is the float buffer of a lane that spans several chunks.
+func (c *chunker) destination(j int, splitLane bool) *tensor.Grad {
 	c.grad = *c.p.Grad(j)
 	switch g := &c.grad; {
 	case g.Int == nil:
-	case apart:
+	case splitLane:
 		*g = tensor.Grad{Float: c.laneSum(j)}
 	case g.Round != nil:
 		c.gradRounding, g.Round = *g.Round, &c.gradRounding

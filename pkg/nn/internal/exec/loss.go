@@ -20,7 +20,7 @@ func (n *Network) Score(head int, y Targets, to int, layerLoss []float32) {
 		}
 		return
 	}
-	if p.over(&e.Plan.Values[h.Logits]); p.Rows() == 0 && !e.Plan.Gathers() {
+	if p.setRows(&e.Plan.Values[h.Logits]); p.Rows() == 0 && !e.Plan.Gathers() {
 		return
 	}
 	if n.Compute(head, y); p.Rows() == 0 || n.S.Err != nil {

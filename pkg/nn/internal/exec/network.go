@@ -38,7 +38,7 @@ func (n *Network) apply(from int, whole bool, part layerPart) {
 		if node.Alias || !whole && node.InLoss || part != allLayers && p.Fixed[i] != (part == fixedLayers) {
 			continue
 		}
-		if !n.proceeds(i) {
+		if !n.reportProgress(i) {
 			return
 		}
 		if n.Pass.Enter(i, layer.SavesNothing); !n.idle() {
@@ -47,9 +47,9 @@ func (n *Network) apply(from int, whole bool, part layerPart) {
 	}
 }
 
-// proceeds calls the progress callback before node i. It returns false if the step has failed, so that the remaining
-// layers are skipped.
-func (n *Network) proceeds(i int) bool {
+// reportProgress calls the progress callback before node i. It returns false if the step has failed, so that the
+// remaining layers are skipped.
+func (n *Network) reportProgress(i int) bool {
 	s, net := n.S, n.Plan()
 	if s.E.Back == nil || s.E.Back.Progress == nil || n.Pass.predicts {
 		return true
@@ -92,7 +92,7 @@ func (n *Network) Backward(params bool) {
 	n.Pass.fixed, n.Spent = !params, false
 	n.Pass.back = true
 	defer func() { n.Pass.back = false }()
-	for i := net.To - 1; i >= net.From && n.proceeds(i); i-- {
+	for i := net.To - 1; i >= net.From && n.reportProgress(i); i-- {
 		if node := &p.Nodes[i]; !node.Alias && p.Backward(i) {
 			n.recompute(i)
 			if n.Pass.Enter(i, layer.SavesAll&^n.S.E.Mem.Units[i].Saved); !n.idle() {

@@ -37,9 +37,9 @@ func (p *Pass) Enter(i int, unsaved layer.Saved) {
 	e, v := p.E, p.view()
 	n, u := &e.Plan.Nodes[i], &e.Mem.Units[i]
 	if p.N, p.index, p.unit = n, i, u; n.Sequence == layer.PerPosition {
-		p.over(&e.Plan.Values[n.OutValue])
+		p.setRows(&e.Plan.Values[n.OutValue])
 	} else {
-		p.over(&graph.Value{})
+		p.setRows(&graph.Value{})
 	}
 	v.Node, v.Y = &u.node, p.activation(n.OutValue, unsaved&layer.SavesY)
 	for j, in := range n.In {
@@ -82,9 +82,9 @@ func (p *Pass) enterBackward() {
 	v.MayPostpone, v.Postponed = p.unit.Pending && n.Postpones() && e.Back.Share != nil, false
 }
 
-// over prepares the layer's view for a computation on the rows of the given value. The rows are the value's positions
-// if it has a variable length, and otherwise the records of the batch.
-func (p *Pass) over(of *graph.Value) {
+// setRows prepares the layer's view for a computation on the rows of the given value. The rows are the value's
+// positions if it has a variable length, and otherwise the records of the batch.
+func (p *Pass) setRows(of *graph.Value) {
 	e, v := p.E, p.view()
 	v.Room, v.Batch, v.Draws, v.Nth, v.Losses, v.Err = &e.Mem.Room, p.Batch, p.Draws, p.Nth, p.Net.LayerLoss, &e.Step.Err
 	v.Values, v.BF16, v.Int8, v.Buffers = p.Params.Values, p.Params.BF16, p.Params.Int8, p.Params.Buffers

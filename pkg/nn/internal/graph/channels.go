@@ -36,7 +36,7 @@ func (p compiler) chooseLayouts() {
 	r := p.findRegions()
 	for i := range p.Nodes {
 		n := &p.Nodes[i]
-		in, out := slices.ContainsFunc(n.In, r.last), r.last(n.OutValue)
+		in, out := slices.ContainsFunc(n.In, r.channelsLast), r.channelsLast(n.OutValue)
 		if n.Alias || !in && !out {
 			continue
 		}
@@ -68,7 +68,7 @@ func (p compiler) findRegions() *regions {
 	for r.spread() {
 	}
 	for i := range p.Nodes {
-		if n := &p.Nodes[i]; n.transposes() && r.last(n.In[0]) {
+		if n := &p.Nodes[i]; n.transposes() && r.channelsLast(n.In[0]) {
 			r.pin(n.OutValue)
 		}
 	}
@@ -101,7 +101,7 @@ func (r *regions) add(n *Node) {
 func (r *regions) spread() (changed bool) {
 	for i := range r.plan.Nodes {
 		n := &r.plan.Nodes[i]
-		if l, ok := n.Layer.(layer.Converter); !ok || l.Prefers() != layer.PrefersSame || !r.last(n.In[0]) && !r.last(n.OutValue) {
+		if l, ok := n.Layer.(layer.Converter); !ok || l.Prefers() != layer.PrefersSame || !r.channelsLast(n.In[0]) && !r.channelsLast(n.OutValue) {
 			continue
 		}
 		for _, v := range []int{n.In[0], n.OutValue} {
@@ -145,8 +145,8 @@ func (r *regions) pin(values ...int) {
 	}
 }
 
-// last reports whether a value is stored channels-last.
-func (r *regions) last(v int) bool { return r.gains[r.find(v)] && !r.pinned[r.find(v)] }
+// channelsLast reports whether a value is stored channels-last.
+func (r *regions) channelsLast(v int) bool { return r.gains[r.find(v)] && !r.pinned[r.find(v)] }
 
 // transposes reports whether the node swaps the two axes of its input in memory.
 func (n *Node) transposes() bool { return n.Kind == "transpose" && !n.Alias && !n.custom }

@@ -62,7 +62,7 @@ func (p compiler) findMaskedLayer() {
 	if len(p.Heads) > 1 || p.Heads[0].Truth.Along == "" || !p.Recipe.Supervised {
 		return
 	}
-	n := p.only(p.Values[p.Heads[0].Logits].Root)
+	n := p.soleProducer(p.Values[p.Heads[0].Logits].Root)
 	if n == nil || n.Sequence != layer.PerPosition || n.Extra > 0 || p.Values[p.Values[n.In[0]].Root].Node < 0 {
 		return
 	}

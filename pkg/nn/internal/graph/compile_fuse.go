@@ -19,7 +19,7 @@ func (p compiler) fuse() {
 
 // fuseActivation merges an activation into the preceding layer, if nothing else reads that layer's output.
 func (p compiler) fuseActivation(n *Node, act layer.Activation) {
-	producer := p.only(n.In[0])
+	producer := p.soleProducer(n.In[0])
 	if producer == nil {
 		return
 	}
@@ -41,7 +41,7 @@ func (p compiler) fuseActivation(n *Node, act layer.Activation) {
 // before that layer.
 func (p compiler) fuseAdd(n *Node, sum layer.Add) {
 	for i, v := range n.In {
-		producer, other := p.only(v), n.In[1-i]
+		producer, other := p.soleProducer(v), n.In[1-i]
 		if producer == nil || p.Values[p.Values[other].Root].Node >= producer.Number {
 			continue
 		}
@@ -58,9 +58,9 @@ func (p compiler) fuseAdd(n *Node, sum layer.Add) {
 	}
 }
 
-// only returns the node that computes value v, provided that v owns its memory and has exactly one reader. Otherwise it
-// returns nil.
-func (p *Plan) only(v int) *Node {
+// soleProducer returns the node that computes value v, provided that v owns its memory and has exactly one reader.
+// Otherwise it returns nil.
+func (p *Plan) soleProducer(v int) *Node {
 	source := p.Values[v]
 	if source.Root != v || source.users != 1 || source.Node < 0 {
 		return nil

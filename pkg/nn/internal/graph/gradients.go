@@ -2,15 +2,15 @@ package graph
 
 import "github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
 
-// writing describes how a node's backward pass stores the gradient with respect to one of its inputs.
-type writing int
+// writeMode describes how a node's backward pass stores the gradient with respect to one of its inputs.
+type writeMode int
 
 const (
-	writeNone   writing = iota // The gradient is not needed.
-	WriteFirst                 // The node is the first to write it, and overwrites the buffer.
-	WritePassed                // The input takes over the buffer that holds the output's gradient.
-	WriteAdd                   // The node adds to what the buffer already holds.
-	WriteSum                   // The node writes to a temporary buffer, which is added afterwards.
+	writeNone   writeMode = iota // The gradient is not needed.
+	WriteFirst                   // The node is the first to write it, and overwrites the buffer.
+	WritePassed                  // The input takes over the buffer that holds the output's gradient.
+	WriteAdd                     // The node adds to what the buffer already holds.
+	WriteSum                     // The node writes to a temporary buffer, which is added afterwards.
 )
 
 // addLossGradients reserves memory for the gradients of a network's outputs, which the losses or the recipe write.
@@ -32,7 +32,7 @@ func (m *MemoryPlan) addLossGradients(net *Network) {
 // (see layer.Postponer).
 func (m *MemoryPlan) addGradients(i int) (until int) {
 	p, n, blocks, now := m.Plan, &m.Plan.Nodes[i], &m.Nodes[i], m.backwardTime(i)
-	blocks.How, blocks.Sums = make([]writing, len(n.In)), make([]*Block, len(n.In))
+	blocks.How, blocks.Sums = make([]writeMode, len(n.In)), make([]*Block, len(n.In))
 	if blocks.ZeroDY = m.Gradients[n.OutValue] == nil && !p.IsChunked(n); blocks.ZeroDY {
 		m.hold(n.OutValue, m.add(p.Values[n.OutValue].Size, now))
 	}
@@ -68,7 +68,7 @@ func (m *MemoryPlan) hold(root int, b *Block) {
 
 // write decides how node n stores the gradient of one of its inputs. It reserves memory for that gradient if n is the
 // first node to write it.
-func (m *MemoryPlan) write(n *Node, input int) writing {
+func (m *MemoryPlan) write(n *Node, input int) writeMode {
 	root := m.Plan.Values[n.In[input]].Root
 	switch v := &m.Plan.Values[root]; {
 	case !v.Grad || m.Plan.detaches(n):
@@ -97,15 +97,15 @@ func (m *MemoryPlan) mayPass(n *Node, input int) bool {
 	p, holders := m.Plan, m.Gradients[n.OutValue].holders
 	for j := range input {
 		if m.Nodes[n.Number].How[j] == WritePassed {
-			return holders == 2 && m.apart(n, p.Values[n.In[input]].Root, p.Values[n.In[j]].Root)
+			return holders == 2 && m.canShareBlock(n, p.Values[n.In[input]].Root, p.Values[n.In[j]].Root)
 		}
 	}
 	return holders == 1
 }
 
-// apart reports whether the gradients of a and b, two inputs of n, can share a block. They can if the backward pass
-// reads one of them for the last time, without modifying it, before it uses the other.
-func (m *MemoryPlan) apart(n *Node, a, b int) bool {
+// canShareBlock reports whether the gradients of a and b, two inputs of n, can share a block. They can if the backward
+// pass reads one of them for the last time, without modifying it, before it uses the other.
+func (m *MemoryPlan) canShareBlock(n *Node, a, b int) bool {
 	p := m.Plan
 	if p.Values[a].Node < p.Values[b].Node {
 		a, b = b, a

@@ -37,7 +37,7 @@ func (p *Plan) FindChunkedHead(classes, rows int) *ChunkedHead {
 		h.Truth.Along != "" && h.Truth.Names != nil { // Tagging metrics need whole records, which chunks would split.
 		return nil
 	}
-	n := p.only(p.Values[h.Logits].Root)
+	n := p.soleProducer(p.Values[h.Logits].Root)
 	if n == nil || !p.Backward(n.Number) || slices.ContainsFunc(p.Nodes, func(n Node) bool { return n.Loss }) {
 		return nil
 	}

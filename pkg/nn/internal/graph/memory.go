@@ -47,10 +47,10 @@ type NodeBlocks struct {
 	Saved     layer.Saved
 	Recompute []int // Recompute lists, in order, the nodes whose output must be recomputed before this node's backward pass.
 
-	How     []writing // per input: how its gradient is stored
-	Sums    []*Block  // per input: the temporary buffer for WriteSum
-	Pending bool      // a postponed weight gradient may still be outstanding after this node's backward pass
-	ZeroDY  bool      // no reader of the output writes its gradient, so that gradient must be zeroed
+	How     []writeMode // per input: how its gradient is stored
+	Sums    []*Block    // per input: the temporary buffer for WriteSum
+	Pending bool        // a postponed weight gradient may still be outstanding after this node's backward pass
+	ZeroDY  bool        // no reader of the output writes its gradient, so that gradient must be zeroed
 }
 
 // blockAlignment is the size of a cache line, in float32 elements.

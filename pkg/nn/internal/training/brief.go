@@ -26,7 +26,7 @@ type briefStats struct {
 	rest        []int32
 	params      int // the number of parameters, whose marks come first in each lane
 	merged      int // the number of words of the totals that cannot be summed, which are those of r2
-	each        int // the number of words per lane in rest
+	restWords   int // the number of words per lane in rest
 	shift       int // a total x is stored as the integer round(x * 2^(shift-e))
 }
 
@@ -38,10 +38,10 @@ func newBriefStats(p *graph.Plan) *briefStats {
 	}
 	b := &briefStats{Exponents: make([]int32, l.Sums), params: len(p.Params), merged: 2 * (l.Totals - l.Sums), shift: 30 - bits.Len(uint(p.Spec.Lanes-1))}
 	if own := l.Words - 2*l.Sums - b.params; own > 0 {
-		b.each = 1 + own
+		b.restWords = 1 + own
 	}
 	marks := (p.Spec.Lanes*(b.params+l.Sums) + 3) / 4
-	b.words = make([]int32, marks+l.Sums+p.Spec.Lanes*b.each)
+	b.words = make([]int32, marks+l.Sums+p.Spec.Lanes*b.restWords)
 	b.marks, b.sums, b.rest = b.words[:marks], b.words[marks:][:l.Sums], b.words[marks+l.Sums:]
 	b.Forget()
 	return b
@@ -88,8 +88,8 @@ func (b *briefStats) write(lane int, totals []float64, full []int32) {
 			b.sums[k] += int32(math.RoundToEven(math.Ldexp(x, b.shift-e)))
 		}
 	}
-	if b.each > 0 {
-		own := b.rest[lane*b.each:][:b.each]
+	if b.restWords > 0 {
+		own := b.rest[lane*b.restWords:][:b.restWords]
 		own[0] = int32(totals[0])
 		copy(own[1:], full[2*len(b.Exponents):][:b.merged])
 		copy(own[1+b.merged:], full[2*len(totals)+b.params:])
@@ -158,8 +158,8 @@ func (b *briefStats) Read(stats []int32, lanes int) (repeat bool) {
 				graph.PutFloats(full[2*k:], []float64{x})
 			}
 		}
-		if b.each > 0 {
-			own := b.rest[lane*b.each:][:b.each]
+		if b.restWords > 0 {
+			own := b.rest[lane*b.restWords:][:b.restWords]
 			graph.PutFloats(full, []float64{float64(own[0])})
 			copy(full[2*len(b.Exponents):], own[1:][:b.merged])
 			copy(full[2*totals+b.params:], own[1+b.merged:])
@@ -167,7 +167,7 @@ func (b *briefStats) Read(stats []int32, lanes int) (repeat bool) {
 	}
 	for k, e := range b.Exponents {
 		switch largest := b.largest(k, lanes); {
-		case math.IsInf(largest, 1) || k == 0 && b.each > 0:
+		case math.IsInf(largest, 1) || k == 0 && b.restWords > 0:
 		case Exponent(float32(largest)) > int(e):
 			b.Exponents[k] = int32(Exponent(float32(largest)) + totalsMargin)
 			repeat = true
@@ -195,7 +195,7 @@ func (b *briefStats) Estimate(lanes int) {
 func (b *briefStats) Follow(lanes, update int) {
 	for k, e := range b.Exponents {
 		if largest := b.largest(k, lanes); largest > 0 && !math.IsInf(largest, 1) {
-			b.Exponents[k] = follow(e, Exponent(float32(largest))+totalsMargin, falls(update))
+			b.Exponents[k] = nextExponent(e, Exponent(float32(largest))+totalsMargin, mayFall(update))
 		}
 	}
 }

@@ -160,17 +160,17 @@ func (g *Gradient) fits(j int, s *Stats) bool {
 
 // Follow predicts the exponents for the next step from the gradient maxima of the update that o has just made.
 func (g *Gradient) Follow(s *Stats, o *Optimizer) {
-	p, again := g.Plan, startsTiny(g.Plan)
+	p, probeAgain := g.Plan, startsTiny(g.Plan)
 	for _, j := range p.Order {
 		switch largest, _ := s.largest(j); {
 		case !p.Spec.Exact:
-		case largest == 0 && g.Exponents[j] == probed, again && o.updatesOf(g.net(j)) == 1:
+		case largest == 0 && g.Exponents[j] == probed, probeAgain && o.updatesOf(g.net(j)) == 1:
 			// Forget the exponent, so that the next step begins with a probe. Either the parameter has had no gradient
 			// yet, or the first update has changed the size of its gradient greatly.
 			g.Exponents[j] = LowestExponent
 		case largest > 0:
 			e, update := g.Exponents[j], o.updatesOf(g.net(j))
-			if g.Exponents[j] = follow(e, Exponent(largest)+p.FixedPoint().Margin(j), falls(update)); g.Quantizer != nil {
+			if g.Exponents[j] = nextExponent(e, Exponent(largest)+p.FixedPoint().Margin(j), mayFall(update)); g.Quantizer != nil {
 				g.Exponents[j] = max(g.Exponents[j], min(e+g.Quantizer.correction(j, update), highestExponent))
 			}
 		}
@@ -189,15 +189,15 @@ func startsTiny(p *graph.Plan) bool {
 	return false
 }
 
-// falls reports whether the exponents may fall by one after the given update. They may fall after every holdUpdates
+// mayFall reports whether the exponents may fall by one after the given update. They may fall after every holdUpdates
 // updates. They may also fall after updates 1, 2, 4 and 8, to remove the extra headroom of the first estimate quickly.
-func falls(update int) bool {
+func mayFall(update int) bool {
 	return update%holdUpdates == 0 || update < holdUpdates && update&(update-1) == 0
 }
 
-// follow returns the next value of exponent e, where wanted is the exponent that would have suited the last step. The
-// exponent rises to wanted at once, but falls by at most one.
-func follow(e int32, wanted int, fall bool) int32 {
+// nextExponent returns the next value of exponent e, where wanted is the exponent that would have suited the last step.
+// The exponent rises to wanted at once, but falls by at most one.
+func nextExponent(e int32, wanted int, fall bool) int32 {
 	if fall || int(e) > wanted+maxSlack {
 		e--
 	}

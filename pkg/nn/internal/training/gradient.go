@@ -73,9 +73,9 @@ import (
 // tensor share one absolute precision: an element below 2^(e-Shift-1) is rounded to zero. nn.Trainer.Underflow detects
 // gradients that lose too much in this way.
 //
-// To save traffic, a job can quantize each lane to about 16, 8 or 4 bits (see quantized.go). The random numbers for that
-// rounding depend on the lane and not on the worker, so the argument above still holds. It also holds for large embedding
-// tables, whose sums contain only the rows that the batch looks up (see sparse.go).
+// To save traffic, a job can quantize each lane to about 16, 8 or 4 bits (see quantized.go). The random numbers for
+// that rounding depend on the lane and not on the worker, so the argument above still holds. It also holds for large
+// embedding tables, whose sums contain only the rows that the batch looks up (see sparse.go).
 //
 // All of this is called exact arithmetic. A job can choose fast arithmetic instead, which adds the gradients as
 // float32. Its result does depend on the number of workers.
@@ -120,9 +120,9 @@ type Gradient struct {
 	Views []tensor.Grad
 	// Maxima (params, MaxLanes) holds the largest absolute gradient of each parameter in each local lane, before
 	// scaling. The ranks exchange these maxima to detect overflow and to choose the next exponents.
-	Maxima  []float32
-	each    []float64 // per network: the factor that turns a sum into a mean
-	Buckets []Bucket
+	Maxima     []float32
+	meanFactor []float64 // per network: the factor that turns a sum into a mean
+	Buckets    []Bucket
 	// Ends holds the offset in the dense sums at which each bucket ends. For the sparse bucket it holds Plan.Trained,
 	// so that this bucket is complete only after the whole backward pass.
 	Ends      []int
@@ -148,7 +148,7 @@ func skew(p *graph.Plan) int {
 // NewGradient allocates the sums for a rank that computes at most maxLanes lanes.
 func NewGradient(eng *tensor.Engine, p *graph.Plan, mem *tensor.Arena, maxLanes int) *Gradient {
 	g := &Gradient{Eng: eng, Plan: p, MaxLanes: maxLanes, Exponents: make([]int32, len(p.Params)), Zeroed: true, Sparse: newSparseSums(p),
-		Views: make([]tensor.Grad, len(p.Params)), Maxima: mem.Float32(len(p.Params) * maxLanes), each: make([]float64, len(p.Nets))}
+		Views: make([]tensor.Grad, len(p.Params)), Maxima: mem.Float32(len(p.Params) * maxLanes), meanFactor: make([]float64, len(p.Nets))}
 	g.Reset()
 	if p.Spec.Exact {
 		from := skew(p)
@@ -266,15 +266,15 @@ func (g *Gradient) Average(n int, s *Stats) {
 	// No division is needed. Either the backward pass has already divided each of several losses by its own count, or
 	// the job minimizes a sum.
 	case g.Plan.MultiOutput(), g.Plan.SumsLoss():
-		g.each[n] = 1
+		g.meanFactor[n] = 1
 	case s.Terms(n) > 0:
-		g.each[n] = 1 / s.Terms(n)
+		g.meanFactor[n] = 1 / s.Terms(n)
 	// The divisors of a custom loss can add up to 0 although the loss is not 0. Leave the gradient undivided in that
 	// case.
 	case g.Plan.HasRawLoss():
-		g.each[n] = 1
+		g.meanFactor[n] = 1
 	default:
-		g.each[n] = 0
+		g.meanFactor[n] = 0
 	}
 }
 
@@ -286,13 +286,13 @@ func (g *Gradient) Mean(eng *tensor.Engine, dst []float32, j, from int) {
 		return
 	}
 	copy(dst, g.Views[j].Float[from:])
-	eng.Scale(dst, float32(g.each[g.net(j)]))
+	eng.Scale(dst, float32(g.meanFactor[g.net(j)]))
 }
 
 // unit returns the value that the integer 1 in the sums of parameter j contributes to the mean gradient. It is the
 // inverse of the scale, 2^(e-Shift), multiplied by the factor that Average has set.
 func (g *Gradient) unit(j int) float32 {
-	return float32(math.Ldexp(g.each[g.net(j)], int(g.Exponents[j])-g.Plan.FixedPoint().Shift(j)))
+	return float32(math.Ldexp(g.meanFactor[g.net(j)], int(g.Exponents[j])-g.Plan.FixedPoint().Shift(j)))
 }
 
 // take is like Mean, but it also multiplies the result by factor and zeroes the sums that it has read. Zeroing them

@@ -193,7 +193,7 @@ func (t *updateTask) updateRange(p piece, g []float32) {
 	case !t.param.Sparse():
 		t.grad.take(t.eng, g, p.param, p.from, 1)
 		t.apply(g, t.clipScale)
-	case !t.rest(p):
+	case !t.updateUntouched(p):
 		t.grad.Expand(t.eng, g, p.param, p.from)
 		t.apply(g, t.clipScale)
 	}
@@ -202,10 +202,10 @@ func (t *updateTask) updateRange(p piece, g []float32) {
 	}
 }
 
-// rest tries a fast path for a piece of an embedding table whose rows no step has ever looked up, and reports whether
-// it has updated the piece. The gradient and the optimizer state of such rows are zero. The fast path never writes that
-// state, so it takes neither physical memory nor bandwidth. Not every update rule has a fast path.
-func (t *updateTask) rest(p piece) bool {
+// updateUntouched tries a fast path for a piece of an embedding table whose rows no step has ever looked up, and
+// reports whether it has updated the piece. The gradient and the optimizer state of such rows are zero. The fast path
+// never writes that state, so it takes neither physical memory nor bandwidth. Not every update rule has a fast path.
+func (t *updateTask) updateUntouched(p piece) bool {
 	rule, ok := t.net.Rule.(optim.Rester)
 	if from, to := t.grad.touched(p.param, p.from, p.to); !ok || from < to || t.net.WholeTensors() || t.net.Training.L1 > 0 {
 		return false
