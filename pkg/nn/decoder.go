@@ -138,7 +138,8 @@ func (d *Decoder) Next(eng *tensor.Engine) (int32, error) {
 	// When the window is full, drop its oldest token. That shifts all positions, so the cached keys and values are no
 	// longer valid.
 	if len(d.text) == d.window {
-		if d.text = slices.Delete(d.text, 0, 1); d.cache != nil {
+		d.text = slices.Delete(d.text, 0, 1)
+		if d.cache != nil {
 			d.cache.cache.Length = 0
 		}
 	}

@@ -54,7 +54,8 @@ func DecodeAll(ctx context.Context, eng *tensor.Engine, params *Parameters, prom
 		for ; next < len(prompts) && len(b.texts) < room; next++ {
 			b.texts = append(b.texts, openText{number: next, limit: prompts[next].Limit, cache: b.prefix, unread: prompts[next].Tokens[b.prefix.Length:]})
 		}
-		if err = ctx.Err(); err == nil {
+		err = ctx.Err()
+		if err == nil {
 			err = b.pass(ends)
 		}
 	}
@@ -144,7 +145,8 @@ func (b *batchDecoder) pass(ends []int32) error {
 		}
 		t := &b.texts[i]
 		result := append(b.results[t.number], token)
-		if b.results[t.number] = result; len(result) < t.limit && !slices.Contains(ends, token) {
+		b.results[t.number] = result
+		if len(result) < t.limit && !slices.Contains(ends, token) {
 			t.unread = result[len(result)-1:]
 		}
 	}

@@ -28,8 +28,9 @@ func newWindowDecoder(eng *tensor.Engine, params *Parameters, c Choice, text []i
 		return nil, err
 	}
 	d := &Decoder{sampler: exec.NewSampler(p.g, c, text), exec: e, window: len(trial), text: trial}
+	d.tryCache()
 	// Layers that accept a KV cache are causal, so only the other models need to be tested.
-	if d.tryCache(); d.cache == nil {
+	if d.cache == nil {
 		if err := d.checkCausal(); err != nil {
 			return nil, err
 		}
@@ -78,7 +79,8 @@ func (d *Decoder) checkCausal() error {
 		if y, err = d.pass(); err != nil {
 			return err
 		}
-		if copy(d.text[cut:], kept); slices.CompareFunc(y[:cut*n], first[:cut*n], cmp.Compare) != 0 {
+		copy(d.text[cut:], kept)
+		if slices.CompareFunc(y[:cut*n], first[:cut*n], cmp.Compare) != 0 {
 			return fmt.Errorf("the model cannot continue a text: its output at the first %d of %d positions depends on later ones; "+
 				"attention and conv1d need causal: true, conv1d needs transpose before and after it, and recurrent layers must not be bidirectional", cut, d.window)
 		}

@@ -53,7 +53,8 @@ func (v *Evaluator) Stats() []int32 {
 // The slice belongs to the evaluator.
 func (v *Evaluator) Result() (loss float64, metrics []float64, err error) {
 	a, l := &v.sums, &v.exec.run.Plan.Layout
-	if a.Combine(v.out, 2*l.Totals); a.Empty() {
+	a.Combine(v.out, 2*l.Totals)
+	if a.Empty() {
 		if loss, ok := v.exec.run.Plan.Heads[0].Objective.(objective.OfBatch); ok && loss.Sizes() != nil {
 			return 0, nil, fmt.Errorf("the loss is defined only for batches of %v records, and the evaluation has no such batch; give it at least global_batch records", loss.Sizes())
 		}

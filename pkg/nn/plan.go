@@ -22,7 +22,8 @@ type Plan struct {
 // with the path of the offending node in the job.
 func NewPlan(spec Spec, in Input) (*Plan, error) {
 	var errs Errors
-	if spec.Model, errs = schema.Expand(spec.Model); len(errs) > 0 {
+	spec.Model, errs = schema.Expand(spec.Model)
+	if len(errs) > 0 {
 		return nil, errs
 	}
 	s := spec.forGraph()

@@ -88,7 +88,8 @@ func (n *Network) InputGradient() []float32 {
 // Backward propagates the gradient of the output back through the last Forward, and adds the result to the gradients of
 // the parameters. It does nothing during an evaluation.
 func (n *Network) Backward() {
-	if n.net.Backwards++; n.net.Backwards > n.net.Plan().Runs() {
+	n.net.Backwards++
+	if n.net.Backwards > n.net.Plan().Runs() {
 		n.net.S.Fail("network %d runs backward more often than NetworkSpec.Passes, %d", n.net.Number, n.net.Plan().Runs())
 		return
 	}

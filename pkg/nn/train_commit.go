@@ -65,7 +65,8 @@ func (t *Trainer) Settle() (Outcome, error) {
 
 // measure implements Settle without the check for local steps.
 func (t *Trainer) measure() (o Outcome, err error) {
-	if o, err = t.completeSums(); err == nil && !o.Repeat {
+	o, err = t.completeSums()
+	if err == nil && !o.Repeat {
 		t.norm, err = t.opt.Measure(t.grad, t.stats)
 	}
 	return o, err

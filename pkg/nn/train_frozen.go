@@ -71,7 +71,8 @@ func hashHalves(t Tensor, from, to int) []byte {
 			set |= uint16(bits)
 		}
 		h.Write(upper[:2*n])
-		if h.Write([]byte{byte(min(set, 1))}); set != 0 {
+		h.Write([]byte{byte(min(set, 1))})
+		if set != 0 {
 			h.Write(lower[:2*n])
 		}
 	}

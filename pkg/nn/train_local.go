@@ -120,7 +120,8 @@ func (r *Replicas) Step(b *Batch) error {
 		if err != nil {
 			return err
 		}
-		if repeat = done.Repeat; repeat && !done.Probe {
+		repeat = done.Repeat
+		if repeat && !done.Probe {
 			*r.repeats(lane)++
 		}
 	}

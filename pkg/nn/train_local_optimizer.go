@@ -47,7 +47,8 @@ func newMeanState(t *Trainer, mem *tensor.Arena) *meanState {
 			part.Sums, part.Width, part.At = sums[i], width, total+part.At
 			m.parts = append(m.parts, part)
 		}
-		if total += size; size > 0 {
+		total += size
+		if size > 0 {
 			m.buckets = append(m.buckets, b)
 		}
 	}

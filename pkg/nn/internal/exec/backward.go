@@ -84,7 +84,8 @@ func (e *Executor) scaleOutputs(b *record.Batch) error {
 		for lane := range e.Plan.Spec.Lanes {
 			terms += graph.GetFloat(k.counts, lane*len(heads)+j)
 		}
-		if k.scales[j] = 0; terms > 0 {
+		k.scales[j] = 0
+		if terms > 0 {
 			k.scales[j] = float32(h.Factor / terms)
 		}
 	}
@@ -94,7 +95,8 @@ func (e *Executor) scaleOutputs(b *record.Batch) error {
 // turn prepares the gradient for a pass over the lanes [from, to) of b. It returns an error if more lanes follow, but a
 // layer needs the whole batch at once.
 func (k *backprop) turn(b *record.Batch, from, to int) error {
-	if k.lastTurn = to == len(b.Lanes); !k.lastTurn && len(k.shared) > 0 {
+	k.lastTurn = to == len(b.Lanes)
+	if !k.lastTurn && len(k.shared) > 0 {
 		return fmt.Errorf("nn: batch_norm over the batch needs all %d rows at once, but the trainer was made for fewer", b.Len())
 	}
 	k.Grad.Direct(from, to)

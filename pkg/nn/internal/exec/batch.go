@@ -73,7 +73,8 @@ func (e *Executor) Head(b *record.Batch, i int, empty bool) *record.Batch {
 		w.allocate(e.Plan, e.Mem.maxRows, 1)
 	}
 	w.cut(e.Plan, b, i, i+1)
-	if w.Rows[1] = training.ProbeRecords(e.Plan, w.Rows[1]); empty {
+	w.Rows[1] = training.ProbeRecords(e.Plan, w.Rows[1])
+	if empty {
 		w.Rows[1] = 0
 	}
 	return &w.Batch

@@ -89,7 +89,8 @@ func (n *Network) cached(x []float32) *featureStore {
 // computes itself.
 func (n *Network) Run(x []float32, whole bool) {
 	e, store, b := n.S.E, n.cached(x), n.S.Batch
-	if n.part = allLayers; store == nil {
+	n.part = allLayers
+	if store == nil {
 		n.apply(n.Plan().From, whole, allLayers)
 		return
 	}
@@ -140,7 +141,8 @@ func (c *featureCache) gather(p *graph.Plan, b *record.Batch) *record.Batch {
 			if f.Variable {
 				first, end, width = from.Offsets[r], from.Offsets[r+1], shapes.Size(f.Shape[1:])
 			}
-			if to.Offsets = append(to.Offsets, to.Offsets[k]+end-first); f.Tokens > 0 {
+			to.Offsets = append(to.Offsets, to.Offsets[k]+end-first)
+			if f.Tokens > 0 {
 				to.I32 = append(to.I32, from.I32[first*width:end*width]...)
 			} else {
 				to.F32 = append(to.F32, from.F32[first*width:end*width]...)

@@ -148,7 +148,8 @@ func (c *chunker) compute(splitLane bool) {
 		copy(c.x[i*c.In:][:c.In], x[r*c.In:])
 	}
 	c.Project(&p.Pass, c.logits, c.x, rows)
-	if c.score(); !p.back {
+	c.score()
+	if !p.back {
 		return
 	}
 	if c.Softcap > 0 {

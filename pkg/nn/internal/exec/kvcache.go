@@ -87,7 +87,8 @@ func (e *Executor) ExtendAll(parts []Part) {
 	clear(j.wanted)
 	end := 0
 	for _, part := range parts {
-		if end += len(part.Tokens); part.Last {
+		end += len(part.Tokens)
+		if part.Last {
 			j.wanted[end-1] = 1
 		}
 	}

@@ -14,16 +14,19 @@ func (n *Network) Score(head int, y Targets, to int, layerLoss []float32) {
 	e, p := n.S.E, &n.Pass
 	h := &e.Plan.Heads[head]
 	if c := e.Plan.Chunked; c != nil {
+		p.Enter(c.Node.Number, layer.SavesNothing)
 		// In training, the chunked logits and their loss are computed during the backward pass instead.
-		if p.Enter(c.Node.Number, layer.SavesNothing); !n.S.Train {
+		if !n.S.Train {
 			e.Mem.chunker.run(p)
 		}
 		return
 	}
-	if p.setRows(&e.Plan.Values[h.Logits]); p.Rows() == 0 && !e.Plan.Gathers() {
+	p.setRows(&e.Plan.Values[h.Logits])
+	if p.Rows() == 0 && !e.Plan.Gathers() {
 		return
 	}
-	if n.Compute(head, y); p.Rows() == 0 || n.S.Err != nil {
+	n.Compute(head, y)
+	if p.Rows() == 0 || n.S.Err != nil {
 		return
 	}
 	// Describe the outputs and the targets to the metrics.
@@ -104,7 +107,8 @@ func (n *Network) applyLoss(head int, y Targets, x, dx []float32) {
 		Loss: mem.loss[:len(weights)], Weight: weights, Counts: mem.counts[:len(weights)], Work: mem.work}
 	copy(p.Counts, p.Weight)
 	p.Scratch = mem.scratch[:min(len(p.X), len(mem.scratch))]
-	if h.Objective.Compute(p); p.DX == nil || e.Plan.Gathers() {
+	h.Objective.Compute(p)
+	if p.DX == nil || e.Plan.Gathers() {
 		return
 	}
 	objective.WeighGradient(p)

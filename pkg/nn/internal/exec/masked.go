@@ -32,7 +32,8 @@ func (p *Pass) backward() {
 		return
 	}
 	if !p.N.Masked || p.Mask == nil {
-		if p.N.Layer.Backward(&p.Pass); p.view().Postponed {
+		p.N.Layer.Backward(&p.Pass)
+		if p.view().Postponed {
 			p.E.Back.Postponed = *p
 		}
 		return
@@ -66,7 +67,8 @@ func (p *Pass) onMaskedRows(f func(*layer.Pass)) {
 		}
 		keptBounds = append(keptBounds, kept)
 	}
-	if p.view().Rows, p.view().Bounds = kept, keptBounds; kept > 0 {
+	p.view().Rows, p.view().Bounds = kept, keptBounds
+	if kept > 0 {
 		f(&p.Pass)
 	}
 	p.view().Rows, p.view().Bounds = rows, bounds

@@ -41,7 +41,8 @@ func (n *Network) apply(from int, whole bool, part layerPart) {
 		if !n.reportProgress(i) {
 			return
 		}
-		if n.Pass.Enter(i, layer.SavesNothing); !n.idle() {
+		n.Pass.Enter(i, layer.SavesNothing)
+		if !n.idle() {
 			n.Pass.Forward()
 		}
 	}
@@ -95,7 +96,8 @@ func (n *Network) Backward(params bool) {
 	for i := net.To - 1; i >= net.From && n.reportProgress(i); i-- {
 		if node := &p.Nodes[i]; !node.Alias && p.Backward(i) {
 			n.recompute(i)
-			if n.Pass.Enter(i, layer.SavesAll&^n.S.E.Mem.Units[i].Saved); !n.idle() {
+			n.Pass.Enter(i, layer.SavesAll&^n.S.E.Mem.Units[i].Saved)
+			if !n.idle() {
 				if n.Pass.unit.ZeroDY {
 					clear(n.Pass.DY())
 				}
@@ -120,7 +122,8 @@ func (n *Network) Backward(params bool) {
 // first to need.
 func (n *Network) recompute(i int) {
 	for _, j := range n.S.E.Mem.Units[i].Recompute {
-		if n.Pass.Enter(j, layer.SavesNothing); n.Pass.Rows() > 0 {
+		n.Pass.Enter(j, layer.SavesNothing)
+		if n.Pass.Rows() > 0 {
 			n.Pass.N.Layer.(layer.Recomputer).Recompute(&n.Pass.Pass)
 		}
 	}

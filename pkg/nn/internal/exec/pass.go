@@ -36,7 +36,8 @@ func (p *Pass) view() *layer.View { return layer.ViewOf(&p.Pass) }
 func (p *Pass) Enter(i int, unsaved layer.Saved) {
 	e, v := p.E, p.view()
 	n, u := &e.Plan.Nodes[i], &e.Mem.Units[i]
-	if p.N, p.index, p.unit = n, i, u; n.Sequence == layer.PerPosition {
+	p.N, p.index, p.unit = n, i, u
+	if n.Sequence == layer.PerPosition {
 		p.setRows(&e.Plan.Values[n.OutValue])
 	} else {
 		p.setRows(&graph.Value{})
@@ -66,7 +67,8 @@ func (p *Pass) Enter(i int, unsaved layer.Saved) {
 		v.Words, v.Stride = e.Back.stats.LayerWords(n, nth)
 		v.Pooled = e.Back.stats.LayerPooled(n, nth)
 	}
-	if v.Back = p.back; p.back {
+	v.Back = p.back
+	if p.back {
 		p.enterBackward()
 	}
 }
@@ -76,7 +78,8 @@ func (p *Pass) Enter(i int, unsaved layer.Saved) {
 func (p *Pass) enterBackward() {
 	e, v, n := p.E, p.view(), p.N
 	v.DY = cut(e.Mem.gradients[e.Plan.Values[n.OutValue].Root], e.Plan.Values[n.OutValue].Elements(p.Batch))
-	if v.Grads = e.Back.Grad.Views; p.fixed {
+	v.Grads = e.Back.Grad.Views
+	if p.fixed {
 		v.Grads = nil
 	}
 	v.MayPostpone, v.Postponed = p.unit.Pending && n.Postpones() && e.Back.Share != nil, false
@@ -89,10 +92,12 @@ func (p *Pass) setRows(of *graph.Value) {
 	v.Room, v.Batch, v.Draws, v.Nth, v.Losses, v.Err = &e.Mem.Room, p.Batch, p.Draws, p.Nth, p.Net.LayerLoss, &e.Step.Err
 	v.Values, v.BF16, v.Int8, v.Buffers = p.Params.Values, p.Params.BF16, p.Params.Int8, p.Params.Buffers
 	v.Packed, v.Outliers = p.Params.Packed, p.Params.Outliers
-	if v.Engine, v.Share = e.Eng, nil; e.Back != nil {
+	v.Engine, v.Share = e.Eng, nil
+	if e.Back != nil {
 		v.Share, v.Shared = e.Back.Share, e.Back.shared
 	}
-	if v.Bounds = p.Batch.Rows; of.Variable {
+	v.Bounds = p.Batch.Rows
+	if of.Variable {
 		v.Bounds = e.Part.bounds[of.Feature][:len(p.Batch.Rows)]
 		for i, end := range p.Batch.Rows[1:] {
 			v.Bounds[i+1] = v.Bounds[i] + of.Positions(p.Batch, p.Batch.Rows[i], end)

@@ -40,7 +40,8 @@ func New(spec Spec, recipe Recipe, in record.Input) (*Plan, error) {
 		return nil, err
 	}
 	var errs schema.Errors
-	if (trainingFitter{p, &errs}).checkInt8(); len(errs) > 0 {
+	trainingFitter{p, &errs}.checkInt8()
+	if len(errs) > 0 {
 		return nil, errs
 	}
 	return p, nil

@@ -90,7 +90,8 @@ func (p compiler) placeSums() {
 	for _, j := range p.Order {
 		prm, n := &p.Params[j], p.lookups(j)
 		large := p.Spec.GlobalBatch > 0 && prm.Size() >= max(MinSparse, minPerLookup*p.Spec.Lanes*n)
-		if prm.Lazy = n > 0 && p.Network(j).Training.lazy; prm.Lazy || large {
+		prm.Lazy = n > 0 && p.Network(j).Training.lazy
+		if prm.Lazy || large {
 			prm.Lookups = n
 		}
 		if !prm.Sparse() {

@@ -177,7 +177,8 @@ func (p costModel) perMixedWeight() float64 {
 // operation takes in this node, relative to the reference layer with which speedups are measured.
 func (p costModel) mixedProducts(n *Node) (products, factor float64) {
 	prm := &p.Params[n.ParamIndices[0]]
-	if products = p.weightProducts(n, 1); n.MixedLanes || prm.filters {
+	products = p.weightProducts(n, 1)
+	if n.MixedLanes || prm.filters {
 		products = p.weightProducts(n, 2)
 	}
 	return products, cost.MixedTime(prm.Size()/prm.Shape[0], prm.Shape[0])
@@ -272,7 +273,8 @@ func (p costModel) addRoundCost(c *cost.Network) {
 			sent += p.touched(j, l.Steps)
 		}
 	}
-	if c.Bytes, c.Packed = float64(sent*cost.Bits(p.Spec.SumBits(), p.Spec.Lanes)/8)+float64(4*roots), 0; p.Rounds().RoundBits() > 0 {
+	c.Bytes, c.Packed = float64(sent*cost.Bits(p.Spec.SumBits(), p.Spec.Lanes)/8)+float64(4*roots), 0
+	if p.Rounds().RoundBits() > 0 {
 		c.Packed = sent
 	}
 }

@@ -64,7 +64,8 @@ func (p trainingFitter) groupRule(g *schema.Group, net *Network) optim.Rule {
 		}
 		own.Optimizer.Fields[name] = g.Optimizer[name]
 	}
-	if own.fitOptimizer(p.errs); own.Rule != nil && len(own.Rule.Slots()) > len(net.Rule.Slots()) {
+	own.fitOptimizer(p.errs)
+	if own.Rule != nil && len(own.Rule.Slots()) > len(net.Rule.Slots()) {
 		p.errs.Addf(g.Path+".momentum", "needs an optimizer with momentum; set it there, and give the other parameters a group with momentum: 0")
 	}
 	return own.Rule

@@ -56,7 +56,8 @@ func (p headFitter) findTargets() {
 			p.errs.Addf(o.Path+".target", "is %q; expected one of %s%s", o.Target, strings.Join(names, ", "), suggest.DidYouMean(o.Target, names))
 			continue
 		}
-		if h.Truth = p.Targets[h.Column]; o.Weight == 0 {
+		h.Truth = p.Targets[h.Column]
+		if o.Weight == 0 {
 			h.Factor = 1
 		}
 		if !(h.Factor > 0) || !Finite(h.Factor) {
@@ -114,7 +115,8 @@ func (p headFitter) fitLoss(h *Head) {
 	if site := p.lossSite(h, schema.CheckArgs(kind.Entry, n, p.errs), n.Path); len(*p.errs) == before {
 		h.Objective = kind.Fit(site)
 	}
-	if p.checkIgnored(h); p.HasBatchLoss() {
+	p.checkIgnored(h)
+	if p.HasBatchLoss() {
 		p.checkGlobalBatch("the loss reads the whole global batch, ")
 	}
 	if objective.Unconverted(h.Objective, n, h.Truth) {

@@ -29,7 +29,8 @@ func (p layerFitter) fitNetworks() {
 	for _, net := range p.Recipe.Networks {
 		var wrong schema.Errors
 		net.Model, wrong = schema.Expand(net.Model)
-		if *p.errs = append(*p.errs, wrong...); len(*p.errs) == before {
+		*p.errs = append(*p.errs, wrong...)
+		if len(*p.errs) == before {
 			p.fitNetwork(net)
 		}
 	}
@@ -97,7 +98,8 @@ func (p layerFitter) fitNode(i int, n schema.Node, kinds []layer.LayerKind) bool
 		OutputSize: func() (int, bool) { return p.outputSize(i) }}
 	var in []record.Value
 	for _, v := range ins {
-		if in = append(in, p.Values[v].Value); p.Values[v].Transposed {
+		in = append(in, p.Values[v].Value)
+		if p.Values[v].Transposed {
 			at.Transposed++
 		}
 	}
@@ -282,7 +284,8 @@ func (p layerFitter) checkUsed(net *Network) {
 func (p layerFitter) findOutputs(net *Network) {
 	for i := range p.Heads {
 		h := &p.Heads[i]
-		if h.Value = net.Output; p.MultiOutput() {
+		h.Value = net.Output
+		if p.MultiOutput() {
 			h.Value = slices.IndexFunc(p.Values, func(v Value) bool { return v.named == h.Layer })
 		}
 		h.Logits = h.Value

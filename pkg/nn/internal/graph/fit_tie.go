@@ -33,7 +33,8 @@ func (p layerFitter) tiedParams(s *layer.Site, n schema.Node, f layer.Fitted) []
 		if k < 0 {
 			continue
 		}
-		if tied[j] = owner.ParamIndices[k]; !slices.Equal(prm.Shape, owner.Params[k].Shape) {
+		tied[j] = owner.ParamIndices[k]
+		if !slices.Equal(prm.Shape, owner.Params[k].Shape) {
 			s.Fail(layer.TieField, "%s.%s has shape %s, but this layer needs %s", name, prm.Name, shapes.String(owner.Params[k].Shape), shapes.String(prm.Shape))
 		}
 	}

@@ -19,7 +19,8 @@ func (p trainingFitter) fitTraining() {
 		p.Nets[i].fitOptimizer(p.errs)
 		p.warnOfAverage(&p.Nets[i])
 	}
-	if p.Sched = p.fitSchedule(p.Spec.Schedule); len(*p.errs) == 0 {
+	p.Sched = p.fitSchedule(p.Spec.Schedule)
+	if len(*p.errs) == 0 {
 		p.fitGroups()
 	}
 	p.fitEarlyStop()

@@ -48,7 +48,8 @@ func makesOutput(model []schema.Node, i int, name string) bool {
 		if n.Kind != "reshape" && n.Kind != "flatten" && !slices.ContainsFunc(layer.ActivationKinds(), func(k layer.LayerKind) bool { return k.Name == n.Kind }) {
 			return false
 		}
-		if at--; len(n.From) > 0 {
+		at--
+		if len(n.From) > 0 {
 			at = named(n.From[0])
 		}
 	}

@@ -85,7 +85,8 @@ func (p Footprint) stateValues() float64 {
 	for _, net := range p.Nets {
 		averaged = averaged || net.Training.EMA > 0
 	}
-	if total += slots; averaged {
+	total += slots
+	if averaged {
 		total += size
 	}
 	if p.Local.Steps > 0 {
@@ -100,7 +101,8 @@ func (p Footprint) stateValues() float64 {
 func (p Footprint) gradientScratch() float64 {
 	update, lane := 0, 0
 	for _, j := range p.Order {
-		if update = max(update, p.Updates().ScratchSize(j)); p.QuantizedSteps() && !p.Params[j].Sparse() {
+		update = max(update, p.Updates().ScratchSize(j))
+		if p.QuantizedSteps() && !p.Params[j].Sparse() {
 			lane = max(lane, p.Params[j].Size())
 		}
 	}
@@ -117,7 +119,8 @@ func (p Footprint) directionValues() (packed, shared, perThread int) {
 		if p.Params[j].Matrices == 0 {
 			continue
 		}
-		if packed, shared = packed+d.Words(j), max(shared, d.ScratchSize(j)); !d.Large(j) {
+		packed, shared = packed+d.Words(j), max(shared, d.ScratchSize(j))
+		if !d.Large(j) {
 			perThread = max(perThread, d.ScratchSize(j))
 		}
 	}

@@ -33,12 +33,14 @@ func (m *MemoryPlan) addLossGradients(net *Network) {
 func (m *MemoryPlan) addGradients(i int) (until int) {
 	p, n, blocks, now := m.Plan, &m.Plan.Nodes[i], &m.Nodes[i], m.backwardTime(i)
 	blocks.How, blocks.Sums = make([]writeMode, len(n.In)), make([]*Block, len(n.In))
-	if blocks.ZeroDY = m.Gradients[n.OutValue] == nil && !p.IsChunked(n); blocks.ZeroDY {
+	blocks.ZeroDY = m.Gradients[n.OutValue] == nil && !p.IsChunked(n)
+	if blocks.ZeroDY {
 		m.hold(n.OutValue, m.add(p.Values[n.OutValue].Size, now))
 	}
 	for j, v := range n.In {
 		root := p.Values[v].Root
-		if blocks.How[j] = m.write(n, j); blocks.How[j] == WriteSum {
+		blocks.How[j] = m.write(n, j)
+		if blocks.How[j] == WriteSum {
 			blocks.Sums[j] = m.add(p.Values[root].Size, now)
 		}
 		m.Gradients[root].use(now)
@@ -50,7 +52,8 @@ func (m *MemoryPlan) addGradients(i int) (until int) {
 	// Postpone work only if no other value shares the block of the output's gradient. A shared block would be
 	// overwritten before the postponed work reads it.
 	until = i
-	if dy.holders--; dy.holders == 0 {
+	dy.holders--
+	if dy.holders == 0 {
 		until = p.PostponedUntil(i)
 	}
 	for j := i; j > until; j-- {

@@ -207,7 +207,8 @@ func (m *MemoryPlan) addForward(i int, train bool, chunk int) {
 		m.value(v).use(i)
 	}
 	if m.Plan.IsChunked(n) {
-		if m.value(n.In[0]).use(m.lossTime()); train {
+		m.value(n.In[0]).use(m.lossTime())
+		if train {
 			size = 0
 		}
 	}
@@ -230,8 +231,9 @@ func (m *MemoryPlan) addBackward(net *Network) {
 		until := m.backwardTime(m.addGradients(i))
 		_, scratch := layer.ScratchSizes(&n.Fitted, n.Factor > 0)
 		blocks.Saved, blocks.Scratch[1] = n.saved(), m.add(n.Each*scratch, m.backwardTime(i))
+		m.save(i, blocks.Saved, i, until)
 		// A chunked head runs its forward pass during the backward pass, so it needs its input even if it is frozen.
-		if m.save(i, blocks.Saved, i, until); p.IsChunked(n) {
+		if p.IsChunked(n) {
 			blocks.Saved = layer.SavesX
 			m.restore(n.In[0], i, until)
 		}

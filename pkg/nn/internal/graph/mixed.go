@@ -80,7 +80,8 @@ func (p compiler) unmarkHead(v int, seen []bool) {
 		return
 	}
 	n := &p.Nodes[i]
-	if seen[i], n.Mixed = true, false; len(n.ParamIndices) == 0 {
+	seen[i], n.Mixed = true, false
+	if len(n.ParamIndices) == 0 {
 		for _, in := range n.In {
 			p.unmarkHead(in, seen)
 		}

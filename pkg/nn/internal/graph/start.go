@@ -103,7 +103,8 @@ func (p *Plan) shareFrozen() {
 	for j := range p.Params {
 		prm := &p.Params[j]
 		t, given := p.Start[prm.FullName]
-		switch prm.Shared = given && prm.Factor == 0; {
+		prm.Shared = given && prm.Factor == 0
+		switch {
 		case prm.Shared:
 			p.Start[prm.FullName] = prm.readable(t)
 			p.shared += prm.Size()

@@ -45,7 +45,8 @@ func (p headFitter) findTowers() {
 	}
 	p.checkGlobalBatch("contrastive takes its negatives from the whole global batch, ")
 	args, before := schema.CheckArgs(kind.Entry, n, p.errs), len(*p.errs)
-	if p.TowerInputs = []int{0}; len(p.Features) == 1 || before > 0 {
+	p.TowerInputs = []int{0}
+	if len(p.Features) == 1 || before > 0 {
 		return
 	}
 	var names []string
@@ -118,7 +119,8 @@ func (p layerFitter) withTowers() []schema.Node {
 		for i, n := range p.Spec.Model {
 			n.Name, n.From = rename(n.Name), slices.Clone(n.From)
 			for j, from := range n.From {
-				if n.From[j] = rename(from); t == 0 && slices.Contains(inputs[1:], from) {
+				n.From[j] = rename(from)
+				if t == 0 && slices.Contains(inputs[1:], from) {
 					p.errs.Addf(n.Path+".from", "names %s, but with contrastive the model reads only %s, and is then applied to the other inputs too; remove from", from, inputs[0])
 				}
 			}

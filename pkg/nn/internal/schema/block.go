@@ -257,7 +257,8 @@ func (e *expander) repeat(s *scope, n Node) {
 			inner.repetition = strings.TrimSuffix(inner.prefix, ".")
 			e.sequence(inner, layers, from)
 			e.outputs[inner.repetition], from = e.last(), ""
-			if counts[name]++; counts[name] == 1 && len(e.errs) == 0 {
+			counts[name]++
+			if counts[name] == 1 && len(e.errs) == 0 {
 				e.define(name, stage.Path)
 			}
 			e.outputs[name] = e.last()

@@ -102,7 +102,8 @@ func (c *checker) absent(path string, f Field, args Args) {
 	case f.Default != nil:
 		// A default may lie outside the field's bounds, so convert it with a separate checker whose errors are dropped.
 		var own checker
-		if args[f.Name] = own.value("", f.Default, f); len(own.errs) > 0 {
+		args[f.Name] = own.value("", f.Default, f)
+		if len(own.errs) > 0 {
 			args[f.Name] = f.Default
 		}
 	}

@@ -39,7 +39,8 @@ func (c *checker) layers(path string, items []any) []Node {
 	for i := 0; i < len(items) && !c.full(); i++ {
 		nodes[i], _ = c.component(fmt.Sprintf("%s[%d]", path, i), items[i], ClassLayer).(Node)
 	}
-	if c.depth--; c.depth > 0 || len(c.errs) > before {
+	c.depth--
+	if c.depth > 0 || len(c.errs) > before {
 		return nodes
 	}
 	nodes, errs := Expand(nodes)
@@ -141,7 +142,8 @@ func (c *checker) substitute(path string, given map[string]any) map[string]any {
 		} else {
 			*v.used = true
 		}
-		if out[key] = v; v.value == nil {
+		out[key] = v
+		if v.value == nil {
 			delete(out, key)
 		}
 	}

@@ -170,7 +170,8 @@ func (g *Gradient) Follow(s *Stats, o *Optimizer) {
 			g.Exponents[j] = LowestExponent
 		case largest > 0:
 			e, update := g.Exponents[j], o.updatesOf(g.net(j))
-			if g.Exponents[j] = nextExponent(e, Exponent(largest)+p.FixedPoint().Margin(j), mayFall(update)); g.Quantizer != nil {
+			g.Exponents[j] = nextExponent(e, Exponent(largest)+p.FixedPoint().Margin(j), mayFall(update))
+			if g.Quantizer != nil {
 				g.Exponents[j] = max(g.Exponents[j], min(e+g.Quantizer.correction(j, update), highestExponent))
 			}
 		}

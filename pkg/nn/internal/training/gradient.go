@@ -168,7 +168,8 @@ func NewGradient(eng *tensor.Engine, p *graph.Plan, mem *tensor.Arena, maxLanes 
 	// computing the others.
 	for from, size := 0, bucketSize(p); from < p.Dense; from += size {
 		to := min(from+size, p.Dense)
-		if g.Ends = append(g.Ends, to); p.Spec.Exact {
+		g.Ends = append(g.Ends, to)
+		if p.Spec.Exact {
 			g.Buckets = append(g.Buckets, Bucket{Int: g.Ints[from:to], Bits: bucketBits(p)})
 		} else {
 			g.Buckets = append(g.Buckets, Bucket{Float: g.Floats[from:to]})

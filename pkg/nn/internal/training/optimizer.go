@@ -185,7 +185,8 @@ func (o *Optimizer) measure(g *Gradient, n int, wanted bool) (norm float64) {
 	if s.ClipNorm > 0 && s.ClipValue > 0 {
 		clipped = o.passes.norm(g, net, s.ClipValue)
 	}
-	if o.clip[n] = 1; s.ClipNorm > 0 && clipped > s.ClipNorm {
+	o.clip[n] = 1
+	if s.ClipNorm > 0 && clipped > s.ClipNorm {
 		o.clip[n] = float32(s.ClipNorm / clipped)
 	}
 	return norm

@@ -143,7 +143,8 @@ func (s *sparseSums) layOut(views []tensor.Grad) {
 	at := 0
 	for _, t := range s.tables {
 		v, end := &views[t.param], at+len(t.rows)*s.plan.Params[t.param].Columns()
-		if v.Rows = t.rows; s.plan.Spec.Exact {
+		v.Rows = t.rows
+		if s.plan.Spec.Exact {
 			v.Int = s.ints[at:end]
 		} else {
 			v.Float = s.floats[at:end]

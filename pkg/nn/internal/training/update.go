@@ -241,7 +241,8 @@ func (t *updateTask) apply(g []float32, clipScale float32) {
 // g belongs to.
 func regularize(eng *tensor.Engine, g, w []float32, prm *graph.Param, net *graph.Network, clipScale float32) {
 	s := &net.Training
-	if clipValues(g, float32(s.ClipValue)); clipScale != 1 {
+	clipValues(g, float32(s.ClipValue))
+	if clipScale != 1 {
 		eng.Scale(g, clipScale)
 	}
 	if s.L1 > 0 && len(prm.Shape) > 1 {
