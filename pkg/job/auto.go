@@ -8,17 +8,19 @@ import (
 
 const kindAuto = "auto"
 
-// Auto holds the options of "model: auto". Package prepare replaces such a model by layers that
+// Auto holds the options of an automatic job, which is a job with "model: auto". Package prepare chooses layers that
 // suit the data, and fills in the other settings that the job leaves open.
 type Auto struct {
-	// TextEncoder and ImageEncoder name the pretrained models that read texts and images. If they
-	// are empty, small networks are trained from scratch.
+	// TextEncoder and ImageEncoder are the names of the pretrained models that encode text and images. If a name is
+	// empty, a small network is trained from scratch instead.
 	TextEncoder, ImageEncoder string
-	// OneLine means that the job comes from the one-line command or init, or sets one_line. It then also gets
-	// the defaults that would change the meaning of other job files, such as data.refit and data.smoothing.
+	// OneLine is true if the job sets one_line, or was created by the one-line training command or by "lockstep init".
+	// Such a job gets additional defaults, such as data.refit and data.smoothing. Other jobs do not get these defaults,
+	// because they would change the meaning of existing job files.
 	OneLine bool
-	// Finetune is "", or the model that is fine-tuned, as by the flag --model. Completing the job makes it one of the
-	// two encoders, unless it is one already. The job then gets the defaults of that pretrained model.
+	// Finetune is the name of a pretrained model to fine-tune, as given by the flag --model, or "". When package
+	// prepare completes the job, this model becomes the text encoder or the image encoder, unless it already is one of
+	// them. The job then gets the default settings for that pretrained model.
 	Finetune string
 }
 
@@ -31,7 +33,8 @@ func autoFields() []nn.Field {
 	}}}
 }
 
-// isAuto reports whether the model is "auto" or {auto: …}, or absent for data that has a default model.
+// isAuto reports whether the job leaves the choice of layers to lockstep. That is the case if the field model is "auto"
+// or {auto: …}, or if the field is absent and the data format has a default model.
 func isAuto(root *node) bool {
 	if model := root.field("model"); model != nil {
 		return model.value == kindAuto || model.field(kindAuto) != nil
@@ -39,19 +42,23 @@ func isAuto(root *node) bool {
 	return hasDefaultModel(root.field("data"))
 }
 
-// hasDefaultModel reports whether a data section is, or may become, a table, a series or a folder of images.
+// hasDefaultModel reports whether lockstep can choose a model for the given data section, as it can for tables, time
+// series and image folders. A section without a format also qualifies, because its format is inferred later.
 func hasDefaultModel(data *node) bool {
 	format := data.field("format")
 	return data.field("train") != nil && (format == nil || slices.Contains([]any{"csv", "table", "series", "images", "interactions", formatTagged}, format.value))
 }
 
-// hasDefaults reports whether package prepare fills in the loss and the settings of training.
+// hasDefaults reports whether the job may omit the loss and the training settings. Package prepare fills them in for
+// jobs with a pretrained or an automatic model.
 func hasDefaults(root *node) bool { return hasPretrained(root) || isAuto(root) }
 
-// hasTrainingDefaults reports whether package prepare fills in the batch, the optimizer and the length.
+// hasTrainingDefaults reports whether the job may omit the batch size, the optimizer and the number of epochs or steps,
+// because package prepare fills them in.
 func hasTrainingDefaults(root *node) bool { return hasDefaults(root) || root.field("scale") != nil }
 
-// autoFormat chooses the format of an automatic job that names none.
+// autoFormat infers data.format from the other fields of the data section, if a job with an automatic model does not
+// set it.
 func autoFormat(root *node) {
 	data := root.field("data")
 	if !isAuto(root) || data.field("train") == nil || data.field("format") != nil {
@@ -71,8 +78,9 @@ func autoFormat(root *node) {
 	data.entries = slices.Insert(data.entries, 0, entry{"format", data.at, &node{value: format, at: data.at}})
 }
 
-// splitAuto removes the model from the fields of an automatic job, and returns its options. Fields
-// of the data that depend on the files get provisional values.
+// splitAuto removes "model" from the fields of a job with an automatic model, and returns the options that were given
+// there. Required data fields that can only be chosen after reading the files get placeholder values, so that the job
+// passes validation.
 func splitAuto(root *node, fields map[string]any) (*Auto, nn.Errors) {
 	model, _ := fields["model"].(map[string]any)
 	delete(fields, "model")
@@ -88,7 +96,8 @@ func splitAuto(root *node, fields map[string]any) (*Auto, nn.Errors) {
 		provisional(data, "window")
 	}
 	for _, split := range []string{"test", "validation"} {
-		if files, ok := data[split].(map[string]any); ok && files["stratify"] == true { // the target has no type yet
+		// Stratification cannot be validated yet, because the type of the target column is still unknown.
+		if files, ok := data[split].(map[string]any); ok && files["stratify"] == true {
 			delete(files, "stratify")
 		}
 	}

@@ -5,9 +5,8 @@ import (
 	"strings"
 )
 
-// render writes the tree as YAML: the fields of the file in their order, one per line,
-// lists at the first level with one element per line, and everything deeper in flow
-// style. parse reads the same tree from it.
+// render formats the tree as YAML that parse reads back as the same tree. Top-level fields keep their order and get one
+// line each. A top-level list gets one line per element, and everything deeper is written in flow style.
 func render(root *node) []byte {
 	var b strings.Builder
 	for _, e := range root.entries {
@@ -52,8 +51,8 @@ func flow(b *strings.Builder, n *node) {
 	}
 }
 
-// formatScalarKey writes a key. Unlike a value, a key is always text, even if it looks
-// like a number.
+// formatScalarKey formats a mapping key, and quotes it if necessary. Unlike a value, a key is always read as a string,
+// so a key that looks like a number needs no quotes.
 func formatScalarKey(key string) string {
 	if plainForm.MatchString(key) {
 		return key
@@ -61,7 +60,7 @@ func formatScalarKey(key string) string {
 	return quote(key)
 }
 
-// quote writes text in double quotes with YAML's escapes.
+// quote returns s as a double-quoted YAML string, with special characters escaped.
 func quote(s string) string {
 	var b strings.Builder
 	b.WriteByte('"')
@@ -87,9 +86,9 @@ func quote(s string) string {
 // commentColumn is the width to which lines are padded, to align trailing comments.
 const commentColumn = 32
 
-// Commented returns the job as YAML for people to edit, with the data section in block style.
-// comments is keyed by field path, such as "data.columns.age". Top-level fields get their comment
-// on the line above, other fields a trailing one.
+// Commented returns the job as YAML for people to edit, with the data section in block style. The comments map is keyed
+// by field path, such as "data.columns.age". The comment of a top-level field goes on the line above the field. The
+// comment of a nested field goes at the end of its line.
 func (s *Spec) Commented(comments map[string]string) []byte {
 	var b strings.Builder
 	for _, e := range s.source.root.entries {

@@ -17,11 +17,13 @@ import (
 
 // Reader reads job files.
 type Reader struct {
-	// Kinds are the layers and recipes of a program's own that job files can name.
+	// Kinds holds the custom layers and recipes that the calling program defines. Job files can use them like the
+	// built-in ones.
 	Kinds nn.Kinds
-	// Scope says which files the jobs may read, and where they lie; nil allows all.
+	// Scope restricts which files a job may read, and maps the job's paths to locations on this machine. A nil Scope
+	// allows all files.
 	Scope *pathscope.Scope
-	// Decoding holds this machine's settings for the images of jobs.
+	// Decoding holds this machine's settings for decoding the image files that jobs read.
 	Decoding dataset.Decoding
 }
 
@@ -30,10 +32,11 @@ func Decode(file string, text []byte, overrides []string) (*Spec, error) {
 	return Reader{}.Decode(file, text, overrides)
 }
 
-// Decode reads a job file. file is its name for messages; each override has the form
-// "path=value" and replaces a field of the file. If the file has errors, Decode returns
-// all of them as Problems. It cannot check what depends on the data, such as shapes and
-// the existence of files: see CheckInput and Explain.
+// Decode parses and validates a job file. The file name is used only in error messages. Each override has the form
+// "path=value" and replaces a field of the file. If the file has errors, Decode returns all of them as Problems.
+//
+// Decode does not read the data, so it cannot check shapes or whether files exist. See [Spec.CheckInput] and
+// [Spec.Explain] for those checks.
 func (r Reader) Decode(file string, text []byte, overrides []string) (*Spec, error) {
 	text = yamltext.Clean(text)
 	ps := newProblems(file, text)
@@ -48,7 +51,7 @@ func (r Reader) Decode(file string, text []byte, overrides []string) (*Spec, err
 		ps.add(root.at, "expected a mapping with name, data, model and so on, got %s", root.describe())
 		return nil, ps.err()
 	}
-	root.remove("search") // what lockstep tune reads
+	root.remove("search") // Only "lockstep tune" reads the search section, so it is not part of the job.
 	r.override(root, overrides, ps)
 	defaultFormat(root)
 	autoFormat(root)
@@ -57,12 +60,13 @@ func (r Reader) Decode(file string, text []byte, overrides []string) (*Spec, err
 	return source{file: file, text: text, root: root, reader: r, record: recordOf(text, root)}.decode(ps)
 }
 
-// decode checks the tree and builds its Spec.
+// decode validates the parsed job file and builds its Spec.
 func (s source) decode(ps *problems) (*Spec, error) {
 	if !s.readVersion(ps) || !checkEdition(s.root, ps) {
 		return nil, ps.err()
 	}
 
+	// Jobs for which package prepare chooses defaults may omit some fields that are otherwise required.
 	r, root, schema := s.reader, s.root, Schema()
 	for i, f := range schema {
 		if hasDefaults(root) && f.Name == "model" || hasTrainingDefaults(root) && isDefaulted(f.Name) {
@@ -70,7 +74,8 @@ func (s source) decode(ps *problems) (*Spec, error) {
 		}
 	}
 	d, fields := &decoder{root: root, problems: ps}, withImageSize(root, plainMapping(root))
-	maps.DeleteFunc(fields, func(key string, _ any) bool { return isPath(key) }) // deferred overrides
+	// Keys that are paths are overrides that will be applied later, so the schema must not see them.
+	maps.DeleteFunc(fields, func(key string, _ any) bool { return isPath(key) })
 	if takesStartModel(root) {
 		onlyFiles(fields)
 	}
@@ -99,10 +104,11 @@ func (s source) decode(ps *problems) (*Spec, error) {
 	return spec, nil
 }
 
-// isDefaulted reports whether a required field may be absent from a job that hasTrainingDefaults.
+// isDefaulted reports whether a normally required field may be omitted from a job whose training settings have defaults
+// (see hasTrainingDefaults).
 func isDefaulted(field string) bool { return field == "optimizer" || field == "global_batch" }
 
-// decoder builds a Spec from the fields of a file, and collects the problems.
+// decoder builds a Spec from the fields of a job file, and collects the errors that it finds.
 type decoder struct {
 	nn.Args
 	root     *node
@@ -110,7 +116,7 @@ type decoder struct {
 	problems *problems
 }
 
-// fail reports the field at path.
+// fail records an error about the field at path, with that field's position in the file.
 func (d *decoder) fail(path, format string, args ...any) {
 	d.problems.add(d.root.locate(path), "%s: %s", path, fmt.Sprintf(format, args...))
 }
@@ -160,7 +166,8 @@ func (d *decoder) spec() *Spec {
 		Mixed:        d.Text("precision") == "mixed",
 	}
 	if s.Net.Model, s.Pretrained = d.model(); hasTrainingDefaults(d.root) && d.root.field("lanes") == nil {
-		s.Lanes = min(max(s.Lanes, s.Workers.Min, s.Workers.Max), cmp.Or(s.GlobalBatch, math.MaxInt)) // until the job is resolved
+		// This number of lanes is provisional. The final number is chosen when the job is resolved.
+		s.Lanes = min(max(s.Lanes, s.Workers.Min, s.Workers.Max), cmp.Or(s.GlobalBatch, math.MaxInt))
 	}
 	s.Data.Preshuffle = d.preshuffle(s)
 	s.Net.OutlierChannels = s.hasOutlierChannels()
@@ -171,7 +178,9 @@ func (d *decoder) spec() *Spec {
 	if local := d.Mapping("local_steps"); local != nil {
 		s.Net.LocalSteps = &nn.Node{Kind: "local_steps", Path: "local_steps", Fields: local}
 	}
-	if s.Workers.Prefer == 0 && s.Workers.Verify > defaultVerify { // two find an error, and a third says whose it is
+	// A job that raises workers.verify prefers three workers. Two workers can detect that their results differ, but it
+	// takes a third to decide which of them is wrong.
+	if s.Workers.Prefer == 0 && s.Workers.Verify > defaultVerify {
 		s.Workers.Prefer = 3
 	}
 	if s.Workers.Max == 0 {
@@ -215,7 +224,7 @@ func (d *decoder) data() dataset.Spec {
 	return spec
 }
 
-// needsUnscaled reports whether the numeric targets of a loss must not be normalized.
+// needsUnscaled reports whether the loss needs its numeric targets as they are, without normalization.
 func needsUnscaled(loss nn.Node) bool {
 	return nn.BaseLoss(loss) == "binary_cross_entropy" || nn.BaseLoss(loss) == "raw" || loss.Kind == "kl_divergence"
 }
@@ -229,7 +238,6 @@ func (d *decoder) outputs() []nn.Output {
 	return outputs
 }
 
-// groups returns the parameter groups.
 func (d *decoder) groups() []nn.Group {
 	var groups []nn.Group
 	for i, g := range d.Mappings("groups") {
@@ -240,7 +248,7 @@ func (d *decoder) groups() []nn.Group {
 	return groups
 }
 
-// groupSettings returns the fields of the optimizer that a group replaces, or nil.
+// groupSettings returns the optimizer settings that a parameter group overrides, or nil if it overrides none.
 func groupSettings(group nn.Args) (own map[string]float64) {
 	for _, f := range nn.GroupFields() {
 		if value, given := group[f.Name].(float64); given && f.Default == nil {
@@ -253,8 +261,8 @@ func groupSettings(group nn.Args) (own map[string]float64) {
 	return own
 }
 
-// check reports fields that contradict each other. A field with an error of its own is 0
-// here and causes no further problem.
+// check reports errors for fields that contradict each other. A field that has already failed validation is 0 here, so
+// it does not cause a second error.
 func (d *decoder) check(s *Spec) {
 	if d.Has("name") && d.Args["name"] != nil && !validName(s.Name) {
 		d.fail("name", "%.70q is not a valid name; expected 1 to 63 characters of a-z, 0-9, '-', '_' and '.', starting with a letter or digit", s.Name)
@@ -288,13 +296,15 @@ func (d *decoder) check(s *Spec) {
 	}
 }
 
-// Contrastive reports whether the job trains embeddings: on a table without a target, and not as an autoencoder.
+// Contrastive reports whether the job trains embeddings by contrastive learning. That is the case if the data is a
+// table without a target column and the model is not an autoencoder.
 func (s *Spec) Contrastive() bool {
 	table, ok := s.Data.Options.(*dataset.CSV)
 	return ok && table.Target == "" && !s.FindsAnomalies()
 }
 
-// checkTarget checks that the data has a target, unless the loss is contrastive, and tells it the roles of its inputs.
+// checkTarget checks that a table has a target column, unless the loss is contrastive and needs none. For a contrastive
+// loss, it also records in the table's options which inputs are the anchor and the positive.
 func (d *decoder) checkTarget(s *Spec) {
 	table, isTable := s.Data.Options.(*dataset.CSV)
 	contrastive, open := s.Net.Loss.Kind == "contrastive", hasPretrained(d.root) && !d.Has("loss") && !d.Has("outputs")

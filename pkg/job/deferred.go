@@ -7,12 +7,18 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// An override may change a part of a default that is chosen later, from the data: data.validation.stratify, or
-// model[0].dense.units of an automatic model. It is deferred: it stays in the tree as a top-level entry whose key is
-// its path, so the canonical form carries it to a cluster. Spec.With applies it once the default has been written.
-// The resolver refuses a job in which one remains.
+// This file handles deferred overrides.
+//
+// An override may change part of a default that does not exist yet, because the default is chosen later from the data.
+// Examples are data.validation.stratify, or model[0].dense.units for an automatic model. Such an override is deferred:
+// it stays in the tree as a top-level entry whose key is its path. It is therefore part of the job's canonical YAML,
+// and reaches the cluster with the job.
+//
+// Spec.With applies a deferred override as soon as the default has been written. The resolver rejects a job that still
+// has a deferred override at the end.
 
-// applyDeferred applies the deferred overrides that need not wait any longer, and appends the others to the tree.
+// applyDeferred applies each deferred override whose target now exists. Overrides that still wait for a default are
+// appended to the tree as top-level entries.
 func (r Reader) applyDeferred(root *node, deferred []entry, ps *problems) {
 	var waiting []entry
 	for _, e := range deferred {
@@ -29,7 +35,8 @@ func (r Reader) applyDeferred(root *node, deferred []entry, ps *problems) {
 	root.entries = append(root.entries, waiting...)
 }
 
-// otherKind returns the kind of the layer, metric or augmentation on a path, if the path names another; otherwise "".
+// otherKind detects a path that expects the wrong kind of layer, metric or augmentation, such as model[0].dense.units
+// when model[0] is a conv2d. It returns the actual kind in that case, and "" otherwise.
 func otherKind(root *node, path []seg) string {
 	if len(path) < 3 || path[1].index < 0 || path[2].index >= 0 || !slices.Contains([]string{"model", "metrics", "augment"}, path[0].key) {
 		return ""
@@ -41,7 +48,9 @@ func otherKind(root *node, path []seg) string {
 	return element.entries[0].key
 }
 
-// needsDefault reports whether a path leads into the layers of an automatic or a continued model, or into a list that the job lacks.
+// needsDefault reports whether an override must wait until the job's defaults have been filled in. That is the case if
+// its path points into layers that are not known yet, because the model is automatic or comes from a model file. It is
+// also the case if the path indexes a list that the job does not have yet.
 func (r Reader) needsDefault(root *node, path []seg) bool {
 	if len(path) > 1 && path[0].key == "model" && root.field("model") != nil && isAuto(root) {
 		return path[1].index >= 0 || isPretrainedOption(path[1].key)
@@ -53,7 +62,8 @@ func (r Reader) needsDefault(root *node, path []seg) bool {
 	index := slices.IndexFunc(path, func(s seg) bool { return s.index >= 0 })
 	n := root
 	for _, s := range path[:max(index, 0)] {
-		if n.kind != mappingKind { // a short form, which may be the list
+		// The value is in an abbreviated form, which may itself be the list that the path indexes.
+		if n.kind != mappingKind {
 			return false
 		}
 		n = n.child(s)
@@ -68,8 +78,9 @@ func isPretrainedOption(name string) bool {
 	return slices.ContainsFunc(pretrainedEntry().Fields, func(f nn.Field) bool { return f.Name == name })
 }
 
-// isRefinement reports whether a path leads to a field that is not a valid section by itself: how a split is drawn,
-// without its size, or how local steps are combined, without their number.
+// isRefinement reports whether path points to a field that only refines its section, and is not a valid section by
+// itself. For example, data.test.seed is incomplete without the size of the split, and the options of local_steps are
+// incomplete without the number of steps.
 func isRefinement(path []seg) bool {
 	switch field := path[len(path)-1].key; joinPath(path[:len(path)-1]) {
 	case "data.test", "data.validation":
@@ -80,12 +91,14 @@ func isRefinement(path []seg) bool {
 	return false
 }
 
-// lacksSection reports whether a path refines a section that the job does not have.
+// lacksSection reports whether path points to a refining field, such as data.test.seed, of a section that the job does
+// not have.
 func lacksSection(root *node, path []seg) bool {
 	return isRefinement(path) && root.descend(path[:len(path)-1]) == nil
 }
 
-// takeIncomplete removes the sections that have only refinements and may get a default, and returns their fields as overrides.
+// takeIncomplete removes sections that are incomplete by themselves but may still get a default, such as "data.test:
+// {seed: 1}". It returns their fields as deferred overrides, to be applied on top of that default.
 func takeIncomplete(root *node) (deferred []entry) {
 	var sections []string
 	if hasDefaults(root) {
@@ -112,12 +125,15 @@ func takeIncomplete(root *node) (deferred []entry) {
 	return deferred
 }
 
-// withoutReplaced drops the deferred overrides whose values a later one replaces. Removals from a list add up.
+// withoutReplaced drops the deferred overrides that the later override replaces, which are those with the same path or
+// a path below it. Overrides that remove list elements are cumulative, so one removal does not replace another.
 func withoutReplaced(deferred []entry, later entry) []entry {
 	for i, e := range slices.Backward(deferred) {
 		rest, below := strings.CutPrefix(e.key, later.key)
 		if e.value.isNull() && strings.HasSuffix(e.key, "]") && strings.Contains(later.key, "[") {
-			break // the indexes before a removal mean other elements
+			// Removing a list element shifts the indexes, so earlier overrides with the same index refer to other
+			// elements.
+			break
 		}
 		if below && (rest == "" || rest[0] == '.' || rest[0] == '[') {
 			deferred = slices.Delete(deferred, i, i+1)

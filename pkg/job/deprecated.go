@@ -2,7 +2,7 @@ package job
 
 import "github.com/lockstep-ml/lockstep/pkg/nn"
 
-// Fields returns the fields of the first level that are one value.
+// Fields returns the top-level fields of a job file that hold a single integer or string.
 //
 // Deprecated: use Schema.
 func Fields() []nn.Field {
@@ -19,16 +19,16 @@ func isValue(f nn.Field) bool {
 	return f.Type == nn.TypeInteger || f.Type == nn.TypeText
 }
 
-// Section is a field of the first level that has parts of its own.
+// Section is a top-level field of a job file that has nested fields.
 //
 // Deprecated: Schema describes it as an nn.Field.
 type Section struct {
 	Name     string
 	Required bool
 	Summary  string
-	// Classes are the classes of the catalogue that may stand here.
+	// Classes lists the classes of catalogue entries, such as "layer" or "loss", that the section accepts.
 	Classes []string
-	// Fields are the parts, for sections that are not of the catalogue.
+	// Fields describes the nested fields of a section that does not hold catalogue entries.
 	Fields []nn.Field
 }
 
@@ -47,7 +47,7 @@ func Sections() []Section {
 	return all
 }
 
-// LayerFields returns the fields that every layer has beside its own.
+// LayerFields returns the fields that are common to all kinds of layers.
 //
 // Deprecated: use nn.LayerFields.
 func LayerFields() []nn.Field { return nn.LayerFields() }

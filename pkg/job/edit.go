@@ -6,17 +6,22 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/defaults"
 )
 
-// Setting gives a field of a job a value: a bool, an int, a float64, a string, an nn.Node, a slice of
-// one of the last four, or a []any or map[string]any of such values. nil removes the field.
+// Setting assigns a value to one field of a job.
+//
+// The value may be a bool, an int, a float64, a string or an nn.Node. It may also be a slice of any of these types
+// except bool, or a []any or map[string]any of such values. A nil value removes the field.
 type Setting struct {
-	Path  string // as in an override
+	Path  string // for example "optimizer.adam.lr"
 	Value any
 }
 
-// With returns the job with some fields replaced. Errors keep their places in the job file.
+// With returns a copy of the job with the settings applied, and validates it again. Errors still refer to lines and
+// columns of the original job file.
 func (s *Spec) With(settings ...Setting) (*Spec, error) {
 	from := *s.source
-	if len(settings) == 1 && settings[0].Path == defaults.Key { // no field changes
+	// This key stores the record of which defaults were applied. The record is not a field of the job, so there is
+	// nothing to decode again.
+	if len(settings) == 1 && settings[0].Path == defaults.Key {
 		from.record, _ = settings[0].Value.(defaults.Record)
 		recorded := *s
 		recorded.source = &from
@@ -28,7 +33,8 @@ func (s *Spec) With(settings ...Setting) (*Spec, error) {
 	deferred := takePaths(from.root)
 	for _, set := range settings {
 		i := slices.IndexFunc(deferred, func(e entry) bool { return e.key == set.Path })
-		if i >= 0 && set.Value == nil { // removes the deferred override itself
+		// The setting removes an override that is still waiting to be applied, rather than a field.
+		if i >= 0 && set.Value == nil {
 			deferred = slices.Delete(deferred, i, i+1)
 			continue
 		}
@@ -48,10 +54,11 @@ func (s *Spec) With(settings ...Setting) (*Spec, error) {
 	return from.decode(ps)
 }
 
-// Has reports whether the job gives a field, such as "data.length", and does not leave it to its default.
+// Has reports whether the job sets a field, such as "data.length", explicitly instead of leaving it at its default.
 func (s *Spec) Has(path string) bool { return s.node(path) != nil }
 
-// Value returns a field as the job gives it: nil, a bool, int64, float64, string, []any or map[string]any.
+// Value returns the value of a field as written in the job, or nil if the field is absent. The result is a bool, int64,
+// float64, string, []any or map[string]any.
 func (s *Spec) Value(path string) any {
 	if path == defaults.Key && s.source != nil {
 		return s.source.record
@@ -62,7 +69,8 @@ func (s *Spec) Value(path string) any {
 	return nil
 }
 
-// Copy returns a setting that gives another job the value of a field, with its keys in their order.
+// Copy returns a Setting that copies the field at path to another job. Unlike [Spec.Value], it preserves the order of
+// mapping keys.
 func (s *Spec) Copy(path string) Setting {
 	if n := s.node(path); n != nil {
 		return Setting{path, n}
@@ -82,7 +90,7 @@ func (s *Spec) Keys(path string) (keys []string) {
 
 // node returns the value at a path, or nil.
 func (s *Spec) node(path string) *node {
-	if s.source == nil { // it was not decoded
+	if s.source == nil { // A Spec that did not come from Decode has no parsed file.
 		return nil
 	}
 	n := s.source.root
@@ -104,7 +112,7 @@ func (n *node) clone() *node {
 	return &c
 }
 
-// moveTo gives all of a tree one place.
+// moveTo sets the source position of n and of all its descendants.
 func (n *node) moveTo(at place) {
 	n.at = at
 	for i, e := range n.entries {

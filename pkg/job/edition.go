@@ -10,8 +10,9 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
 )
 
-// checkEdition reports whether the job can be read at all. A job of a newer edition may have fields that
-// this program does not know, and errors about those would hide the cause.
+// checkEdition reports whether this program supports the job's edition (its numerics version), and records an error if
+// not. It runs before validation: a job for a newer edition may have unknown fields, and errors about those fields
+// would hide the real cause.
 func checkEdition(root *node, ps *problems) bool {
 	stated, err := strconv.Atoi(fmt.Sprint(scalarOf(root.field("edition"))))
 	if err != nil || stated <= edition.Newest {
@@ -23,7 +24,8 @@ func checkEdition(root *node, ps *problems) bool {
 	return false
 }
 
-// edition returns the edition that the job states, or else the oldest whose workers can read it.
+// edition returns the job's edition, which is the version of the numerics. If the job does not state one, the result is
+// the oldest edition whose workers understand all of the job's fields.
 func (d *decoder) edition() int {
 	stated := d.Int("edition")
 	field, needed := d.fieldOfEdition12(), 12
@@ -40,10 +42,12 @@ func (d *decoder) edition() int {
 	if stated == edition.First {
 		d.fail("edition", "is %d, but %s needs edition %d; remove one of them", stated, field, needed)
 	}
-	return max(stated, needed) // 10 to 12 have the same numerics
+	// Raising the stated edition is safe here, because editions 10 to 12 compute the same results.
+	return max(stated, needed)
 }
 
-// fieldOfEdition12 returns a field of the job that release 0.9 does not know, or "".
+// fieldOfEdition12 returns the name of a field in the job that needs edition 12 because release 0.9 does not support
+// it. It returns "" if there is no such field.
 func (d *decoder) fieldOfEdition12() string {
 	data, start := d.root.field("data"), d.root.field("start")
 	for _, name := range []string{"zones", "compact", "other_columns", "other_type"} {
@@ -69,7 +73,8 @@ func (d *decoder) fieldOfEdition12() string {
 	return ""
 }
 
-// fieldOfEdition11 returns a field of the job that release 0.8 does not know, or "".
+// fieldOfEdition11 returns the name of a field in the job that needs edition 11 because release 0.8 does not support
+// it. It returns "" if there is no such field.
 func (d *decoder) fieldOfEdition11() string {
 	if d.root.field("preshuffle") != nil {
 		return "preshuffle"
@@ -86,7 +91,8 @@ func (d *decoder) fieldOfEdition11() string {
 	return ""
 }
 
-// fieldOfEdition10 returns a field of the job that release 0.7 does not know, or "".
+// fieldOfEdition10 returns the name of a field in the job that needs edition 10 because release 0.7 does not support
+// it. It returns "" if there is no such field.
 func (d *decoder) fieldOfEdition10() string {
 	if d.root.field("feed") != nil {
 		return "feed"
@@ -100,13 +106,16 @@ func (d *decoder) fieldOfEdition10() string {
 	return ""
 }
 
-// dataRules returns the field data.rules, or 0.
+// dataRules returns the value of the field data.rules, or 0 if the field is absent.
 func (d *decoder) dataRules() rules.Version {
-	v, _ := strconv.Atoi(fmt.Sprint(scalarOf(d.root.field("data").field("rules")))) // the schema reports other values
+	// Ignore the error: schema validation reports a value that is not an integer.
+	v, _ := strconv.Atoi(fmt.Sprint(scalarOf(d.root.field("data").field("rules"))))
 	return rules.Version(v)
 }
 
-// hasOutlierChannels returns the value of nn.Spec.OutlierChannels. Random initial weights have no outliers to find.
+// hasOutlierChannels reports whether int8 quantization should treat outlier channels specially (see
+// nn.Spec.OutlierChannels). That applies only to jobs that start from existing weights, because random initial weights
+// have no outliers.
 func (s *Spec) hasOutlierChannels() bool {
 	given := len(s.Pretrained) > 0 || s.Start.Weights != ""
 	traits := edition.Job{QuantizedStart: given && (s.Net.Int8 || s.Net.Mixed)}

@@ -10,8 +10,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// source holds the file that a Spec was read from. It gives line and column to errors
-// that are found later, for example when the network does not fit the data.
+// source holds the job file that a Spec was read from. It is kept so that errors found after decoding, such as a
+// network that does not fit the data, can still be reported with line and column.
 type source struct {
 	file   string
 	text   []byte
@@ -23,14 +23,13 @@ type source struct {
 // FieldError is an error about a field of the job file.
 type FieldError interface {
 	error
-	// FieldPath returns the path of the field, "data.train.images", and the
-	// message without it.
+	// FieldPath returns the path of the field, such as "data.train.images", and the error message without that path.
 	FieldPath() (path, message string)
 }
 
-// Explain adds line, column and source text to the errors in err that name a field:
-// nn.Error and any FieldError. The result is then Problems. If err has no such error,
-// Explain returns it unchanged.
+// Explain adds the line, column and source text of the job file to each error in err that refers to a field, which
+// means each nn.Error and FieldError. The result then has the type Problems. If err contains no such error, Explain
+// returns it unchanged.
 func (s *Spec) Explain(err error) error {
 	ps := newProblems(s.source.file, s.source.text)
 	if err == nil || !explain(err, s.source.root, ps) {
@@ -39,14 +38,15 @@ func (s *Spec) Explain(err error) error {
 	return ps.err()
 }
 
-// CheckInput checks that the augmentations, the network and the loss fit the records. An
-// epoch of the data has stepsPerEpoch steps. It returns the plan, or Problems.
+// CheckInput checks that the augmentations, the network and the loss are compatible with the input records.
+// stepsPerEpoch is the number of training steps in one epoch of the data. CheckInput returns the plan of the network,
+// or an error of type Problems.
 func (s *Spec) CheckInput(in nn.Input, stepsPerEpoch int) (*nn.Plan, error) {
 	if !s.Pinned() {
 		return nil, s.Explain(nn.Error{Path: "model", Msg: "is not resolved; use the job that package prepare returns"})
 	}
 	mixed, err := dataset.CheckAugment(s.Augment, in)
-	if mixed { // there is a single target
+	if mixed { // Augmentations that mix records are only allowed for data with a single target.
 		target := in.AllTargets()[0]
 		target.Mixed = true
 		in.Targets = []nn.Target{target}
@@ -58,8 +58,8 @@ func (s *Spec) CheckInput(in nn.Input, stepsPerEpoch int) (*nn.Plan, error) {
 	return plan, nil
 }
 
-// explain adds every error in the tree of err that names a field to ps, and reports
-// whether there was one. Errors joined with them are added without a place.
+// explain walks the error tree of err, and adds each error that refers to a field to ps. It reports whether it found
+// any. Other errors that were joined with such an error are added too, without a position of their own.
 func explain(err error, root *node, ps *problems) bool {
 	switch e := err.(type) {
 	case nn.Error:
@@ -89,8 +89,8 @@ func explain(err error, root *node, ps *problems) bool {
 	return false
 }
 
-// placeOf returns the place of an error: of the key or of the value that it is
-// about, or the whole file.
+// placeOf returns the position in the job file of the key or value that e refers to. An error without a path refers to
+// the whole file.
 func (n *node) placeOf(e nn.Error) place {
 	if e.Key != "" {
 		for _, entry := range n.find(e.Path).entries {
@@ -105,10 +105,10 @@ func (n *node) placeOf(e nn.Error) place {
 	return n.locate(repetition.ReplaceAllString(e.Path, ""))
 }
 
-// repetition matches the part of a path that says which repetition of a block is meant.
+// repetition matches the " (in …)" part of a field path, which identifies one repetition of a repeated block of layers.
 var repetition = regexp.MustCompile(` \(in [^()]*\)`)
 
-// plain returns a part of the tree as maps, slices and scalars.
+// plain converts a subtree to ordinary Go maps, slices and scalars.
 func plain(n *node) any {
 	switch n.kind {
 	case listKind:

@@ -7,16 +7,20 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// markFinite tells format arrays which inputs cannot be additive masks: those whose -inf would reach a layer that makes NaN of it.
+// markFinite records which inputs of the data format "arrays" must not contain -inf.
+//
+// An input may legitimately contain -inf if it is an additive mask. But layers such as dense or batch_norm turn -inf
+// into NaN. markFinite therefore follows each input through the layers that pass -inf on, and marks the input if it
+// reaches such a layer.
 func markFinite(s *Spec) {
 	arrays, ok := s.Data.Options.(*dataset.Arrays)
 	if !ok {
 		return
 	}
-	model, _ := nn.Expand(s.Net.Model) // the plan reports mistakes
+	model, _ := nn.Expand(s.Net.Model) // Ignore the error: it is reported later, when the network is planned.
 	named, last := map[string][]string{}, []string{"input"}
 	for _, n := range model {
-		var inputs []string // that reach the layer
+		var inputs []string // the model inputs whose -inf values would reach this layer
 		if len(n.From) == 0 {
 			inputs = last
 		}

@@ -12,9 +12,11 @@ import (
 // jsonSchema is a JSON Schema, or a part of one.
 type jsonSchema = map[string]any
 
-// JSONSchema returns a JSON Schema (draft 7) of job files, for encoding/json. It is generated from
-// Schema and Catalogue. It accepts every file that Decode accepts, unless a required field is given only by a path.
-// It checks names, types and ranges, but not whether fields contradict each other.
+// JSONSchema returns a JSON Schema (draft 7) for job files, as a value that encoding/json can marshal. It is generated
+// from Schema and Catalogue.
+//
+// The schema accepts every file that Decode accepts, except files that set a required field only through a top-level
+// path key such as "data.train". It checks names, types and ranges, but not whether fields contradict each other.
 func (r Reader) JSONSchema() map[string]any {
 	g := &schemaGenerator{catalogue: r.Catalogue(), definitions: jsonSchema{}}
 	fields := append(Schema(), searchField())
@@ -33,7 +35,8 @@ func (r Reader) JSONSchema() map[string]any {
 	return root
 }
 
-// alsoUnquoted extends the schema of the field version to the numbers that its names are without quotes.
+// alsoUnquoted extends the schema of the field "version" so that it also accepts unquoted release names. YAML reads an
+// unquoted 0.9 as a number rather than a string.
 func alsoUnquoted(version jsonSchema) jsonSchema {
 	var values []any
 	for _, release := range defaults.Releases() {
@@ -42,7 +45,8 @@ func alsoUnquoted(version jsonSchema) jsonSchema {
 	return jsonSchema{"enum": values, "description": version["description"]}
 }
 
-// searchField describes the section that lockstep tune reads, and Decode ignores.
+// searchField describes the "search" section of a job file. Only "lockstep tune" reads that section, and Decode ignores
+// it.
 func searchField() nn.Field {
 	return nn.Field{Name: "search", Type: nn.TypeMapping, Summary: "hyperparameter search, for `lockstep tune`; other commands ignore it", Fields: []nn.Field{
 		{Name: "fields", Required: true, Summary: "the hyperparameters: paths as for --set, each with a list of values or a range {from, to, scale, step}"},
@@ -54,10 +58,10 @@ func searchField() nn.Field {
 	}}
 }
 
-// schemaGenerator translates fields into JSON Schema. Its cases are those of nn.Check.
+// schemaGenerator translates field descriptions into JSON Schema. It handles the same field types as nn.Check.
 type schemaGenerator struct {
 	catalogue   []nn.Entry
-	definitions jsonSchema // by class
+	definitions jsonSchema // keyed by catalogue class, such as "layer"
 }
 
 func anyOf(forms ...jsonSchema) jsonSchema {
@@ -77,7 +81,7 @@ func oneOrList(item jsonSchema) jsonSchema { return anyOf(item, listOf(item)) }
 
 func requires(names ...string) jsonSchema { return jsonSchema{"required": names} }
 
-// fieldIs matches a mapping that has a field which matches value.
+// fieldIs returns a schema for objects that have the named field, with a value that matches the given schema.
 func fieldIs(name string, value jsonSchema) jsonSchema {
 	return jsonSchema{"type": "object", "required": []string{name}, "properties": jsonSchema{name: value}}
 }
@@ -92,7 +96,8 @@ func requiredNames(fields []nn.Field) []string {
 	return names
 }
 
-// value returns the schema of a field's value. That of another type, such as stages, accepts any.
+// value returns the schema for the value of field f. For field types that it does not handle, such as stages, the
+// schema accepts any value.
 func (g *schemaGenerator) value(f nn.Field) jsonSchema {
 	if f.Name == "machines" {
 		return anyOf(scalarSchema(f.Type, f), jsonSchema{"enum": []string{allMachines}})
@@ -137,7 +142,8 @@ func (g *schemaGenerator) value(f nn.Field) jsonSchema {
 	return jsonSchema{}
 }
 
-// layerValue is value for the field of a layer, which may also be a variable of a repeat block.
+// layerValue returns the schema for the value of a layer's field. Besides an ordinary value, such a field accepts a
+// "$name" variable of an enclosing repeat block.
 func (g *schemaGenerator) layerValue(f nn.Field) jsonSchema {
 	return anyOf(g.value(f), jsonSchema{"type": "string", "pattern": `^\$`})
 }
@@ -172,7 +178,8 @@ func (g *schemaGenerator) mapping(fields []nn.Field, value func(nn.Field) jsonSc
 	return s
 }
 
-// forms returns the ways to write some fields: as a mapping, or the value of the short one alone.
+// forms returns a schema for each way to write a group of fields. The fields can be written as a mapping. If one of
+// them is marked Short, its value can also stand alone, as in "adam: 0.01".
 func (g *schemaGenerator) forms(fields []nn.Field, value func(nn.Field) jsonSchema) []jsonSchema {
 	forms := []jsonSchema{g.mapping(fields, value)}
 	for _, f := range fields {
@@ -183,8 +190,8 @@ func (g *schemaGenerator) forms(fields []nn.Field, value func(nn.Field) jsonSche
 	return forms
 }
 
-// entries returns the entries of the catalogue that may stand where a class is expected. A program's
-// own entries hide others of the same name.
+// entries returns the catalogue entries of a class, such as "loss". The class "layer" also includes activations and
+// blocks. A custom entry hides a built-in entry with the same name.
 func (g *schemaGenerator) entries(class string) (all []nn.Entry) {
 	for _, e := range g.catalogue {
 		fits := e.Class == class || class == "layer" && (e.Class == "activation" || e.Class == "block")
@@ -195,13 +202,15 @@ func (g *schemaGenerator) entries(class string) (all []nn.Entry) {
 	return all
 }
 
-// class returns a reference to the schema of one entry of a class: its name, alone or with fields.
+// class returns a $ref to the schema for the catalogue entries of a class, such as "layer", and generates that schema
+// on first use. An entry is written either as its name alone or as its name with fields.
 func (g *schemaGenerator) class(class string) jsonSchema {
 	ref := jsonSchema{"$ref": "#/definitions/" + class}
 	if _, known := g.definitions[class]; known {
 		return ref
 	}
-	g.definitions[class] = nil // blocks refer to layers
+	// Reserve the definition first. Blocks contain layers, so the recursion would otherwise never end.
+	g.definitions[class] = nil
 	var names, summaries []string
 	bodies := jsonSchema{}
 	for _, e := range g.entries(class) {
@@ -224,7 +233,7 @@ func (g *schemaGenerator) class(class string) jsonSchema {
 	return ref
 }
 
-// model returns the forms of the model: layers, auto, or a pretrained model.
+// model returns the schema of the field "model", which holds a list of layers, "auto", or a pretrained model.
 func (g *schemaGenerator) model() jsonSchema {
 	fields := slices.Concat(pretrainedEntry().Fields, nn.LayerFields())
 	inline := slices.Clone(fields) // as in "model: {pretrained: NAME, mode: lora}"
@@ -251,8 +260,9 @@ func requireAll(fields []nn.Field) []nn.Field {
 	return fields
 }
 
-// data returns the forms of the data section: a file, or a mapping with the fields of its format.
-// Without a format, they may be those of any. Only train is required; see withoutDefaults.
+// data returns the schema of the data section, which is either a file name or a mapping with the fields of a data
+// format. If the section does not set a format, it may have the fields of any format. Only "train" is required here;
+// withoutDefaults adds the other required fields.
 func (g *schemaGenerator) data() jsonSchema {
 	format := nn.Field{Name: "format", Type: nn.TypeText, Summary: "the format of the data files"}
 	for _, e := range g.entries(nn.TypeFormat) {
@@ -274,7 +284,8 @@ func (g *schemaGenerator) data() jsonSchema {
 
 func formatIs(name string) jsonSchema { return fieldIs("format", jsonSchema{"const": name}) }
 
-// withoutDefaults returns what a job must give if it lists its layers, and none is pretrained.
+// withoutDefaults returns a schema with the extra requirements for a job that lists its own layers and uses no
+// pretrained model. Such a job gets no defaults, so it must state its loss, its data format and its training settings.
 func (g *schemaGenerator) withoutDefaults(fields []nn.Field) jsonSchema {
 	var formats []jsonSchema
 	for _, e := range g.entries(nn.TypeFormat) {
@@ -290,7 +301,8 @@ func (g *schemaGenerator) withoutDefaults(fields []nn.Field) jsonSchema {
 	}
 }
 
-// withoutDefaultModel requires a model for the formats that have no automatic one.
+// withoutDefaultModel returns a schema that requires the field "model" for the data formats for which lockstep cannot
+// choose a model.
 func (g *schemaGenerator) withoutDefaultModel() jsonSchema {
 	var formats []jsonSchema
 	for _, e := range g.entries(nn.TypeFormat) {

@@ -8,14 +8,14 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// Model writes layers as the model section of a job file. Decode reads the same layers
-// from it. Their fields must have the types that nn.Node lists.
+// Model formats layers as the "model" section of a job file, from which Decode reads the same layers back. The values
+// of the layers' fields must have the types that nn.Node documents.
 func Model(layers []nn.Node) []byte {
 	return render(&node{kind: mappingKind, entries: []entry{{key: "model", value: listTree(layers)}}})
 }
 
-// layerTree returns the tree of a layer: its kind alone, or with its fields in
-// alphabetical order.
+// layerTree converts a layer to a YAML tree. A layer without fields becomes just the name of its kind. Otherwise the
+// fields are listed in alphabetical order, followed by name and from.
 func layerTree(l nn.Node) *node {
 	body := &node{kind: mappingKind}
 	add := func(key string, value any) {
@@ -41,7 +41,7 @@ func layerTree(l nn.Node) *node {
 	return &node{kind: mappingKind, entries: []entry{{key: l.Kind, value: body}}}
 }
 
-// treeOf returns the tree of a field's value.
+// treeOf converts the Go value of a field to a YAML tree.
 func treeOf(v any) *node {
 	switch v := v.(type) {
 	case *node:

@@ -7,11 +7,12 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// startModel is the name of the pretrained model in a job whose model is the file in start.weights.
+// startModel is a placeholder for the name of a pretrained model. It means that the job's model is the file given in
+// start.weights.
 const startModel = "start.weights"
 
-// TakesStartModel reports whether the job has "model: FILE" with a model file of lockstep. Its
-// data section then has only the files, until package prepare has read the rest from FILE.
+// TakesStartModel reports whether the job has "model: FILE", where FILE is a model that lockstep has trained. The data
+// section of such a job only lists files at first. Package prepare reads the remaining data settings from FILE.
 func (s *Spec) TakesStartModel() bool { return takesStartModel(s.source.root) }
 
 func takesStartModel(root *node) bool {
@@ -19,7 +20,7 @@ func takesStartModel(root *node) bool {
 	return model != nil && len(model.items) == 1 && scalarOf(model.items[0].field(kindPretrained).field("model")) == startModel
 }
 
-// scalarOf returns the value of a scalar, or nil.
+// scalarOf returns the value of a scalar node, or nil if n is nil or not a scalar.
 func scalarOf(n *node) any {
 	if n == nil {
 		return nil
@@ -27,8 +28,9 @@ func scalarOf(n *node) any {
 	return n.value
 }
 
-// openModelFile rewrites "model: FILE.safetensors", so that the file is named in start.weights, where
-// uploads, downloads and checksums look for it. It returns the file, or "". openModel must have run.
+// openModelFile handles "model: FILE.safetensors" by moving the file name to start.weights, where the code for uploads,
+// downloads and checksums expects it. It returns the file name, or "" if the model is not such a file. The caller must
+// have called openModel first.
 func (r Reader) openModelFile(root *node, ps *problems) string {
 	name := root.field("model").field(kindPretrained)
 	if model := root.field("model"); model != nil && len(model.items) == 1 {
@@ -49,7 +51,8 @@ func (r Reader) openModelFile(root *node, ps *problems) string {
 	return file
 }
 
-// dropModelFile removes the start weights that openModelFile has named, for a job that gets another model.
+// dropModelFile removes the start.weights field that openModelFile added. It is called when an override replaces the
+// job's model.
 func dropModelFile(root *node, file string) {
 	if start := root.field("start"); file != "" && scalarOf(start.field("weights")) == file {
 		if start.remove("weights"); len(start.entries) == 0 {
@@ -58,7 +61,8 @@ func dropModelFile(root *node, file string) {
 	}
 }
 
-// onlyFiles replaces the data section in the fields of a job by one that has only its files.
+// onlyFiles reduces the data section in fields to its name and its file paths. The other data settings cannot be
+// validated until the model file has been read.
 func onlyFiles(fields map[string]any) {
 	given, ok := fields["data"].(map[string]any)
 	if !ok {
@@ -80,7 +84,8 @@ func onlyFiles(fields map[string]any) {
 	fields["data"] = data
 }
 
-// checkModelFile checks where an entry names a model file.
+// checkModelFile validates a pretrained entry that refers to a model file of lockstep. Such a file must be the whole
+// model, and the job must have start.weights.
 func (d *decoder) checkModelFile(n nn.Node, model string) {
 	switch whole := takesStartModel(d.root); {
 	case !whole && (model == startModel || strings.HasSuffix(model, ".safetensors")):

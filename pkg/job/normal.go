@@ -14,13 +14,15 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// Model files hold the normal form, so it must never change for a job that a release has accepted.
+// Model files contain their job in normal form. The normal form of a job that any release has accepted must therefore
+// never change.
 
-// Normalized returns the job in its normal form, so that jobs with equal settings have one Canonical text. Keys are
-// in a fixed order, numbers have the type of their field, and short and long forms become one.
+// Normalized returns the job in normal form, in which jobs with equal settings have the same [Spec.Canonical] text.
+// Keys are sorted in a fixed order, and numbers are converted to the type of their field. Values that can be written in
+// a short or a long form always use the same form.
 //
-// Fields that state the default of the schema are left out, unless keep, which may be nil, reports true for their path.
-// A job that is not resolved may get other values for them.
+// Fields that equal their schema default are removed, unless keep returns true for their path. keep may be nil. Note
+// that if the job is not resolved yet, resolving it may choose other values for the removed fields.
 func (s *Spec) Normalized(keep func(path string) bool) (*Spec, error) {
 	from := *s.source
 	from.root = from.root.clone()
@@ -35,18 +37,21 @@ func (s *Spec) Normalized(keep func(path string) bool) (*Spec, error) {
 	if err != nil {
 		return nil, err
 	}
-	normal.Auto = s.Auto // the one-line command sets options that are not in the text
+	// Keep the options of the automatic model, because the one-line command sets some that are not in the YAML text.
+	normal.Auto = s.Auto
 	return normal, nil
 }
 
-// normalizer rewrites the tree of a job in place. Nodes keep their places in the file.
+// normalizer rewrites a job's YAML tree into normal form, in place. The nodes keep their source positions for error
+// messages.
 type normalizer struct {
 	spec      *Spec
 	catalogue []nn.Entry
 	keep      func(path string) bool
 }
 
-// aliases gives one spelling to the texts that have several.
+// aliases rewrites values that have several spellings to a single spelling. For example, the format "csv" becomes
+// "table".
 func (z normalizer) aliases(root *node) {
 	if format := root.field("data").field("format"); scalarOf(format) == "csv" {
 		format.value = "table"
@@ -97,30 +102,35 @@ func (z normalizer) value(path string, n *node, f nn.Field) {
 	}
 }
 
-// These match the fields in which one number stands for both axes of an image, and for its three channels.
+// These patterns match the paths of fields in which a single number can stand for both axes of an image (perAxis) or
+// for all three color channels (perChannel).
 var (
 	perAxis    = regexp.MustCompile(`(\.(conv2d|conv_transpose2d|max_pool|avg_pool|upsample)\.(kernel|stride|padding|output_padding|dilation|size|factor)|^data\.(image\.)?size)$`)
 	perChannel = regexp.MustCompile(`^data\.(image\.)?(mean|std)$`)
 )
 
-// repeatsOneNumber reports whether a list says what its first number does alone.
+// repeatsOneNumber reports whether a per-axis or per-channel list repeats the same number, as in "kernel: [3, 3]". Such
+// a list can be shortened to that number.
 func repeatsOneNumber(path string, n *node) bool {
 	complete := len(n.items) == 2 && perAxis.MatchString(path) || len(n.items) == 3 && perChannel.MatchString(path)
 	return complete && !slices.ContainsFunc(n.items, func(item *node) bool { return item.value != n.items[0].value })
 }
 
-// spellingCounts reports whether resolving will read a meaning from the form of a field.
+// spellingCounts reports whether a field must be left as written, because normalizing it would change how the job is
+// later resolved.
 func (z normalizer) spellingCounts(path string, n *node) bool {
 	switch path {
-	case "data.horizon": // 3 stands for [1, 2, 3]
+	case "data.horizon": // In an automatic job, "horizon: 3" means [1, 2, 3], so [3] must not be shortened to 3.
 		return z.spec.Auto != nil && len(n.items) == 1
-	case "data.columns": // they order a pair of texts, until data.inputs lists it
+	// The order of the columns determines the order of a text pair, until resolving lists the pair in data.inputs.
+	case "data.columns":
 		return !z.spec.Pinned()
 	}
 	return false
 }
 
-// component normalizes the use of a catalogue's entry, such as a layer. One without fields is its name alone.
+// component normalizes one use of a catalogue entry, such as a layer or a loss. An entry without fields is reduced to
+// its name.
 func (z normalizer) component(path string, n *node, fieldType string, short bool) {
 	if len(n.entries) != 1 {
 		return
@@ -133,7 +143,8 @@ func (z normalizer) component(path string, n *node, fieldType string, short bool
 	}
 }
 
-// parts normalizes a mapping that may be given as its short field alone. With short, it gets that form if it can.
+// parts normalizes a mapping that may also be written in short form, as "adam: 0.01" is for "adam: {lr: 0.01}". If
+// short is true, the result uses the short form where possible.
 func (z normalizer) parts(path string, n *node, fields []nn.Field, short bool) {
 	name := shortField(nn.Field{Type: nn.TypeMapping, Fields: fields}).Name
 	if n.kind != mappingKind && !n.isNull() && name != "" {
@@ -141,7 +152,8 @@ func (z normalizer) parts(path string, n *node, fields []nn.Field, short bool) {
 	}
 
 	z.mapping(path, n, fields)
-	if strings.HasSuffix(path, ".max_pool") || strings.HasSuffix(path, ".avg_pool") { // the stride is the size by default
+	// The stride of a pooling layer defaults to its size, so an equal stride is redundant.
+	if strings.HasSuffix(path, ".max_pool") || strings.HasSuffix(path, ".avg_pool") {
 		size := cmp.Or(n.field("size"), treeOf(fieldNamed(fields, "size").Default))
 		if stride := n.field("stride"); stride != nil && (z.keep == nil || !z.keep(path+".stride")) && sameValue(stride, size) {
 			n.remove("stride")
@@ -152,7 +164,7 @@ func (z normalizer) parts(path string, n *node, fields []nn.Field, short bool) {
 	}
 }
 
-// mapping normalizes the fields of a mapping, removes those that state their default, and sorts the others.
+// mapping normalizes the fields of a mapping, removes the fields that equal their default, and sorts the rest.
 func (z normalizer) mapping(path string, n *node, fields []nn.Field) {
 	var kept []entry
 	for _, e := range n.entries {
@@ -174,8 +186,9 @@ func (z normalizer) mapping(path string, n *node, fields []nn.Field) {
 	n.entries = kept
 }
 
-// keyOrder returns the order of the keys of a mapping; * stands for all others, in alphabetical order. The last ones
-// may be appended to a job that is normal already.
+// keyOrder returns the order of keys in the normal form of the mapping at path. "*" stands for all unlisted keys, in
+// alphabetical order. The keys after "*" come last so that they can be appended to a job that is already in normal
+// form.
 func keyOrder(path string) []string {
 	switch path {
 	case "":
@@ -189,7 +202,7 @@ func keyOrder(path string) []string {
 	return strings.Fields("model name from * layers sha256 config")
 }
 
-// isDefault reports whether a normalized value says what the absence of its field does.
+// isDefault reports whether the normalized value n equals the field's default, so that the field can be omitted.
 func (z normalizer) isDefault(path string, n *node, f nn.Field) bool {
 	value := z.defaultOf(path, f)
 	if value == nil {
@@ -203,7 +216,8 @@ func (z normalizer) isDefault(path string, n *node, f nn.Field) bool {
 
 func sameValue(a, b *node) bool { return reflect.DeepEqual(plain(a), plain(b)) }
 
-// defaultOf returns the value of an absent field, also of those for which the schema names none, or nil.
+// defaultOf returns the value that a field has when it is omitted, or nil if it has no fixed default. It also covers
+// fields whose default is not declared in the schema.
 func (z normalizer) defaultOf(path string, f nn.Field) any {
 	switch path {
 	case "schedule":
@@ -220,7 +234,7 @@ func (z normalizer) defaultOf(path string, f nn.Field) any {
 		return []any{}
 	case "data.image", "data.columns", "data.template_arguments":
 		return map[string]any{}
-	case "data.normalise_target": // see decoder.data
+	case "data.normalise_target": // The default depends on the loss, as in decoder.data.
 		if needsUnscaled(z.spec.Net.Loss) {
 			return "none"
 		}
@@ -240,7 +254,8 @@ func (z normalizer) defaultOf(path string, f nn.Field) any {
 	return f.Default
 }
 
-// normalizePlain sorts all keys of a tree. It makes its numbers floats, or else integers if they are whole.
+// normalizePlain sorts the keys of all mappings in a tree, and gives its numbers a consistent type. If floats is true,
+// all numbers become floats. Otherwise whole numbers become integers.
 func normalizePlain(n *node, floats bool) {
 	switch v := n.value.(type) {
 	case int64:
@@ -254,7 +269,7 @@ func normalizePlain(n *node, floats bool) {
 	case float64:
 		if !floats && v == math.Trunc(v) && math.Abs(v) <= 1<<53 {
 			n.value = int64(v)
-		} else if v == 0 { // some tools drop the sign of -0.0
+		} else if v == 0 { // Replace -0.0 with 0.0, because some tools drop the sign anyway.
 			n.value = 0.0
 		}
 	}

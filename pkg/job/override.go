@@ -7,17 +7,19 @@ import (
 	"strings"
 )
 
-// Override returns the setting as "path=value", which Decode applies before it checks the job.
+// Override formats the setting as a "path=value" override. Decode applies such overrides before it validates the job.
 func (s Setting) Override() string {
 	var b strings.Builder
 	flow(&b, treeOf(s.Value))
 	return s.Path + "=" + b.String()
 }
 
-// foreignPath matches the spellings of other tools for the learning rate and for a layer.
+// foreignPath matches override paths in the style of other tools, such as "optimizer.lr" and "model.3". They are
+// rejected with an error that shows the correct syntax.
 var foreignPath = regexp.MustCompile(`^(optimizer\.lr$|model\.\d)`)
 
-// parseOverride reads "path=value" as an entry whose key is the path. The value is YAML; null removes the field.
+// parseOverride parses "path=value" into an entry whose key is the path. The value is parsed as YAML, and the value
+// null removes the field.
 func parseOverride(set string, ps *problems) (entry, bool) {
 	at := place{line: 1, column: 1, set: set}
 	path, text, ok := strings.Cut(set, "=")
@@ -35,8 +37,9 @@ func parseOverride(set string, ps *problems) (entry, bool) {
 	return entry{key, at, value}, value != nil
 }
 
-// overridePath returns the parts of an override's path, or nil if it is invalid. The name of a column may have
-// dots and brackets. For other special characters it needs double quotes and escapes.
+// overridePath splits the path of an override into its segments, or returns nil if the path is invalid. Everything
+// after "data.columns." is one column name, which may contain dots and brackets. A column name with other special
+// characters must be double-quoted and escaped.
 func overridePath(path string) []seg {
 	if column, ok := strings.CutPrefix(path, "data.columns."); ok && column != "" {
 		if name, err := strconv.Unquote(column); err == nil && strings.Contains(column, `\`) {
@@ -52,7 +55,8 @@ func overridePath(path string) []seg {
 	return segs
 }
 
-// isPath reports whether a top-level key is a path, and not the name of a field.
+// isPath reports whether a top-level key of a job file is a path, such as "data.header", rather than a plain field
+// name.
 func isPath(key string) bool { return len(overridePath(key)) > 1 }
 
 // takePaths removes and returns the top-level entries whose keys are paths, such as "data.header: false".
@@ -69,8 +73,8 @@ func takePaths(root *node) (paths []entry) {
 	return paths
 }
 
-// override applies the paths in a job file, and then the overrides, in their order. It defers those that
-// change a default.
+// override applies the file's own top-level "path: value" entries, and then the given overrides in order. An override
+// that modifies a default which has not been chosen yet is deferred until that default exists.
 func (r Reader) override(root *node, overrides []string, ps *problems) {
 	settings := takePaths(root)
 	for _, set := range overrides {
@@ -79,6 +83,8 @@ func (r Reader) override(root *node, overrides []string, ps *problems) {
 		}
 	}
 
+	// Expand abbreviations such as "model: NAME" and "data: FILE", so that overrides can address the fields inside
+	// them. An override may introduce another abbreviation, so this is repeated after each one.
 	var modelFile string
 	normalize := func() {
 		r.openModel(root)
@@ -95,7 +101,9 @@ func (r Reader) override(root *node, overrides []string, ps *problems) {
 		deferred = withoutReplaced(deferred, e)
 
 		path := longPath(root, overridePath(e.key))
-		if e.value.isNull() && lacksSection(root, path) { // an empty section would replace the default
+		// There is nothing to remove. Applying the override would create an empty section, which would suppress the
+		// default.
+		if e.value.isNull() && lacksSection(root, path) {
 			continue
 		}
 		if r.needsDefault(root, path) {

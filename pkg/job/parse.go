@@ -14,17 +14,17 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/yamltext"
 )
 
-// Job files beyond these bounds are refused before parsing, because the time that the
-// YAML parser takes grows with the square of the depth and of the number of lines. A long list
-// of layers does not count: see parseJob.
+// Job files that exceed these limits are rejected before parsing, because the YAML parser's running time is quadratic
+// in the nesting depth and in the number of lines. A long list of layers does not count toward the size limits, because
+// parseJob reads it with a separate parser.
 const (
 	maxBytes = 128 << 10
 	maxLines = 4000
 	maxDepth = 32
 )
 
-// CheckSyntax returns Problems unless text is YAML within the bounds of a job file: on its size and
-// depth, and without aliases. Any YAML parser then reads it in little time and memory.
+// CheckSyntax checks that text is valid YAML, stays within the size and depth limits of a job file, and uses no
+// aliases. It returns Problems otherwise. Text that passes is cheap in time and memory for any YAML parser to read.
 func CheckSyntax(file string, text []byte) error {
 	text = yamltext.Clean(text)
 	ps := newProblems(file, text)
@@ -32,8 +32,8 @@ func CheckSyntax(file string, text []byte) error {
 	return ps.err()
 }
 
-// parse reads one YAML document into a tree. If it cannot, it reports why to ps and
-// returns nil. set is the override that the text belongs to, or empty for the job file.
+// parse parses one YAML document into a tree. On failure it adds the error to ps and returns nil. If the text is the
+// value of an override, set is that whole override. For the job file itself, set is empty.
 func parse(text []byte, set string, ps *problems) *node {
 	return (&yamlParser{set: set, problems: ps}).parse(text)
 }
@@ -54,7 +54,8 @@ func (p *yamlParser) parse(text []byte) *node {
 	return p.document(text)
 }
 
-// isText reports the first character that a job file cannot have.
+// isText reports whether text is valid UTF-8 without forbidden control characters. If it is not, isText records an
+// error at the first invalid character.
 func (p *yamlParser) isText(text []byte) bool {
 	at, ok := p.invalidText(text)
 	if !ok {
@@ -66,20 +67,21 @@ func (p *yamlParser) isText(text []byte) bool {
 type yamlParser struct {
 	set      string
 	problems *problems
-	refused  bool // the document has a part that the tree cannot hold
-	// Behind line cutAt, the text lacks cut lines of the file.
+	refused  bool // true if the document uses an unsupported YAML feature
+	// cut is the number of lines that parseJob removed from the text after line cutAt. It is added to later line
+	// numbers, so that they match the original file.
 	cutAt, cut int
 }
 
-// refuse reports a feature of YAML that job files cannot use.
+// refuse records an error for YAML that job files do not support, and returns nil.
 func (p *yamlParser) refuse(at place, format string, args ...any) *node {
 	p.problems.add(at, format, args...)
 	p.refused = true
 	return nil
 }
 
-// invalidText returns the place of the first byte that is not UTF-8, or is a control
-// character that YAML forbids; ok is true if there is none.
+// invalidText returns the position of the first byte that is not valid UTF-8 or is a control character that YAML
+// forbids. The boolean result is true if the text has no such byte.
 func (p *yamlParser) invalidText(text []byte) (place, bool) {
 	line, column := 1, 1
 	for i := 0; i < len(text); {
@@ -95,8 +97,8 @@ func (p *yamlParser) invalidText(text []byte) (place, bool) {
 	return place{}, true
 }
 
-// document parses the text and converts the library's tree to ours. The library has
-// panicked on malformed text before, so a panic is reported as a problem of the file.
+// document parses text with the YAML library, and converts the library's syntax tree to a tree of nodes. The library
+// has panicked on malformed input before, so a panic is recovered and reported as an error in the file.
 func (p *yamlParser) document(text []byte) (root *node) {
 	defer func() {
 		if r := recover(); r != nil {
@@ -133,8 +135,8 @@ func (p *yamlParser) document(text []byte) (root *node) {
 	return nil
 }
 
-// tooDeep returns the first token that opens a level beyond maxDepth, or nil. In block
-// style every level needs at least one more column, so indentation is bounded too.
+// tooDeep returns the first token that is nested more than maxDepth levels deep, or nil. In block style each level
+// needs at least one more column of indentation, so tooDeep limits the indentation too.
 func tooDeep(tokens token.Tokens) *token.Token {
 	flow, dashes, line := 0, 0, 0
 	for _, tk := range tokens {
@@ -162,7 +164,7 @@ func tooDeep(tokens token.Tokens) *token.Token {
 	return nil
 }
 
-// syntax reports an error of the YAML parser at its token.
+// syntax records a syntax error from the YAML parser, at the position of the offending token.
 func (p *yamlParser) syntax(err error) {
 	positioned, ok := err.(interface {
 		GetMessage() string
@@ -193,8 +195,8 @@ func (p *yamlParser) at(tk *token.Token) place {
 	return place{line: line, column: max(tk.Position.Column, 1), set: p.set}
 }
 
-// first returns the token where a value begins. For a block mapping that is its first
-// key, although the library returns the colon after it.
+// first returns the token at which a value begins. For a block mapping that is its first key, whereas the YAML
+// library's GetToken returns the colon after that key.
 func first(n ast.Node) *token.Token {
 	switch n := n.(type) {
 	case *ast.MappingNode:
@@ -259,7 +261,8 @@ func (p *yamlParser) mapping(at place, values []*ast.MappingValueNode) *node {
 	return m
 }
 
-// scalarKey returns a key without the question mark with which other programs write a long one, or one of several lines.
+// scalarKey unwraps a key in YAML's explicit "? key" syntax, which other programs use for long or multi-line keys.
+// Other keys are returned unchanged.
 func scalarKey(key ast.MapKeyNode) ast.Node {
 	explicit, ok := key.(*ast.MappingKeyNode)
 	if !ok || explicit.Value == nil {
@@ -281,7 +284,7 @@ func wordKey(key ast.Node) bool {
 	return false
 }
 
-// short formats the place for use within a message.
+// short formats the position as "line:column" or "--set path=value", for use inside an error message.
 func (a place) short() string {
 	if a.set != "" {
 		return "--set " + a.set

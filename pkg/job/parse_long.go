@@ -8,16 +8,17 @@ import (
 	"unicode/utf8"
 )
 
-// Programs write models of many thousand layers, which the YAML library would take too long to read. In a
-// file beyond its bounds, this file reads the field model in linear time, and the library the rest. It knows
-// only the forms that Canonical and JSON encoders write:
+// Programs can generate models with many thousands of layers, which the YAML library would take too long to parse. When
+// a job file exceeds the normal size limits, the code in this file parses the field "model" in linear time, and the
+// library parses the rest. This parser supports only the forms that Spec.Canonical and JSON encoders write:
 //
 //	model: [{"dense": 10}, "relu"]
 //	model:
 //	  - {dense: {units: 10, name: "a b"}}
 //	  - dense: 10
 
-// maxLongBytes bounds such a file. Coordinators keep it in their replicated state.
+// maxLongBytes is the maximum size of a job file with a long list of layers. The size is limited because coordinators
+// keep the file in their replicated state.
 const maxLongBytes = 4 << 20
 
 var (
@@ -25,7 +26,8 @@ var (
 	listItem  = regexp.MustCompile(`^\n *- `)
 )
 
-// parseJob is parse for a whole job file.
+// parseJob parses a whole job file. If the file exceeds the normal size limits, its list of layers is parsed separately
+// by a faster parser.
 func parseJob(text []byte, ps *problems) *node {
 	var at []int
 	if len(text) > maxBytes || bytes.Count(text, []byte("\n")) > maxLines {
@@ -40,6 +42,7 @@ func parseJob(text []byte, ps *problems) *node {
 	case !p.isText(text):
 		return nil
 	}
+	// Read the list of layers with the fast parser.
 	before := text[:at[0]+len("model:")]
 	p.cutAt = 1 + bytes.Count(before, []byte("\n"))
 	r := &flowReader{rest: string(text[len(before):]), at: place{line: p.cutAt, column: 1 + len("model:")}}
@@ -48,9 +51,12 @@ func parseJob(text []byte, ps *problems) *node {
 		return p.refuse(r.at, "in a file of more than %d bytes or %d lines, each layer needs one line in flow style, "+
 			`with text in double quotes and without comments: - {dense: {units: 10, name: "a b"}}`, maxBytes, maxLines)
 	}
-	if r.longest > maxBytes { // as the config of a pretrained model, which must not grow the replicated state
+	// Only the number of layers may exceed the normal limit. A single huge string, such as the config of a pretrained
+	// model, must not bloat the coordinators' replicated state.
+	if r.longest > maxBytes {
 		return p.refuse(wholeFile(), "a text of the model has %d bytes; apart from its list of layers, a job file has at most %d", r.longest, maxBytes)
 	}
+	// Let the YAML library parse the file with an empty list in place of the layers, and then put the layers back.
 	p.cut = r.at.line - p.cutAt
 	root := p.parse([]byte(string(before) + " []" + r.rest))
 	if model := root.field("model"); model != nil && model.at.line == p.cutAt {
@@ -61,7 +67,8 @@ func parseJob(text []byte, ps *problems) *node {
 	return root
 }
 
-// checkStoredSize reports a long job that workers and model files could not read again, because its canonical form is longer.
+// checkStoredSize records an error if the job's canonical YAML exceeds maxLongBytes. The canonical text can be longer
+// than the original file. It is what workers receive and model files store, so an oversized job could not be read back.
 func checkStoredSize(root *node, size int, ps *problems) {
 	if size <= maxBytes {
 		return
@@ -71,14 +78,14 @@ func checkStoredSize(root *node, size int, ps *problems) {
 	}
 }
 
-// flowReader reads values in flow style that end in their line. Its methods return nil at anything else.
+// flowReader parses YAML flow-style values that fit on one line. Its methods fail on any other syntax.
 type flowReader struct {
 	rest    string
 	at      place
-	longest int // the bytes of the longest text so far
+	longest int // length in bytes of the longest quoted string so far
 }
 
-// layers reads the list behind "model:", up to the end of its last line.
+// layers parses the list that follows "model:", up to the end of the list's last line.
 func (r *flowReader) layers() *node {
 	if r.take(""); strings.HasPrefix(r.rest, "[") {
 		return r.endLine(r.value(1))
@@ -107,7 +114,7 @@ func (r *flowReader) layers() *node {
 	return list
 }
 
-// endLine returns n if nothing follows in the line.
+// endLine returns n if only spaces remain on the current line, and nil otherwise.
 func (r *flowReader) endLine(n *node) *node {
 	if r.take(""); r.rest != "" && r.rest[0] != '\n' {
 		return nil
@@ -115,7 +122,7 @@ func (r *flowReader) endLine(n *node) *node {
 	return n
 }
 
-// take skips blanks, and then a sign if it follows.
+// take skips spaces, and then consumes sign if it comes next. It reports whether sign was found.
 func (r *flowReader) take(sign string) bool {
 	r.skip(len(r.rest) - len(strings.TrimLeft(r.rest, " ")))
 	if !strings.HasPrefix(r.rest, sign) {
@@ -156,7 +163,8 @@ func (r *flowReader) value(depth int) *node {
 	return n
 }
 
-// elements reads elements with commas between them, up to a closing sign.
+// elements calls read for each element of a comma-separated sequence, up to the closing delimiter end. It reports
+// whether the whole sequence was valid.
 func (r *flowReader) elements(end string, read func() bool) bool {
 	for first := true; !r.take(end); first = false {
 		if !first && !r.take(",") || !read() {
@@ -166,7 +174,8 @@ func (r *flowReader) elements(end string, read func() bool) bool {
 	return true
 }
 
-// entry adds "key: value" to a mapping.
+// entry parses one "key: value" pair and appends it to the mapping m. It returns false for a syntax error or a
+// duplicate key.
 func (r *flowReader) entry(m *node, depth int, seen map[string]bool) bool {
 	r.take("")
 	e, ok := entry{at: r.at}, false
@@ -185,7 +194,7 @@ func (r *flowReader) entry(m *node, depth int, seen map[string]bool) bool {
 	return e.value != nil
 }
 
-// word reads a plain scalar, or returns "".
+// word consumes and returns an unquoted scalar. It returns "" if the input does not start with one.
 func (r *flowReader) word() string {
 	word := r.rest[:len(r.rest)-len(strings.TrimLeftFunc(r.rest, func(c rune) bool {
 		return 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || strings.ContainsRune("_/.+-", c)
@@ -197,7 +206,8 @@ func (r *flowReader) word() string {
 	return word
 }
 
-// quoted reads the rest of a text in double quotes. Go has the escapes of YAML, except for its octal ones.
+// quoted parses a double-quoted string whose opening quote has already been consumed. It decodes escape sequences by
+// Go's rules, but rejects octal escapes, which YAML does not have.
 func (r *flowReader) quoted() (string, bool) {
 	var text strings.Builder
 	for !strings.HasPrefix(r.rest, `"`) {

@@ -20,24 +20,26 @@ import (
 const (
 	kindPretrained = "pretrained"
 	formatTagged   = "tagged"
-	// noPooling is the pooling that job files write for an empty Options.Pooling.
+	// noPooling is how a job file spells an empty pretrained.Options.Pooling.
 	noPooling = "none"
 )
 
-// Pretrained is a pretrained entry of a job's model. Package prepare pins it, and fills in the
-// options that the job leaves open.
+// Pretrained describes one pretrained model in a job's list of layers. Package prepare pins the entry, which means that
+// it records the model's configuration and checksum in the job. It also fills in the options that the job leaves open.
 type Pretrained struct {
 	// Model is hf://owner/name[@revision], or a folder relative to the job's data root.
 	Model string
-	// Base names the base model in the same way, if Model is a PEFT adapter.
+	// Base is the base model if Model is a PEFT adapter. It has the same format as Model.
 	Base string
-	// SHA256 is the hex digest of the weight files; "" until the entry is pinned.
+	// SHA256 is the hex digest of the weight files. It is "" until package prepare has filled it in.
 	SHA256 string
-	// Options.Path is the entry's place in the job, such as "model[0].pretrained".
+	// Options holds the remaining settings. Options.Path is the path of this entry in the job file, such as
+	// "model[0].pretrained".
 	pretrained.Options
-	// Last reports whether the model ends with this entry.
+	// Last is true if this entry is the last one in the job's list of layers.
 	Last bool
-	// Config is the model's config.json, Network its layers. Both are nil until the entry is pinned.
+	// Config is the model's config.json, and Network holds the layers built from it. Both are nil until package prepare
+	// has recorded the configuration in the job.
 	Config  pretrained.Config
 	Network *pretrained.Network
 }
@@ -65,14 +67,14 @@ func pretrainedEntry() nn.Entry {
 	}}
 }
 
-// Pinned reports whether the job has its layers: it is not automatic, and has the configuration of
-// each of its pretrained models.
+// Pinned reports whether all of the job's layers are known. They are known if the model is not automatic, and the job
+// contains the configuration of each pretrained model that it uses.
 func (s *Spec) Pinned() bool {
 	return s.Auto == nil && !slices.ContainsFunc(s.Pretrained, func(p Pretrained) bool { return p.Network == nil })
 }
 
-// Models yields the fields that name a pretrained model or its tokenizer, each with that name. It
-// yields none if the file to start from replaces their files.
+// Models yields the field path and the model name for each reference to a pretrained model or tokenizer in the job. It
+// yields nothing if the file in start.weights contains these models, because their own files are then not read.
 func (s *Spec) Models() iter.Seq2[string, string] {
 	return func(yield func(field, model string) bool) {
 		if s.Start.Standalone || len(s.Pretrained) == 1 && s.Pretrained[0].Model == startModel {
@@ -91,8 +93,8 @@ func (s *Spec) Models() iter.Seq2[string, string] {
 	}
 }
 
-// openModel rewrites a pretrained model that is given by name alone as a mapping, so that
-// overrides can add fields: "model: NAME" and "- pretrained: NAME".
+// openModel expands the abbreviations "model: NAME" and "- pretrained: NAME" into mappings, so that overrides can add
+// fields to the pretrained model.
 func (r Reader) openModel(root *node) {
 	model := root.field("model")
 	if model == nil {
@@ -126,7 +128,8 @@ func listModel(root *node) {
 	*model = node{kind: listKind, at: model.at, items: []*node{&body}}
 }
 
-// openData rewrites "data: FILE" as "data: {train: FILE}". The name of a format has no dot.
+// openData expands the abbreviation "data: FILE" to "data: {train: FILE}". A file name is recognized by its dot, which
+// the name of a data format never has.
 func openData(root *node) {
 	if data := root.field("data"); data != nil {
 		if file, ok := data.value.(string); ok && strings.Contains(file, ".") {
@@ -135,8 +138,9 @@ func openData(root *node) {
 	}
 }
 
-// defaultFormat chooses the format for the data of a pretrained model that name none: tagged if they say
-// so, table if they have a target, and else language, unless they are a table with fields that it lacks.
+// defaultFormat infers data.format for a job that uses a pretrained model and does not set a format. It chooses
+// "tagged" for token classification data, "table" for data with a target, and "language" otherwise. It leaves the
+// format unset if the training file is a table and the section has fields that the format "language" does not support.
 func defaultFormat(root *node) {
 	data := root.field("data")
 	if !hasPretrained(root) || takesStartModel(root) || data.field("train") == nil || data.field("format") != nil {
@@ -157,18 +161,21 @@ func defaultFormat(root *node) {
 	data.entries = slices.Insert(data.entries, 0, entry{"format", data.at, &node{value: format, at: data.at}})
 }
 
-// namesTags reports whether a data section has a field of format tagged alone, or a CoNLL file to train on.
+// namesTags reports whether a data section describes tagged words. It does if it has the field words or tags, which
+// only the format "tagged" has, or if its training file is a CoNLL file.
 func namesTags(data *node) bool {
 	train := data.field("train")
 	name, _ := cmp.Or(train.field("path"), train).value.(string)
 	return data.field("words") != nil || data.field("tags") != nil || dataset.IsCoNLL(name)
 }
 
-// namesTable reports whether the training file of a data section has the name of a table.
+// namesTable reports whether the name of the training file contains the extension of a table format, such as .csv or
+// .parquet.
 func namesTable(data *node) bool {
 	train := unicode15.ToLower(fmt.Sprint(plain(data.field("train"))))
 	tables := []filekind.Class{filekind.CSV, filekind.TSV, filekind.Parquet, filekind.Workbook, filekind.Array}
-	return slices.ContainsFunc(tables, func(c filekind.Class) bool { return strings.Contains(train, c.Extension()) }) // job files rely on just these
+	// Existing job files depend on exactly this set of extensions.
+	return slices.ContainsFunc(tables, func(c filekind.Class) bool { return strings.Contains(train, c.Extension()) })
 }
 
 // wrap replaces n by the mapping {key: n}.
@@ -177,15 +184,15 @@ func (n *node) wrap(key string) {
 	*n = node{kind: mappingKind, at: n.at, entries: []entry{{key, n.at, &value}}}
 }
 
-// hasPretrained reports whether the model has a pretrained entry. The settings of training
-// then have defaults.
+// hasPretrained reports whether the job's list of layers includes a pretrained model. Such a job may omit its training
+// settings, because they have defaults.
 func hasPretrained(root *node) bool {
 	model := root.field("model")
 	return model != nil && slices.ContainsFunc(model.items, func(item *node) bool { return item.field(kindPretrained) != nil })
 }
 
-// withImageSize adds a provisional data.size to the fields of a job that will take it from a
-// pretrained model when that is pinned.
+// withImageSize adds a placeholder data.size to an image job whose pretrained model has no configuration yet, so that
+// the job passes validation. The real size is taken from the pretrained model once its configuration is known.
 func withImageSize(root *node, fields map[string]any) map[string]any {
 	data, _ := fields["data"].(map[string]any)
 	if data["format"] == "images" && data["size"] == nil && hasPretrained(root) && slices.ContainsFunc(root.field("model").items, func(item *node) bool {
@@ -198,7 +205,8 @@ func withImageSize(root *node, fields map[string]any) map[string]any {
 
 var topLevel = regexp.MustCompile(`^model\[\d+\]\.pretrained$`)
 
-// model returns the layers, in which each pinned entry is replaced by its network.
+// model returns the job's layers and its pretrained entries. In the returned layers, each pretrained model whose
+// configuration is known is expanded into its own layers.
 func (d *decoder) model() (layers []nn.Node, entries []Pretrained) {
 	nodes := d.Nodes("model")
 	if !slices.ContainsFunc(nodes, func(n nn.Node) bool { return n.Kind == kindPretrained }) {
@@ -220,8 +228,9 @@ func (d *decoder) model() (layers []nn.Node, entries []Pretrained) {
 	return layers, entries
 }
 
-// freeName names a layer as blocks do, dense or dense_1. Its position would not do, because the
-// number of a pretrained model's layers depends on the mode.
+// freeName returns an unused name for a layer, such as dense or dense_1, following the same scheme as blocks. The name
+// cannot be based on the layer's position, because the number of layers in a pretrained model depends on the
+// fine-tuning mode.
 func freeName(kind string, others []nn.Node) string {
 	name := kind
 	for i := 1; slices.ContainsFunc(others, func(n nn.Node) bool { return n.Name == name }); i++ {
@@ -231,7 +240,7 @@ func freeName(kind string, others []nn.Node) string {
 }
 
 func (d *decoder) pretrained(n nn.Node, earlier []Pretrained) Pretrained {
-	a, wrong := pretrainedEntry().Args(n) // Check has reported them
+	a, wrong := pretrainedEntry().Args(n) // nn.Check has already reported the errors in wrong.
 	p := Pretrained{Model: a.Text("model"), Base: a.Text("base"), SHA256: a.Text("sha256"), Options: pretrained.Options{
 		Name: n.Name, Path: n.Path, Output: pretrained.Output(a.Text("output")), Mode: pretrained.Mode(a.Text("mode")),
 		Rank: a.Int("rank"), Alpha: cmp.Or(a.Float("alpha"), 2*float64(a.Int("rank"))), Dropout: a.Bool("dropout"),

@@ -13,17 +13,18 @@ import (
 type Problem struct {
 	File    string `json:"file"`             // the name of the file, as the user gave it
 	Line    int    `json:"line,omitempty"`   // counted from 1; 0 if an override caused the problem
-	Column  int    `json:"column,omitempty"` // in characters, counted from 1; likewise
+	Column  int    `json:"column,omitempty"` // in characters, counted from 1; 0 for an override
 	Set     string `json:"set,omitempty"`    // the override that caused the problem, "path=value"
-	Message string `json:"message"`          // the error, what was expected, and the nearest valid word
-	Source  string `json:"source,omitempty"` // the line of the file; empty if an override caused the problem
-	// Finding has the field that the problem concerns, its kind and its remedy, as far as they are known.
-	// It serves the commands of lockstep; its type is internal, and may change.
+	Message string `json:"message"`          // Message describes the error, what was expected, and the closest valid spelling.
+	// Source is the text of the offending line. It is empty if an override caused the problem.
+	Source string `json:"source,omitempty"`
+	// Finding describes the problem in structured form: the field concerned, the kind of problem and the suggested fix,
+	// where these are known. It exists for lockstep's own commands. Its type is internal and may change.
 	Finding finding.Finding `json:"-"`
 }
 
-// String returns "job.yaml:12:7: message" and the line with a caret under the column, or
-// "--set path=value: message".
+// String formats the problem as "job.yaml:12:7: message", followed by the source line with a caret under the column. A
+// problem in an override is formatted as "--set path=value: message".
 func (p Problem) String() string {
 	if p.Set != "" {
 		return fmt.Sprintf("--set %s: %s", p.Set, p.Message)
@@ -37,7 +38,8 @@ func (p Problem) String() string {
 	return fmt.Sprintf("%s\n%s | %s\n%*s | %s^", head, number, source, len(number), "", indent(source, column))
 }
 
-// excerpt returns the part of a long line around a column, and the column within that part.
+// excerpt shortens a long line to the text around the given column. It returns that text and the column's position
+// within it.
 func excerpt(line string, column int) (string, int) {
 	const radius = 120
 	r := []rune(line)
@@ -50,7 +52,8 @@ func excerpt(line string, column int) (string, int) {
 	return string(r), column
 }
 
-// indent returns the blanks that align a caret with the column; tabs stay tabs.
+// indent returns the whitespace that aligns a caret with the given column of source. Tabs in source are kept as tabs,
+// so the caret lines up at any tab width.
 func indent(source string, column int) string {
 	var b strings.Builder
 	for _, r := range source {

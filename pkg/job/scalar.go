@@ -13,9 +13,8 @@ var (
 	floatForm = regexp.MustCompile(`^[-+]?(\.[0-9]+|[0-9]+(\.[0-9]*)?)([eE][-+]?[0-9]+)?$`)
 )
 
-// resolve converts a plain (unquoted) scalar by the core schema of YAML 1.2: 1e-4 is a
-// number, yes and on are text, 012 is twelve. Underscores may group the digits of an
-// integer.
+// resolve converts an unquoted scalar to a Go value according to the YAML 1.2 core schema. For example, 1e-4 is a
+// number, yes and on are strings, and 012 is twelve. Underscores may group the digits of an integer.
 func resolve(text string) any {
 	switch text {
 	case "", "~", "null", "Null", "NULL":
@@ -53,7 +52,8 @@ func resolve(text string) any {
 	return text
 }
 
-// integer returns an int64, or a uint64 if the number needs one, or nil if it is too large.
+// integer parses digits as an int64, or as a uint64 if the number does not fit into an int64. It returns nil if the
+// number fits into neither.
 func integer(digits string, base int) any {
 	if v, err := strconv.ParseInt(digits, base, 64); err == nil {
 		return v
@@ -64,8 +64,8 @@ func integer(digits string, base int) any {
 	return nil
 }
 
-// formatScalar writes a scalar so that resolve, or a YAML reader for quoted
-// text, gives the same value and type again.
+// formatScalar formats a scalar so that parsing the result gives the same value and type. Strings are quoted if they
+// contain special characters or would be read as another type.
 func formatScalar(v any) string {
 	switch v := v.(type) {
 	case nil:

@@ -10,42 +10,47 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// Scale describes the cluster that a job is planned for. Package prepare makes the plan. The job still
-// runs on any cluster, with the same result.
+// Scale describes the cluster that a job's settings, such as its batch size, are planned for. Package prepare makes
+// that plan. The planned job still runs on any other cluster, with the same result.
 type Scale struct {
-	// Machines is the number of machines, and Cores that of the cores of each.
+	// Machines is the number of machines, and Cores is the number of cores per machine.
 	Machines, Cores int
-	// Speeds has the speed of each machine's cores, over that which plans assume. The last value also stands for all
-	// further machines. It is empty if they have the assumed speed, and once the plan is made.
+	// Speeds holds the speed of each machine's cores, relative to the speed that the planner assumes. The last value
+	// also applies to all remaining machines. Speeds is empty if all machines have the assumed speed, and also after
+	// the job has been planned.
 	Speeds []float64
-	// BitsPerSecond is the rate of a machine's link in each direction, and Latency its one-way delay.
+	// BitsPerSecond is the bandwidth of a machine's network link in each direction, and Latency is the link's one-way
+	// delay.
 	BitsPerSecond int64
 	Latency       time.Duration
-	// Adjust lists those of AdjustableSettings that the plan may change although the job names them.
+	// Adjust lists the settings that the planner may change even though the job sets them explicitly. The valid names
+	// are those that [AdjustableSettings] returns.
 	Adjust []string
-	// Planned is the number of machines that the plan uses; 0 until the plan is made.
+	// Planned is the number of machines that the planner decided to use. It is 0 until the job has been planned.
 	Planned int
 }
 
-// DefaultLatency is that of a local network.
+// DefaultLatency is the one-way delay that is assumed for a local network.
 const DefaultLatency = 200 * time.Microsecond
 
-// AdjustableSettings returns the words that scale.adjust may list.
+// AdjustableSettings returns the names of the settings that the job field scale.adjust may list.
 func AdjustableSettings() []string {
 	return []string{"global_batch", "lanes", "lr", "warmup", "epochs", "optimizer"}
 }
 
-// NeedsPlan reports whether the job has the field scale, and its settings have not been chosen yet.
+// NeedsPlan reports whether the job asks, through the field scale, to be planned for a cluster and has not been planned
+// yet.
 func (s *Spec) NeedsPlan() bool { return s.Scale != nil && s.Scale.Planned == 0 }
 
-// allMachines is the value of scale.machines that asks a cluster.
+// allMachines is the value of scale.machines that means all machines of the cluster to which the job is submitted.
 const allMachines = "all"
 
-// AllMachines reports whether scale.machines is "all". Scale.Machines is then only a placeholder: submitting
-// the job replaces it, and until then the job cannot be resolved.
+// AllMachines reports whether scale.machines is "all". In that case Scale.Machines is only a placeholder. The real
+// number is filled in when the job is submitted to a cluster, and the job cannot be resolved before then.
 func (s *Spec) AllMachines() bool { return s.Scale != nil && s.Value("scale.machines") == allMachines }
 
-// standInForAllMachines lets "all" pass the check of an integer.
+// standInForAllMachines replaces "machines: all" with a placeholder number, because schema validation requires an
+// integer there.
 func standInForAllMachines(fields map[string]any) {
 	if scale, _ := fields["scale"].(map[string]any); scale["machines"] == allMachines {
 		scale["machines"] = int64(1)
@@ -74,7 +79,8 @@ func (d *decoder) scale() *Scale {
 		return nil
 	}
 	s := &Scale{Machines: fields.Int("machines"), Cores: fields.Int("cores"), Speeds: fields.Floats("speeds"), Adjust: fields.Texts("adjust"), Planned: fields.Int("planned")}
-	if text, ok := fields["network"].(string); ok { // otherwise its type is wrong, which has been reported
+	// If the value is not a string, schema validation has already reported it.
+	if text, ok := fields["network"].(string); ok {
 		if err := (*bitrate.Rate)(&s.BitsPerSecond).Set(text); err != nil {
 			d.fail("scale.network", "%v", err)
 		}

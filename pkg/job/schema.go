@@ -10,9 +10,10 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// Schema returns the fields of a job file in the order of the documentation. Decode
-// checks files against it, docs/reference/job/fields.md shows it, and JSONSchema translates it. A new
-// field is a line here, and one where Decode fills the Spec.
+// Schema returns the fields of a job file, in the order in which they are documented. Decode validates files against
+// this schema. Both docs/reference/job/fields.md and JSONSchema are generated from it.
+//
+// To add a field, add a line here and a line where Decode fills in the Spec.
 func Schema() []nn.Field {
 	return []nn.Field{
 		{Name: "name", Type: nn.TypeText, Required: true, Summary: "a short identifier; job ids and file names begin with it"},
@@ -121,8 +122,8 @@ func checkpointFields() []nn.Field {
 
 func bound(v float64) *float64 { return &v }
 
-// Catalogue lists everything that a job file can name, in the order of the documentation:
-// the reader's own kinds, then the catalogues of packages nn and dataset.
+// Catalogue lists all layers, losses, data formats and other components that a job file can use, in the order in which
+// they are documented. The reader's custom kinds come first, followed by the catalogues of packages nn and dataset.
 func (r Reader) Catalogue() []nn.Entry {
 	all := slices.Concat(r.Kinds.Entries(), builtInEntries())
 	for i := range all {
@@ -137,10 +138,12 @@ func builtInEntries() []nn.Entry {
 	return slices.Concat(nn.Catalogue(), nn.Blocks(), []nn.Entry{pretrainedEntry()}, dataset.Catalogue())
 }
 
-// sharedEntries is read-only. Building the entries takes longer than decoding a job, and resolving one decodes dozens.
+// sharedEntries caches the built-in catalogue, which callers must not modify. Building the catalogue takes longer than
+// decoding a job, and resolving a job decodes it dozens of times.
 var sharedEntries = sync.OnceValue(builtInEntries)
 
-// sharedCatalogue is [Reader.Catalogue] for lookups. The caller must not change it.
+// sharedCatalogue returns the same entries as [Reader.Catalogue], but uses the cached built-in entries. The caller must
+// not modify the result.
 func (r Reader) sharedCatalogue() []nn.Entry {
 	if own := r.Kinds.Entries(); len(own) > 0 {
 		return slices.Concat(own, sharedEntries())

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// assign puts a value at a path. The path leads to a field, which the tree need not have, or to an existing
-// element of a list: optimizer.adam.lr, model[3].dropout.
+// assign sets the value at a path such as optimizer.adam.lr or model[3].dropout. Missing fields along the path are
+// created, but a list element must already exist.
 func (r Reader) assign(root *node, path []seg, at place, value *node, ps *problems) {
 	n := root
 	for i, s := range path {
@@ -14,7 +14,9 @@ func (r Reader) assign(root *node, path []seg, at place, value *node, ps *proble
 		if !n.holds(s) {
 			f := r.fieldAt(root, path[:i])
 			if last && n.value != nil && value.value != nil && s.index < 0 && s.key == shortField(f).Name {
-				*n = *value // keeps the short form, which a model file records
+				// Keep an abbreviation such as "adam: 0.01" instead of expanding it, because model files record how the
+				// job was written.
+				*n = *value
 				return
 			}
 			if !n.open(s, f) {
@@ -31,6 +33,7 @@ func (r Reader) assign(root *node, path []seg, at place, value *node, ps *proble
 			return
 		}
 
+		// Create the missing child. A missing list starts as its default, so that the next path segment can index it.
 		if n.child(s) == nil {
 			absent := &node{kind: mappingKind, at: at}
 			if path[i+1].index >= 0 {
@@ -47,7 +50,8 @@ func (r Reader) assign(root *node, path []seg, at place, value *node, ps *proble
 	}
 }
 
-// holds reports whether n is a list and s an index, or n a mapping and s a key.
+// holds reports whether n is the right kind of node for the path segment s: a list for an index, or a mapping for a
+// key.
 func (n *node) holds(s seg) bool {
 	if s.index >= 0 {
 		return n.kind == listKind
@@ -55,7 +59,8 @@ func (n *node) holds(s seg) bool {
 	return n.kind == mappingKind
 }
 
-// put sets the part s of n, which open has prepared. A null value removes it.
+// put sets the child of n that the path segment s selects. A null value removes that child. n must already be a list or
+// mapping as s requires (see open).
 func (n *node) put(s seg, at place, value *node) {
 	remove := value.isNull()
 	if s.index >= 0 {

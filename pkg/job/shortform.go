@@ -7,14 +7,14 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// open reports whether n, the value of field f, can have the part s: a list has indexes, a mapping has keys.
-// It first expands a short form:
+// open prepares n, the value of field f, for access by the path segment s. It reports whether n is then a list (if s is
+// an index) or a mapping (if s is a key). To get there, it expands abbreviations:
 //
 //	optimizer: adam     optimizer: {adam: {}}
 //	adam: 0.01          adam: {lr: 0.01}
 //	metrics: accuracy   metrics: [accuracy]
 //
-// A single number does not become a list, because it stands for all axes or channels.
+// A single number is not expanded to a list, because it stands for all axes or channels.
 func (n *node) open(s seg, f nn.Field) bool {
 	if s.index >= 0 {
 		if n.kind != listKind && !n.isNull() && slices.Contains([]string{nn.TypeTexts, nn.TypeMetrics, nn.TypeAugmentations}, f.Type) {
@@ -35,7 +35,8 @@ func (n *node) open(s seg, f nn.Field) bool {
 	return n.kind == mappingKind
 }
 
-// shortField returns the field of a mapping whose name may be omitted, or the zero Field.
+// shortField returns the field of mapping f whose name may be omitted, as lr is in "adam: 0.01". It returns the zero
+// Field if f has no such field.
 func shortField(f nn.Field) nn.Field {
 	if i := slices.IndexFunc(f.Fields, func(f nn.Field) bool { return f.Short }); i >= 0 && f.Type == nn.TypeMapping {
 		return f.Fields[i]
@@ -43,7 +44,7 @@ func shortField(f nn.Field) nn.Field {
 	return nn.Field{}
 }
 
-// fieldAt returns the description of the value at a path, or the zero Field if the schema has none.
+// fieldAt returns the schema's description of the value at path, or the zero Field if the schema has none.
 func (r Reader) fieldAt(root *node, path []seg) nn.Field {
 	f := nn.Field{Type: nn.TypeMapping, Fields: Schema()}
 	for _, s := range path {
@@ -52,7 +53,7 @@ func (r Reader) fieldAt(root *node, path []seg) nn.Field {
 			f = shortField(f)
 		case s.index >= 0 && f.Type == nn.TypeMappings:
 			f.Type = nn.TypeMapping
-		case s.index >= 0: // an element is described as its list is
+		case s.index >= 0: // The elements of a list share the list's description, so f does not change.
 		case f.Type == nn.TypeMapping:
 			f = fieldNamed(f.Fields, s.key)
 		case f.Type == nn.TypeTextsMap:
@@ -73,7 +74,8 @@ func fieldNamed(fields []nn.Field, name string) nn.Field {
 	return nn.Field{}
 }
 
-// dataField describes a field of a data section. Its format may be chosen later, and is then not idx.
+// dataField returns the description of the named field of a data section. If the section's format is not set yet, it
+// uses the first format that has such a field. The format idx is skipped, because it is never inferred.
 func (r Reader) dataField(data *node, name string) (found nn.Field) {
 	for _, e := range r.sharedCatalogue() {
 		switch f := fieldNamed(e.Fields, name); {
@@ -87,7 +89,8 @@ func (r Reader) dataField(data *node, name string) (found nn.Field) {
 	return found
 }
 
-// entryField describes the fields of the catalogue's entry that a field of some type names.
+// entryField looks up a catalogue entry, such as the optimizer "adam", and describes its fields as a mapping. fieldType
+// is the type of the job field in which the entry appears. entryField returns the zero Field if there is no such entry.
 func entryField(catalogue []nn.Entry, fieldType, name string) nn.Field {
 	classes := []string{fieldType, strings.TrimSuffix(fieldType, "s")}
 	var common []nn.Field
@@ -104,8 +107,9 @@ func entryField(catalogue []nn.Entry, fieldType, name string) nn.Field {
 	return nn.Field{}
 }
 
-// longPath lets model.mode, model.pretrained.mode and model[0].pretrained.mode mean the same in a job with one
-// pretrained model, whichever form it has. If need be, it rewrites the model as a list.
+// longPath expands an abbreviated path to an option of the job's only pretrained model. It makes model.mode and
+// model.pretrained.mode equivalent to model[0].pretrained.mode, however the job wrote its model. If necessary, it also
+// rewrites the model in the tree as a list.
 func longPath(root *node, path []seg) []seg {
 	model := root.field("model")
 	if model == nil || len(path) < 2 || path[0].key != "model" {

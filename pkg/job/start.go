@@ -11,42 +11,47 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// Start names a file of weights to start from, for fine-tuning. With the zero value all
-// parameters start from random values.
+// Start describes a file of weights that training starts from, for fine-tuning. With the zero value, all parameters are
+// initialized randomly.
 type Start struct {
 	// Weights is the path of the file, relative to the job's data root.
 	Weights string
 	// Vocabulary is the path of a file that lists the token of each row of the embedding in
 	// Weights; empty if Weights has its own vocabulary or needs none.
 	Vocabulary string
-	// SHA256 is the checksum (hex) that the file must have; empty accepts any.
+	// SHA256 is the hex checksum that the file must have. If it is empty, any file is accepted.
 	SHA256 string
-	// Standalone means that Weights also has the weights and tokenizers of the job's pretrained models,
-	// whose own files are not read.
+	// Standalone is true if the Weights file also contains the weights and tokenizers of the job's pretrained models.
+	// The original files of those models are then not read.
 	Standalone bool
-	// Grow means that the inputs of a table get features for the values that Weights cannot tell apart.
+	// Grow adds input features for values in a table that the model in Weights cannot distinguish, such as new words
+	// and categories.
 	Grow bool
-	// Rename lists replacements in the names of the file's tensors, applied in order.
+	// Rename lists rules that rename the file's tensors. They are applied in order.
 	Rename []Rename
-	// Skip matches the whole names, in the file, of tensors to leave out.
+	// Skip lists patterns for tensors that are not loaded. A pattern must match the tensor's whole name in the file,
+	// before renaming.
 	Skip []*regexp.Regexp
-	// Scope says which files may be read, and where they lie; nil allows all.
+	// Scope restricts which files may be read, and maps paths to locations on this machine. A nil Scope allows all
+	// files.
 	Scope *pathscope.Scope
-	// Optimizer means that Weights also has the state of the optimizer: see nn.Plan.OptimizerTensors.
+	// Optimizer is true if the Weights file also contains the optimizer's state. See nn.Plan.OptimizerTensors for the
+	// names of those tensors.
 	Optimizer bool
-	// Epoch and Step are the cursor at which the job continues a training, for its order of records and its random numbers.
+	// Epoch and Step give the position at which this job continues an earlier training run. They determine the order of
+	// the records and the random numbers that the job gets.
 	Epoch, Step int
 }
 
-// Rename replaces what From matches in a name by To, where $1 stands for the first group
-// of From.
+// Rename is a rule that replaces each match of From in a tensor's name with To. In To, $1 stands for the first capture
+// group of From.
 type Rename struct {
 	From *regexp.Regexp
 	To   string
 }
 
-// Name returns the name in the network of a tensor of the file; ok is false if the tensor
-// is skipped.
+// Name maps the name of a tensor in the file to its name in the network, by applying the Rename rules. ok is false if a
+// Skip pattern matches the tensor.
 func (s *Start) Name(name string) (out string, ok bool) {
 	for _, skip := range s.Skip {
 		if skip.MatchString(name) {
@@ -59,7 +64,7 @@ func (s *Start) Name(name string) (out string, ok bool) {
 	return name, true
 }
 
-// Fields yields the fields that name a file, each with that file's path.
+// Fields yields the job field and the path of each file that the start section refers to.
 func (s *Start) Fields() iter.Seq2[string, string] {
 	return func(yield func(field, path string) bool) {
 		if s.Weights != "" && yield("start.weights", s.Weights) && s.Vocabulary != "" {
@@ -97,7 +102,7 @@ func startFields() []nn.Field {
 
 var sha256Form = regexp.MustCompile(`^[0-9a-f]{64}$`)
 
-// start returns the weights to start from.
+// start decodes the job's start section, which describes the weights that training starts from.
 func (d *decoder) start() Start {
 	a := d.Mapping("start")
 	s := Start{Weights: a.Text("weights"), Vocabulary: a.Text("vocabulary"), SHA256: a.Text("sha256"), Standalone: a.Bool("standalone"),
@@ -124,7 +129,7 @@ func (d *decoder) patterns(path string, texts []string) []*regexp.Regexp {
 	return out
 }
 
-// pattern compiles a regular expression; the result is nil if text is none.
+// pattern compiles a regular expression. If text is invalid, it records an error for the field at path and returns nil.
 func (d *decoder) pattern(path, text string) *regexp.Regexp {
 	e, err := unicode15.Compile(text)
 	if err != nil {
@@ -133,8 +138,8 @@ func (d *decoder) pattern(path, text string) *regexp.Regexp {
 	return e
 }
 
-// PinWeights records the checksum (hex) of the file to start from in the canonical form,
-// so that no worker starts from another file. It does nothing if the job names none.
+// PinWeights records the hex checksum of the start.weights file in the job and its canonical YAML, so that workers can
+// verify that they all start from the same file. It does nothing if the job has no start section.
 func (s *Spec) PinWeights(sha256 string) {
 	start := s.source.root.field("start")
 	if start == nil || start.kind != mappingKind {

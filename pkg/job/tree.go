@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// kind is the kind of a node of the tree.
+// kind distinguishes the scalars, mappings and lists of a YAML tree.
 type kind uint8
 
 const (
@@ -15,37 +15,37 @@ const (
 	listKind
 )
 
-// node is one value of a job file. Overrides, places and the canonical form work on this
-// tree instead of the YAML library's, which is much more complex.
+// node is one value in a parsed job file. Overrides, error positions and the canonical YAML are all based on this tree,
+// because the YAML library's own tree is much more complex.
 type node struct {
 	kind kind
 	at   place
 
-	// value is a scalar: nil, bool, int64, uint64 (above the range of int64),
-	// float64 or string.
+	// value holds the value of a scalar node: nil, or a bool, int64, float64 or string. An integer above the range of
+	// int64 is a uint64.
 	value any
-	// spelling is the text of a scalar without quotes, unless that is null; otherwise it is "".
+	// spelling is the source text of an unquoted, non-null scalar. It is "" for all other nodes.
 	spelling string
 
-	entries []entry // of a mapping, in the order of the file
-	items   []*node // of a list
+	entries []entry // the entries of a mapping, in file order
+	items   []*node // the elements of a list
 }
 
 // entry is one "key: value" of a mapping.
 type entry struct {
 	key   string
-	at    place // of the key
+	at    place // the position of the key
 	value *node
 }
 
 // place is a position in the job file, or in an override.
 type place struct {
-	line, column int    // from 1; columns count characters
-	set          string // the text of the override; empty for the file
-	whole        bool   // the file as a whole, without a line to show
+	line, column int    // both start at 1; columns count characters
+	set          string // set is the text of the override that contains the position. It is empty for a position in the file.
+	whole        bool   // whole is true if the position refers to the whole file, so that there is no line to show.
 }
 
-// wholeFile returns the place of problems that concern no line, such as a missing field.
+// wholeFile returns the position for errors that do not belong to any one line, such as a missing field.
 func wholeFile() place { return place{line: 1, column: 1, whole: true} }
 
 // field returns the value of a key of a mapping, or nil.
@@ -69,10 +69,10 @@ func (n *node) remove(key string) {
 	n.entries = slices.DeleteFunc(n.entries, func(e entry) bool { return e.key == key })
 }
 
-// maxQuoted is the number of characters of a text that a message quotes.
+// maxQuoted is the maximum number of characters of a string value that an error message quotes.
 const maxQuoted = 60
 
-// describe names a value for "expected …, got …".
+// describe returns a short description of n for error messages of the form "expected …, got …".
 func (n *node) describe() string {
 	switch n.kind {
 	case mappingKind:
@@ -93,13 +93,14 @@ func (n *node) describe() string {
 	}
 }
 
-// seg is one part of a path: a key, or an index into a list.
+// seg is one segment of a field path: either a mapping key or a list index.
 type seg struct {
 	key   string
-	index int // -1 if the part is a key
+	index int // -1 if the segment is a key
 }
 
-// splitPath cuts "model[3].dense.units" into its parts.
+// splitPath splits a path such as "model[3].dense.units" into its segments, and reports whether the path is well
+// formed.
 func splitPath(path string) ([]seg, bool) {
 	var segs []seg
 	for part := range strings.SplitSeq(path, ".") {
@@ -128,11 +129,11 @@ func splitPath(path string) ([]seg, bool) {
 	return segs, true
 }
 
-// locate returns the place of the deepest value on the path that the file has:
-// with "dense: 128" the path "model[3].dense.units" is the place of 128.
+// locate returns the source position of the deepest node along path that exists in the file. For example, if the file
+// has "dense: 128", then the path "model[3].dense.units" gives the position of 128.
 func (n *node) locate(path string) place { return n.find(path).at }
 
-// find returns the deepest node on a path.
+// find follows path as far as it exists in the tree, and returns the last node that it reaches.
 func (n *node) find(path string) *node {
 	for {
 		next, rest := n.step(path)
@@ -143,8 +144,8 @@ func (n *node) find(path string) *node {
 	}
 }
 
-// step returns the first node on a path, and the rest of the path. As keys may contain
-// dots, it takes the longest key that matches.
+// step follows the first segment of path, and returns the child node and the rest of the path. Keys may contain dots,
+// so step picks the longest key that matches.
 func (n *node) step(path string) (next *node, rest string) {
 	if path == "" {
 		return nil, ""
@@ -175,7 +176,7 @@ func (n *node) descend(path []seg) *node {
 	return n
 }
 
-// child returns the node that one part of a path leads to, or nil.
+// child returns the child of n that the path segment s selects, or nil if there is none.
 func (n *node) child(s seg) *node {
 	if s.index < 0 {
 		return n.field(s.key)

@@ -10,7 +10,9 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 )
 
-// recordOf returns the record of a job file, with the version that a comment states. The field version replaces that.
+// recordOf returns the initial record of which defaults apply to a job file. It takes the version of the defaults from
+// a "# lockstep: defaults N" comment, if the file has one. readVersion later replaces that version if the job has the
+// field "version".
 func recordOf(text []byte, root *node) defaults.Record {
 	record := defaults.Record{Mark: defaults.MarkOf(text)}
 	if record.Version != 0 || root.field("version") != nil {
@@ -24,8 +26,9 @@ func recordOf(text []byte, root *node) defaults.Record {
 	return record
 }
 
-// readVersion puts the field version into the record, and reports whether the job can be read at all. A job of a
-// later release may have fields that this program does not know, and errors about those would hide the cause.
+// readVersion copies the field "version" into s.record, and reports whether this program supports that version. It runs
+// before validation: a job for a later release may have unknown fields, and errors about those fields would hide the
+// real cause.
 func (s *source) readVersion(ps *problems) bool {
 	field := s.root.field("version")
 	if field == nil {
@@ -34,19 +37,19 @@ func (s *source) readVersion(ps *problems) bool {
 
 	release, known := fmt.Sprint(field.value), defaults.Releases()
 	if _, isNumber := field.value.(float64); isNumber && !slices.Contains(known, release) {
-		release = field.spelling // 0.10 is not 0.1
+		release = field.spelling // Use the source text, because an unquoted 0.10 is parsed as the number 0.1.
 	}
 
 	switch i := slices.Index(known, release); {
 	case i >= 0:
-		field.value = release // also if it lacks quotes
+		field.value = release // Store the version as a string, even if the file wrote it without quotes.
 		if v := defaults.Release06 + defaults.Version(i); v != s.record.Version {
 			s.record.Mark = defaults.Mark{Version: v}
 		}
 		return true
 	case buildinfo.CompareReleases(release, defaults.Newest.Release()) > 0:
 		ps.add(field.at, "version: the job needs lockstep %.20s, and this is %s; install a newer release", release, buildinfo.Number)
-	case release == "0.1": // as other programs write the number 0.10
+	case release == "0.1": // Other programs rewrite an unquoted 0.10 as 0.1.
 		ps.add(field.at, `version: 0.1 is not a version; for release 0.10, write "0.10" in quotes`)
 	default:
 		ps.add(field.at, `version: expected a release of lockstep in quotes, one of "%s", got %s`, strings.Join(known, `", "`), field.describe())

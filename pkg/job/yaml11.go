@@ -7,7 +7,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// textIn11 matches the numbers of YAML 1.2 that are text in YAML 1.1. PyYAML writes such text without quotes.
+// textIn11 matches scalars such as 08 and 1e5, which are numbers in YAML 1.2 but strings in YAML 1.1. PyYAML follows
+// YAML 1.1, so it writes such strings without quotes.
 var textIn11 = regexp.MustCompile(`^([-+]?0\d*[89]\d*|0o[0-7]+|[-+]?\d+[eE][-+]?\d+|[-+]?\d*\.\d*[eE]\d+)$`)
 
 // plainScalar returns the node of a scalar without quotes.
@@ -19,7 +20,9 @@ func plainScalar(at place, text string) *node {
 	return n
 }
 
-// restoreTexts takes such a number for text in the fields of the data that need text, as for a column named 08.
+// restoreTexts turns scalars that were misread as numbers back into strings, in the fields of the data section that
+// expect strings. For example, PyYAML writes the column name "08" without quotes, and YAML 1.2 reads that as the number
+// 8.
 func (r Reader) restoreTexts(root *node) {
 	data := root.field("data")
 	if data == nil {
@@ -36,7 +39,7 @@ func (r Reader) restoreTexts(root *node) {
 	}
 }
 
-// ambiguous returns the scalars of a tree that are text in YAML 1.1 only.
+// ambiguous returns all scalars below n that are strings in YAML 1.1 but numbers in YAML 1.2.
 func (n *node) ambiguous() (all []*node) {
 	if textIn11.MatchString(n.spelling) {
 		return []*node{n}
