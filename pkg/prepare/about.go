@@ -8,25 +8,26 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// About describes the network and the data of a job for a person. It travels with the job, so
-// long lists are cut.
+// About is a human-readable summary of a job's network and data. It is sent along with the job, so long lists are
+// truncated to keep it small.
 type About struct {
 	Input      []int            `json:"input"`            // the shape of a record
-	Inputs     []shard.Feature  `json:"inputs,omitempty"` // instead, if they are named
+	Inputs     []shard.Feature  `json:"inputs,omitempty"` // replaces Input if the inputs are named
 	Layers     []nn.Row         `json:"layers"`
 	Parameters int              `json:"parameters"`
 	Trained    int              `json:"trained"` // number of parameters that are trained
 	Data       *dataset.Summary `json:"data"`
 }
 
-// The lengths to which lists of About are cut.
+// These are the maximum lengths of the lists in About. Longer lists are truncated.
 const (
 	maxLayers  = 1000
 	maxColumns = 100
 	maxClasses = 200
 )
 
-// About describes the job; New must have made it.
+// About returns a summary of the job's network and data. The job must have been created by [New], because [Fit] does
+// not read the data.
 func (j *Job) About() *About {
 	a := &About{Input: j.Train.Manifest.Input.Shape, Layers: j.Plan.Table(), Parameters: j.Plan.Parameters(), Trained: j.Plan.Trained()}
 	a.Layers = a.Layers[:min(len(a.Layers), maxLayers)]
@@ -48,11 +49,12 @@ func (j *Job) About() *About {
 	return a
 }
 
-// Encode returns a as JSON, nil if a number in it has no JSON form.
+// Encode returns the summary as JSON. It returns nil if the summary contains a number that JSON cannot represent, such
+// as NaN.
 func (a *About) Encode() []byte {
 	text, err := json.Marshal(a)
 	if err != nil {
-		return nil // the job can do without
+		return nil // The summary is optional, so this must not fail the job.
 	}
 	return text
 }

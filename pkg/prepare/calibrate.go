@@ -6,14 +6,15 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 )
 
-// Calibrates reports whether the job calibrates its intervals: it asks for that, has one output with
-// several quantiles, and holds records out.
+// Calibrates reports whether the job calibrates its prediction intervals. It does if it sets calibrate, has a single
+// output that predicts several quantiles, and has validation or test records.
 func (j *Job) Calibrates() bool {
 	outputs := j.Plan.Outputs()
 	return j.Spec.Calibrate && len(outputs) == 1 && len(outputs[0].Quantiles) > 1 && (j.Test != nil || j.Validation != nil)
 }
 
-// scaling returns what decides whether and how the job's classifier gets a temperature.
+// scaling returns the view of the job from which package heldout decides whether and how to apply temperature scaling
+// to a classifier.
 func (j *Job) scaling() *heldout.Job {
 	of := &heldout.Job{Spec: j.Spec, Plan: j.Plan, Train: j.Train.Manifest}
 	if j.Validation != nil {
@@ -22,7 +23,7 @@ func (j *Job) scaling() *heldout.Job {
 	return of
 }
 
-// calibrationWarnings warns of a field calibrate that has no effect.
+// calibrationWarnings returns a warning if the job sets calibrate but has nothing that can be calibrated.
 func (j *Job) calibrationWarnings() []dataset.Warning {
 	if !j.Spec.Calibrate || j.Calibrates() || j.scaling().CanScale() {
 		return nil

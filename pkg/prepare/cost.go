@@ -7,8 +7,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Cost describes what the job costs, for estimates of its time and memory. It reads no data. The result is
-// for use within this module, and may change.
+// Cost returns the amounts of computation, communication and memory that the job needs, from which its running time and
+// memory use are estimated. It does not read the data. The result is meant for use within this module, and may change.
 func (j *Job) Cost() cost.Job {
 	m := j.Train.Manifest
 	net := j.Plan.Cost(meanLengths(m))
@@ -26,7 +26,8 @@ func (j *Job) Cost() cost.Job {
 		Memory: cost.NewMemory(j.Spec.Lanes, func(lanes int) float64 { return j.MinMemory(lanes) + j.ThreadMemory(1) }, j.ThreadMemory(2)-j.ThreadMemory(1)),
 	}
 	if all := net.Cached + net.Forward + net.Backward; all > 0 && c.Forward+c.Backward > 0 {
-		work := float64(records*(net.Forward+net.Backward)) + cached // what PerLane adds is never faster
+		// Leave out the per-lane work (PerLane), which int8 products do not speed up.
+		work := float64(records*(net.Forward+net.Backward)) + cached
 		c.Int8, c.Mixed = net.Int8/all*work/(c.Forward+c.Backward), records*net.Mixed/(c.Forward+c.Backward)
 		c.Int8Mixed = records * net.Int8Mixed / (c.Forward + c.Backward)
 	}
@@ -45,7 +46,7 @@ func (j *Job) Cost() cost.Job {
 	return c
 }
 
-// addEvaluations adds the cost of evaluating a split a number of times.
+// addEvaluations adds to c the cost of evaluating the split s the given number of times.
 func (j *Job) addEvaluations(c *cost.Job, s *Split, times int) {
 	net := j.Plan.Cost(meanLengths(s.Manifest))
 	records := float64(times) * float64(s.Manifest.Records)
@@ -54,7 +55,9 @@ func (j *Job) addEvaluations(c *cost.Job, s *Split, times int) {
 	c.CachedEvaluation += cached
 }
 
-// uncached returns the fraction of a number of passes over some records in which the frozen layers are computed.
+// uncached returns how much of the frozen layers' computation remains over the given number of passes, as a fraction,
+// when their output is cached. The first pass computes all records, and later passes compute only the records that did
+// not fit into the cache.
 func (j *Job) uncached(cacheable bool, passes float64) float64 {
 	if !cacheable || passes <= 1 || j.featureBytes() == 0 {
 		return 1
@@ -63,7 +66,8 @@ func (j *Job) uncached(cacheable bool, passes float64) float64 {
 	return (1 + float64((passes-1)*missing)) / passes
 }
 
-// longestOverMean returns how many times as many tokens the longest record has as the mean one; 1 if there are no texts.
+// longestOverMean returns the ratio of the longest record's token count to the mean token count. It returns 1 if the
+// data has no text.
 func longestOverMean(m *shard.Manifest) float64 {
 	var longest, total int64
 	for _, p := range m.Planes {
@@ -77,7 +81,7 @@ func longestOverMean(m *shard.Manifest) float64 {
 	return float64(longest) * float64(m.Records) / float64(total)
 }
 
-// meanLengths returns the mean number of positions of each input of variable length.
+// meanLengths returns the mean sequence length of each variable-length input, keyed by the input's name.
 func meanLengths(m *shard.Manifest) map[string]float64 {
 	lengths := map[string]float64{}
 	for _, f := range m.Input.Features {

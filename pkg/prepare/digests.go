@@ -11,9 +11,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/weights"
 )
 
-// Digests returns a digest of each file or folder that a job names, under a key such as
-// "data.train: t.csv". Two machines have the same bytes if their digests agree, whatever their data
-// roots and platforms. Empty folders and what this machine lacks or may not open are left out.
+// Digests returns a digest of each file or folder that a job refers to, under a key such as "data.train: t.csv". If the
+// digests of two machines match, the machines have the same bytes, regardless of their data roots and platforms. The
+// result omits empty folders, and files that this machine does not have or is not allowed to open.
 func Digests(ctx context.Context, spec *job.Spec, root string) (map[string]string, error) {
 	ctx = digest.With(ctx, spec.Data.Decoding.Cache)
 	digests, scope := map[string]string{}, spec.Data.Scope
@@ -24,7 +24,8 @@ func Digests(ctx context.Context, spec *job.Spec, root string) (map[string]strin
 			return nil
 		}
 		files, err := list()
-		if errors.Is(err, fs.ErrNotExist) { // a folder or pattern without tables
+		// The folder or glob pattern matches no table files, so there is nothing to hash.
+		if errors.Is(err, fs.ErrNotExist) {
 			return nil
 		}
 		if err == nil && len(files) > 0 {
@@ -33,12 +34,13 @@ func Digests(ctx context.Context, spec *job.Spec, root string) (map[string]strin
 		return err
 	}
 	tensors := spec.Start
-	tensors.Vocabulary = "" // it has a digest of its own
+	tensors.Vocabulary = "" // The vocabulary file gets a separate digest below.
 	err := add("start.weights", spec.Start.Weights, func() ([]string, error) { return weights.Files(&tensors, root) })
 	err = errors.Join(err, add("start.vocabulary", spec.Start.Vocabulary, func() ([]string, error) {
 		return []string{scope.Path(root, spec.Start.Vocabulary)}, nil
 	}))
-	for _, p := range spec.Pretrained { // the job itself has the checksums of their files
+	// Pretrained models need not be hashed here, because the job already contains their checksums.
+	for _, p := range spec.Pretrained {
 		if _, absent := fs.Stat(hub.LocateAdapted(scope, root, p.Model, p.Base), "config.json"); absent == nil && !spec.Start.Standalone {
 			digests[p.Path+": "+p.Model] = p.SHA256
 		}

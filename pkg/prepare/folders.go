@@ -13,7 +13,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
-// generationConfig holds settings that matter only to generation.
+// generationConfig is the Hugging Face file with the settings that only affect text generation.
 const generationConfig = "generation_config.json"
 
 // folderCheck collects the warnings about the files of a job's pretrained models.
@@ -22,13 +22,14 @@ type folderCheck struct {
 	warnings []dataset.Warning
 }
 
-// checkFolders names the settings that are not applied. generates says whether the models are used to
-// generate text.
+// checkFolders inspects the files of the job's pretrained models, and collects warnings about settings in them that
+// lockstep does not apply. Generation settings are only considered if generates is true, which means that the models
+// will generate text.
 func checkFolders(of *Job, generates bool) *folderCheck {
 	j := &folderCheck{Job: of}
 	for _, p := range j.Spec.Pretrained {
 		folder, err := pretrained.Open(hub.LocateAdapted(j.Spec.Start.Scope, j.Root, p.Model, p.Base))
-		if err != nil || p.Tie != "" { // reading the weights reports a folder that is needed
+		if err != nil || p.Tie != "" { // Ignore the error: if the folder is needed, loading the weights reports it.
 			continue
 		}
 		j.warnings = append(j.warnings, finetune.PromptWarnings(j.Spec, p, folder)...)
@@ -60,7 +61,8 @@ func (j *folderCheck) warn(field, format string, args ...any) {
 	j.warnings = append(j.warnings, dataset.Warning{Field: field, Message: fmt.Sprintf(format, args...)})
 }
 
-// checkPublished notes what a model that is used as published does not compute.
+// checkPublished adds warnings for a pretrained model that is used without training. It warns if the model has no class
+// names, or has a head that lockstep does not implement.
 func (j *folderCheck) checkPublished() {
 	p := j.Spec.Pretrained[0]
 	if p.Output == pretrained.Labels && p.Config.Labels() == nil {

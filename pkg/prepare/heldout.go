@@ -12,13 +12,16 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Isolated reports whether a split is known to leak nothing from earlier training: a held-out split that
-// the start model was not trained on, or the training split if it was trained on no other records.
+// Isolated reports whether a split is known to be free of data leakage from the training of the start model, which is
+// the model in start.weights. A validation or test split is isolated if the start model was not trained on it. The
+// training split is isolated if the start model was trained on no other records.
 func (j *Job) Isolated(name shard.Split) bool {
 	return name != "" && slices.Contains(j.isolated[:], name)
 }
 
-// isolate finds the isolated splits, and sets FairStart. Weights of another program or for another format of data count as trained on other records.
+// isolate determines which splits are free of data leakage from the training of the start model old, and sets
+// FairStart. Weights from another program, or for another data format, are assumed to have been trained on unrelated
+// records.
 func (j *Job) isolate(old *startmodel.Model) {
 	if j.Spec.Start.Weights == "" {
 		return
@@ -37,7 +40,8 @@ func (j *Job) isolate(old *startmodel.Model) {
 	j.FairStart = !resolve.InTrainingFile(files) || j.Isolated(judged)
 }
 
-// leaks warns of the held-out splits that the start model may have been trained on. Splits with the same remedy share a warning.
+// leaks returns warnings about validation and test splits that the start model old may have been trained on. Splits
+// that need the same fix are combined into one warning.
 func (j *Job) leaks(old *startmodel.Model) (all []dataset.Warning) {
 	var drawn, ownFiles []string
 	for name := range j.Splits() {

@@ -10,23 +10,28 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// Sizes in a worker's memory, in bytes.
+// These constants are used to estimate a worker's memory. Sizes are in bytes.
 const (
-	// maxActivations bounds the activations by default. Computing more lanes at once hardly gains speed.
+	// maxActivations is the default limit on the memory for activations. Computing a larger batch at once would hardly
+	// be faster.
 	maxActivations = 768 << 20
-	// processBytes is what a worker needs besides its trainer: the program, the buffers and the
-	// shared-memory regions of the ring, and garbage.
+	// processBytes is the memory that a worker needs in addition to its trainer. It covers the program, the buffers and
+	// shared-memory regions of the all-reduce, and uncollected garbage.
 	processBytes = 128 << 20
-	// The scratch buffers of the kernels grow with the layers: allow a fraction of the trainer, up to maxScratch.
+	// The kernels' scratch buffers grow with the size of the layers. They are estimated as a fraction of the trainer's
+	// memory, up to maxScratch.
 	scratchFraction = 0.125
 	maxScratch      = 160 << 20
-	// Each thread packs operands into buffers of its own: allow the same fraction, up to maxThreadScratch.
+	// Each thread has its own buffers for packing matrix operands. They are also estimated with scratchFraction, up to
+	// maxThreadScratch per thread.
 	maxThreadScratch = 6 << 20
 )
 
-// Rows returns the number of records that a worker with the given lanes computes at once, if it has
-// enough memory. It accumulates gradients over groups of lanes if workers.records asks for that, or
-// if the activations are large. The groups do not depend on the machine.
+// Rows returns the number of records that a worker computes at once, assuming that it has enough memory. lanes is the
+// number of lanes (slices of the global batch) assigned to the worker.
+//
+// If the job sets workers.records, or if the activations are large, the worker computes its lanes in groups and
+// accumulates their gradients. The size of these groups does not depend on the machine.
 func (j *Job) Rows(lanes int) int {
 	lane := j.laneRows()
 	if j.Spec.Workers.Records > 0 || j.Plan.WholeBatch() != "" {
@@ -34,18 +39,20 @@ func (j *Job) Rows(lanes int) int {
 	}
 	room := float64(maxActivations)
 	if slices.ContainsFunc(j.Plan.Input().Features, func(f nn.Feature) bool { return f.Variable }) {
-		room *= 2 // most sequences use only a part of their memory
+		room *= 2 // Allow more, because most sequences are shorter than the maximum and use only part of their memory.
 	}
 	if s := j.Spec.Scale; s != nil && s.Planned > 1 && j.Spec.Exact && lanes < j.Spec.Lanes {
-		room *= 2 // the all-reduce overlaps only with the last group
+		room *= 2 // Prefer larger groups on a cluster, because the all-reduce can only overlap with the last group.
 	}
 	fit := min(room/(j.Plan.Memory(lane, 1)-j.Plan.Memory(0, 1)), float64(j.Spec.Lanes))
 	return lane * min(evenGroup(j.Spec.Lanes, int(fit)), lanes)
 }
 
-// RowsWithin is Rows for a worker that may use a number of bytes. It returns fewer rows if those
-// would not leave a tenth of the bytes for the data, but at least those of one lane. That changes no
-// bit in exact arithmetic. In fast arithmetic it would, so the rows stay.
+// RowsWithin is like [Job.Rows], but for a worker whose memory is limited to the given number of bytes. It reduces the
+// number of rows until a tenth of that memory remains for the data, but never below the size of one lane.
+//
+// With exact arithmetic, the number of rows does not affect the result. With fast arithmetic it would, so RowsWithin
+// does not reduce it.
 func (j *Job) RowsWithin(lanes int, bytes float64) int {
 	rows, lane := j.Rows(lanes), j.laneRows()
 	if !j.Spec.Exact || j.Plan.WholeBatch() != "" || j.MemoryFor(rows, lanes) <= 0.9*bytes {
@@ -56,15 +63,16 @@ func (j *Job) RowsWithin(lanes int, bytes float64) int {
 	return min(lane*evenGroup(lanes, int(fit)), rows)
 }
 
-// evenGroup returns the size of the groups if lanes are divided as evenly as possible into the
-// fewest groups of at most a size, or of 1.
+// evenGroup divides lanes as evenly as possible into the fewest groups of at most size lanes, and returns the size of
+// the largest group. A size below 1 is treated as 1.
 func evenGroup(lanes, size int) int {
 	size = max(size, 1)
 	groups := max((lanes+size-1)/size, 1)
 	return (lanes + groups - 1) / groups
 }
 
-// laneRows returns the largest number of records in a lane.
+// laneRows returns the largest number of records that one lane (slice of the global batch) has in any step of any
+// split.
 func (j *Job) laneRows() int {
 	rows := 1
 	for _, s := range []*Split{j.Train, j.Test, j.Validation} {
@@ -75,20 +83,21 @@ func (j *Job) laneRows() int {
 	return rows
 }
 
-// Memory estimates the bytes that a worker with the given number of lanes uses, besides the data,
-// if it has enough memory.
+// Memory estimates how many bytes a worker uses, not counting the data, if it computes the given number of lanes and
+// its memory is not limited.
 func (j *Job) Memory(lanes int) float64 { return j.MemoryFor(j.Rows(lanes), lanes) }
 
-// MemoryFor is Memory for a worker that computes a number of records at once.
+// MemoryFor is like [Job.Memory], but for a worker that computes the given number of rows (records) at once.
 func (j *Job) MemoryFor(rows, lanes int) float64 {
 	trainer := j.Plan.Memory(rows, lanes)
 	bytes := processBytes + trainer + min(float64(scratchFraction*trainer), maxScratch)
 	if j.scaling().RunsStart() {
 		bytes += float64(4*j.Plan.Parameters()) + j.Plan.PredictMemory(j.laneRows())
-	} else if len(j.Spec.Pretrained) > 0 || j.Start != nil { // the initial values of what is trained, until training begins
+	} else if len(j.Spec.Pretrained) > 0 || j.Start != nil {
+		// The initial values of the trained parameters stay in memory until training begins.
 		bytes += float64(4 * j.Plan.Trained())
 	}
-	if j.Spec.Start.Optimizer { // likewise
+	if j.Spec.Start.Optimizer { // The initial optimizer state also stays in memory until training begins.
 		for _, t := range j.Plan.OptimizerTensors() {
 			bytes += float64(4 * shapes.Size(t.Shape))
 		}
@@ -102,10 +111,10 @@ func (j *Job) ThreadMemory(threads int) float64 {
 	return float64(float64(threads-1)*packed) + float64(float64(threads)*j.Plan.ThreadMemory())
 }
 
-// MinMemory estimates the fewest bytes with which a worker can train the given number of lanes.
+// MinMemory estimates the minimum memory, in bytes, that a worker needs to train the given number of lanes.
 func (j *Job) MinMemory(lanes int) float64 { return j.MemoryFor(j.RowsWithin(lanes, 0), lanes) }
 
-// MemoryAdvice says how the job can need less memory on a worker.
+// MemoryAdvice returns a suggestion for the user on how to reduce the memory that the job needs on a worker.
 func (j *Job) MemoryAdvice() string {
 	if j.scaling().RunsStart() && j.Plan.Parameters() > 2*j.Plan.Trained() {
 		return "use " + remedy.Set("calibrate", false) + ", which saves a copy of the frozen weights, or a smaller model"
@@ -122,7 +131,8 @@ func (j *Job) MemoryAdvice() string {
 	return "use more lanes, or a smaller model or global_batch"
 }
 
-// featureBytes returns the size of the frozen layers' output for all records that are read in every epoch.
+// featureBytes returns the number of bytes needed to cache the output of the frozen layers for all records that are
+// read unchanged in every epoch.
 func (j *Job) featureBytes() int64 {
 	var records int64
 	if len(j.Spec.Augment) == 0 && j.Spec.FeedSteps == 0 {
@@ -134,11 +144,12 @@ func (j *Job) featureBytes() int64 {
 	return 4 * records * int64(j.Plan.Features())
 }
 
-// FeatureCache returns the bytes that a worker with all lanes uses, at most, to cache the output of frozen layers.
+// FeatureCache returns the maximum size in bytes of a worker's cache for the output of frozen layers, assuming that the
+// worker computes the whole global batch.
 func (j *Job) FeatureCache() int64 { return min(j.featureBytes(), int64(j.Spec.Workers.Features)<<20) }
 
-// MemoryNote says how much memory each worker needs, with the fewest and the most workers. It is
-// empty for a job that needs less than a gigabyte and has no pretrained model.
+// MemoryNote returns a message that states the memory needed per worker, for the minimum and the maximum number of
+// workers. It returns "" for a job that needs less than a gigabyte and has no pretrained model.
 func (j *Job) MemoryNote() string {
 	s := j.Spec
 	with := func(workers int) float64 {

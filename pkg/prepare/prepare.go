@@ -1,33 +1,34 @@
-// Package prepare makes a job ready to train: it connects the job file with the data,
-// the network and the weights to start from.
+// Package prepare makes a job ready to train. It combines the job file with the data, the network and the initial
+// weights.
 //
-// # Who calls it
+// # Entry points
 //
-//	New   reads every record of the data files, for
-//	      checksums and normalization, and describes them in manifests
-//	Fit   workers: takes those manifests, which travel with the job
+// [New] reads every record of the data files to compute checksums and normalization statistics. It stores the results
+// in manifests, which describe the data and are sent along with the job. Workers call [Fit], which takes those
+// manifests instead of reading the data.
 //
-// Outline and FitOutline do the same without holding the weights to start from. Coordinators and the
-// commands that only check a job use them, and workers until they know that the job fits their memory.
+// [Outline] and [FitOutline] do the same without keeping the initial weights in memory. Coordinators use them, as do
+// the commands that only validate a job. Workers use them until they know that the job fits into their memory.
 //
 // # Resolving
 //
-// A job with pretrained models leaves most settings open. Pin downloads the models and fills in
-// what follows from their files. New pins, and then fills in what depends on the data. The
-// result, Job.Spec, is a complete job that gives the same bits when it is run again. For "model: auto", New
-// begins with Complete, which chooses the model from the data.
+// A job with pretrained models leaves most of its settings open. Filling them in is called resolving the job. [Pin]
+// downloads the models and fills in the settings that follow from their files. New calls Pin, and then fills in the
+// settings that depend on the data. The result, Job.Spec, is a complete job that gives bit-identical results when it is
+// run again. For a job with "model: auto", New first calls [Complete], which chooses the model from the data.
 //
-// A job with the field scale is first resolved as for one machine, and then planned for its cluster.
+// A job with the field scale is first resolved as if it ran on one machine, and is then planned for its cluster.
 //
-// A job that starts from a model of lockstep inherits from it what it leaves open. Pin does that too.
+// A job that starts from a model trained by lockstep inherits the settings that it leaves open from that model. Pin
+// handles this too.
 //
-// New and Fit end in the same plan, so what a coordinator accepted, workers can train.
-// Errors that concern the job file are job.Problems, with line and column.
+// New and Fit produce the same plan, so workers can train any job that a coordinator has accepted. Errors in the job
+// file are returned as job.Problems, with line and column numbers.
 //
 // # Cost
 //
-// New takes as long as reading the data. Fit takes milliseconds, and as long as
-// reading the file of weights if the job names one.
+// New takes as long as reading the data. Fit takes milliseconds, plus the time to read the file of weights if the job
+// has one.
 package prepare
 
 import (
@@ -49,56 +50,62 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/weights"
 )
 
-// Job is a job whose network fits its data.
+// Job is a job that is ready to train: its network has been checked against its data.
 type Job struct {
 	Spec *job.Spec
-	// Root is the directory that the job's relative paths start from.
+	// Root is the directory against which the job's relative paths are resolved.
 	Root string
-	// Train are the training records, shuffled anew each epoch.
+	// Train holds the training records, which are reshuffled in each epoch.
 	Train *Split
-	// Test and Validation are the records that the model is evaluated on, in their order;
-	// nil if the job has none.
+	// Test and Validation hold the records that the model is evaluated on, which are read in order. Each is nil if the
+	// job has no such split.
 	Test, Validation *Split
-	// Refit are the records of data.refit, shuffled anew in each pass; nil if the job has none.
+	// Refit holds the records for the final training phase that data.refit enables, which includes the records that
+	// were held out before. They are reshuffled in each pass. Refit is nil if the job has no such phase.
 	Refit *Split
-	// Plan is the network, with the weights that it starts from.
+	// Plan is the network to train, with its initial weights.
 	Plan *nn.Plan
-	// Inference is the same network for new records. Plan has room for the job's own texts only.
+	// Inference is the same network, sized for the maximum sequence length so that it can be applied to new records.
+	// Plan is only sized for the longest text in the job's own data.
 	Inference *nn.Plan
-	// Start says which tensors start from a file; nil if the job names none.
+	// Start reports which tensors are loaded from the file in start.weights. It is nil if the job has no such file.
 	Start *weights.Report
-	// FairStart means that the evaluation of the start weights can be compared with those of the epochs.
-	// It is false if the evaluated records were drawn from data that may have changed: the start has then seen most of them.
+	// FairStart is true if the metrics of the initial weights can be compared fairly with the metrics after each epoch.
+	// It is false if the evaluation records were split off from training data that may have changed since the start
+	// model was trained. The start model has then seen most of those records.
 	FairStart bool
-	// Data says what New read; nil from Fit.
+	// Data summarizes the data that [New] read. It is nil for a job created by [Fit].
 	Data *dataset.Summary
-	// Table has the inferred columns if New completed an automatic job for a table; otherwise nil.
+	// Table holds the inferred column types if [New] chose the model for a table automatically. Otherwise it is nil.
 	Table *profile.Table
 
-	folders  *folderCheck    // nil from Fit
-	planned  resolve.Scaling // zero unless Resolve has planned the job for a cluster
-	isolated [3]shard.Split  // see Isolated; an array, so that a Job stays comparable
+	folders *folderCheck    // nil for a job created by Fit
+	planned resolve.Scaling // zero unless Resolve has planned the job for a cluster
+	// isolated lists the splits for which Isolated returns true. It is an array rather than a slice so that Job stays
+	// comparable.
+	isolated [3]shard.Split
 
-	resolution // zero from Fit
+	resolution // zero for a job created by Fit
 }
 
-// resolution makes a Job a resolve.Resolved, without an exported field or method.
+// resolution is an unexported alias. Embedding it makes Job implement resolve.Resolved without adding an exported field
+// or method.
 type resolution = resolve.Resolution
 
-// Split is one part of a job's data.
+// Split is one part of a job's data, such as the training set or the test set.
 type Split struct {
 	Manifest *shard.Manifest
 	Dealer   *shard.Sampler
 }
 
-// New reads the data of a job, and fits the job to them. An automatic job, or one with pretrained
-// models, is resolved first, so use Job.Spec afterwards.
+// New reads the data of a job, and builds the network for that data. A job with an automatic model or pretrained models
+// first has its open settings filled in, so use Job.Spec instead of spec afterwards.
 func New(ctx context.Context, spec *job.Spec, root string) (*Job, error) {
 	return build(ctx, spec, root, (*Job).loadWeights)
 }
 
-// Outline is New for callers that do not compute. It checks the weights to start from, but does not
-// keep them in memory: the plans cannot compute before WithWeights.
+// Outline is like [New], but for callers that do not run the network. It validates the initial weights without keeping
+// them in memory. Call [Job.WithWeights] before computing with the job's plans.
 func Outline(ctx context.Context, spec *job.Spec, root string) (*Job, error) {
 	return build(ctx, spec, root, (*Job).outlineWeights)
 }
@@ -121,7 +128,8 @@ func build(ctx context.Context, spec *job.Spec, root string, start func(*Job) er
 	return j, nil
 }
 
-// Baselines returns the results of trivial predictions of the targets. A series has Naive instead.
+// Baselines returns the scores of trivial predictors for the job's targets, for comparison with the model. It returns
+// nil for a time series, which has [Job.Naive] instead.
 func (j *Job) Baselines() []*dataset.Baseline {
 	switch {
 	case j.Data == nil || j.Naive() != nil:
@@ -132,7 +140,8 @@ func (j *Job) Baselines() []*dataset.Baseline {
 	return j.Data.Baselines
 }
 
-// BaselineMetrics returns the results of Baselines on held-out records, by the names of the job's metrics.
+// BaselineMetrics returns the scores of [Job.Baselines] on the held-out records, keyed by the names of the job's
+// metrics.
 func (j *Job) BaselineMetrics() map[string]float64 {
 	all := map[string]float64{}
 	for _, b := range j.Baselines() {
@@ -143,12 +152,13 @@ func (j *Job) BaselineMetrics() map[string]float64 {
 			}
 		}
 	}
-	maps.DeleteFunc(all, func(_ string, v float64) bool { return math.IsNaN(v) || math.IsInf(v, 0) }) // JSON cannot hold them
+	// JSON cannot represent NaN or infinity.
+	maps.DeleteFunc(all, func(_ string, v float64) bool { return math.IsNaN(v) || math.IsInf(v, 0) })
 	return all
 }
 
-// Naive returns metrics of the naive forecast of a series on the test records, or else on the
-// validation or training records. It is nil for other data.
+// Naive returns the metrics of the naive forecast for a time series. It uses the test records if the job has any, then
+// the validation records, and then the training records. It returns nil for other kinds of data.
 func (j *Job) Naive() map[string]float64 {
 	for _, s := range []*Split{j.Test, j.Validation} {
 		if s != nil {
@@ -158,13 +168,14 @@ func (j *Job) Naive() map[string]float64 {
 	return j.Train.Manifest.Naive
 }
 
-// Fit fits a job to the data that manifests describe.
+// Fit builds a job's network from manifests that describe its data, without reading the records. Workers call it with
+// the manifests that [New] computed.
 func Fit(spec *job.Spec, root string, data dataset.Manifests) (*Job, error) {
 	return refit(spec, root, data, (*Job).loadWeights)
 }
 
-// FitOutline is Fit without keeping the weights in memory, as in Outline. Of files whose checksums the job
-// states, it reads only the headers; WithWeights verifies them.
+// FitOutline is like [Fit], but does not keep the initial weights in memory. If the job states the checksum of a weight
+// file, FitOutline reads only that file's header, and [Job.WithWeights] verifies the checksum later.
 func FitOutline(spec *job.Spec, root string, data dataset.Manifests) (*Job, error) {
 	return refit(spec, root, data, (*Job).outlineShapes)
 }
@@ -194,7 +205,8 @@ func refit(spec *job.Spec, root string, data dataset.Manifests, start func(*Job)
 	return j, nil
 }
 
-// fit is Fit without reading any file.
+// fit builds the samplers and the network of a job from the manifests of its data. Unlike Fit, it reads no files, so
+// the network has no initial weights yet.
 func fit(spec *job.Spec, root string, data dataset.Manifests) (*Job, error) {
 	j := &Job{Spec: spec, Root: root}
 	sampler, err := trainingSampler(spec, data.Train)
@@ -233,8 +245,9 @@ func fit(spec *job.Spec, root string, data dataset.Manifests) (*Job, error) {
 	return j, nil
 }
 
-// shortened returns the plan for the longest text that the data has. The maximum length is often
-// ten times that, and a worker's memory grows with it. The result does not.
+// shortened returns a plan that is sized for the longest text in the data, rather than for the configured maximum
+// length. This saves memory, because the maximum is often ten times longer and a worker's memory grows with it. The
+// training result is the same.
 func (j *Job) shortened(data dataset.Manifests) *nn.Plan {
 	variable := map[string]bool{}
 	for _, f := range data.Train.Input.Features {
@@ -242,7 +255,8 @@ func (j *Job) shortened(data dataset.Manifests) *nn.Plan {
 			variable[f.Name] = true
 		}
 	}
-	if len(variable) == 0 || j.Spec.FeedSteps > 0 { // fed records may be longer than the sample
+	// If a client sends the batches, the data here is only a sample, and later records may be longer.
+	if len(variable) == 0 || j.Spec.FeedSteps > 0 {
 		return j.Inference
 	}
 	in := dataset.InputOf(data.Train)
@@ -259,13 +273,15 @@ func (j *Job) shortened(data dataset.Manifests) *nn.Plan {
 		shorten(in.Targets[i].Along, &in.Targets[i].Shape)
 	}
 	plan, err := j.Spec.CheckInput(in, j.StepsPerEpoch())
-	if err != nil || plan.Parameters() != j.Inference.Parameters() { // a layer of the job's own depends on the length
+	// One of the job's own layers depends on the sequence length, so the length cannot be reduced.
+	if err != nil || plan.Parameters() != j.Inference.Parameters() {
 		return j.Inference
 	}
 	return plan
 }
 
-// Splits yields the splits that the job has. Refit is not one of them.
+// Splits yields the job's training, validation and test splits, skipping any that it does not have. Job.Refit is not
+// included.
 func (j *Job) Splits() iter.Seq2[shard.Split, *Split] {
 	return func(yield func(shard.Split, *Split) bool) {
 		_ = yield(shard.Train, j.Train) &&

@@ -15,25 +15,28 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Use says how a pretrained model is applied as it was published, without training.
+// Use describes how to apply a pretrained model as it was published, without training it.
 type Use struct {
 	// Model is hf://owner/name[@revision], or a folder.
 	Model string
-	// Text names the column with the text, or the two of a pair; by default "text".
+	// Text is the name of the text column, or the names of two columns for a text pair. The default is "text".
 	Text []string
-	// Target names the column with the label; by default "label".
+	// Target is the name of the label column. The default is "label".
 	Target string
-	// Labeled is a file of records that the model is to be evaluated on, or "". Its classes may be
-	// the model's labels or their numbers.
+	// Labeled is the path of a file of labeled records on which to evaluate the model, or "". The file may give each
+	// class either by the model's label name or by its number.
 	Labeled string
-	// Overrides change the job that describes the use, as in job.Decode: "model.pooling=first".
+	// Overrides modify the job that is generated for this use. They have the form that job.Decode accepts, such as
+	// "model.pooling=first".
 	Overrides []string
 	Downloads Downloads
 }
 
-// Published returns a job that applies a model with its published classifier or language
-// modeling head or, if it has none, computes embeddings. Downloads.Notice receives what of the model is not applied.
-// Of the result, only Spec, Inference and Train.Manifest are for use.
+// Published returns a job that applies a pretrained model without training it. The job uses the model's published
+// classifier or language modeling head. If the model has neither, the job computes embeddings.
+//
+// Warnings about parts of the model that lockstep does not apply are passed to u.Downloads.Notice. Callers may only use
+// the fields Spec, Inference and Train.Manifest of the result.
 func Published(ctx context.Context, u Use) (*Job, error) {
 	j, err := u.prepare(ctx)
 	if err != nil {
@@ -68,17 +71,20 @@ func (u Use) prepare(ctx context.Context) (*Job, error) {
 		return New(ctx, spec, "")
 	}
 	if chats, ok := spec.Data.Options.(*dataset.Language); ok && u.Labeled != "" && !spec.Has("data.rules") {
-		chats.Rules = int(rules.Newest) // the field would also raise the edition, and change the products of int8
+		// Set the option directly instead of setting the job field data.rules. The field would also raise the job's
+		// numerics version, which changes the results of int8 products.
+		chats.Rules = int(rules.Newest)
 	}
 	m, err := spec.Data.Given(nil)
 	if err != nil {
 		return nil, spec.Explain(err)
 	}
 	switch names := finetune.OutputNames(p.Config); {
-	case p.Output == pretrained.Tokens, len(m.Input.Targets) > 0: // the format gives the target
+	case p.Output == pretrained.Tokens, len(m.Input.Targets) > 0: // The data format already defines the target.
 	case p.Output != pretrained.Labels:
 		m.Input.Target = shard.Target{Kind: shard.Value, Shape: []int{cmp.Or(p.Network.EmbeddingSize, p.Network.Width)}}
-		if spec, err = spec.With(job.Setting{Path: "loss", Value: "mse"}, job.Setting{Path: "metrics"}); err != nil { // an override may have removed a classifier
+		// Reset the loss and the metrics, which may be those of a classifier that an override has removed.
+		if spec, err = spec.With(job.Setting{Path: "loss", Value: "mse"}, job.Setting{Path: "metrics"}); err != nil {
 			return nil, err
 		}
 	case nn.BaseLoss(spec.Net.Loss) == "cross_entropy":

@@ -5,7 +5,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// addRefit sets Refit if the job has one.
+// addRefit sets j.Refit if the job ends with a refit, which is a final training phase that includes the held-out
+// records.
 func (j *Job) addRefit() error {
 	spec, all := j.Spec, j.Train.Manifest.All()
 	if all == nil {
@@ -19,8 +20,9 @@ func (j *Job) addRefit() error {
 	return spec.Explain(err)
 }
 
-// RefitSteps returns the length of the refit that follows a number of steps: as many again, and at least one
-// pass over its records. It is 0 if the job has no refit.
+// RefitSteps returns the number of steps in the refit, the final training phase that includes the held-out records. The
+// refit has as many steps as the main training, but at least one pass over its records. RefitSteps returns 0 if the job
+// has no refit.
 func (j *Job) RefitSteps(steps int) int {
 	if j.Refit == nil {
 		return 0

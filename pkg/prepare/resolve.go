@@ -10,30 +10,32 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
-// Complete turns a job with "model: auto" into an ordinary one: it reads the training data once,
-// and fills in column types, splits, layers, loss, metrics and training as far as the job leaves
-// them open. The table is nil unless one was read. Other jobs are returned as they are, except that
-// scale.adjust gets the settings that a job leaves open.
+// Complete turns a job with "model: auto" into an ordinary job. It reads the training data once, and fills in the
+// column types, splits, layers, loss, metrics and training settings that the job leaves open. The returned table
+// profile is nil unless the data is a table that Complete has read.
 //
-// The result depends on the job and its data alone. docs/reference/defaults.md states the rules.
+// Other jobs are returned unchanged, except that the settings which they leave open are added to scale.adjust.
+//
+// The result depends only on the job and its data. docs/reference/defaults.md describes the rules.
 func Complete(ctx context.Context, spec *job.Spec, root string) (*job.Spec, *profile.Table, error) {
 	return resolve.Complete(ctx, spec, root)
 }
 
-// Downloads reports on downloads from the Hugging Face Hub. Its functions may be nil. The hub,
-// the token and the cache are those of the standard variables, such as HF_HOME.
+// Downloads holds callbacks that report on downloads from the Hugging Face Hub. Either callback may be nil. The hub's
+// URL, the access token and the cache directory come from the standard environment variables, such as HF_HOME.
 type Downloads struct {
-	// Progress is called often while a file arrives. total is -1 if it is unknown.
+	// Progress is called repeatedly while a file is downloaded. total is -1 if the file's size is unknown.
 	Progress func(file string, done, total int64)
-	// Notice receives sentences for the user, such as a fallback to the cache.
+	// Notice receives messages for the user, for example about a fallback to the cached copy of a model.
 	Notice func(string)
 }
 
-// Pin downloads the pretrained models of a job, and returns the job with everything that follows
-// from their files: commit, checksum, configuration, output, mode and preprocessing, and with what it
-// inherits from its start model. It reads the training file, if it can, only to
-// recognize tagged words and their tags.
-// A job with a Scope, as on a coordinator, downloads nothing.
+// Pin downloads the pretrained models of a job. It returns the job with all settings filled in that follow from the
+// models' files: commit, checksum, configuration, output, mode and preprocessing. It also fills in the settings that
+// the job inherits from the model in start.weights.
+//
+// Pin reads the training file, if it is available, only to detect tagged words and their tags. It downloads nothing for
+// a job with a Scope, which restricts file access as on a coordinator.
 func Pin(ctx context.Context, spec *job.Spec, root string, downloads Downloads) (*job.Spec, error) {
 	return resolve.Pin(ctx, spec, root, resolve.Downloads(downloads))
 }
@@ -43,26 +45,28 @@ func ModelKind(ctx context.Context, spec *job.Spec, root string, downloads Downl
 	return resolve.ModelKind(ctx, spec, root, resolve.Downloads(downloads))
 }
 
-// ModelFiles returns the files of a pinned job's pretrained models that a cluster needs, and the base of its start weights, for
-// Client.SendFiles: a map from the path within the upload to the path on this machine.
+// ModelFiles lists the files that must be uploaded to a cluster for a job that [Pin] has returned. These are the files
+// of its pretrained models, and the base model of its start weights. The result maps each path within the upload to the
+// path on this machine, as Client.SendFiles expects.
 func ModelFiles(spec *job.Spec, root string) (map[string]string, error) {
 	return resolve.ModelFiles(spec, root)
 }
 
-// ReadData returns the manifests of a pinned job, with the classes, words and scales that it keeps from
-// the model that it starts from. Unlike Resolve, it does not require the job to fit its data.
+// ReadData reads the data of a job that [Pin] has returned, and returns the manifests that describe the data. They keep
+// the classes, vocabulary and scaling of the model that the job starts from. Unlike [Resolve], ReadData does not
+// require the network to fit the data.
 func ReadData(ctx context.Context, spec *job.Spec, root string) (dataset.Manifests, error) {
 	return resolve.ReadData(ctx, spec, root)
 }
 
-// Resolve is New without loading the weights to start from. The Spec of the result has every
-// setting that a job with pretrained models leaves open.
+// Resolve is like [New], but does not load the initial weights. In the Spec of the result, all settings that a job with
+// pretrained models left open are filled in.
 func Resolve(ctx context.Context, spec *job.Spec, root string) (*Job, error) {
 	r, err := resolve.Job(ctx, spec, root, fitVariant)
 	if err != nil {
 		return nil, err
 	}
-	j := r.Estimates.(*Job) // from fitVariant
+	j := r.Estimates.(*Job) // fitVariant stored the Job in this field.
 	j.Root = root
 	j.Data, j.Table = r.Summary, r.Table
 	j.planned, j.resolution = r.Scaling, r.Resolution()
@@ -72,7 +76,7 @@ func Resolve(ctx context.Context, spec *job.Spec, root string) (*Job, error) {
 	return j, nil
 }
 
-// fitVariant implements resolve.Fit.
+// fitVariant implements resolve.Fit. The resolver calls it to build the network for a variant of the job.
 func fitVariant(spec *job.Spec, data dataset.Manifests) (*resolve.Fitted, error) {
 	j, err := fit(spec, "", data)
 	if err != nil {
@@ -81,7 +85,7 @@ func fitVariant(spec *job.Spec, data dataset.Manifests) (*resolve.Fitted, error)
 	return j.fitted(), nil
 }
 
-// fitted describes the job to the resolver.
+// fitted returns the description of the job that package resolve works with.
 func (j *Job) fitted() *resolve.Fitted {
 	data := dataset.Manifests{Train: j.Train.Manifest}
 	if j.Test != nil {
@@ -97,14 +101,16 @@ func (j *Job) fitted() *resolve.Fitted {
 	}
 }
 
-// PrecisionNote says that resolving has chosen mixed precision, or has refused it; otherwise it is "".
+// PrecisionNote returns a message for the user if mixed precision was chosen or rejected automatically for the job.
+// Otherwise it returns "".
 func (j *Job) PrecisionNote() string { return resolve.PrecisionNote(j.Spec, j.Plan) }
 
-// ScaleNote says what the field scale has chosen; "" if the job has none, or was planned before.
+// ScaleNote returns a message about the settings that were chosen for the cluster in the job's field scale. It returns
+// "" if the job has no such field, or had already been planned.
 func (j *Job) ScaleNote() string { return j.planned.Note() }
 
-// SuggestScale returns a note with the value of scale that would finish the job much sooner on a cluster, or
-// nil. given is the job as the user wrote it; cluster may be nil.
+// SuggestScale returns a message that suggests a value for the job field scale, if that would make the job finish much
+// sooner on a cluster. Otherwise it returns nil. given is the job as the user wrote it. cluster may be nil.
 func (j *Job) SuggestScale(given *job.Spec, cluster *job.Scale) []string {
 	return j.fitted().SuggestScale(given, cluster)
 }

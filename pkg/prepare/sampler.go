@@ -13,7 +13,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// trainingSampler returns the sampler of the records that a job trains or refits on.
+// trainingSampler returns the sampler that assigns the records in m to training steps. It is used for both the main
+// training and the final refit.
 func trainingSampler(spec *job.Spec, m *shard.Manifest) (*shard.Sampler, error) {
 	d, err := shard.NewSampler(m, spec.Seed, spec.Lanes, spec.GlobalBatch)
 	if err != nil {
@@ -37,7 +38,8 @@ func trainingSampler(spec *job.Spec, m *shard.Manifest) (*shard.Sampler, error) 
 // moveToStart applies start.epoch and start.step to the sampler of the training records.
 func moveToStart(spec *job.Spec, d *shard.Sampler) error {
 	start := &spec.Start
-	if spec.FeedSteps == 0 && start.Epoch+start.Step > 0 { // a client sends only the further batches
+	// A client that sends the batches itself already skips the ones that were trained on.
+	if spec.FeedSteps == 0 && start.Epoch+start.Step > 0 {
 		if err := d.StartAt(start.Epoch, start.Step); err != nil {
 			return nn.Error{Path: "start.step", Msg: err.Error() + "; lower it"}
 		}
@@ -48,7 +50,8 @@ func moveToStart(spec *job.Spec, d *shard.Sampler) error {
 	return nil
 }
 
-// checkBatchLoss refuses data that a loss of the whole batch cannot compute.
+// checkBatchLoss validates the data of a job whose loss is computed over the whole batch rather than per record. Such a
+// loss cannot apply per-record weights, and may be defined only for certain batch sizes.
 func (j *Job) checkBatchLoss() error {
 	entries, _ := j.Spec.Value(draft.BatchLossField).([]any)
 	if len(entries) == 0 {
@@ -61,7 +64,7 @@ func (j *Job) checkBatchLoss() error {
 	for _, entry := range entries {
 		fields, _ := entry.(map[string]any)
 		records, _ := fields["records"].(int64)
-		if records == 0 { // any size
+		if records == 0 { // This variant of the loss accepts any batch size.
 			return nil
 		}
 		sizes = append(sizes, int(records))
@@ -69,7 +72,7 @@ func (j *Job) checkBatchLoss() error {
 	return j.checkBatchSizes(sizes)
 }
 
-// checkBatchSizes requires one of the sizes of every batch that trains, and of the first of an evaluation.
+// checkBatchSizes checks that every training batch, and the first batch of each evaluation, has one of the given sizes.
 func (j *Job) checkBatchSizes(sizes []int) error {
 	check := func(s *Split, step int, field, what, advice string) error {
 		if s == nil {

@@ -11,7 +11,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// checkTargets reads all records again if a loss has a requirement on the values of its targets.
+// checkTargets verifies that all target values are valid for the loss. That takes another pass over all records, so it
+// is only done for losses that restrict their targets.
 func (j *Job) checkTargets(ctx context.Context) error {
 	for _, s := range []*Split{j.Train, j.Validation, j.Test} {
 		if s == nil || !j.Plan.ChecksTargets() {

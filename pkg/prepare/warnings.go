@@ -13,25 +13,27 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 )
 
-// This many records are too few for the mean and the deviation by which batch_norm normalizes.
-// Lanes of 16 cost points of accuracy where larger ones can be had for nothing; whole batches
-// may be small for want of memory.
+// batch_norm gets a warning if it computes its mean and variance from this many records or fewer. The threshold is
+// higher when it normalizes per lane (slice of the global batch): lanes of 16 records cost points of accuracy, and
+// larger lanes are free. A whole batch, in contrast, may have to be small to fit into memory.
 const (
 	fewInLane  = 16
 	fewInBatch = 7
 )
 
-// Warnings lists what is suspicious in the data, and in how the network meets them.
+// Warnings returns warnings about suspicious data, and about settings or layers that do not suit the data.
 func (j *Job) Warnings() []dataset.Warning {
 	warnings := []dataset.Warning{}
 	var ofData []dataset.Warning
-	if j.Data != nil && j.Spec.FeedSteps == 0 { // a sample says little about the data
+	// If a client sends the batches, the data here is only a sample, which is too small to warn about.
+	if j.Data != nil && j.Spec.FeedSteps == 0 {
 		ofData = slices.Clone(j.Data.Warnings)
 	}
 	if j.Table != nil {
 		for _, w := range TableWarnings(j.Table) {
 			repeats := func(d dataset.Warning) bool { return resolve.SameWarning(w, d) }
-			if w.Kind == finding.Spellings { // it sums up those on pairs of classes
+			// This warning summarizes the data's warnings about individual pairs of classes, so it replaces them.
+			if w.Kind == finding.Spellings {
 				ofData = slices.DeleteFunc(ofData, repeats)
 			}
 			if !slices.ContainsFunc(ofData, repeats) {
@@ -53,7 +55,8 @@ func (j *Job) Warnings() []dataset.Warning {
 	return append(warnings, slices.Concat(j.orderWarnings(), j.batchNormWarnings())...)
 }
 
-// orderWarnings warns of sorted records that the windows of all lanes together do not hold.
+// orderWarnings returns a warning if the training records are sorted and are too many to be shuffled together. An epoch
+// shuffles records only within fixed-size windows, so such data would be trained on in a partly sorted order.
 func (j *Job) orderWarnings() []dataset.Warning {
 	s, m := j.Spec, j.Train.Manifest
 	together := int64(s.Lanes) * m.Window
@@ -65,11 +68,12 @@ func (j *Job) orderWarnings() []dataset.Warning {
 			"to shuffle all, which changes the hash, use %s", together, m.Records, remedy.SetInEdition("preshuffle", true, 11))}}
 }
 
-// batchNormWarnings warns of the first batch_norm that has too few records.
+// batchNormWarnings returns a warning for the first batch_norm layer that computes its statistics from too few records.
 func (j *Job) batchNormWarnings() []dataset.Warning {
 	values, layers := j.Plan.Graph()
 	for _, l := range layers {
-		if l.Kind != "batch_norm" || l.Args.Float("lr_factor") == 0 { // a frozen one uses its running statistics
+		// A frozen batch_norm uses its running statistics, so the batch size does not matter.
+		if l.Kind != "batch_norm" || l.Args.Float("lr_factor") == 0 {
 			continue
 		}
 		over, records, few := "batch", j.Spec.GlobalBatch, fewInBatch
@@ -90,8 +94,8 @@ func (j *Job) batchNormWarnings() []dataset.Warning {
 	return nil
 }
 
-// TableWarnings returns the warnings of the table of an automatic job, which has taken the remedy
-// for invalid values.
+// TableWarnings returns the warnings from profiling the table of a job with "model: auto". Such a job already treats
+// invalid values as missing, so the warnings about those values state that instead of suggesting a fix.
 func TableWarnings(t *profile.Table) (warnings []profile.Warning) {
 	for _, w := range t.Warnings {
 		if w.Kind == finding.Invalid {
@@ -102,7 +106,7 @@ func TableWarnings(t *profile.Table) (warnings []profile.Warning) {
 	return warnings
 }
 
-// Notes lists, as lines, what somebody should know who starts the job.
+// Notes returns the warnings and other messages to show to a user who starts the job, one per line.
 func (j *Job) Notes() []string {
 	var notes []string
 	for _, w := range j.Warnings() {
@@ -129,7 +133,8 @@ func count(records int) string {
 	return fmt.Sprintf("%d records", records)
 }
 
-// answerWarnings warns of a field score_answers that has no effect.
+// answerWarnings returns a warning if the job sets score_answers, but has no language data or no held-out records to
+// answer.
 func (j *Job) answerWarnings() []dataset.Warning {
 	if _, language := j.Spec.Data.Options.(*dataset.Language); j.Spec.ScoreAnswers == 0 || language && (j.Test != nil || j.Validation != nil) {
 		return nil

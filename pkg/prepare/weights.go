@@ -7,7 +7,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/weights"
 )
 
-// WithWeights reads the weights of an outline, and returns a copy of the job whose plans start from them.
+// WithWeights loads the initial weights for a job that came from [Outline] or [FitOutline]. It returns a copy of the
+// job whose plans start from those weights.
 func (j *Job) WithWeights() (*Job, error) {
 	loaded := *j
 	if err := loaded.loadWeights(); err != nil {
@@ -16,7 +17,7 @@ func (j *Job) WithWeights() (*Job, error) {
 	return &loaded, nil
 }
 
-// loadWeights makes the plans start from the job's weights.
+// loadWeights reads the job's initial weights, and makes both of its plans start from them.
 func (j *Job) loadWeights() error {
 	tensors, report, err := weights.Initial(j.Spec, j.Root, j.Plan, j.Train.Manifest)
 	if j.Start = report; err != nil {
@@ -25,7 +26,8 @@ func (j *Job) loadWeights() error {
 	return j.startWith((*nn.Plan).StartFrom, tensors)
 }
 
-// outlineWeights checks the job's weights, and tells the plans their types.
+// outlineWeights validates the job's initial weights, and records their data types in the plans. It does not keep their
+// values in memory.
 func (j *Job) outlineWeights() error {
 	tensors, report, err := weights.Outline(j.Spec, j.Root, j.Plan, j.Train.Manifest)
 	if j.Start = report; err != nil {
@@ -34,7 +36,7 @@ func (j *Job) outlineWeights() error {
 	return j.startWith((*nn.Plan).Outline, tensors)
 }
 
-// outlineShapes is outlineWeights without verifying checksums, which loadWeights does.
+// outlineShapes is like outlineWeights, but does not verify checksums. loadWeights verifies them later.
 func (j *Job) outlineShapes() error {
 	tensors, report, err := weights.Shapes(j.Spec, j.Root, j.Plan, j.Train.Manifest)
 	if j.Start = report; err != nil {
@@ -53,7 +55,7 @@ func (j *Job) startWith(start func(*nn.Plan, []nn.Tensor) (*nn.Plan, error), ten
 	return err
 }
 
-// withoutOptimizer returns the tensors that belong to the model.
+// withoutOptimizer returns only the tensors that belong to the model, dropping any optimizer state.
 func (j *Job) withoutOptimizer(tensors []nn.Tensor) []nn.Tensor {
 	inModel := map[string]bool{}
 	for _, t := range j.Plan.Tensors() {
