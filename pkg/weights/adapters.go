@@ -11,13 +11,13 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// The names of the tensors of a LoRA adapter, after that of its layer.
+// The two tensors of a LoRA adapter are named by appending these suffixes to the name of the layer.
 const (
 	loraA = ".lora_A.weight"
 	loraB = ".lora_B.weight"
 )
 
-// adapters returns the fields of the layers that have a LoRA adapter, by the layer's name.
+// adapters returns the settings of each layer that has a LoRA adapter, keyed by the layer's name.
 func adapters(plan *nn.Plan) map[string]nn.Args {
 	all := map[string]nn.Args{}
 	if plan == nil {
@@ -38,8 +38,9 @@ func sameAdapter(a, b nn.Args) bool {
 	return a.Int("lora_rank") == b.Int("lora_rank") && alpha(a) == alpha(b)
 }
 
-// mergeAdapters adds each adapter of the file that the network cannot continue to the weight of its
-// layer, so that the layer computes what it did. It returns the tensors without those adapters.
+// mergeAdapters handles LoRA adapters in the file that the new network cannot continue to train, because the layer now
+// has no adapter or one with a different rank or scale. It merges each such adapter into its layer's weight, so that
+// the layer still computes the same function. It returns the file's tensors without the merged adapters.
 func (r *Report) mergeAdapters(spec *job.Spec, file []safetensors.Tensor, metadata map[string]string, plan *nn.Plan) ([]safetensors.Tensor, error) {
 	if !slices.ContainsFunc(file, func(t safetensors.Tensor) bool { return strings.HasSuffix(t.Name, loraA) }) {
 		return file, nil
@@ -62,7 +63,8 @@ func (r *Report) mergeAdapters(spec *job.Spec, file []safetensors.Tensor, metada
 		old, own := then[layer], now[strings.TrimSuffix(name, ".weight")]
 		switch {
 		case !isAdapter || w == nil || a == nil || b == nil || !inNetwork[name]:
-		case own == nil && inNetwork[adapter]: // an ordinary layer has that name
+		// The tensor only looks like an adapter: in the network it belongs to an ordinary layer.
+		case own == nil && inNetwork[adapter]:
 		case own != nil && (old == nil || sameAdapter(old, own)):
 		case old == nil || !fitAdapter(w, a, b, old.Int("lora_rank")):
 			return nil, bad("start.weights", "%s has a LoRA adapter for %s, which cannot be merged because the file does not describe it; "+
@@ -77,13 +79,14 @@ func (r *Report) mergeAdapters(spec *job.Spec, file []safetensors.Tensor, metada
 	return slices.DeleteFunc(file, func(t safetensors.Tensor) bool { return merged[t.Name] }), nil
 }
 
-// merge adds the adapter of a layer with some fields to its weight. A weight in a file stays there.
+// merge adds the LoRA adapter (a, b) to the weight w. fields holds the layer's settings, including the adapter's rank
+// and scale. If w is streamed from a file, it is not loaded here, and the adapter is added when w is read.
 func merge(fields nn.Args, w *safetensors.Tensor, a, b safetensors.Tensor) error {
 	a, errA := a.Load()
 	b, errB := b.Load()
 	widen(&a, &b)
 	*w = w.Map(func(t safetensors.Tensor) []float32 {
-		if widen(&t); len(t.F32) == 0 { // an outline has no elements
+		if widen(&t); len(t.F32) == 0 { // The tensor was read without its values, so there is nothing to merge.
 			return t.F32
 		}
 		return nn.MergeLoRA(fields, t.F32, a.F32, b.F32)
@@ -91,7 +94,8 @@ func merge(fields nn.Args, w *safetensors.Tensor, a, b safetensors.Tensor) error
 	return cmp.Or(errA, errB)
 }
 
-// fitAdapter reports whether the tensors are W (Out, In), A (Rank, In) and B (Out, Rank).
+// fitAdapter reports whether w, a and b are floating-point tensors with the shapes of a weight and its LoRA adapter: W
+// (Out, In), A (Rank, In) and B (Out, Rank).
 func fitAdapter(w, a, b *safetensors.Tensor, rank int) bool {
 	return isFloat(w) && isFloat(a) && isFloat(b) && len(w.Shape) == 2 &&
 		slices.Equal(a.Shape, []int{rank, w.Shape[1]}) && slices.Equal(b.Shape, []int{w.Shape[0], rank})

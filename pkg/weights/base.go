@@ -13,11 +13,14 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
-// Sources returns the safetensors files that the weights of a pinned job come from, as far as they can be found.
+// Sources returns the safetensors files from which a job's initial weights come. The job's pretrained models must have
+// been pinned by package prepare. Files that cannot be found are omitted.
 func Sources(spec *job.Spec, root string) delta.Sources {
 	s := delta.Sources{Scope: spec.Start.Scope}
 	for _, p := range spec.Pretrained {
-		if model := cmp.Or(p.Base, p.Model); p.Tie == "" && (!spec.Start.Standalone || hub.IsRef(model)) { // a result does not record folders
+		// A standalone model file does not record where local model folders were, so only Hub models can be located for
+		// it.
+		if model := cmp.Or(p.Base, p.Model); p.Tie == "" && (!spec.Start.Standalone || hub.IsRef(model)) {
 			s.Files = append(s.Files, pretrainedFiles(s.Scope, root, model)...)
 		}
 	}
@@ -39,10 +42,11 @@ func pretrainedFiles(scope *pathscope.Scope, root, model string) (files []delta.
 	if err != nil {
 		return nil
 	}
-	if !hub.IsRef(model) { // others may get the model, who should not learn the user's paths
+	// Keep only the folder's name, so that a model that is shared with others does not reveal the user's paths.
+	if !hub.IsRef(model) {
 		model = filepath.Base(folder.Dir)
 	}
-	names, _ := opened.WeightFiles() // none after an error
+	names, _ := opened.WeightFiles() // Ignore the error: names is then empty, and missing files are simply omitted.
 	for _, name := range names {
 		if fs.ValidPath(name) && path.Ext(name) == ".safetensors" {
 			files = append(files, delta.Base{Name: model + "/" + name, Path: filepath.Join(folder.Dir, name)})

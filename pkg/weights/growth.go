@@ -14,15 +14,16 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Origin describes the training data of the file that a job starts from.
+// Origin describes the data on which the model in a job's start.weights file was trained.
 type Origin struct {
-	// Data has Input and Fit alone.
+	// Data describes how that data was encoded. Only its fields Input and Fit are set.
 	Data  *shard.Manifest
-	names []string // of the tensors, in the network of the job
+	names []string // the file's tensor names, after the job's rename rules
 }
 
-// OriginOf reads the beginning of the file. It returns nil if the job names none, or if the
-// file does not say how its training data were encoded. With a vocabulary file, Data has only that.
+// OriginOf reads the header of the start.weights file to learn how its training data was encoded. It returns nil if the
+// job has no such file, or if the file does not record the encoding. If the job has a vocabulary file, the result
+// contains only that vocabulary.
 func OriginOf(s *job.Start, root string) (*Origin, error) {
 	if s.Vocabulary != "" {
 		tokens, err := readVocabulary(s, root, io.Discard)
@@ -32,15 +33,17 @@ func OriginOf(s *job.Start, root string) (*Origin, error) {
 		return &Origin{Data: &shard.Manifest{Fit: shard.Fit{Vocabulary: specialFirst(tokens)}}}, nil
 	}
 	if filepath.Ext(s.Weights) != ".safetensors" {
-		return nil, nil // Load reports others that cannot be read
+		return nil, nil // Only safetensors files record their data. Load reports an unsupported file type.
 	}
 	f, err := open(s, root)
 	if err != nil {
 		return nil, err
 	}
-	defer f.Close() // read only: nothing can be lost
+	defer f.Close() // The file is only read, so an error from Close does not matter.
 	names, metadata, err := safetensors.ReadHead(f)
-	if d, _ := delta.Peek(s.Scope, s.Scope.Path(root, s.Weights)); d != nil { // Load reports a damaged one
+	// A delta file stores only the differences from a base model, so take the tensor names from its own list. Ignore
+	// the error: Load reports a damaged file.
+	if d, _ := delta.Peek(s.Scope, s.Scope.Path(root, s.Weights)); d != nil {
 		names = d.Names()
 	}
 	var o Origin
@@ -61,39 +64,45 @@ func OriginOf(s *job.Start, root string) (*Origin, error) {
 	return &o, nil
 }
 
-// Ends reports whether layers that read the input of the network start from the file, and
-// whether layers that make its output do. What they read or make must keep its meaning.
+// Ends reports whether the file provides weights for the network's input layers, and whether it does for the output
+// layers. If it does, the new data's inputs or targets must be encoded as they were for the old model.
 func (o *Origin) Ends(plan *nn.Plan) (input, output bool) {
 	in, out := plan.Ends()
 	has := func(name string) bool { return slices.Contains(o.names, name) }
 	return slices.ContainsFunc(in, has), slices.ContainsFunc(out, has)
 }
 
-// growth extends tensors of the file by the words, columns and classes that its training
-// data did not have. A new word starts as the unknown one, so that the network first treats
-// it as it did before. A new input of numbers has no effect at first, and a new class starts
-// as the mean of the others.
+// growth extends the tensors of a start.weights file to cover words, columns and classes that are in the new data but
+// were not in the file's training data.
+//
+// A new word is initialized as a copy of the unknown token, so the network treats it as before at first. A new numeric
+// input gets zero weights, so it has no effect at first. A new class is initialized as the mean of the existing
+// classes.
 type growth struct {
-	input, output     []string // tensors at the ends of the network
-	inputs, oldInputs []string // names of the inputs in the data, and in those of the file
+	input, output     []string // names of the tensors of the input layers and of the output layers
+	inputs, oldInputs []string // names of the words or columns in the new data and in the old data
 	targets           []labels
-	ensembles         []string // output tensors whose first axis is the members of an ensemble
-	unknown           int      // the token of unknown words, -1 if the input is numbers
-	foreign           bool     // oldInputs is from a vocabulary file, whose order may differ from the data's
-	wider             bool     // a tensor was extended by inputs
+	ensembles         []string // ensembles lists the output tensors whose first axis indexes the members of an ensemble.
+	unknown           int      // index of the unknown token, or -1 if the input is numeric
+	// foreign is true if oldInputs comes from a vocabulary file. Its tokens may then be in a different order than in
+	// the new data.
+	foreign bool
+	wider   bool // true once a tensor has been extended for new words or columns
 
-	resizes  map[string]resize // by start.grow
-	features int               // that they add
-	resized  bool              // one of them was applied
+	resizes  map[string]resize // the resizes that start.grow needs, keyed by tensor name
+	features int               // the number of features that the resizes add
+	resized  bool              // true once one of the resizes has been applied
 }
 
-// labels holds the names of the classes, labels or tags of a target, in the data and in those of the file.
+// labels holds the names of one target's classes, labels or tags, both in the new data (now) and in the data that the
+// loaded weights were trained on (then).
 type labels struct {
 	now, then []string
-	more      bool // a tensor was extended by them
+	more      bool // true once a tensor has been extended for new classes of this target
 }
 
-// labelsOf pairs the targets of two datasets.
+// labelsOf matches each target of the new dataset with the same target of the old dataset, and returns the class names
+// of both.
 func labelsOf(now, then *shard.Manifest) []labels {
 	all := []labels{{now: now.ClassNames(), then: then.ClassNames()}}
 	for _, c := range now.Fit.Target {
@@ -106,7 +115,8 @@ func labelsOf(now, then *shard.Manifest) []labels {
 	return all
 }
 
-// newGrowth returns nil if the data or the file do not say enough.
+// newGrowth compares the new data with the data that the start.weights file was trained on, to find out how the file's
+// tensors must be extended. It returns nil if either of the two is unknown.
 func newGrowth(s *job.Start, plan *nn.Plan, metadata map[string]string, vocabulary []string, data *shard.Manifest) (*growth, error) {
 	then, err := shard.CodingOf(metadata)
 	if vocabulary != nil && data != nil {
@@ -120,7 +130,8 @@ func newGrowth(s *job.Start, plan *nn.Plan, metadata map[string]string, vocabula
 	}
 	g := &growth{inputs: data.InputNames(), oldInputs: then.InputNames(), targets: labelsOf(data, then), unknown: -1}
 	g.foreign = vocabulary != nil
-	if g.input, g.output = plan.Ends(); len(data.Input.Features) > 0 { // named inputs grow only with start.grow
+	// Named inputs are only extended if the job sets start.grow, which is handled below.
+	if g.input, g.output = plan.Ends(); len(data.Input.Features) > 0 {
 		g.input = nil
 	}
 	if s.Grow && data.Input.Tokens == 0 {
@@ -136,17 +147,20 @@ func newGrowth(s *job.Start, plan *nn.Plan, metadata map[string]string, vocabula
 		}
 	}
 	if data.Input.Tokens > 0 {
-		g.unknown = max(slices.Index(g.oldInputs, unknownToken), 0) // 0 is that of ids
+		// Inputs of IDs have no token of that name, and use index 0 for unknown IDs.
+		g.unknown = max(slices.Index(g.oldInputs, unknownToken), 0)
 	}
 	return g, nil
 }
 
-// miscounts reports whether t is an embedding whose rows the vocabulary file does not cover.
+// miscounts reports whether t is an embedding whose number of rows differs from the number of tokens in the job's
+// vocabulary file.
 func (g *growth) miscounts(t *safetensors.Tensor, name string) bool {
 	return g != nil && g.foreign && slices.Contains(g.input, name) && len(t.Shape) > 0 && t.Shape[0] != len(g.oldInputs)
 }
 
-// unknownRow returns the row that a new token starts from.
+// unknownRow returns the index of the embedding row that is copied to initialize new tokens. It returns zeroRow if the
+// vocabulary file has no unknown token.
 func (g *growth) unknownRow() int {
 	if g.foreign && !slices.Contains(g.oldInputs, unknownToken) {
 		return zeroRow
@@ -154,7 +168,8 @@ func (g *growth) unknownRow() int {
 	return g.unknown
 }
 
-// extend gives a tensor the shape that the network wants, and reports whether it could.
+// extend tries to give t the shape that the network needs, by adding or reordering entries for inputs or classes. It
+// reports whether it succeeded.
 func (g *growth) extend(t *safetensors.Tensor, name string, want []int) bool {
 	if !g.mayExtend(t.Shape, want) {
 		return false
@@ -187,13 +202,15 @@ func (g *growth) classAxis(name string) int {
 	return 0
 }
 
-// extendOutput extends a tensor by the classes of the target that it has the size of. New classes follow
-// the old ones, so targets of equal sizes give the same result.
+// extendOutput adds entries for new classes to a tensor of an output layer. It finds the tensor's target by comparing
+// the numbers of classes. If several targets have the same sizes, the choice does not matter, because new classes
+// always come after the old ones.
 func (g *growth) extendOutput(t *safetensors.Tensor, want []int, axis int) bool {
 	old := t.Shape[axis]
 	for i, l := range g.targets {
 		fill := meanRow
-		if g.unknown >= 0 && slices.Equal(l.now, g.inputs) { // of a language model
+		// In a language model the classes are the input tokens, so a new class starts as the unknown token.
+		if g.unknown >= 0 && slices.Equal(l.now, g.inputs) {
 			fill = g.unknownRow()
 		}
 		if !grow(t, want, axis, l.then, l.now, fill) {
@@ -209,7 +226,9 @@ func (g *growth) extendOutput(t *safetensors.Tensor, want []int, axis int) bool 
 	return false
 }
 
-// grow gives a tensor with an entry for each name of from one for each name of to, if it then has the wanted shape.
+// grow rearranges an axis of t that has one entry per name in from, so that it has one entry per name in to. New
+// entries are initialized according to fill (see gather). If the result would not have the shape want, grow leaves t
+// unchanged and returns false.
 func grow(t *safetensors.Tensor, want []int, axis int, from, to []string, fill int) bool {
 	rest := slices.Clone(t.Shape)
 	rest[axis] = want[axis]
@@ -217,19 +236,20 @@ func grow(t *safetensors.Tensor, want []int, axis int, from, to []string, fill i
 		return false
 	}
 	widen(t)
-	if len(t.F32) > 0 { // an outline has no elements
+	if len(t.F32) > 0 { // A tensor that was read without its values only needs the new shape.
 		t.F32 = gather(t.F32, t.Shape, axis, places(from, to), fill)
 	}
 	t.Shape = want
 	return true
 }
 
-// mayExtend reports whether extend may change a tensor of a shape.
+// mayExtend reports whether extend might change a tensor of the given shape when the network needs the shape want. It
+// is false if g is nil.
 func (g *growth) mayExtend(shape, want []int) bool {
 	return g != nil && len(shape) == len(want) && (g.foreign || !slices.Equal(shape, want)) && len(want) > 0 && !slices.Contains(shape, 0)
 }
 
-// places returns where each name of to is in from, or -1.
+// places returns, for each name in to, the index of that name in from, or -1 if from does not contain it.
 func places(from, to []string) []int {
 	at := make(map[string]int, len(from))
 	for i, name := range from {
@@ -245,13 +265,16 @@ func places(from, to []string) []int {
 	return out
 }
 
-// What a row without a place becomes, if not the copy of another.
+// These special values of gather's fill argument initialize a new row with zeros, or with the mean of the existing
+// rows. A non-negative fill is the index of a row to copy instead.
 const (
 	zeroRow = -1
 	meanRow = -2
 )
 
-// gather returns a tensor whose rows along an axis are those at the given places.
+// gather returns a tensor whose i-th row along axis is row places[i] of x, where x has the shape dims. A negative index
+// marks a new row. New rows are initialized according to fill, which is zeroRow, meanRow, or the index of a row to
+// copy.
 func gather(x []float32, dims []int, axis int, places []int, fill int) []float32 {
 	outer, inner := 1, 1
 	for i, d := range dims {
@@ -287,7 +310,7 @@ func gather(x []float32, dims []int, axis int, places []int, fill int) []float32
 	return out
 }
 
-// added returns how many inputs and which classes tensors were extended by.
+// added returns the number of new inputs, and the names of the new classes, for which tensors have been extended.
 func (g *growth) added() (inputs int, classes []string) {
 	if g == nil {
 		return 0, nil

@@ -10,29 +10,35 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// This file follows the new features of a table through a network, for start.grow. They end at an embedding, where
-// they start as the unknown token, or at a dense layer, where they get zero weights. So the network predicts as
-// before. Layers in between copy the parameters of other features, because zeros there too would get no gradient.
+// This file implements start.grow, which adds new input features to a model that was trained on a table.
+//
+// It traces the new features through the network until they reach an embedding or a dense layer. In an embedding they
+// start as the unknown token, and in a dense layer they get zero weights, so the network's predictions do not change at
+// first. Layers on the way copy the parameters of existing features. If those parameters were zero too, the new
+// features would never receive a gradient.
 
-// layout relates the last axis of a value, or its tokens, to that in the start model.
+// layout maps the features (the last axis) or the tokens of a value in the new network to the same value in the model
+// that the job starts from.
 type layout struct {
-	places []int // of each entry in the old axis, or -1
-	old    int   // the length of that axis
+	places []int // the old index of each entry, or -1 for a new entry
+	old    int   // the number of entries in the old model
 }
 
-// resize says how one axis of a tensor grows. fill is as for gather.
+// resize describes how one axis of a tensor is extended. fill selects how the new entries are initialized: it is
+// zeroRow, meanRow, or the index of an entry to copy.
 type resize struct {
 	layout
 	axis, fill int
 }
 
-// apply resizes a tensor, if it has the old length.
+// apply extends the axis of t, and reports whether it did. It does nothing unless that axis has the expected old
+// length.
 func (r resize) apply(t *safetensors.Tensor) bool {
 	if r.axis >= len(t.Shape) || t.Shape[r.axis] != r.old {
 		return false
 	}
 	widen(t)
-	if len(t.F32) > 0 { // an outline has no elements
+	if len(t.F32) > 0 { // A tensor that was read without its values only needs the new shape.
 		t.F32 = gather(t.F32, t.Shape, r.axis, r.places, r.fill)
 	}
 	t.Shape = slices.Clone(t.Shape)
@@ -40,7 +46,8 @@ func (r resize) apply(t *safetensors.Tensor) bool {
 	return true
 }
 
-// copied returns a layout in which each new entry has the place of some old one.
+// copied returns a layout in which each new entry maps to one of the old entries, so that it starts with a copy of that
+// entry's parameters.
 func (l layout) copied() layout {
 	l.places = slices.Clone(l.places)
 	for i, at := range l.places {
@@ -51,7 +58,7 @@ func (l layout) copied() layout {
 	return l
 }
 
-// repeated returns the layout of a value that has n entries for each one of l.
+// repeated returns the layout of a value in which each entry of l is expanded to n consecutive entries.
 func (l layout) repeated(n int) *layout {
 	out := &layout{old: n * l.old}
 	for _, at := range l.places {
@@ -62,13 +69,15 @@ func (l layout) repeated(n int) *layout {
 	return out
 }
 
-// CanGrow reports whether the file's weights can be extended to a network for data that dataset.Spec.Grow has fitted.
+// CanGrow reports whether the weights in the start.weights file can be extended to the network plan, after
+// dataset.Spec.Grow has added new features to the data.
 func (o *Origin) CanGrow(plan *nn.Plan, data *shard.Manifest) bool {
 	_, _, err := resizesOf(plan, data, o.Data)
 	return err == nil && data.Input.Tokens == 0
 }
 
-// featureNames is [shard.Manifest.InputNames] for one input of a table. It returns nil for a pretrained tokenizer, and for tokens without a name.
+// featureNames returns the names of the features or tokens of one input of a table, as [shard.Manifest.InputNames] does
+// for the whole data. It returns nil if the input uses a pretrained tokenizer, or if its tokens have no names.
 func featureNames(m *shard.Manifest, input string) (names []string) {
 	columns := m.ColumnsOf(input)
 	switch {
@@ -77,17 +86,18 @@ func featureNames(m *shard.Manifest, input string) (names []string) {
 	case columns[0].Type == "text":
 		return m.Fit.Vocabulary
 	case columns[0].Type == "id":
-		names = append(names, "") // unknown ids
+		names = append(names, "") // Index 0 is reserved for unknown IDs.
 	}
 
 	alone := shard.Manifest{Fit: shard.Fit{Columns: columns}}
 	return append(names, alone.InputNames()...)
 }
 
-// resizesOf returns the resizes of a network's tensors by their names, and the number of new features and tokens.
+// resizesOf traces the features that are in the new data (now) but not in the old data (then) through the network. It
+// returns how each affected tensor must be resized, keyed by tensor name, and the number of new features and tokens.
 func resizesOf(plan *nn.Plan, now, then *shard.Manifest) (resizes map[string]resize, added int, err error) {
 	values, nodes := plan.Graph()
-	layouts := make([]*layout, len(values)) // nil for a value that stays
+	layouts := make([]*layout, len(values)) // nil for a value that gets no new features
 	for i, f := range plan.Input().AllFeatures() {
 		if names, old := featureNames(now, f.Name), featureNames(then, f.Name); len(old) > 0 && len(names) > len(old) {
 			layouts[i] = &layout{places(old, names), len(old)}
@@ -135,7 +145,7 @@ func cannotGrow(n nn.GraphNode) error {
 	return fmt.Errorf("layer %s, a %s, cannot take new features; remove grow, or train a new model", n.Name, n.Kind)
 }
 
-// joined returns the layout of vectors side by side.
+// joined returns the layout of the concatenation of several vectors. parts holds their indexes in layouts and values.
 func joined(parts []int, layouts []*layout, values []nn.Value) *layout {
 	out := &layout{}
 	for _, v := range parts {

@@ -8,7 +8,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// wantedTensors lists the tensors of the network, and with start.optimizer those of the optimizer that the file has.
+// wantedTensors lists the tensors to load from the file. These are the network's tensors and, if the job sets
+// start.optimizer, the tensors of the optimizer's state that the file contains.
 func wantedTensors(s *job.Start, file []safetensors.Tensor, plan *nn.Plan) ([]nn.Tensor, error) {
 	if !s.Optimizer {
 		return plan.Tensors(), nil

@@ -15,9 +15,12 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Initial returns the tensors that a job's network starts from, for Plan.StartFrom: those of its
-// pinned pretrained models and those of its start section, which take precedence. The report is that of Load.
-// Those of Plan.Int8Tensors stay in their files, and have a Stream.
+// Initial loads the initial tensors of a job's network, to be passed to Plan.StartFrom. They come from the job's
+// pretrained models and from the file in start.weights, which takes precedence. The report describes that file, as it
+// does for [Load].
+//
+// The tensors listed in Plan.Int8Tensors are not loaded into memory. They have a Stream that reads them from their file
+// on demand.
 func Initial(spec *job.Spec, root string, plan *nn.Plan, data *shard.Manifest) ([]nn.Tensor, *Report, error) {
 	tensors, r, err := initial(spec, root, plan, data, depthFor(plan))
 	streamed := plan.Int8Tensors()
@@ -29,29 +32,31 @@ func Initial(spec *job.Spec, root string, plan *nn.Plan, data *shard.Manifest) (
 	return tensors, r, err
 }
 
-// Outline is Initial without the elements of the tensors, for Plan.Outline. It makes the same checks
-// and the same report, but holds no weights in memory, except those of an ONNX file while it reads them.
+// Outline is like [Initial], but returns the tensors without their values, to be passed to Plan.Outline. It performs
+// the same checks and returns the same report. It holds no weights in memory, except temporarily while it reads an ONNX
+// file.
 func Outline(spec *job.Spec, root string, plan *nn.Plan, data *shard.Manifest) ([]nn.Tensor, *Report, error) {
 	return initial(spec, root, plan, data, withChecksums)
 }
 
-// Shapes is Outline for callers that call Initial later. It leaves the checksums that the job states to
-// Initial, and so reads only the headers of those files.
+// Shapes is a faster [Outline] for callers that will call [Initial] later. If the job states the checksum of a file,
+// Shapes reads only the file's header and leaves the verification to Initial.
 func Shapes(spec *job.Spec, root string, plan *nn.Plan, data *shard.Manifest) ([]nn.Tensor, *Report, error) {
 	return initial(spec, root, plan, data, headersOnly)
 }
 
-// depth says how much of the files of weights is read.
+// depth selects how much of a weight file is read and kept in memory.
 type depth int
 
 const (
 	headersOnly depth = iota
 	withChecksums
 	withElements
-	withStreams // matrices stay in their files
+	withStreams // like withElements, but matrices are read from their files on demand
 )
 
-// depthFor returns how the weights of a plan are read for training.
+// depthFor returns the depth at which weight files must be read to train the plan. A plan with int8 weights streams
+// them from their files.
 func depthFor(plan *nn.Plan) depth {
 	if plan.Int8Weights() > 0 {
 		return withStreams

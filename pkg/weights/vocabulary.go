@@ -12,26 +12,28 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
-// The names of tokens 0 and 1 in the vocabulary of a manifest.
+// These are lockstep's names for tokens 0 and 1 in the vocabulary of a dataset's manifest.
 const (
 	padToken     = "<pad>"
 	unknownToken = "<unknown>"
 )
 
-// Bounds of a vocabulary file. Its tokens travel with the job, in the manifest.
+// A vocabulary file is limited in size because its tokens become part of the dataset's manifest, which is sent along
+// with the job.
 const (
 	maxTokens          = 100_000
 	maxVocabularyBytes = 16 << 20
 )
 
-// readVocabulary returns the token of each row of the start weights' embedding, with padding
-// and the unknown token under lockstep's names. It copies the file to digest.
+// readVocabulary reads the file in start.vocabulary, and returns the token for each row of the embedding in
+// start.weights. The padding token and the unknown token are renamed to lockstep's names for them. The file's content
+// is also written to digest.
 func readVocabulary(s *job.Start, root string, digest io.Writer) ([]string, error) {
 	f, err := s.Scope.Open(s.Scope.Path(root, s.Vocabulary))
 	if err != nil {
 		return nil, bad("start.vocabulary", "%v", err)
 	}
-	defer f.Close() // read only: nothing can be lost
+	defer f.Close() // The file is only read, so an error from Close does not matter.
 	text, err := io.ReadAll(io.TeeReader(io.LimitReader(f, maxVocabularyBytes+1), digest))
 	if err != nil {
 		return nil, bad("start.vocabulary", "%v", err)
@@ -79,7 +81,8 @@ func parseVocabulary(text string, isJSON bool) ([]string, error) {
 	return tokens, nil
 }
 
-// specialFirst returns tokens in the order of a manifest: padding, unknown, then the others.
+// specialFirst reorders tokens as a dataset's manifest requires: first the padding token, then the unknown token, then
+// all others.
 func specialFirst(tokens []string) []string {
 	special := []string{padToken, unknownToken}
 	return append(special, slices.DeleteFunc(slices.Clone(tokens), func(t string) bool { return slices.Contains(special, t) })...)

@@ -21,47 +21,49 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Report lists, by name, the tensors that start from the file and those that do not.
+// Report describes which tensors were loaded from a job's start.weights file and which were not.
 type Report struct {
-	// File is the path of the file as the job gives it, SHA256 its checksum in hex.
+	// File is the path of the file as written in the job, and SHA256 is the file's hex checksum.
 	File   string `json:"file"`
 	SHA256 string `json:"sha256"`
-	// Started lists the tensors of the network that start from the file, Drawn those that
-	// start from random values; both in the order of the model.
+	// Started lists the network's tensors that are loaded from the file. Drawn lists those that are initialized
+	// randomly. Both lists are in the model's order.
 	Started []string `json:"started"`
 	Drawn   []string `json:"drawn"`
-	// Unused lists the tensors of the file, by their names there, that the network does not
-	// have or that the job skips.
+	// Unused lists the file's tensors that the network does not have or that the job skips. It uses their names in the
+	// file, before renaming.
 	Unused []string `json:"unused"`
-	// Merged lists the layers whose LoRA adapters in the file were added to their weights, because the
-	// network has none there, or others.
+	// Merged lists the layers whose LoRA adapters from the file were merged into their weights. That happens if the
+	// network's layer has no adapter, or has one with a different rank or scale.
 	Merged []string `json:"merged,omitempty"`
-	// NewInputs is the number of words or columns of the data that the file does not know,
-	// NewClasses lists such classes. Their parameters start as growth says.
+	// NewInputs is the number of words or columns in the data that the file was not trained on, and NewClasses lists
+	// the new classes. A new word starts as the unknown token, a new column with zero weights, and a new class as the
+	// mean of the other classes.
 	NewInputs  int      `json:"new_inputs,omitempty"`
 	NewClasses []string `json:"new_classes,omitempty"`
 	// NewFeatures is the number of features and tokens that start.grow adds to the inputs.
 	NewFeatures int `json:"new_features,omitempty"`
-	// Unmapped lists the embeddings that start from the file although nothing says which token
-	// each of their rows is for.
+	// Unmapped lists the embeddings that were loaded from the file without a vocabulary, so that it is unknown which
+	// token each row belongs to.
 	Unmapped []string `json:"unmapped,omitempty"`
 }
 
-// Error is an error in the start section of a job, or in the file that it names.
+// Error describes a problem with the start section of a job, or with a file that the section refers to.
 type Error struct {
-	Path string // the field of the job
+	Path string // the job field at fault, such as "start.weights"
 	Msg  string
 
-	cause error // may be nil; Msg says it already
+	cause error // may be nil; its text is already part of Msg
 }
 
 // Unwrap returns the cause, or nil.
 func (e *Error) Unwrap() error { return e.cause }
 
-// Error joins path and message.
+// Error returns the field's path followed by the message.
 func (e *Error) Error() string { return e.Path + ": " + e.Msg }
 
-// FieldPath returns the field of the job and the message without it.
+// FieldPath returns the path of the job field at fault, and the message without that path. It implements
+// job.FieldError.
 func (e *Error) FieldPath() (path, message string) { return e.Path, e.Msg }
 
 func bad(path, format string, args ...any) error {
@@ -70,17 +72,20 @@ func bad(path, format string, args ...any) error {
 
 func caused(path string, err error) error { return &Error{Path: path, Msg: err.Error(), cause: err} }
 
-// Start is Load for data of which nothing is known.
+// Start is like [Load] with a nil manifest, so it cannot extend tensors for new words or classes.
 //
 // Deprecated: use Load.
 func Start(s *job.Start, root string, plan *nn.Plan) (*nn.Plan, *Report, error) {
 	return Load(s, root, plan, nil)
 }
 
-// Load reads the file that the start section of a job names, and returns a plan that
-// starts from it. Without such a section it returns plan itself, and no report. The manifest
-// of the training data, or nil, says which of their words and classes the file does not
-// know. Errors are of type *Error, to which job.Spec.Explain adds line and column.
+// Load reads the weight file in a job's start section, and returns a plan that starts from those weights. If the job
+// has no start section, Load returns plan itself and a nil report.
+//
+// data is the manifest of the training data, and may be nil. Load uses it to extend tensors for words and classes that
+// the file was not trained on.
+//
+// Errors have the type *Error, to which job.Spec.Explain can add line and column numbers.
 func Load(s *job.Start, root string, plan *nn.Plan, data *shard.Manifest) (*nn.Plan, *Report, error) {
 	used, r, err := fromStart(&job.Spec{Start: *s}, root, plan, data, depthFor(plan))
 	if err != nil {
@@ -96,13 +101,14 @@ func Load(s *job.Start, root string, plan *nn.Plan, data *shard.Manifest) (*nn.P
 	return out, r, nil
 }
 
-// fromStart returns the tensors of the start section's file that the network has, with or without their elements.
+// fromStart reads the file in start.weights, and returns its tensors that match tensors of the network. The depth d
+// determines whether they include their values.
 func fromStart(spec *job.Spec, root string, plan *nn.Plan, data *shard.Manifest, d depth) ([]nn.Tensor, *Report, error) {
 	s := &spec.Start
 	if s.Weights == "" {
 		return nil, nil, nil
 	}
-	if s.SHA256 == "" { // the report needs one
+	if s.SHA256 == "" { // The report needs a checksum, so compute one if the job does not state it.
 		d = max(d, withChecksums)
 	}
 	digest, finish, known := hasherOf(s, root)
@@ -144,6 +150,8 @@ func fromStart(spec *job.Spec, root string, plan *nn.Plan, data *shard.Manifest,
 	if err != nil {
 		return nil, nil, err
 	}
+	// Without a vocabulary, the rows of a loaded embedding may belong to other tokens than in the new data. Record such
+	// embeddings so that the user gets a warning.
 	if in := plan.Input().AllFeatures()[0]; g == nil && in.Tokens > 0 && in.Name == nn.InputName {
 		input, _ := plan.Ends()
 		r.Unmapped = slices.DeleteFunc(input, func(name string) bool { return !slices.Contains(r.Started, name) })
@@ -151,19 +159,21 @@ func fromStart(spec *job.Spec, root string, plan *nn.Plan, data *shard.Manifest,
 	return used, r, nil
 }
 
-// hasherOf returns the result of Scope.Hasher for all that a start section reads, and its hex SHA-256 if that is known.
+// hasherOf returns a hasher for all files that a start section reads. The caller writes their content to content, and
+// then calls sum for the hex SHA-256. known is that checksum if it is available without reading the files, and ""
+// otherwise.
 func hasherOf(s *job.Start, root string) (content io.Writer, sum func() (string, error), known string) {
 	scope, path := s.Scope, s.Scope.Path(root, s.Weights)
 	if d, _ := delta.Peek(scope, path); d != nil || s.Vocabulary != "" || filepath.Ext(path) != ".safetensors" {
-		scope = nil // the digest covers other files too
+		scope = nil // The checksum may cover other files too, so a cached checksum of this one file cannot be used.
 	}
 
 	content, sum = scope.Hasher(path)
 	return content, sum, scope.KnownHash(path)
 }
 
-// Files returns the paths of the files that the start section names: an ONNX file may keep its
-// tensors in others beside it.
+// Files returns the paths of all files that the start section reads. For an ONNX model, this includes any external
+// files that hold its tensors.
 func Files(s *job.Start, root string) ([]string, error) {
 	if s.Weights == "" {
 		return nil, nil
@@ -172,7 +182,7 @@ func Files(s *job.Start, root string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer f.Close() // read only: nothing can be lost
+	defer f.Close() // The file is only read, so an error from Close does not matter.
 	all := []string{s.Scope.Path(root, s.Weights)}
 	if s.Vocabulary != "" {
 		all = append(all, s.Scope.Path(root, s.Vocabulary))
@@ -190,7 +200,7 @@ func Files(s *job.Start, root string) ([]string, error) {
 	return all, nil
 }
 
-// open opens the file of weights. Its name is relative to root.
+// open opens the file in start.weights, whose path is relative to root.
 func open(s *job.Start, root string) (*os.File, error) {
 	if ext := filepath.Ext(s.Weights); ext != ".safetensors" && ext != ".onnx" {
 		return nil, bad("start.weights", "%s is neither a .safetensors nor an .onnx file", s.Weights)
@@ -202,7 +212,8 @@ func open(s *job.Start, root string) (*os.File, error) {
 	return f, nil
 }
 
-// read returns the tensors of a file and its metadata. It copies the file to digest, whose result sum returns.
+// read returns the tensors and the metadata of the file in start.weights. Unless d is headersOnly, it also writes the
+// file's content to digest, and calls sum to get the resulting checksum.
 func read(s *job.Start, root string, digest io.Writer, sum func() (string, error), d depth) (tensors []safetensors.Tensor, metadata map[string]string, err error) {
 	file, err := open(s, root)
 	if err != nil {
@@ -212,8 +223,8 @@ func read(s *job.Start, root string, digest io.Writer, sum func() (string, error
 	if err != nil {
 		return nil, nil, bad("start.weights", "%v", err)
 	}
-	if d != withStreams { // streams keep the file open
-		defer f.Close() // read only: nothing can be lost
+	if d != withStreams { // Streamed tensors are read later, so their file must stay open.
+		defer f.Close() // The file is only read, so an error from Close does not matter.
 	}
 	hashed := func(r io.Reader) io.Reader { return io.TeeReader(bufio.NewReaderSize(r, 64<<10), digest) }
 	switch {
@@ -236,7 +247,7 @@ func read(s *job.Start, root string, digest io.Writer, sum func() (string, error
 		return nil, nil, bad("start.weights", "%s: %v", f.Name(), err)
 	}
 
-	// A job chooses the outlier channels of its start weights anew.
+	// Drop the outlier channels that were stored for int8 quantization, because each job selects its own.
 	tensors = slices.DeleteFunc(tensors, func(t safetensors.Tensor) bool { return t.Name == nn.OutlierTensor })
 	for i, t := range tensors {
 		if d < withElements && t.F32 != nil {
@@ -246,7 +257,8 @@ func read(s *job.Start, root string, digest io.Writer, sum func() (string, error
 	return tensors, metadata, nil
 }
 
-// ofONNX also hashes what it reads of files beside the one at path.
+// ofONNX reads the tensors of the ONNX model at path from r. Any external data files are read through hashed, so that
+// the checksum covers them too.
 func ofONNX(scope *pathscope.Scope, path string, r io.Reader, hashed func(io.Reader) io.Reader) ([]safetensors.Tensor, error) {
 	m, err := onnx.Read(r, func(name string) (io.ReadCloser, error) {
 		f, err := scope.Open(filepath.Join(filepath.Dir(path), name))
@@ -264,8 +276,8 @@ func ofONNX(scope *pathscope.Scope, path string, r io.Reader, hashed func(io.Rea
 	return m.Tensors(), nil
 }
 
-// match pairs the tensors of the file with those of the network. It returns those of the
-// file that have a partner, with the partner's name.
+// match pairs the file's tensors with the network's tensors by name, and records the outcome in the report. It returns
+// the matched tensors of the file under their names in the network.
 func (r *Report) match(s *job.Start, file []safetensors.Tensor, network []nn.Tensor, g *growth) ([]nn.Tensor, error) {
 	shapes := map[string][]int{}
 	for _, t := range network {
@@ -284,7 +296,8 @@ func (r *Report) match(s *job.Start, file []safetensors.Tensor, network []nn.Ten
 			}
 		}
 		switch {
-		case ok && strings.HasSuffix(t.Name, "num_batches_tracked"): // a counter of PyTorch's batch norm that lockstep does not need
+		// PyTorch's batch norm stores this counter, which lockstep does not need.
+		case ok && strings.HasSuffix(t.Name, "num_batches_tracked"):
 			continue
 		case !ok || !has:
 			r.Unused = append(r.Unused, t.Name)
@@ -327,7 +340,8 @@ func (r *Report) match(s *job.Start, file []safetensors.Tensor, network []nn.Ten
 	return used, nil
 }
 
-// Warning describes the risk of Unmapped embeddings, or returns "" if there are none.
+// Warning returns a warning for the user if embeddings were loaded without a vocabulary (see Report.Unmapped).
+// Otherwise it returns "".
 func (r *Report) Warning() string {
 	if r == nil || len(r.Unmapped) == 0 {
 		return ""
@@ -364,7 +378,7 @@ func (r *Report) Lines() []string {
 	return lines
 }
 
-// most is the largest number of names that a message lists.
+// most is the maximum number of names that a message lists.
 const most = 12
 
 func abbreviate(names []string) string {
