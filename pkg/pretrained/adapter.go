@@ -17,19 +17,21 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 )
 
-// The files of a PEFT adapter besides AdapterConfig.
+// These files belong to a PEFT adapter, in addition to AdapterConfig.
 const (
 	adapterWeights = "adapter_model.safetensors"
-	adapterLabels  = "model_config.json" // lockstep's export writes the config.json of the adapted model here
+	// adapterLabels is where lockstep's export saves the adapted model's config.json, which has the label names.
+	adapterLabels = "model_config.json"
 )
 
-// adapter describes a LoRA adapter of PEFT. Its tensors say which layers it changes, and give their ranks.
+// adapter describes a LoRA adapter that PEFT has saved. The names and shapes of its tensors show which layers it
+// changes, and with which rank.
 type adapter struct {
 	rank           int
 	alpha, dropout float64
 	stabilized     bool // rsLoRA: the scale is alpha/√rank instead of alpha/rank
 	alphas         []alphaPattern
-	shapes         map[string][]int // of the tensors, by adapterKey
+	shapes         map[string][]int // the shapes of the adapter's tensors, keyed by adapterKey
 }
 
 type alphaPattern struct {
@@ -37,12 +39,13 @@ type alphaPattern struct {
 	alpha  float64
 }
 
-// BaseOf returns base_model_name_or_path and revision of a folder that holds a PEFT adapter, but no whole model. The name is ""
-// for other folders. Open needs such a folder laid over that of its base model.
+// BaseOf returns the name (base_model_name_or_path) and the revision of the base model, if files holds a PEFT adapter
+// but not a complete model. For other folders the name is "". Before an adapter's folder is passed to [Open], it must
+// be overlaid on the folder of its base model.
 func BaseOf(files fs.FS) (name, revision string, err error) {
 	has := func(name string) bool {
 		_, err := fs.Stat(files, name)
-		return !errors.Is(err, fs.ErrNotExist) // Open reports other errors
+		return !errors.Is(err, fs.ErrNotExist) // Treat other errors as an existing file. Open reports them.
 	}
 	// Some trainers save a config.json beside the adapter, without the weights.
 	weights := []string{"model.safetensors.index.json", "model.safetensors", "pytorch_model.bin.index.json", "pytorch_model.bin"}
@@ -60,7 +63,7 @@ func BaseOf(files fs.FS) (name, revision string, err error) {
 	return c.Name, c.Revision, err
 }
 
-// readAdapter reads the description of an adapter, if the folder has one.
+// readAdapter reads the configuration and the tensor shapes of the folder's PEFT adapter, if it has one.
 func (f *Folder) readAdapter() error {
 	var c Config
 	if found, err := f.readJSON(AdapterConfig, &c); !found {
@@ -83,7 +86,8 @@ func (f *Folder) readAdapter() error {
 	return f.describeHead(c["task_type"])
 }
 
-// parseAdapter refuses every option of PEFT that is set and not implemented.
+// parseAdapter parses an adapter_config.json. It returns an error for each PEFT option that is set but that lockstep
+// does not implement.
 func parseAdapter(c Config) (*adapter, error) {
 	var errs []error
 	v := newValues(AdapterConfig, c, &errs)
@@ -93,9 +97,11 @@ func parseAdapter(c Config) (*adapter, error) {
 	a := &adapter{rank: v.sizeOr("r", 8), alpha: v.number("lora_alpha", 8), dropout: v.number("lora_dropout", 0),
 		stabilized: v.flag("use_rslora", false), shapes: map[string][]int{}}
 	v.only("task_type", "CAUSAL_LM", "SEQ_CLS", "TOKEN_CLS", "FEATURE_EXTRACTION")
-	v.only("init_lora_weights", true, false, "gaussian", "eva", "orthogonal") // the others change the base model
+	// The other initialization methods modify the base model's weights, so they are not supported.
+	v.only("init_lora_weights", true, false, "gaussian", "eva", "orthogonal")
 	v.harmless("base_model_name_or_path revision peft_version auto_mapping inference_mode fan_in_fan_out megatron_core qalora_group_size eva_config runtime_config")
-	v.harmless("target_modules exclude_modules layers_to_transform layers_pattern rank_pattern modules_to_save bias ensure_weight_tying") // the tensors show them
+	// These options need not be read, because the saved tensors already show their effect.
+	v.harmless("target_modules exclude_modules layers_to_transform layers_pattern rank_pattern modules_to_save bias ensure_weight_tying")
 	patterns := v.section("alpha_pattern")
 	for _, key := range slices.Sorted(maps.Keys(patterns.config)) {
 		module, err := unicode15.Compile(`^(.*\.)?(` + key + `)$`)
@@ -115,7 +121,8 @@ func parseAdapter(c Config) (*adapter, error) {
 	return a, errors.Join(errs...)
 }
 
-// alphaOf returns the alpha that gives a module its scale, as alpha/rank.
+// alphaOf returns the effective LoRA alpha of a module, such that the module's scale is alpha/rank. It takes
+// alpha_pattern and rsLoRA into account.
 func (a *adapter) alphaOf(module string, rank int) (float64, error) {
 	alpha := 0.0
 	for _, p := range a.alphas {
@@ -135,7 +142,8 @@ func (a *adapter) scaled(alpha float64, rank int) float64 {
 	return alpha
 }
 
-// describeHead makes Config describe the adapter's head instead of that of the base model.
+// describeHead updates f.Config to describe the head that was trained with the adapter, instead of the base model's
+// head.
 func (f *Folder) describeHead(task any) error {
 	var saved Config
 	found, err := f.readJSON(adapterLabels, &saved)
@@ -153,7 +161,9 @@ func (f *Folder) describeHead(task any) error {
 	return nil
 }
 
-// headConfig returns the keys that describe the head, or nil if it is that of the base model. PEFT saves no names of labels.
+// headConfig infers the config.json keys that describe the adapter's head from the shapes of its tensors. It returns
+// nil if the adapter uses the base model's head. PEFT does not save label names, so the base model's names are reused
+// if their number matches.
 func (a *adapter) headConfig(base Config, task any) Config {
 	if task == "FEATURE_EXTRACTION" {
 		return Config{}
@@ -177,14 +187,16 @@ func (a *adapter) headConfig(base Config, task any) Config {
 	return nil
 }
 
-// AdapterOptions returns the options of LoRA that continue to train the folder's adapter. ok is false if it has none.
+// AdapterOptions returns the LoRA options with which training continues the folder's PEFT adapter. ok is false if the
+// folder has no adapter.
 func (f *Folder) AdapterOptions() (o Options, ok bool) {
 	a := f.adapter
 	if a == nil {
 		return o, false
 	}
 	o = Options{Mode: LoRA, Rank: a.rank, Alpha: a.scaled(a.alpha, a.rank), LoRADropout: a.dropout}
-	if n, err := Build(f.Config, Options{Output: Hidden, Mode: Full}); err == nil { // the caller builds it too
+	// Ignore an error: the caller builds the network too, and gets the same error.
+	if n, err := Build(f.Config, Options{Output: Hidden, Mode: Full}); err == nil {
 		o.Targets = strings.Join(n.targetsOf(func(layer string) bool { return a.key(n, layer+loraA) != "" }), " ")
 	}
 	return o, true

@@ -13,18 +13,20 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// The names of the matrices of a LoRA adapter, after that of its layer.
+// The two matrices of a LoRA adapter are named by appending these suffixes to the name of the layer.
 const (
 	loraA = ".lora_A.weight"
 	loraB = ".lora_B.weight"
 )
 
-// adapterKey returns the name that a tensor of an adapter's file has in the adapted model.
+// adapterKey converts the name of a tensor in a PEFT adapter file to its name in the adapted model, by removing the
+// parts that PEFT adds.
 func adapterKey(name string) string {
 	return textName(strings.Replace(strings.TrimPrefix(name, "base_model.model."), ".base_layer.", ".", 1))
 }
 
-// key returns the key of the adapter's tensor for a Source.Name, or "".
+// key returns the key in a.shapes of the adapter's tensor that corresponds to name, which is a Source.Name. It returns
+// "" if the adapter has no such tensor.
 func (a *adapter) key(n *Network, name string) string {
 	for _, key := range []string{n.prefix + name, name, n.prefix + n.ModuleName(name), n.ModuleName(name)} {
 		if _, ok := a.shapes[key]; ok {
@@ -34,14 +36,17 @@ func (a *adapter) key(n *Network, name string) string {
 	return ""
 }
 
-// applyAdapter changes the stored tensors of the base model to those of the adapted one. A layer that has the same adapter in the network
-// gets its matrices. For other layers they are merged into the weight. Whole tensors, as of modules_to_save, replace the stored ones.
+// applyAdapter applies the folder's PEFT adapter to the base model's tensors in stored.
+//
+// If the network gives a layer a LoRA adapter with the same rank and scale, the saved matrices become that adapter's
+// initial values. For any other layer they are merged into the layer's weight. Complete tensors in the adapter, such as
+// those of modules_to_save, replace the base model's tensors.
 func (f *Folder) applyAdapter(n *Network, want []nn.Tensor, hash io.Writer, stored map[string]safetensors.Tensor) error {
 	config, err := fs.ReadFile(f.files, AdapterConfig)
 	if err != nil {
 		return err
 	}
-	_, _ = hash.Write(config) // a hash does not fail
+	_, _ = hash.Write(config) // Writing to a hash never fails.
 	file, tensors := map[string]safetensors.Tensor{}, map[string]safetensors.Tensor{}
 	if err := f.readTensors(adapterWeights, safetensors.ReadSized, hash, file); err != nil {
 		return err
@@ -69,7 +74,8 @@ func (f *Folder) applyAdapter(n *Network, want []nn.Tensor, hash io.Writer, stor
 	return nil
 }
 
-// check refuses tensors that would have no effect, except those of a head that the network does not use.
+// check returns an error if the adapter has a tensor that would have no effect on the network n. Tensors of an unused
+// head, or of the vision and audio parts of a multimodal model, are allowed.
 func (a *adapter) check(n *Network) error {
 	layers, dense := map[string]bool{}, map[string]bool{}
 	for layer := range n.adapted {
@@ -90,7 +96,8 @@ func (a *adapter) check(n *Network) error {
 			return fmt.Errorf("the adapter changes %s, but the model ties its head to its embeddings; modules_to_save and target_modules "+
 				"are not implemented for these, so merge the adapter with merge_and_unload of PEFT", key)
 		case slices.Contains([]string{"classifier", "pre_classifier", "pooler", "score", "lm_head", "head"}, module):
-		case slices.Contains([]string{"vision_tower", "audio_tower", "visual", "multi_modal_projector", "embed_vision", "embed_audio"}, module): // they read no text
+		// These modules process images or audio, and lockstep only uses the text model.
+		case slices.Contains([]string{"vision_tower", "audio_tower", "visual", "multi_modal_projector", "embed_vision", "embed_audio"}, module):
 			continue
 		case !layers[layer], isLoRA && !dense[layer]:
 			return fmt.Errorf("the adapter has the tensor %s, which is not a weight or a LoRA matrix of a dense layer of this %s; "+
@@ -103,7 +110,8 @@ func (a *adapter) check(n *Network) error {
 	return nil
 }
 
-// apply handles the LoRA matrices for a weight of shape (Out, In).
+// apply handles the adapter's LoRA matrices for one weight of shape (Out, In). It stores them as they are if the
+// network has a matching adapter on that layer, and otherwise merges them into the weight.
 func (a *adapter) apply(n *Network, s Source, shape []int, tensors, stored map[string]safetensors.Tensor) error {
 	layer := strings.TrimSuffix(s.Name, ".weight")
 	key := a.key(n, layer+loraA)
@@ -124,14 +132,14 @@ func (a *adapter) apply(n *Network, s Source, shape []int, tensors, stored map[s
 	}
 	w, found := n.find(s, stored)
 	if !found || !slices.Equal(w.Shape, s.Shape(shape)) || w.F32 == nil && w.BF16 == nil {
-		return nil // the caller reports it
+		return nil // The caller reports a missing or mismatched weight.
 	}
 	if s.Transposed { // (B A)ᵀ = Aᵀ Bᵀ
 		down.F32, up.F32 = Transpose(up.F32, shape[0], rank), Transpose(down.F32, rank, shape[1])
 	}
 	stored[s.Prefix+s.Name] = w.Map(func(t safetensors.Tensor) []float32 {
 		wide := nn.Tensor{F32: t.F32, BF16: t.BF16}.Widen().F32
-		if len(wide) == 0 { // an outline has no elements
+		if len(wide) == 0 { // The tensor was read without its values, so there is nothing to merge.
 			return []float32{}
 		}
 		return nn.MergeLoRA(nn.Args{"lora_rank": rank, "lora_alpha": alpha}, wide, down.F32, up.F32)

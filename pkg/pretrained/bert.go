@@ -14,7 +14,8 @@ func bertFamily() family {
 		}}
 }
 
-// robertaFamily is BERT with positions that begin behind the padding token, and another head.
+// robertaFamily describes RoBERTa. It differs from BERT in its classification head, and in position IDs that start
+// after the ID of the padding token.
 func robertaFamily(name, class string) family {
 	return family{name: name, class: class, pooler: true, kind: TextEncoder, prefix: "roberta.", skipsPadding: true,
 		backbone: func(b *builder) { bert(b, int(b.number("pad_token_id", 1))+1) },
@@ -35,7 +36,8 @@ func bertHeadDropout(b *builder) float64 {
 func bert(b *builder, firstPosition int) {
 	b.only("position_embedding_type", "absolute")
 	b.only("is_decoder", false)
-	b.harmless("directionality pooler_fc_size pooler_num_attention_heads pooler_num_fc_layers pooler_size_per_head pooler_type") // of the first BERT, never read
+	// These keys come from the original BERT release, and are never read.
+	b.harmless("directionality pooler_fc_size pooler_num_attention_heads pooler_num_fc_layers pooler_size_per_head pooler_type")
 	b.only("add_cross_attention", false)
 	b.Width = b.size("hidden_size")
 	epsilon, dropout := b.number("layer_norm_eps", 1e-12), b.rate("hidden_dropout_prob", 0.1)

@@ -9,26 +9,27 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// fields are those of a layer.
+// fields holds the settings of a layer, keyed by name.
 type fields = map[string]any
 
-// builder appends layers to a network. Its methods take and return names without the prefix of
-// Options.Name. A layer without inputs reads the one before it.
+// builder appends layers to a network. Its methods take and return layer names without the Options.Name prefix. If no
+// inputs are given for a layer, it reads the output of the previous layer.
 type builder struct {
 	values
 	*Network
 	options       Options
-	convolutional bool // as in family
+	convolutional bool // true if the hidden states are a feature map
 
-	input      string  // the layer that holds the tokens or pixels
-	tokenTable string  // the layer with the embeddings of tokens
-	tiedHead   bool    // a language model's head uses tokenTable
-	softcap    float64 // of a language model's logits; 0 means none
-	transposed bool    // the files store dense weights as (inputs, outputs)
-	inHead     bool    // the backbone is complete
+	input      string  // the name of the layer that outputs the tokens or pixels
+	tokenTable string  // the name of the token embedding layer
+	tiedHead   bool    // true if the language model head shares its weights with tokenTable
+	softcap    float64 // the soft cap on a language model's logits; 0 means none
+	transposed bool    // true if the files store dense weights as (inputs, outputs)
+	inHead     bool    // true once the backbone is complete and the head is being built
 
-	last, scope string // the last layer, and the last one that was given a name
-	anonymous   int    // the number of layers since scope
+	// last is the name of the most recent layer, and scope is the name of the most recent explicitly named layer.
+	last, scope string
+	anonymous   int // anonymous counts the unnamed layers since scope. It is used to generate their names.
 }
 
 func qualify(prefix, name string) string {
@@ -38,7 +39,8 @@ func qualify(prefix, name string) string {
 	return prefix + "." + name
 }
 
-// layer appends a layer without parameters. An empty name is derived from the preceding layer's.
+// layer appends a layer without parameters, and returns its name. If name is empty, a name is generated from the last
+// explicitly named layer.
 func (b *builder) layer(kind, name string, f fields, from ...string) string {
 	if b.anonymous++; name == "" {
 		name = b.scope + "." + kind + strconv.Itoa(b.anonymous)
@@ -56,7 +58,8 @@ func (b *builder) layer(kind, name string, f fields, from ...string) string {
 	return name
 }
 
-// weighted appends a layer with parameters, which are frozen unless the mode trains them.
+// weighted appends a layer with parameters, and records where the model's files store them. In the backbone, the
+// fine-tuning mode decides whether the layer is trained, is frozen, or gets a LoRA adapter.
 func (b *builder) weighted(kind, name string, f fields, from ...string) string {
 	o, source := b.options, Source{Name: name, Prefix: b.prefix, Head: b.inHead, Transposed: kind == "dense" && b.transposed && !b.inHead}
 	switch {
@@ -75,7 +78,8 @@ func (b *builder) weighted(kind, name string, f fields, from ...string) string {
 	return b.layer(kind, name, f, from...)
 }
 
-// source changes the source of the last layer's tensors.
+// source lets change modify the Source of the most recent layer, which describes how the model's files store that
+// layer's tensors.
 func (b *builder) source(change func(s *Source)) {
 	name := qualify(b.options.Name, b.last)
 	s := b.sources[name]
@@ -91,15 +95,15 @@ func (b *builder) layerNorm(name string, epsilon float64, from ...string) string
 	return b.weighted("layer_norm", name, fields{"epsilon": epsilon}, from...)
 }
 
-// embedding appends the table of tokens.
+// embedding appends the token embedding layer, and sets b.Vocabulary.
 func (b *builder) embedding(name string) string {
 	b.Vocabulary = b.size("vocab_size")
 	b.tokenTable = b.weighted("embedding", name, fields{"dim": b.Width, "tokens": b.Vocabulary, "column": 0}, b.input)
 	return b.tokenTable
 }
 
-// positions adds a table with a number of rows, whose first position is row offset. In a family with an offset, the
-// row before it belongs to the padding token, and its number is that token's id.
+// positions appends learned position embeddings with the given number of rows. The first position uses row offset. In
+// models with a nonzero offset, such as RoBERTa, row offset-1 belongs to the padding token, whose ID is also offset-1.
 func (b *builder) positions(name string, rows, offset int) string {
 	b.MaxLength = rows - offset
 	f := fields{"size": rows, "offset": offset}
@@ -110,7 +114,8 @@ func (b *builder) positions(name string, rows, offset int) string {
 	return b.weighted("positions", name, f, b.last, b.input)
 }
 
-// rate returns a dropout rate of the configuration, or 0 where dropout is off.
+// rate reads a dropout rate from the configuration. It returns 0 if the options disable dropout, or if the layer is in
+// a frozen backbone.
 func (b *builder) rate(key string, def float64) float64 {
 	if rate := b.number(key, def); b.options.Dropout && (b.options.Mode != Frozen || b.inHead) {
 		return rate
@@ -124,10 +129,12 @@ func (b *builder) dropout(rate float64) {
 	}
 }
 
-// residual adds an earlier value to the last one.
+// residual appends a residual connection, which adds the output of the layer skip to the output of the most recent
+// layer.
 func (b *builder) residual(skip string) string { return b.layer("add", "", nil, b.last, skip) }
 
-// pool appends the pooling of hidden states, by default as suits the family.
+// pool appends a layer that pools the hidden states into one vector. An empty kind selects the architecture's default
+// pooling.
 func (b *builder) pool(kind string) {
 	if kind = cmp.Or(kind, b.Pooling); b.convolutional {
 		b.layer(map[string]string{"mean": "global_avg_pool", "max": "global_max_pool"}[kind], "pooling", nil)
@@ -136,8 +143,9 @@ func (b *builder) pool(kind string) {
 	b.layer("sequence_pool", "pooling", fields{"kind": kind})
 }
 
-// hiddenHead appends a dense layer of the head that keeps the width. A new head starts from the
-// file's weights for it, if there are any.
+// hiddenHead appends a hidden dense layer of the head, with as many outputs as inputs. A newly created head loads this
+// layer from the model's files if they have it, and otherwise initializes it randomly. inBackbone is true if the files
+// store the layer under the backbone's prefix.
 func (b *builder) hiddenHead(name string, inBackbone bool) {
 	b.weighted("dense", name, fields{"units": b.Width, "init": "normal"})
 	b.source(func(s *Source) {
@@ -157,8 +165,8 @@ func (b *builder) classifier(name string, more fields) {
 	b.source(func(s *Source) { s.Prefix, s.New = "", b.options.Output == Head })
 }
 
-// languageHead appends the scores of the next token. LoRA leaves the head alone, so that merging
-// the adapters keeps it tied to the embeddings.
+// languageHead appends the layer that computes the next-token logits. This layer gets no LoRA adapter, so that it stays
+// tied to the embeddings when the adapters are merged.
 func (b *builder) languageHead() {
 	f := fields{"units": b.Vocabulary, "bias": false}
 	if b.inHead = true; b.options.Mode != Full {
@@ -175,20 +183,21 @@ func (b *builder) languageHead() {
 	b.source(func(s *Source) { s.Prefix = "" })
 }
 
-// linearTokenHead classifies each token.
+// linearTokenHead appends a head for token classification, which consists of dropout and one linear layer.
 func linearTokenHead(b *builder, dropout float64) {
 	b.dropout(dropout)
 	b.classifier("classifier", nil)
 }
 
-// decoderHead classifies a text by its last token.
+// decoderHead appends a head that classifies a text from the hidden state of its last token.
 func decoderHead(b *builder) {
 	b.pool("last")
 	b.classifier("score", fields{"bias": false})
 }
 
-// imageHead returns a head that is one linear layer on the pooled features. A new one starts at
-// zero, because a random one would first distort the features.
+// imageHead returns a function that appends an image classification head, which is one linear layer on the pooled
+// features. A new head is initialized with zeros, because the gradients from a random head would distort the pretrained
+// features early in training.
 func imageHead(name string) func(b *builder) {
 	return func(b *builder) {
 		b.pool("")

@@ -12,7 +12,7 @@ import (
 // Config is the content of a config.json.
 type Config map[string]any
 
-// ParseConfig reads a config.json. Of a multimodal model, it returns that of the text model.
+// ParseConfig parses a config.json. For a multimodal model, it returns the configuration of the text model inside it.
 func ParseConfig(text []byte) (Config, error) {
 	var c Config
 	if err := json.Unmarshal(text, &c); err != nil || c == nil {
@@ -22,8 +22,8 @@ func ParseConfig(text []byte) (Config, error) {
 	return c, nil
 }
 
-// Labels returns the names of the classes of the model's own classifier, in the order of its
-// outputs. A repeated name gets its number. It is nil if the configuration does not list them.
+// Labels returns the class names of the model's own classifier, in the order of its outputs. A duplicate name gets its
+// index appended. Labels returns nil if the configuration does not list the names.
 func (c Config) Labels() []string {
 	names, _ := c["id2label"].(map[string]any)
 	switch timm := c["label_names"].(type) {
@@ -50,13 +50,14 @@ func (c Config) Labels() []string {
 	return labels
 }
 
-// values reads a configuration, and collects what is wrong with it. A value that is null counts
-// as absent.
+// values reads settings from a JSON configuration file, and collects the errors that it finds in them. A null value is
+// treated as absent.
 type values struct {
 	file   string
 	config Config
 	errs   *[]error
-	// read has the keys of the file that were read, each behind the path of its section, and those paths.
+	// read records which keys have been read, so that the others can be reported. A nested key is prefixed with the
+	// path of its section. The paths of the sections that were opened are recorded too.
 	read map[string]bool
 	path string
 }
@@ -65,7 +66,7 @@ func newValues(file string, c Config, errs *[]error) values {
 	return values{file: file, config: c, errs: errs, read: map[string]bool{}}
 }
 
-// get returns a value, and notes that its key is understood.
+// get returns the value of key, and marks the key as read so that it is not reported as unapplied.
 func (v values) get(key string) any {
 	v.read[v.path+key] = true
 	return v.config[key]
@@ -73,18 +74,20 @@ func (v values) get(key string) any {
 
 func (v values) fail(format string, args ...any) {
 	err := fmt.Errorf("%s: %s", v.file, fmt.Sprintf(format, args...))
-	if !slices.ContainsFunc(*v.errs, func(e error) bool { return e.Error() == err.Error() }) { // every layer may read a value
+	// Skip duplicate errors, because the same value may be read once per layer.
+	if !slices.ContainsFunc(*v.errs, func(e error) bool { return e.Error() == err.Error() }) {
 		*v.errs = append(*v.errs, err)
 	}
 }
 
-// Bounds of the sizes and of the depth of a network, which a damaged file could make huge.
+// These limits on the sizes and the depth of a network keep a corrupt config.json from describing a huge network.
 const (
 	maxSize  = 1 << 24
 	maxDepth = 256
 )
 
-// size returns a required positive integer. After an error it returns 1.
+// size returns the value of a required key that holds a positive integer. If the value is missing or invalid, size
+// records an error and returns 1.
 func (v values) size(key string) int {
 	if v.config[key] == nil {
 		v.fail("%s is missing", key)
@@ -101,7 +104,7 @@ func (v values) sizeOr(key string, def int) int {
 	return int(x)
 }
 
-// depth returns a required number of layers.
+// depth returns the value of a required key that holds a number of layers.
 func (v values) depth(key string) int {
 	n := v.size(key)
 	if n > maxDepth {
@@ -114,7 +117,8 @@ func (v values) depth(key string) int {
 // maxStages bounds the length of a list of sizes.
 const maxStages = 8
 
-// sizes returns a list of integers from 1 to limit. It is required if def is nil.
+// sizes returns the value of a key that holds a list of integers from 1 to limit. If the key is absent, sizes returns
+// def, or records an error if def is nil.
 func (v values) sizes(key string, limit int, def []int) []int {
 	if v.get(key) == nil && def != nil {
 		return def
@@ -133,14 +137,15 @@ func (v values) sizes(key string, limit int, def []int) []int {
 	return sizes
 }
 
-// valueOr returns a value of any type, for a consumer that checks it.
+// valueOr returns the value of key, or def if it is absent. It accepts any type, so the value must be validated where
+// it is used.
 func (v values) valueOr(key string, def any) any { return valueOf(v, key, def, "a value") }
 
 func (v values) number(key string, def float64) float64 { return valueOf(v, key, def, "a number") }
 func (v values) flag(key string, def bool) bool         { return valueOf(v, key, def, "true or false") }
 func (v values) text(key, def string) string            { return valueOf(v, key, def, "a string") }
 
-// section returns a nested object, which is empty if it is absent.
+// section returns a reader for the nested JSON object under key. A missing object reads as empty.
 func (v values) section(key string) values {
 	v.config, v.path = valueOf(v, key, map[string]any(nil), "an object"), v.path+key+"."
 	v.read[v.path] = true
@@ -158,7 +163,7 @@ func valueOf[T any](v values, key string, def T, expected string) T {
 	return def
 }
 
-// only refuses a value other than those that are implemented. An absent value is accepted.
+// only records an error if key has a value that is not among the implemented ones. An absent key is always accepted.
 func (v values) only(key string, implemented ...any) {
 	given := v.get(key)
 	if given == nil {
@@ -173,7 +178,7 @@ func (v values) only(key string, implemented ...any) {
 	}
 }
 
-// activation returns the kind of layer for the name of an activation function.
+// activation reads the name of an activation function from key, and returns the corresponding kind of lockstep layer.
 func (v values) activation(key, def string) string {
 	name := v.text(key, def)
 	kind, ok := map[string]string{"gelu": "gelu", "gelu_new": "gelu_tanh", "gelu_pytorch_tanh": "gelu_tanh", "gelu_fast": "gelu_tanh",

@@ -6,10 +6,11 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 )
 
-// dinoV2Family is ViT with layer scale. It reads images of any size, to which it resizes its position embeddings.
+// dinoV2Family describes DINOv2, which is a ViT with LayerScale. It accepts images of any size by resizing its position
+// embeddings.
 func dinoV2Family() family {
 	return family{name: "dinov2", class: "Dinov2", kind: ImageModel, prefix: "dinov2.", backbone: dinoV2,
-		head: func(b *builder) { // reads the class token and the mean of the patches
+		head: func(b *builder) { // The classifier reads the class token concatenated with the mean of the patch tokens.
 			hidden := b.last
 			b.pool("first")
 			first := b.last
@@ -21,8 +22,9 @@ func dinoV2Family() family {
 
 func dinoV2(b *builder) {
 	b.only("use_swiglu_ffn", false)
-	b.harmless("layerscale_value use_mask_token")                                            // for pretraining
-	b.harmless("apply_layernorm reshape_hidden_states out_features out_indices stage_names") // of Dinov2Backbone
+	b.harmless("layerscale_value use_mask_token") // These keys only affect pretraining.
+	// These keys only affect the class Dinov2Backbone of transformers.
+	b.harmless("apply_layernorm reshape_hidden_states out_features out_indices stage_names")
 	if rate := b.rate("drop_path_rate", 0); rate > 0 {
 		b.fail("drop_path_rate: %v is not implemented; use %s", rate, remedy.Set("model.dropout", false))
 	}

@@ -6,41 +6,44 @@ import (
 	"strings"
 )
 
-// Kind says what a family reads and how it is usually used.
+// Kind classifies a model architecture by its input and its typical use.
 type Kind int
 
-// The kinds of families.
+// These are the kinds of model architectures.
 const (
 	TextEncoder   Kind = iota // reads a whole text or pair at once, like BERT
 	LanguageModel             // predicts the next token, like Llama
 	ImageModel                // reads an image
 )
 
-// family maps the configurations of one architecture to layers.
+// family describes one model architecture, such as BERT or Llama, and how to build its layers from a config.json.
 type family struct {
 	name string // model_type, or the architecture of a timm model
 	timm bool
-	// multimodal is the model_type of the models that have this family as their text_config. textDefaults are
-	// the sizes that their files may omit.
+	// multimodal is the model_type of the multimodal models that contain this architecture as their text_config.
+	// textDefaults holds the default sizes that the config.json of such a model may omit.
 	multimodal   string
 	textDefaults fields
-	// publishedWithCode means that auto_map names code which transformers has since adopted, and ignores.
+	// publishedWithCode is true if the models were published with custom code in auto_map that has since become part of
+	// transformers. transformers ignores auto_map for these models, and so does lockstep.
 	publishedWithCode bool
-	// class and pooler are Network.Class and Network.Pooler.
+	// class is the prefix of the architecture's class names in transformers, such as "Bert". pooler is true if the
+	// class without a head has a layer named pooler.dense.
 	class  string
 	pooler bool
 	kind   Kind
 	// convolutional means that the hidden states are a feature map (channels, height, width).
 	convolutional bool
-	// skipsPadding means that Open sets hfconfig.SkipsPadding.
+	// skipsPadding is true if padding tokens do not count toward positions, as in RoBERTa. Open then sets
+	// hfconfig.SkipsPadding in the configuration.
 	skipsPadding bool
-	// prefix begins the names of the backbone's tensors in a file that also has a head.
+	// prefix is the prefix of the backbone's tensor names, such as "bert.", in a weight file that also contains a head.
 	prefix string
 	// backbone appends the layers up to the hidden states, and sets the sizes of the Network.
 	backbone func(b *builder)
-	// head appends the classification head that transformers has for the family.
+	// head appends the same classification head that transformers uses for this architecture.
 	head func(b *builder)
-	// tokenHead appends its head for token classification; nil means that of BERT.
+	// tokenHead appends the head for token classification. If it is nil, BERT's head is used.
 	tokenHead func(b *builder)
 }
 
@@ -51,7 +54,7 @@ func families() []family {
 		viTFamily(), dinoV2Family(), resNetFamily()}, timmFamilies()...)
 }
 
-// pooling returns the pooling that suits the family.
+// pooling returns the default way to pool this architecture's hidden states into one vector.
 func (f family) pooling() string {
 	if f.convolutional {
 		return "mean"
@@ -59,7 +62,7 @@ func (f family) pooling() string {
 	return map[Kind]string{TextEncoder: "mean", LanguageModel: "last", ImageModel: "first"}[f.kind]
 }
 
-// findFamily returns the family of a configuration.
+// findFamily returns the model architecture that c describes, or an error if it is not supported.
 func findFamily(c Config) (family, error) {
 	name, _ := c["model_type"].(string)
 	architecture, timm := c["architecture"].(string)
@@ -68,7 +71,8 @@ func findFamily(c Config) (family, error) {
 	}
 	all := slices.DeleteFunc(families(), func(f family) bool { return f.timm != timm })
 	if i := slices.IndexFunc(all, func(f family) bool { return f.name == name }); i >= 0 {
-		if name == "gemma3_text" && c["use_bidirectional_attention"] == true { // EmbeddingGemma
+		// EmbeddingGemma is a Gemma 3 that is used as an encoder.
+		if name == "gemma3_text" && c["use_bidirectional_attention"] == true {
 			all[i].kind = TextEncoder
 		}
 		return all[i], nil
@@ -83,7 +87,7 @@ func findFamily(c Config) (family, error) {
 	return family{}, fmt.Errorf("config.json: timm's architecture %q is not supported; of timm, lockstep implements %s", name, strings.Join(names, ", "))
 }
 
-// KindOf returns the kind of a configuration's family, or an error if that is not supported.
+// KindOf returns the kind of the model that c describes, or an error if its architecture is not supported.
 func KindOf(c Config) (Kind, error) {
 	f, err := findFamily(c)
 	return f.kind, err

@@ -15,45 +15,52 @@ import (
 
 // Folder describes the files of a model.
 type Folder struct {
-	// Config is that of the text model, if the model is multimodal. LeftOut then names its other parts: vision and audio.
+	// Config is the model's configuration. For a multimodal model it is the text model's configuration, and LeftOut
+	// lists the parts that lockstep does not use ("vision" and "audio").
 	Config  Config
 	LeftOut []string
-	// Pooling, Normalize and MaxLength are those of a sentence-transformers model; zero for others.
+	// Pooling, Normalize and MaxLength are the settings of a sentence-transformers model. They are zero for other
+	// models.
 	Pooling   string
 	Normalize bool
 	MaxLength int
-	// Prompts are those of a sentence-transformers model by name, with "default" for that of default_prompt_name;
-	// nil if all are empty. SkipPrompt means that its pooling leaves them out.
+	// Prompts holds the prompts of a sentence-transformers model, keyed by name. The key "default" holds the prompt
+	// that default_prompt_name selects. Prompts is nil if all prompts are empty. SkipPrompt is true if pooling excludes
+	// the prompt's tokens.
 	Prompts    map[string]string
 	SkipPrompt bool
-	// PooledHead means that the model's classifier is a Dense module behind the pooling, in DenseWeights.
+	// PooledHead is true if the model's classifier is a sentence-transformers Dense module after the pooling. Its
+	// weights are in the file DenseWeights.
 	PooledHead bool
 
 	files    fs.FS
 	read     []string          // the JSON files that were read
-	settings map[string]values // those that hold settings, by name
-	adapter  *adapter          // nil for a whole model
+	settings map[string]values // a reader for each file of settings, keyed by file name
+	adapter  *adapter          // nil unless the folder has a PEFT adapter
 }
 
-// Files of a model besides those of transformers.
+// These are the files that a model may have in addition to the ones that transformers saves.
 const (
 	// DenseWeights holds the linear head of a sentence-transformers model.
 	DenseWeights = "2_Dense/model.safetensors"
-	// DenseLabels holds id2label and problem_type of that head. In config.json they would make the
-	// backbone look like a classifier of transformers.
+	// DenseLabels holds id2label and problem_type for the head in DenseWeights. They are not kept in config.json, where
+	// they would make the backbone look like a transformers classifier.
 	DenseLabels = "2_Dense/labels.json"
-	// SentenceConfig holds the prompts, the similarity and truncate_dim of a sentence-transformers model.
-	// Folder.Config has those that differ from the defaults under this key, with include_prompt and do_lower_case of the modules.
+	// SentenceConfig holds the prompts, the similarity function and truncate_dim of a sentence-transformers model. The
+	// name is also a key in Folder.Config. The value there has the settings of this file that differ from their
+	// defaults, plus include_prompt and do_lower_case from the model's modules.
 	SentenceConfig = "config_sentence_transformers.json"
 	// AdapterConfig describes a PEFT adapter.
 	AdapterConfig = "adapter_config.json"
 )
 
-// ErrNoSafetensors means that a model has no weights, neither as safetensors nor as pytorch_model.bin. Convert them.
+// ErrNoSafetensors is returned if a model has neither safetensors weights nor a pytorch_model.bin. The user must
+// convert the weights to one of these formats.
 var ErrNoSafetensors = errors.New("the model has neither model.safetensors nor pytorch_model.bin; " +
 	"choose a revision with one of them, or convert its weights with save_pretrained of transformers")
 
-// Open reads the configuration of a model, and of a PEFT adapter beside it. It reads no weights.
+// Open reads the configuration of the model in files, and of its PEFT adapter if there is one. It does not read the
+// weights.
 func Open(files fs.FS) (*Folder, error) {
 	f := &Folder{files: files, settings: map[string]values{}}
 	if found, err := f.readJSON("config.json", &f.Config); err != nil {
@@ -70,7 +77,7 @@ func Open(files fs.FS) (*Folder, error) {
 		f.Config[hfconfig.SkipsPadding] = true
 	}
 	if err == nil && family.kind == ImageModel && !family.timm {
-		_, err = f.readJSON(processorConfig, new(Config)) // for ConfigFiles
+		_, err = f.readJSON(processorConfig, new(Config)) // Read the file only so that ConfigFiles lists it.
 	}
 	if err == nil {
 		err = f.readAdapter()
@@ -81,10 +88,10 @@ func Open(files fs.FS) (*Folder, error) {
 	return f, f.readModules()
 }
 
-// maxJSONBytes bounds the configuration files.
+// maxJSONBytes is the maximum size of a configuration file.
 const maxJSONBytes = 64 << 20
 
-// readJSON decodes a file, unless it does not exist.
+// readJSON decodes the named JSON file into to. If the file does not exist, it returns false and no error.
 func (f *Folder) readJSON(name string, to any) (found bool, err error) {
 	file, err := f.files.Open(name)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -93,7 +100,7 @@ func (f *Folder) readJSON(name string, to any) (found bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	defer file.Close() // read only: nothing can be lost
+	defer file.Close() // The file is only read, so an error from Close does not matter.
 	if err := json.NewDecoder(io.LimitReader(file, maxJSONBytes)).Decode(to); err != nil {
 		return false, fmt.Errorf("%s cannot be read: %w", name, err)
 	}
@@ -103,7 +110,8 @@ func (f *Folder) readJSON(name string, to any) (found bool, err error) {
 	return true, nil
 }
 
-// WeightFiles returns the names of the files of weights, which may be shards. With an adapter, its two files follow.
+// WeightFiles returns the names of the model's weight files. There are several if the weights are sharded. If the
+// folder has a PEFT adapter, the list ends with the adapter's configuration and weights.
 func (f *Folder) WeightFiles() ([]string, error) {
 	names, err := f.baseFiles()
 	if err == nil && f.adapter != nil {
@@ -120,10 +128,11 @@ func (f *Folder) baseFiles() ([]string, error) {
 	return append(names, f.denseFiles()...), err
 }
 
-// ConfigFiles returns the names of the files besides weights that were read so far.
+// ConfigFiles returns the names of the configuration files that have been read from the folder so far.
 func (f *Folder) ConfigFiles() []string { return slices.Clone(f.read) }
 
-// backboneFiles prefers safetensors, as transformers does.
+// backboneFiles returns the names of the main weight files. Like transformers, it prefers safetensors to
+// pytorch_model.bin.
 func (f *Folder) backboneFiles() ([]string, error) {
 	names, err := f.fileOrShards("model.safetensors")
 	if errors.Is(err, ErrNoSafetensors) {

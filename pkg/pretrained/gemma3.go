@@ -5,18 +5,20 @@ import (
 	"math"
 )
 
-// gemma3Family is the text model of Gemma 3. Unlike Llama it scales the embeddings, has a norm behind
-// every attention and MLP too, and alternates between sliding windows and full attention.
-// EmbeddingGemma is the same with bidirectional attention.
+// gemma3Family describes the text model of Gemma 3. It differs from Llama in three ways: it scales the embeddings, it
+// also has a norm after each attention and MLP, and it alternates between sliding-window and full attention.
+// EmbeddingGemma is the same model with bidirectional attention.
 func gemma3Family() family {
 	return family{name: "gemma3_text", class: "Gemma3Text", kind: LanguageModel, prefix: "model.", head: decoderHead,
 		multimodal: "gemma3", textDefaults: fields{"vocab_size": 262208.0, "num_attention_heads": 8.0}, backbone: func(b *builder) {
 			b.only("final_logit_softcapping")
 			b.only("attn_logit_softcapping")
-			b.harmless("cache_implementation hidden_act") // transformers reads hidden_activation
+			// hidden_act is unused, because transformers reads hidden_activation instead.
+			b.harmless("cache_implementation hidden_act")
 			pattern, bias := b.sizeOr("sliding_window_pattern", 6), b.flag("attention_bias", false)
 			window := b.sizeOr("sliding_window", 4096)
-			if b.flag("use_bidirectional_attention", false) { // half of it lies on each side
+			// With bidirectional attention, half of the window lies on each side of the token.
+			if b.flag("use_bidirectional_attention", false) {
 				window = window/2 + 1
 			}
 			windows := b.windows(window, func(i int) bool { return (i+1)%pattern != 0 })
@@ -40,8 +42,8 @@ func gemma3Family() family {
 		}}
 }
 
-// gemma3Rope returns the rotary embeddings of a layer, and the scale of its scores. rope_scaling applies
-// only to full attention.
+// gemma3Rope returns an attention layer's settings for rotary embeddings and for the scale of its attention scores. The
+// configuration's rope_scaling applies only to layers with full attention.
 func gemma3Rope(b *builder, sliding bool, width int) fields {
 	full := b.section("rope_scaling")
 	theta := b.number("rope_theta", 1e6)

@@ -6,10 +6,12 @@ import (
 	"math"
 )
 
-// gemma4Family is a dense text model of Gemma 4. variant is "" or "_unified", which has no per-layer embeddings.
+// gemma4Family describes a dense text model of Gemma 4. variant is "" or "_unified". The unified variant has no
+// per-layer embeddings.
 //
-// It differs from Gemma 3 in these ways. Full attention has wider heads. The last layers may reuse the keys and
-// values of earlier ones. Each layer may read an embedding of its own of each token. The logits are soft-capped.
+// Gemma 4 differs from Gemma 3 in four ways. Layers with full attention have wider heads. The last layers may reuse the
+// keys and values of earlier layers. Each layer may read its own additional embedding of each token. The logits are
+// soft-capped.
 func gemma4Family(variant, class string) family {
 	return family{name: "gemma4" + variant + "_text", multimodal: "gemma4" + variant, class: class, kind: LanguageModel, prefix: "model.", head: decoderHead,
 		backbone: func(b *builder) {
@@ -29,8 +31,10 @@ func gemma4Family(variant, class string) family {
 type gemma4 struct {
 	*builder
 	activation    string
-	perLayerWidth int                // of the per-layer embeddings; 0 means none
-	shared        map[bool][2]string // the last keys and values, by whether the layer slides
+	perLayerWidth int // the width of the per-layer embeddings; 0 if there are none
+	// shared holds the names of the layers with the most recent keys and values, for sliding-window attention (true)
+	// and for full attention (false).
+	shared map[bool][2]string
 }
 
 func (g *gemma4) build() {
@@ -39,7 +43,7 @@ func (g *gemma4) build() {
 	g.softcap = g.number("final_logit_softcapping", 0)
 	x := g.times(math.Sqrt(float64(g.Width)))
 	slides := g.slidingLayers(func(i int) bool { return (i+1)%6 != 0 })
-	slides[len(slides)-1] = false // as transformers
+	slides[len(slides)-1] = false // As in transformers, the last layer always has full attention.
 	perLayer, firstShared := g.perLayerEmbeddings(x, len(slides)), float64(len(slides))-g.number("num_kv_shared_layers", 0)
 	for i := range slides {
 		p, reuses := fmt.Sprintf("layers.%d.", i), float64(i) >= firstShared
@@ -57,7 +61,8 @@ func (g *gemma4) build() {
 			g.norm(p + "post_per_layer_input_norm")
 			x = g.residual(x)
 		}
-		scalar := g.weighted("parameter", p+"layer_scalar", fields{"shape": []any{1}, "initial": 1.0, "lr_factor": 0.0}) // a buffer
+		// layer_scalar is a buffer in transformers, so it is never trained.
+		scalar := g.weighted("parameter", p+"layer_scalar", fields{"shape": []any{1}, "initial": 1.0, "lr_factor": 0.0})
 		g.source(func(s *Source) { s.sole = true })
 		x = g.layer("multiply", "", nil, x, scalar)
 	}
@@ -72,7 +77,8 @@ func (g *gemma4) norm(name string, from ...string) string {
 	return g.weighted("rms_norm", name, fields{"epsilon": g.number("rms_norm_eps", 1e-6)}, from...)
 }
 
-// normParts normalizes each part of x that has a width. Without a name, the norm has no weight.
+// normParts splits x into parts of the given width, such as attention heads, and applies RMSNorm to each part. If name
+// is empty, the norm has no learned weight.
 func (g *gemma4) normParts(name, x string, width int) string {
 	if x = g.layer("reshape", "", fields{"shape": []any{0, -1, width}}, x); name != "" {
 		g.norm(name)
@@ -85,7 +91,9 @@ func (g *gemma4) normParts(name, x string, width int) string {
 	return g.layer("reshape", "", fields{"shape": []any{0, -1}})
 }
 
-// perLayerEmbeddings returns the embeddings of all layers side by side, or "". x holds the scaled embeddings of the tokens.
+// perLayerEmbeddings appends the layers that compute the per-layer embeddings, concatenated for all decoder layers. It
+// returns the name of the result, or "" if the model has no such embeddings. x is the layer with the scaled token
+// embeddings.
 func (g *gemma4) perLayerEmbeddings(x string, layers int) string {
 	if g.perLayerWidth == 0 {
 		return ""
@@ -99,7 +107,8 @@ func (g *gemma4) perLayerEmbeddings(x string, layers int) string {
 	return g.times(math.Sqrt(0.5))
 }
 
-// attention appends the self-attention of layer i to x. If it reuses keys and values, they are those of the last layer of its type.
+// attention appends the self-attention of decoder layer i, with input x. If reuses is true, the layer computes no keys
+// and values. It takes them from the last layer of the same type (sliding-window or full attention) that did.
 func (g *gemma4) attention(i int, name, x string, slides, reuses bool) {
 	heads, bias, keysAreValues := g.size("num_attention_heads"), g.flag("attention_bias", false), g.flag("attention_k_eq_v", false) && !slides
 	width, kvHeads := g.headSizes(i, slides, keysAreValues)
@@ -122,8 +131,8 @@ func (g *gemma4) attention(i int, name, x string, slides, reuses bool) {
 	g.dense(name+".o_proj", g.Width, bias)
 }
 
-// headSizes returns the width of a head of layer i, and the number of its key heads. Newer versions of
-// transformers write those of full attention into per_layer_config.
+// headSizes returns the head width and the number of key/value heads of layer i. For layers with full attention, newer
+// versions of transformers store these sizes in per_layer_config.
 func (g *gemma4) headSizes(i int, slides, keysAreValues bool) (width, kvHeads int) {
 	width, kvHeads = g.sizeOr("head_dim", 256), g.sizeOr("num_key_value_heads", 4)
 	g.harmless("global_head_dim num_global_key_value_heads")
@@ -133,14 +142,15 @@ func (g *gemma4) headSizes(i int, slides, keysAreValues bool) (width, kvHeads in
 			kvHeads = g.sizeOr("num_global_key_value_heads", kvHeads)
 		}
 	}
-	for digits := range 4 { // the keys may have leading zeros
+	for digits := range 4 { // The keys are layer numbers, which may be padded with leading zeros.
 		own := layers.section(fmt.Sprintf("%0*d", digits, i))
 		width, kvHeads = own.sizeOr("head_dim", width), own.sizeOr("num_key_value_heads", kvHeads)
 	}
 	return width, kvHeads
 }
 
-// rotary returns the attention fields of the rotary embeddings. Proportional RoPE keeps only the highest frequencies.
+// rotary returns an attention layer's settings for rotary embeddings. With the type "proportional", only the highest
+// frequencies rotate, and the others are set to zero.
 func (g *gemma4) rotary(slides bool, width int) fields {
 	if slides {
 		return g.rope(g.section("rope_parameters").section(slidingAttention), 1e4, width)
@@ -152,7 +162,7 @@ func (g *gemma4) rotary(slides bool, width int) fields {
 	if r.text("rope_type", "") != "proportional" {
 		return g.rope(r, 1e6, width)
 	}
-	const stopped = 1e300 // divides a frequency to exactly 0 in float32
+	const stopped = 1e300 // Dividing a frequency by this gives exactly 0 in float32.
 	divisors, turning := make([]any, min(width, maxScaledWidth)/2), math.Floor(r.number("partial_rotary_factor", 1)*float64(width)/2)
 	for i := range divisors {
 		if divisors[i] = r.number("factor", 1); float64(i) >= turning {

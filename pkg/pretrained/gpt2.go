@@ -11,7 +11,8 @@ func gpt2(b *builder) {
 	b.only("scale_attn_by_inverse_layer_idx", false)
 	b.only("add_cross_attention", false)
 	b.harmless("n_ctx n_special predict_special_tokens reorder_and_upcast_attn")
-	b.harmless("summary_type summary_use_proj summary_activation summary_proj_to_labels summary_first_dropout") // of the head for multiple choice
+	// These keys only affect the head for multiple choice, which lockstep does not build.
+	b.harmless("summary_type summary_use_proj summary_activation summary_proj_to_labels summary_first_dropout")
 	b.Width, b.transposed, b.tiedHead = b.size("n_embd"), true, b.flag("tie_word_embeddings", true)
 	heads, inner, activation := b.size("n_head"), b.sizeOr("n_inner", 4*b.Width), b.activation("activation_function", "gelu_new")
 	epsilon, dropout, attentionDropout := b.number("layer_norm_epsilon", 1e-5), b.rate("resid_pdrop", 0.1), b.rate("attn_pdrop", 0.1)

@@ -11,11 +11,12 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 )
 
-// headMatrix has a row for each token, which scores it as the next one.
+// headMatrix is the name of the language model head's weight matrix. It has one row per token, which computes that
+// token's logit.
 const headMatrix = "lm_head.weight"
 
-// eachRow calls each with the rows of the first of some matrices that the weights have. The error is
-// safetensors.ErrNoMatrix if they have none.
+// eachRow looks for the named matrices in the weight files, and calls each for every row of the first one that exists.
+// It returns safetensors.ErrNoMatrix if none exists.
 func (f *Folder) eachRow(matrices []string, each func(row []float32) bool) error {
 	names, err := f.backboneFiles()
 	if err != nil {
@@ -28,7 +29,7 @@ func (f *Folder) eachRow(matrices []string, each func(row []float32) bool) error
 				return fmt.Errorf("%s: %w", name, err)
 			}
 			err = safetensors.ReadRows(file, matrix, each)
-			_ = file.Close() // read only: nothing can be lost
+			_ = file.Close() // The file is only read, so an error from Close does not matter.
 			if err == nil {
 				return nil
 			} else if !errors.Is(err, safetensors.ErrNoMatrix) {
@@ -39,8 +40,9 @@ func (f *Folder) eachRow(matrices []string, each func(row []float32) bool) error
 	return safetensors.ErrNoMatrix
 }
 
-// UntieHead corrects a Config that ties the head of n to the embeddings although the weights have a
-// different head, which transformers then uses. Build the network again afterwards.
+// UntieHead corrects f.Config if it ties the language model head of n to the embeddings although the weight files
+// contain a different head. transformers uses the stored head in that case. The caller must build the network again
+// afterwards.
 func (f *Folder) UntieHead(n *Network) error {
 	if n.tiedTo == nil {
 		return nil
@@ -56,7 +58,8 @@ func (f *Folder) UntieHead(n *Network) error {
 			hash.Write(data)
 			return true
 		})
-		if errors.Is(err, safetensors.ErrNoMatrix) || errors.Is(err, safetensors.ErrFormat) { // Weights says what is damaged
+		// Without both matrices there is nothing to compare. Weights reports a damaged file later.
+		if errors.Is(err, safetensors.ErrNoMatrix) || errors.Is(err, safetensors.ErrFormat) {
 			return nil
 		} else if err != nil {
 			return err
@@ -69,11 +72,12 @@ func (f *Folder) UntieHead(n *Network) error {
 	return nil
 }
 
-// twinDistance is the distance, as a fraction of a row's length, within which a head scores two tokens alike.
+// twinDistance is the distance between two rows of a language model head, relative to the row's norm, below which the
+// head gives both tokens nearly the same score.
 const twinDistance = 0.05
 
-// Twins returns the number of other tokens whose rows in the head of a language model nearly equal that
-// of a token. Tokens that pretraining never saw have such rows, and no hidden state can tell them apart.
+// Twins returns the number of other tokens whose rows in the language model head are nearly equal to the row of token.
+// Tokens that never occurred in pretraining have such rows, and no hidden state can distinguish them.
 func (f *Folder) Twins(n *Network, token int) (twins int, err error) {
 	matrices, at := append(slices.Clip(n.tiedTo), headMatrix), 0
 	var own []float32
@@ -96,7 +100,7 @@ func (f *Folder) Twins(n *Network, token int) (twins int, err error) {
 	return max(twins-1, 0), err
 }
 
-// squaredDistance returns |a-b|², or a smaller number above limit.
+// squaredDistance returns |a-b|². It stops early once the sum exceeds limit, and then returns that partial sum.
 func squaredDistance(a, b []float32, limit float64) (sum float64) {
 	for i := 0; i < len(a) && sum <= limit; i++ {
 		d := float64(a[i] - b[i])

@@ -15,23 +15,23 @@ func llamaFamily() family {
 	}}
 }
 
-// llama is the decoder of Llama, with what its relatives change.
+// llama builds the Llama decoder. Its fields are the options in which related architectures differ from Llama.
 type llama struct {
 	qkvBias, outBias, mlpBias bool
-	headNorm                  bool  // every head of the queries and keys is normalized
+	headNorm                  bool  // normalizes each head of the queries and keys
 	centeredNorms             bool  // norms multiply by 1 + weight
-	wideMLP                   bool  // twice intermediate_size
-	windows                   []int // of each layer; 0 or nil means none
-	// rope, if not nil, returns the attention fields of a layer instead of those of the rotary embeddings
-	// that all layers share.
+	wideMLP                   bool  // makes the MLP twice as wide as intermediate_size
+	windows                   []int // each layer's sliding window; 0 or nil means full attention
+	// rope, if not nil, returns the rotary embedding settings for the given layer. Otherwise all layers use the same
+	// settings from the configuration.
 	rope func(layer, headWidth int) fields
 
-	// What holds if the configuration does not say it. Zero stands for Llama's value.
+	// These are the defaults for values that config.json omits. Zero selects Llama's default.
 	headWidth, kvHeads, maxLength int
 	tied                          bool
 }
 
-// build appends Llama's layers: each has an attention and an MLP, with a norm before them.
+// build appends the layers of the decoder. Each block has self-attention and an MLP, each with a norm before it.
 func (l llama) build(b *builder) {
 	l.embed(b)
 	activation := b.activation("hidden_act", "silu")
@@ -45,7 +45,7 @@ func (l llama) build(b *builder) {
 	l.norm(b, "norm")
 }
 
-// embed sets the sizes of the network, and appends the table of tokens.
+// embed sets the network's width and maximum length, and appends the token embedding layer.
 func (l llama) embed(b *builder) {
 	b.Width, b.MaxLength = b.size("hidden_size"), b.sizeOr("max_position_embeddings", cmp.Or(l.maxLength, 2048))
 	b.tiedHead = b.flag("tie_word_embeddings", l.tied)
@@ -60,7 +60,7 @@ func (l llama) norm(b *builder, name string) string {
 	return b.weighted("rms_norm", name, f)
 }
 
-// attention appends the self-attention of layer i to x, with its projections.
+// attention appends the self-attention of decoder layer i, including its projections. x is the name of its input layer.
 func (l llama) attention(b *builder, i int, name, x string) {
 	heads := b.size("num_attention_heads")
 	kvHeads, width := b.sizeOr("num_key_value_heads", cmp.Or(l.kvHeads, heads)), b.sizeOr("head_dim", cmp.Or(l.headWidth, b.Width/heads, 1))
@@ -85,14 +85,15 @@ func (l llama) attention(b *builder, i int, name, x string) {
 	b.dense(name+".o_proj", b.Width, l.outBias)
 }
 
-// splitHeads gives the last layer an axis of heads of a width; joinHeads removes it.
+// splitHeads reshapes the output of the most recent layer into attention heads of the given width. joinHeads reverses
+// that.
 func splitHeads(b *builder, width int) string {
 	return b.layer("reshape", "", fields{"shape": []any{0, -1, width}})
 }
 
 func joinHeads(b *builder) string { return b.layer("reshape", "", fields{"shape": []any{0, -1}}) }
 
-// mlp appends the gated MLP to x, which is the last layer.
+// mlp appends a gated MLP. Its input x must be the most recent layer.
 func (l llama) mlp(b *builder, name, activation, x string) {
 	inner := b.size("intermediate_size")
 	if l.wideMLP {

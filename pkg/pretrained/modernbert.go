@@ -2,7 +2,8 @@ package pretrained
 
 import "fmt"
 
-// modernBERTFamily is an encoder with rotary embeddings and gated MLPs. Most of its layers attend within a window.
+// modernBERTFamily describes ModernBERT, an encoder with rotary embeddings and gated MLPs. Most of its layers use
+// sliding-window attention.
 func modernBERTFamily() family {
 	return family{name: "modernbert", class: "ModernBert", kind: TextEncoder, prefix: "model.", backbone: modernBERT, tokenHead: modernBERTHead,
 		head: func(b *builder) {
@@ -12,7 +13,8 @@ func modernBERTFamily() family {
 		}}
 }
 
-// modernBERTHead starts from the file's weights for its hidden layer, which pretraining has too.
+// modernBERTHead appends ModernBERT's classification head. The pretraining head has the same hidden layer, so that
+// layer is loaded from the model's files even for a new head.
 func modernBERTHead(b *builder) {
 	outside := func(s *Source) { s.Prefix, s.Optional = "", b.options.Output == Head }
 	b.weighted("dense", "head.dense", fields{"units": b.Width, "bias": b.flag("classifier_bias", false), "init": "normal"})
@@ -30,7 +32,8 @@ func modernBERTNorm(b *builder, name string) string {
 
 func modernBERT(b *builder) {
 	b.only("rope_scaling")
-	b.harmless("layer_norm_eps position_embedding_type cls_token_id initializer_cutoff_factor") // transformers computes nothing with them
+	// transformers does not use these keys in its computation.
+	b.harmless("layer_norm_eps position_embedding_type cls_token_id initializer_cutoff_factor")
 	b.harmless("decoder_bias sparse_prediction sparse_pred_ignore_index deterministic_flash_attn reference_compile repad_logits_with_grad")
 	b.Width, b.MaxLength = b.size("hidden_size"), b.sizeOr("max_position_embeddings", 8192)
 	heads, inner, activation := b.size("num_attention_heads"), b.size("intermediate_size"), b.activation("hidden_activation", "gelu")

@@ -2,7 +2,8 @@ package pretrained
 
 import "fmt"
 
-// mpNetFamily is RoBERTa without token types, and with a relative position bias that all layers share.
+// mpNetFamily describes MPNet, which is RoBERTa without token types and with a relative position bias that all layers
+// share.
 func mpNetFamily() family {
 	f := robertaFamily("mpnet", "MPNet")
 	f.prefix, f.backbone = "mpnet.", mpNet
@@ -10,7 +11,7 @@ func mpNetFamily() family {
 }
 
 func mpNet(b *builder) {
-	const firstPosition = 2 // behind the padding token, whatever pad_token_id is
+	const firstPosition = 2 // Positions always start after row 1, the padding row, regardless of pad_token_id.
 	b.only("relative_attention_num_buckets", 32)
 	b.Width = b.size("hidden_size")
 	epsilon, dropout := b.number("layer_norm_eps", 1e-12), b.rate("hidden_dropout_prob", 0.1)

@@ -6,11 +6,12 @@ import (
 	"strings"
 )
 
-// MultimodalKey is the key of a Config that names the model_type of the multimodal model whose text model it describes.
+// MultimodalKey is a key that lockstep adds to a Config when it extracts the text model from a multimodal model. Its
+// value is the multimodal model's model_type.
 const MultimodalKey = "_multimodal"
 
-// textModel returns the configuration of the text model inside a multimodal model, and the parts that
-// this leaves out. It returns any other configuration unchanged.
+// textModel extracts the text model's configuration from the configuration of a multimodal model. It also returns the
+// names of the parts that are left out, such as "vision". Any other configuration is returned unchanged.
 func textModel(c Config) (text Config, leftOut []string) {
 	name, _ := c["model_type"].(string)
 	all := families()
@@ -22,8 +23,9 @@ func textModel(c Config) (text Config, leftOut []string) {
 	maps.Copy(text, all[i].textDefaults)
 	inner, _ := c["text_config"].(map[string]any)
 	maps.Copy(text, inner)
+	// These keys describe the whole model, so they apply to the text model too.
 	for _, key := range strings.Fields(`architectures tie_word_embeddings quantization_config auto_map id2label label2id problem_type
-		bos_token_id eos_token_id pad_token_id`) { // these describe the whole model
+		bos_token_id eos_token_id pad_token_id`) {
 		if c[key] != nil {
 			text[key] = c[key]
 		}
@@ -37,13 +39,14 @@ func textModel(c Config) (text Config, leftOut []string) {
 	return text, leftOut
 }
 
-// multimodalPrefixes pairs the beginning of a tensor's name in a multimodal model with that in its text model.
-// The first that matches applies.
+// multimodalPrefixes returns pairs of tensor name prefixes: the prefix in a multimodal model, and its replacement in
+// the text model. The first pair that matches applies.
 func multimodalPrefixes() [][2]string {
 	return [][2]string{{"model.language_model.", "model."}, {"language_model.model.", "model."}, {"language_model.lm_head.", "lm_head."}, {"language_model.", "model."}}
 }
 
-// textName returns the name that a stored tensor has in a text model.
+// textName converts the name of a tensor in a multimodal model's files to its name in the text model. Other names are
+// returned unchanged.
 func textName(stored string) string {
 	for _, p := range multimodalPrefixes() {
 		if rest, ok := strings.CutPrefix(stored, p[0]); ok {
@@ -53,7 +56,8 @@ func textName(stored string) string {
 	return stored
 }
 
-// storedNames returns the names under which the files may have the tensors of a text model, in their order.
+// storedNames returns all names under which the weight files may store the given tensors of a text model, including
+// their names in a multimodal model. The order of tensors is preserved.
 func storedNames(tensors []string) (names []string) {
 	for _, name := range tensors {
 		names = append(names, name)

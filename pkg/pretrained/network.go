@@ -9,53 +9,57 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// Output says where the network ends.
+// Output selects what the network of a pretrained model outputs.
 type Output string
 
-// The outputs.
+// These are the possible outputs.
 const (
-	Hidden    Output = "hidden"    // the hidden state of every position; a ResNet's feature map
+	Hidden    Output = "hidden"    // the hidden state of every position, or a ResNet's feature map
 	Embedding Output = "embedding" // one vector per record
-	Head      Output = "head"      // a new head for classes or numbers; its size follows from the target
+	Head      Output = "head"      // a new classification or regression head, sized for the target
 	Labels    Output = "labels"    // the classifier that the model was published with
 	Tokens    Output = "tokens"    // a language model's scores for the next token, at every position
 )
 
-// Mode says what is trained besides the head.
+// Mode selects which parameters are trained in addition to the head.
 type Mode string
 
-// The modes.
+// These are the fine-tuning modes.
 const (
 	Full   Mode = "full"   // all parameters
-	LoRA   Mode = "lora"   // adapters of low rank on the dense layers of the backbone
-	Frozen Mode = "frozen" // nothing
+	LoRA   Mode = "lora"   // low-rank adapters on the dense layers of the backbone
+	Frozen Mode = "frozen" // no parameters of the backbone
 )
 
-// Options say how a pretrained model becomes part of a network.
+// Options configures how [Build] turns a pretrained model into layers of a network.
 type Options struct {
-	// Name names the last layer and is the prefix of all others. It may be empty.
+	// Name is the name of the model's last layer, and the prefix of the names of its other layers. It may be empty.
 	Name string
-	// From names the input; "" is the preceding layer, or the only input of the record.
+	// From is the name of the model's input. If it is "", the model reads the preceding layer, or the record's only
+	// input if there is no such layer.
 	From string
-	// Path is the place in the job, for errors.
+	// Path is the path of the model's entry in the job file, for error messages.
 	Path   string
 	Output Output
 	Mode   Mode
-	// Rank and Alpha are those of LoRA.
+	// Rank and Alpha are the rank and the alpha of the LoRA adapters.
 	Rank  int
 	Alpha float64
-	// Dropout keeps the dropout of the configuration. A frozen backbone never has any.
+	// Dropout enables the dropout rates in the model's configuration. A frozen backbone never uses dropout.
 	Dropout bool
-	// Pooling makes one vector of the hidden states: mean, max, first or last. With Head, a linear
-	// layer follows it. Without it, Head is the family's own, and Embedding pools as suits the family.
+	// Pooling selects how the hidden states are reduced to one vector: mean, max, first or last. For the output Head, a
+	// single linear layer follows the pooling. If Pooling is empty, Head uses the architecture's own head, and
+	// Embedding uses the architecture's default pooling.
 	Pooling string
 	// PerToken makes Head and Labels classify each token instead of the record.
 	PerToken bool
 	// Normalize scales an Embedding to length 1.
 	Normalize bool
-	// Tie is the Name of an earlier network of the same model whose parameters this one shares.
+	// Tie is the Name of an earlier instance of the same model in the network. If it is set, both instances share their
+	// parameters.
 	Tie string
-	// Targets are the target_modules of LoRA, as in PEFT, separated by spaces; "" is all-linear.
+	// Targets lists the layers that get LoRA adapters, separated by spaces, like target_modules in PEFT. "" means
+	// all-linear.
 	Targets string
 	// LoRADropout is the dropout rate of the adapters' inputs.
 	LoRADropout float64
@@ -64,53 +68,61 @@ type Options struct {
 // Network holds the layers of a pretrained model.
 type Network struct {
 	Layers []nn.Node
-	// Family is the model_type or timm's architecture, Kind its kind.
+	// Family is the name of the architecture: the model_type, or the architecture of a timm model. Kind is the kind of
+	// that architecture.
 	Family string
 	Kind   Kind
-	// Class begins the names of the family's classes in transformers, such as "Bert"; it is "" for timm.
-	// Pooler means that the class without a head has a dense layer named pooler.dense.
+	// Class is the prefix of the architecture's class names in transformers, such as "Bert". It is "" for timm models.
+	// Pooler is true if the class without a head has a dense layer named pooler.dense.
 	Class  string
 	Pooler bool
-	// Pooling is the pooling that suits the family.
+	// Pooling is the architecture's default way to pool the hidden states into one vector.
 	Pooling string
-	// Width is the size of a hidden state. For text, Vocabulary is the number of token embeddings, and
-	// MaxLength the largest number of tokens.
+	// Width is the size of a hidden state. For text models, Vocabulary is the number of token embeddings, and MaxLength
+	// is the maximum number of input tokens.
 	Width, Vocabulary, MaxLength int
-	// EmbeddingSize is the size of the output Embedding, which a model may truncate.
+	// EmbeddingSize is the length of the output vector for the output Embedding, after any truncation that the model
+	// applies.
 	EmbeddingSize int
-	// ImageSize is the height and width that an image must have; 0 if the model takes any.
+	// ImageSize is the required height and width of an input image. It is 0 if the model accepts any size.
 	ImageSize int
 
-	prefix  string            // of the backbone in files with a head
-	tiedTo  []string          // the names in the files of the matrix that a tied language head uses
-	shared  string            // the name of the embeddings, if the files may have them as the head's matrix instead
-	sources map[string]Source // by the name of a layer
+	prefix string // prefix is the prefix of the backbone's tensor names in weight files that also contain a head.
+	// tiedTo lists the names under which the files may store the embedding matrix that a tied language model head uses.
+	tiedTo []string
+	// shared is the name of the embedding matrix if it is tied to the head. The files may then store it only under the
+	// head's name.
+	shared  string
+	sources map[string]Source // sources describes how the files store each layer's tensors, keyed by layer name.
 
-	adapted map[string]bool // for each dense layer of the backbone, by Source.Name: whether it has a LoRA adapter
+	// adapted records whether each dense layer of the backbone has a LoRA adapter. It is keyed by Source.Name.
+	adapted map[string]bool
 	rank    int
 	alpha   float64
 }
 
-// Source says how a tensor of a network is stored in the files of a model.
+// Source describes how a tensor of the network is stored in the model's weight files.
 type Source struct {
-	// Name is the name in a file without a head. Prefix precedes it in a file with one.
+	// Name is the tensor's name in a weight file without a head. In a file with a head, the name is Prefix + Name.
 	Name, Prefix string
-	// Module, unless it is "", is the folder of the sentence-transformers module whose file has the tensor. It begins Name.
+	// Module is the folder of the sentence-transformers module that stores the tensor, or "" for other tensors. Name
+	// starts with Module.
 	Module string
 	// Transposed means that a matrix is stored as (inputs, outputs).
 	Transposed bool
-	// Bare means that the tensor is stored under the name of its layer, with a leading axis of size 1.
+	// Bare is true if the tensor is stored under the name of its layer, without a suffix such as ".weight", and with an
+	// extra leading axis of size 1.
 	Bare bool
 	// Head means that the tensor belongs to the head.
 	Head bool
-	// New tensors are initialized at random: adapters and a new head. Optional ones are if the
-	// files lack them.
+	// New is true for tensors that are initialized instead of loaded, such as LoRA adapters and a new head. Optional is
+	// true for tensors that are loaded if the files have them, and initialized otherwise.
 	New, Optional bool
 
-	sole bool // stored under the name of its layer, in its own shape
+	sole bool // like Bare, but without the extra leading axis
 }
 
-// Shape returns the shape in the files of a tensor that has the given shape in the network.
+// Shape converts the shape that the tensor has in the network to the shape that it has in the weight files.
 func (s Source) Shape(shape []int) []int {
 	shape = slices.Clone(shape)
 	if s.Transposed {
@@ -122,8 +134,8 @@ func (s Source) Shape(shape []int) []int {
 	return shape
 }
 
-// Source returns the source of a tensor, by its name in the network. ok is false if the tensor
-// belongs to another part of the network.
+// Source returns how the weight files store the tensor with the given name in the network. ok is false if the tensor
+// does not belong to this pretrained model.
 func (n *Network) Source(tensor string) (s Source, ok bool) {
 	layer, own := tensor, ""
 	for !ok {
@@ -142,8 +154,8 @@ func (n *Network) Source(tensor string) (s Source, ok bool) {
 	return s, true
 }
 
-// Build returns the layers of a model. It refuses, by name, an unknown architecture and every
-// value of the configuration that is not implemented.
+// Build returns the layers of the model that c describes. It returns an error that names the architecture if that is
+// unknown, or that lists each configuration value that is not implemented.
 func Build(c Config, o Options) (*Network, error) {
 	f, err := findFamily(c)
 	if err != nil {
@@ -198,7 +210,7 @@ func (o Options) check(f family) error {
 	return nil
 }
 
-// finish appends the layers behind the backbone.
+// finish appends the layers that follow the backbone, as Options.Output selects.
 func (b *builder) finish(f family) {
 	o := b.options
 	switch o.Output {
@@ -212,7 +224,8 @@ func (b *builder) finish(f family) {
 			b.layer("l2_norm", "normalize", nil)
 		}
 		if b.EmbeddingSize = min(b.section(SentenceConfig).sizeOr("truncate_dim", size), size); b.EmbeddingSize < size {
-			b.layer("slice", "truncate", fields{"end": b.EmbeddingSize}) // as sentence-transformers, without normalizing again
+			// Like sentence-transformers, do not normalize again after truncating.
+			b.layer("slice", "truncate", fields{"end": b.EmbeddingSize})
 		}
 	case Head, Labels:
 		switch b.inHead = true; {
@@ -224,7 +237,8 @@ func (b *builder) finish(f family) {
 			f.head(b)
 		default:
 			b.pool(o.Pooling)
-			b.classifier("classifier", fields{"init": "zeros"}) // a random head would first distort the features
+			// Start from zeros, because the gradients from a random head would distort the pretrained features.
+			b.classifier("classifier", fields{"init": "zeros"})
 		}
 	default:
 		*b.errs = append(*b.errs, fmt.Errorf("output is %q; expected hidden, embedding, head, labels or tokens", o.Output))

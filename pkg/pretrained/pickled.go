@@ -9,14 +9,14 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/torchfile"
 )
 
-// isPickled reports whether a file of weights is one of torch.save.
+// isPickled reports whether the named weight file is in the format of torch.save, judging by its extension.
 func isPickled(name string) bool { return path.Ext(name) == ".bin" }
 
 const lfsPointer = "version https://git-lfs"
 
 var errLFSPointer = errors.New("the file is a Git LFS pointer, not the weights; run `git lfs pull` in the model's folder")
 
-// openWeights opens a file of weights as safetensors, whatever its format.
+// openWeights opens a weight file for reading in safetensors format. A PyTorch file is converted on the fly.
 func (f *Folder) openWeights(name string) (fs.File, error) {
 	file, err := f.files.Open(name)
 	if err != nil || !isPickled(name) {
@@ -44,7 +44,7 @@ func unpickle(file fs.File) (*io.SectionReader, error) {
 	return torchfile.Open(r, info.Size())
 }
 
-// pickled reads a PyTorch file as safetensors. It is a safetensors.File.
+// pickled presents a PyTorch weight file in safetensors format. It implements safetensors.File.
 type pickled struct {
 	*io.SectionReader
 	file fs.File
@@ -55,7 +55,8 @@ func (p pickled) Name() string               { return p.name }
 func (p pickled) Stat() (fs.FileInfo, error) { return p.file.Stat() }
 func (p pickled) Close() error               { return p.file.Close() }
 
-// copyTo copies the file as it is stored, which is what digests cover.
+// copyTo writes the original PyTorch file to hash. Checksums cover the file as stored, not its conversion to
+// safetensors.
 func (p pickled) copyTo(hash io.Writer) (err error) {
 	if hash != io.Discard {
 		_, err = io.Copy(hash, p.file)

@@ -10,8 +10,8 @@ import (
 
 const processorConfig = "preprocessor_config.json"
 
-// Preprocessing returns the fields of the data format "images" that prepare an image as the model's
-// own library does for inference: from timm's pretrained_cfg, or from preprocessor_config.json.
+// Preprocessing returns settings for the data format "images" that preprocess an image in the same way as the model's
+// own library does for inference. They are read from timm's pretrained_cfg or from preprocessor_config.json.
 func (f *Folder) Preprocessing() (map[string]any, error) {
 	var errs []error
 	model := f.values("config.json", f.Config, &errs)
@@ -31,7 +31,7 @@ func (f *Folder) Preprocessing() (map[string]any, error) {
 
 func timmPreprocessing(v values) fields {
 	v.harmless("tag custom_load fixed_input_size num_classes label_names label_descriptions pool_size first_conv classifier license origin_url paper_ids paper_name notes")
-	v.harmless("test_input_size test_crop_pct min_input_size") // timm uses them on request only
+	v.harmless("test_input_size test_crop_pct min_input_size") // timm ignores these keys unless it is asked to use them.
 	v.only("interpolation", "bilinear", "bicubic")
 	v.only("crop_mode", "center", "squash")
 	size := v.sizes("input_size", maxSize, []int{3, 224, 224})
@@ -44,12 +44,13 @@ func timmPreprocessing(v values) fields {
 		"mean": v.valueOr("mean", []any{0.485, 0.456, 0.406}), "std": v.valueOr("std", []any{0.229, 0.224, 0.225})}
 }
 
-// imageProcessor reads the settings of an image processor of transformers, which is of the
-// family's usual kind unless they name one.
+// imageProcessor converts the settings of a transformers image processor to settings for the data format "images".
+// usual is the processor type to assume if the settings do not specify one.
 func imageProcessor(v values, usual string) fields {
-	const bilinear, bicubic = 2, 3 // as Pillow numbers them
+	const bilinear, bicubic = 2, 3 // Pillow's codes for these resampling filters
 	v.only("resample", bilinear, bicubic)
-	v.harmless("processor_class do_convert_rgb data_format image_mean image_std crop_pct") // the last three are read where they apply
+	// image_mean, image_std and crop_pct are read below in the cases where they matter.
+	v.harmless("processor_class do_convert_rgb data_format image_mean image_std crop_pct")
 	v.only("do_resize", true)
 	v.only("do_pad", false)
 	v.only("rescale_factor", 1.0/255)
@@ -65,7 +66,7 @@ func imageProcessor(v values, usual string) fields {
 		data["size"] = []any{imageSide(v, "height", 224), imageSide(v, "width", 224)}
 	case strings.HasPrefix(kind, "ConvNext"):
 		side := imageSide(v, "shortest_edge", 384)
-		if data["size"], filter = side, bicubic; side < 384 { // larger sizes are not cropped
+		if data["size"], filter = side, bicubic; side < 384 { // ConvNeXt's processor only crops for sizes below 384.
 			data["stretch"], data["crop_pct"], data["crop_rounding"] = false, v.number("crop_pct", 0.875), "down"
 		}
 	default:
@@ -96,13 +97,16 @@ func centerCrop(v values) fields {
 		v.fail("crop_size %d is above size %d; padding is not implemented", crop, short)
 	}
 	fraction := float64(crop) / float64(short)
-	if int(float64(crop)/fraction) < short { // the quotient is rounded down
+	// The resized side is later computed as crop/fraction, rounded down. Make sure that floating-point error does not
+	// make it one pixel too short.
+	if int(float64(crop)/fraction) < short {
 		fraction = math.Nextafter(fraction, 0)
 	}
 	return fields{"size": crop, "stretch": false, "crop_pct": fraction, "crop_rounding": "down"}
 }
 
-// imageSide reads one side from size, which is an object or, in older files, one number for all sides.
+// imageSide reads one side length, such as "height", from the setting size. That setting is an object, or in older
+// files a single number for all sides.
 func imageSide(v values, key string, def int) int {
 	if _, ok := v.config["size"].(map[string]any); ok {
 		return v.section("size").size(key)

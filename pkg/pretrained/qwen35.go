@@ -5,14 +5,15 @@ import (
 	"math"
 )
 
-// qwen35Family is the dense text model of Qwen3.5. Most of its layers have linear attention; the others have
-// that of Qwen3, with a gate on its output.
+// qwen35Family describes the dense text model of Qwen3.5. Most of its layers use linear attention. The others use the
+// same attention as Qwen3, with a gate on the output.
 func qwen35Family() family {
 	return family{name: "qwen3_5_text", multimodal: "qwen3_5", class: "Qwen3_5Text", kind: LanguageModel, prefix: "model.", head: decoderHead, backbone: func(b *builder) {
 		b.only("attn_output_gate", true)
 		b.neutral("output_gate_type", "swish", "silu")
 		b.neutral("mlp_only_layers", []any{})
-		b.harmless("mamba_ssm_dtype mtp_num_hidden_layers mtp_use_dedicated_embeddings") // transformers leaves out multi-token prediction too
+		// The mtp keys configure multi-token prediction, which transformers does not implement either.
+		b.harmless("mamba_ssm_dtype mtp_num_hidden_layers mtp_use_dedicated_embeddings")
 		l, interval, activation := llama{centeredNorms: true, maxLength: 32768}, b.sizeOr("full_attention_interval", 4), b.activation("hidden_act", "silu")
 		l.embed(b)
 		for i, linear := range b.perLayer("layer_types", "linear_attention", fullAttention, func(i int) bool { return (i+1)%interval != 0 }) {
@@ -30,7 +31,7 @@ func qwen35Family() family {
 	}}
 }
 
-// gatedDeltaNet appends linear attention, with its projections.
+// gatedDeltaNet appends a Gated DeltaNet linear attention block, including its projections.
 func gatedDeltaNet(b *builder, name, activation string) {
 	heads, width := b.sizeOr("linear_num_value_heads", 32), b.sizeOr("linear_value_head_dim", 128)
 	x, keyHeads, keyWidth := b.last, b.sizeOr("linear_num_key_heads", 16), b.sizeOr("linear_key_head_dim", 128)
@@ -46,7 +47,8 @@ func gatedDeltaNet(b *builder, name, activation string) {
 	b.dense(name+".out_proj", b.Width, false)
 }
 
-// gatedAttention appends full attention, with its projections. Each head of q_proj is a query and then its gate.
+// gatedAttention appends gated full attention, including its projections. For each head, q_proj outputs the query
+// followed by the gate.
 func gatedAttention(b *builder, l llama, name string) {
 	heads, kvHeads, width := b.size("num_attention_heads"), b.sizeOr("num_key_value_heads", 4), b.sizeOr("head_dim", 256)
 	x, bias, f := b.last, b.flag("attention_bias", false), qwen35Rope(b, width)
@@ -66,13 +68,14 @@ func gatedAttention(b *builder, l llama, name string) {
 	b.dense(name+".o_proj", b.Width, bias)
 }
 
-// qwen35Rope returns the attention fields of rotary embeddings on the first part of a head.
+// qwen35Rope returns an attention layer's settings for rotary embeddings that cover only the first part of each head.
 func qwen35Rope(b *builder, width int) fields {
 	r := b.ropeSection()
-	r.harmless("mrope_section mrope_interleaved") // in a text, all three axes count the tokens
+	// Multimodal RoPE has three position axes. For text they all equal the token's index, so these keys have no effect.
+	r.harmless("mrope_section mrope_interleaved")
 	rotated := int(float64(width) * min(max(r.number("partial_rotary_factor", b.number("partial_rotary_factor", 0.25)), 0), 1))
 	f := b.scaledRope(r, b.number("rope_theta", 10000), rotated)
-	if yarn, ok := f["scale"].(float64); ok { // it applies to the rotated part only
+	if yarn, ok := f["scale"].(float64); ok { // YaRN's attention factor must scale only the rotated part of each head.
 		f["rope_scale"] = math.Sqrt(yarn * math.Sqrt(float64(rotated)))
 		delete(f, "scale")
 	}

@@ -2,7 +2,7 @@ package pretrained
 
 import "fmt"
 
-// resNetFamily is the ResNet of transformers.
+// resNetFamily describes ResNet as transformers implements it.
 func resNetFamily() family {
 	return family{name: "resnet", class: "ResNet", kind: ImageModel, prefix: "resnet.", convolutional: true, backbone: resNet, head: imageHead("classifier.1")}
 }
@@ -11,7 +11,7 @@ func resNet(b *builder) {
 	b.only("layer_type", "basic", "bottleneck")
 	b.only("downsample_in_first_stage", false)
 	b.only("downsample_in_bottleneck", false)
-	b.harmless("out_features out_indices stage_names") // of the class for backbones
+	b.harmless("out_features out_indices stage_names") // These keys only affect the class ResNetBackbone of transformers.
 	activation, depths, widths := b.activation("hidden_act", "relu"), b.sizes("depths", maxDepth, nil), b.sizes("hidden_sizes", maxSize, nil)
 	if len(depths) != len(widths) {
 		b.fail("depths has %d stages, but hidden_sizes has %d", len(depths), len(widths))
@@ -37,10 +37,11 @@ func resNet(b *builder) {
 	}
 }
 
-// convolution describes a convolution without bias, which batch normalization follows.
+// convolution describes a convolution that has no bias and is followed by batch normalization.
 type convolution struct{ filters, kernel, stride, groups int }
 
-// blockStride halves height and width in the first block of every stage but the first.
+// blockStride returns the stride of a residual block. The first block of each stage after the first has stride 2, which
+// halves the height and the width.
 func blockStride(stage, block int) int {
 	if stage > 0 && block == 0 {
 		return 2
@@ -68,10 +69,12 @@ func (b *builder) resNetStem(conv, norm string, width int, activation string) {
 	b.layer("max_pool", "", fields{"size": 3, "stride": 2, "padding": 1})
 }
 
-// shortcut is the index of the convolution that projects the input of a block to its output's shape.
+// shortcut is a special convolution index within a residual block. It denotes the convolution that projects the block's
+// input to the shape of its output.
 const shortcut = -1
 
-// resNetBlock appends a residual block. names returns the names of a convolution and its normalization.
+// resNetBlock appends a residual block. The callback names returns the layer names for the convolution with the given
+// index and for its batch normalization.
 func (b *builder) resNetBlock(convs []convolution, activation string, names func(index int) (conv, norm string)) {
 	x, skip, width, stride := b.last, b.last, convs[len(convs)-1].filters, convs[0].stride*convs[1].stride
 	if width != b.Width || stride > 1 {

@@ -7,8 +7,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/numerics/detmath"
 )
 
-// ropeSection returns the settings of rotary embeddings that hold for all layers. Configurations have
-// them in rope_parameters or, before transformers 5, in rope_scaling.
+// ropeSection returns the rotary embedding settings that apply to all layers. They are in the section rope_parameters,
+// or in rope_scaling for configurations from before transformers 5.
 func (b *builder) ropeSection() values {
 	if r := b.section("rope_scaling"); len(r.config) > 0 {
 		return r
@@ -16,22 +16,25 @@ func (b *builder) ropeSection() values {
 	return b.section("rope_parameters")
 }
 
-// maxScaledWidth bounds the width of a head whose frequencies are scaled. Every layer has a list of them.
+// maxScaledWidth is the maximum width of an attention head with scaled rotary frequencies. The width is limited because
+// every layer stores a list with one divisor per frequency.
 const maxScaledWidth = 1 << 12
 
-// rope returns the attention fields of rotary embeddings for heads of a width. theta is the base if the
-// section r has none. b.MaxLength must be set.
+// rope converts the rotary embedding section r of a configuration to settings for an attention layer whose heads have
+// the given width. theta is the base frequency to use if r has no rope_theta. b.MaxLength must already be set.
 func (b *builder) rope(r values, theta float64, width int) fields {
 	b.only("partial_rotary_factor", 1)
 	r.only("partial_rotary_factor", 1)
 	return b.scaledRope(r, theta, width)
 }
 
-// scaledRope is rope for a number of rotated elements.
+// scaledRope is like rope, but width is the number of elements per head that are rotated, which may be only part of the
+// head.
 func (b *builder) scaledRope(r values, theta float64, width int) fields {
 	theta, factor := r.number("rope_theta", theta), r.number("factor", 1)
 	f := fields{"rope_theta": theta}
-	// unchanged returns the fraction of frequency i that is not divided by the factor.
+	// RoPE scaling blends each frequency with the same frequency divided by factor. unchanged returns the weight of the
+	// undivided frequency i in that blend.
 	var unchanged func(i float64) float64
 	switch kind := r.text("rope_type", r.text("type", "default")); {
 	case kind == "default":
@@ -50,7 +53,7 @@ func (b *builder) scaledRope(r values, theta float64, width int) fields {
 		const key = "original_max_position_embeddings"
 		context := float64(b.sizeOr(key, r.sizeOr(key, b.MaxLength)))
 		factor, unchanged = r.number("factor", float64(b.MaxLength)/context), yarnRamp(r, theta, context, width)
-		both := yarnAttentionFactor(r, factor) // of queries and of keys
+		both := yarnAttentionFactor(r, factor) // The factor applies to both queries and keys, so it is squared.
 		f["scale"] = both * both / math.Sqrt(float64(width))
 	}
 	if factor <= 0 {
@@ -65,7 +68,8 @@ func (b *builder) scaledRope(r values, theta float64, width int) fields {
 	return f
 }
 
-// llama3Ramp slows down only those frequencies that turn less than high times in the original context.
+// llama3Ramp returns the weight of the unscaled frequency i in Llama 3's RoPE scaling. Only frequencies that complete
+// fewer than high_freq_factor rotations within the original context are scaled down.
 func llama3Ramp(r values, theta float64, width int) func(i float64) float64 {
 	low, high, context := r.number("low_freq_factor", 1), r.number("high_freq_factor", 4), r.number("original_max_position_embeddings", 8192)
 	return func(i float64) float64 {
@@ -74,8 +78,9 @@ func llama3Ramp(r values, theta float64, width int) func(i float64) float64 {
 	}
 }
 
-// yarnRamp falls linearly from the frequency that turns beta_fast times in the original context to the
-// one that turns beta_slow times.
+// yarnRamp returns the weight of the unscaled frequency i in YaRN. The weight falls linearly from 1, at the frequency
+// that completes beta_fast rotations within the original context, to 0 at the frequency that completes beta_slow
+// rotations.
 func yarnRamp(r values, theta, context float64, width int) func(i float64) float64 {
 	index := func(key string, def float64) float64 {
 		turns := cmp.Or(r.number(key, def), def)

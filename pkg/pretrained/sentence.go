@@ -10,13 +10,14 @@ import (
 	"strings"
 )
 
-// The activations of sentence-transformers that lockstep implements.
+// These are class names of activation functions, as they appear in the files of sentence-transformers.
 const (
 	identityClass = "torch.nn.modules.linear.Identity"
 	sigmoidClass  = "torch.nn.modules.activation.Sigmoid"
 )
 
-// readModules reads what sentence-transformers does behind the backbone.
+// readModules reads the configuration of the modules that sentence-transformers applies after the backbone, such as
+// pooling and normalization.
 func (f *Folder) readModules() error {
 	var errs []error
 	config := f.values("config.json", f.Config, &errs)
@@ -52,7 +53,7 @@ func (f *Folder) readModules() error {
 	return errors.Join(errs...)
 }
 
-// readSettings reads a file of settings, which is empty if it does not exist.
+// readSettings returns a reader for the named JSON file of settings. A missing file reads as empty.
 func (f *Folder) readSettings(name string, errs *[]error) values {
 	var c Config
 	if _, err := f.readJSON(name, &c); err != nil {
@@ -61,7 +62,8 @@ func (f *Folder) readSettings(name string, errs *[]error) values {
 	return f.values(name, c, errs)
 }
 
-// readActivation reads what a CrossEncoder applies to its outputs. A sigmoid makes them the probabilities of labels.
+// readActivation reads the activation function that a CrossEncoder applies to its outputs. A sigmoid turns each output
+// into the probability of one label, so the model is then treated as a multi-label classifier.
 func (f *Folder) readActivation(v values, key string) {
 	if v.config[key] == sigmoidClass && f.Config["problem_type"] == nil {
 		f.Config["problem_type"] = "multi_label_classification"
@@ -72,7 +74,7 @@ func (f *Folder) readActivation(v values, key string) {
 }
 
 func (f *Folder) readTransformer(v values, kept fields) {
-	if v.flag("do_lower_case", false) { // the tokenizer applies it
+	if v.flag("do_lower_case", false) { // The tokenizer does the lowercasing, so only record the setting.
 		kept["do_lower_case"] = true
 	}
 	if v.config["max_seq_length"] != nil {
@@ -81,17 +83,20 @@ func (f *Folder) readTransformer(v values, kept fields) {
 	v.harmless("unpad_inputs")
 	v.neutral("transformer_task", "feature-extraction", "sequence-classification")
 	v.neutral("module_output_name", "token_embeddings", "scores")
-	text := v.section("modality_config").section("text") // "message" would apply the chat template
+	// Only the modality "text" is supported. The modality "message" would apply the chat template.
+	text := v.section("modality_config").section("text")
 	text.neutral("method", "forward")
 	text.neutral("method_output_name", "last_hidden_state", "logits")
 }
 
-// readSentenceConfig reads the settings of encoding, and adds those that say something to Config.
+// readSentenceConfig reads the settings with which a sentence-transformers model encodes text. It adds those that
+// differ from their defaults to kept, and stores kept in f.Config.
 func (f *Folder) readSentenceConfig(v values, kept fields) {
 	v.neutral("model_type", "SentenceTransformer", "CrossEncoder")
 	f.readActivation(v, "activation_fn")
 	f.readPrompts(v, kept)
-	if similarity := v.text("similarity_fn_name", "cosine"); similarity != "cosine" { // lockstep gives the embeddings, not their similarities
+	// Only record this setting. lockstep outputs embeddings, and does not compute their similarity.
+	if similarity := v.text("similarity_fn_name", "cosine"); similarity != "cosine" {
 		kept["similarity_fn_name"] = similarity
 	}
 	if v.config["truncate_dim"] != nil {
@@ -105,11 +110,14 @@ func (f *Folder) readSentenceConfig(v values, kept fields) {
 	}
 }
 
-// readPrompts reads the prompts. That of documents has three names.
+// readPrompts reads the prompts of a sentence-transformers model into f.Prompts. The prompt for documents may be called
+// "document", "passage" or "corpus".
 func (f *Folder) readPrompts(v values, kept fields) {
 	prompts, all := v.section("prompts"), map[string]string{}
 	for name, prompt := range prompts.config {
-		if prompt == "" || f.Pooling != "" { // those of other models are named as not applied
+		// Only embedding models use prompts. For other models, non-empty prompts stay unread so that they are reported
+		// as not applied.
+		if prompt == "" || f.Pooling != "" {
 			all[name] = prompts.text(name, "")
 		}
 	}
@@ -132,8 +140,8 @@ func (f *Folder) readPrompts(v values, kept fields) {
 	}
 }
 
-// readLinearHead reports whether a Dense module computes a number for each label. It adds the labels
-// to Config, unless that has them.
+// readLinearHead reports whether the Dense module in dir is a linear classifier with one output per label. It also
+// copies the label settings from the file DenseLabels, if there is one, into f.Config.
 func (f *Folder) readLinearHead(dir string) bool {
 	var dense, labels Config
 	_, err := f.readJSON(path.Join(dir, "config.json"), &dense)

@@ -6,16 +6,17 @@ import (
 	"strings"
 )
 
-// DenseModules is the key below SentenceConfig in a Config that lists the settings of the Dense modules which
-// project an embedding. They follow the modules Transformer and Pooling, so the first is in the folder 2_Dense.
+// DenseModules is a key in the SentenceConfig section of a Config. It lists the settings of the sentence-transformers
+// Dense modules that project the embedding. These modules come after the Transformer and Pooling modules, so the first
+// one is in the folder 2_Dense.
 const DenseModules = "dense_modules"
 
 const tanhClass = "torch.nn.modules.activation.Tanh"
 
-// denseFolder returns the folder of one of DenseModules.
+// denseFolder returns the name of the folder of the i-th Dense module of a sentence-transformers model.
 func denseFolder(i int) string { return fmt.Sprintf("%d_Dense", i+2) }
 
-// denseModules returns the settings of the DenseModules.
+// denseModules returns the settings of each Dense module of a sentence-transformers model.
 func (c Config) denseModules() []any {
 	sentence, _ := c[SentenceConfig].(map[string]any)
 	modules, _ := sentence[DenseModules].([]any)
@@ -32,8 +33,8 @@ func readDense(v values) any {
 		"bias": v.flag("bias", true), "activation_function": v.text("activation_function", tanhClass)}
 }
 
-// project appends the DenseModules, and returns the size of their output. LoRA leaves them frozen, because an
-// adapter of PEFT belongs to the backbone.
+// project appends the Dense modules of a sentence-transformers model, and returns the size of the resulting embedding.
+// With LoRA these modules stay frozen, because a PEFT adapter only covers the backbone.
 func (b *builder) project() (size int) {
 	size, b.inHead = b.Width, true
 	for i, module := range b.config.denseModules() {
@@ -53,7 +54,7 @@ func (b *builder) project() (size int) {
 	return size
 }
 
-// denseFiles returns the names of the files with the weights of the DenseModules.
+// denseFiles returns the names of the weight files of a sentence-transformers model's Dense modules.
 func (f *Folder) denseFiles() (names []string) {
 	for i := range f.Config.denseModules() {
 		names = append(names, path.Join(denseFolder(i), "model.safetensors"))
@@ -61,7 +62,8 @@ func (f *Folder) denseFiles() (names []string) {
 	return names
 }
 
-// moduleNames returns what makes the names of the tensors in the file of a Dense module those of the network.
+// moduleNames returns a replacer that converts the tensor names in a Dense module's weight file to their names in the
+// network.
 func (f *Folder) moduleNames(file string) *strings.Replacer {
 	if f.PooledHead {
 		return strings.NewReplacer("linear.", "classifier.")

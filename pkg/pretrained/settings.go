@@ -8,24 +8,25 @@ import (
 	"strings"
 )
 
-// Keys that every config.json may have, and that change no output of the network.
+// These keys may appear in any config.json, and do not affect the network's output.
 const (
-	// Where the model is from, and what its outputs are called.
+	// descriptiveKeys describe where the model comes from and what its outputs are called.
 	descriptiveKeys = `model_type architectures architecture transformers_version transformers.js_config finetuning_task name_or_path
 		tokenizer_class id2label label2id label_names label_descriptions num_labels num_classes problem_type unsloth_version unsloth_fixed`
-	// How transformers initializes, stores and runs it.
+	// runtimeKeys control how transformers initializes, stores and runs the model.
 	runtimeKeys = `initializer_range dtype torch_dtype use_bfloat16 use_cache gradient_checkpointing output_attentions output_hidden_states
 		output_past return_dict torchscript tf_legacy_loss chunk_size_feed_forward attn_implementation tie_word_embeddings tie_encoder_decoder`
-	// The tokenizer's files name these tokens too.
+	// tokenKeys hold the IDs of special tokens, which the tokenizer's files also define.
 	tokenKeys = `bos_token_id eos_token_id eos_token_ids pad_token_id sep_token_id`
-	// Defaults of generation, which old versions of transformers wrote for every model. It reads them from generation_config.json.
+	// generationKeys are defaults for text generation, which old versions of transformers wrote for every model.
+	// Current versions read them from generation_config.json instead.
 	generationKeys = `task_specific_params max_length min_length do_sample early_stopping num_beams num_beam_groups diversity_penalty temperature
 		top_k top_p typical_p repetition_penalty length_penalty no_repeat_ngram_size encoder_no_repeat_ngram_size num_return_sequences
 		output_scores return_dict_in_generate remove_invalid_values`
 )
 
-// Check refuses a folder that Python's libraries would run in a way that lockstep does not implement,
-// beyond what Build refuses. Models that were already made from the folder stay valid.
+// Check returns an error if the Python libraries would run the model in a way that lockstep does not implement.
+// [Build] does not make these checks, so models that were already trained from such a folder stay valid.
 func (f *Folder) Check() error {
 	var errs []error
 	kind, err := KindOf(f.Config)
@@ -37,16 +38,18 @@ func (f *Folder) Check() error {
 	return errors.Join(append(errs, err)...)
 }
 
-// Unapplied returns, by file, the settings that lockstep neither applies nor knows to be harmless. It
-// leaves out the files of the tokenizer.
+// Unapplied returns the settings in the model's files that lockstep does not apply and that might affect the result,
+// keyed by file name. It does not cover the tokenizer's files.
 func (f *Folder) Unapplied() map[string][]string {
-	config := f.values("config.json", f.Config, new([]error)) // Build and Preprocessing report them
+	// Discard errors here, because Build and Preprocessing report them.
+	config := f.values("config.json", f.Config, new([]error))
 	config.harmless(descriptiveKeys, runtimeKeys, tokenKeys, generationKeys, SentenceConfig)
 	config.neutral("is_encoder_decoder", false)
 	config.neutral("is_decoder", false)
 	config.neutral("add_cross_attention", false)
-	family, _ := findFamily(f.Config) // Open has found it
+	family, _ := findFamily(f.Config) // Ignore the error: Open has already checked the architecture.
 	config.neutral("is_causal", family.kind == LanguageModel)
+	// Build the network only to mark the keys that it reads.
 	family.build(config, Options{Output: Labels, Mode: Full})
 	if family.kind == ImageModel {
 		_, _ = f.Preprocessing()
@@ -60,7 +63,8 @@ func (f *Folder) Unapplied() map[string][]string {
 	return all
 }
 
-// values returns the reader of a file's settings, which notes the keys that are read.
+// values returns a reader for the settings c of the named file. All readers of one file share the record of which keys
+// have been read.
 func (f *Folder) values(file string, c Config, errs *[]error) values {
 	v, ok := f.settings[file]
 	if !ok {
@@ -71,21 +75,23 @@ func (f *Folder) values(file string, c Config, errs *[]error) values {
 	return v
 }
 
-// harmless notes keys, separated by white space, whose values change no result.
+// harmless marks keys that do not affect the result as read, so that they are not reported as unapplied. Each argument
+// may hold several keys, separated by white space.
 func (v values) harmless(keys ...string) {
 	for _, key := range strings.Fields(strings.Join(keys, " ")) {
 		v.get(key)
 	}
 }
 
-// neutral notes a key as understood if it has one of the values that lockstep behaves like.
+// neutral marks key as read if its value is one of the given values, which match what lockstep does anyway. Any other
+// value is reported as unapplied.
 func (v values) neutral(key string, like ...any) {
 	if slices.ContainsFunc(like, func(x any) bool { return fmt.Sprint(x) == fmt.Sprint(v.config[key]) }) {
 		v.get(key)
 	}
 }
 
-// unread returns the keys with a value that nothing has read. Private keys begin with an underscore.
+// unread returns the keys that have a value but were never read. It skips private keys, which begin with an underscore.
 func (v values) unread() (keys []string) {
 	for _, key := range slices.Sorted(maps.Keys(v.config)) {
 		object, isObject := v.config[key].(map[string]any)

@@ -9,11 +9,12 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
-// allLinear is the target that stands for every dense layer of the backbone.
+// allLinear is the value of PEFT's target_modules that selects every dense layer of the backbone.
 const allLinear = "all-linear"
 
-// ModuleName returns the name that a layer or tensor of the files has in memory, where PEFT finds it. transformers 5
-// renames those of ViT and DINOv2 when it loads a model, but PEFT does not when it loads an adapter.
+// ModuleName converts the name of a layer or tensor in the weight files to its name in a loaded transformers model,
+// which is the name that PEFT uses. The two differ for ViT and DINOv2: transformers 5 renames their layers when it
+// loads a model, but PEFT does not rename them when it loads an adapter.
 func (n *Network) ModuleName(stored string) string {
 	names := []string{"attention.attention.query", "attention.q_proj", "attention.attention.key", "attention.k_proj",
 		"attention.attention.value", "attention.v_proj", "attention.output.dense", "attention.o_proj"}
@@ -27,19 +28,22 @@ func (n *Network) ModuleName(stored string) string {
 	return strings.NewReplacer(names...).Replace(stored)
 }
 
-// matches reports whether a target names a layer of the backbone: as in PEFT, it is the end of the layer's name.
+// matches reports whether target, an entry of target_modules, selects the given layer of the backbone. As in PEFT, a
+// target matches the end of a layer's name.
 func (n *Network) matches(layer, target string) bool {
 	return unicode15.EqualFold(target, allLinear) || strings.HasSuffix("."+n.prefix+layer, "."+target) || strings.HasSuffix("."+n.prefix+n.ModuleName(layer), "."+target)
 }
 
-// adapt notes a dense layer of the backbone, and reports whether it gets a LoRA adapter.
+// adapt decides whether a dense layer of the backbone gets a LoRA adapter. It records the decision in b.adapted and
+// returns it.
 func (b *builder) adapt(layer string) bool {
 	targets := strings.Fields(b.options.Targets)
 	b.adapted[layer] = b.options.Mode == LoRA && (len(targets) == 0 || slices.ContainsFunc(targets, func(t string) bool { return b.matches(layer, t) }))
 	return b.adapted[layer]
 }
 
-// checkTargets refuses a target that names no layer, which PEFT would skip.
+// checkTargets records an error for each entry of target_modules that matches no layer. PEFT would silently skip such
+// an entry.
 func (b *builder) checkTargets() {
 	layers := slices.Collect(maps.Keys(b.adapted))
 	for _, target := range strings.Fields(b.options.Targets) {
@@ -50,12 +54,13 @@ func (b *builder) checkTargets() {
 	}
 }
 
-// Targets returns the target_modules of PEFT that name the layers with a LoRA adapter.
+// Targets returns a value for PEFT's target_modules that selects the layers that have a LoRA adapter.
 func (n *Network) Targets() []string {
 	return n.targetsOf(func(layer string) bool { return n.adapted[layer] })
 }
 
-// targetsOf returns the shortest targets that name the chosen dense layers of the backbone, and no others.
+// targetsOf returns the shortest name suffixes for target_modules that select exactly those dense layers of the
+// backbone for which chosen returns true.
 func (n *Network) targetsOf(chosen func(layer string) bool) []string {
 	var others []string
 	for layer := range n.adapted {
@@ -68,7 +73,8 @@ func (n *Network) targetsOf(chosen func(layer string) bool) []string {
 		parts := strings.Split(n.ModuleName(layer), ".")
 		for i := len(parts) - 1; i >= 0 && chosen(layer); i-- {
 			target := strings.Join(parts[i:], ".")
-			if i == 0 || target != "dense" && !slices.ContainsFunc(others, func(o string) bool { return strings.HasSuffix(o, "."+target) }) { // heads have a "dense" too
+			// Never use a bare "dense", because it would also match a layer in the head.
+			if i == 0 || target != "dense" && !slices.ContainsFunc(others, func(o string) bool { return strings.HasSuffix(o, "."+target) }) {
 				targets[target] = true
 				break
 			}

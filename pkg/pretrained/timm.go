@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// timmFamilies returns the plain ResNets of timm, whose config.json names an architecture and
-// leaves out its sizes. Variants with other stems or blocks, such as resnet50d, are not among them.
+// timmFamilies returns the plain ResNet architectures of timm. Their sizes are listed here because timm's config.json
+// only has the architecture's name. Variants with other stems or blocks, such as resnet50d, are not supported.
 func timmFamilies() []family {
 	d18, d50, d101 := []int{2, 2, 2, 2}, []int{3, 4, 6, 3}, []int{3, 4, 23, 3}
 	return []family{
@@ -18,7 +18,7 @@ func timmFamilies() []family {
 	}
 }
 
-// timmFamily describes a ResNet with bottleneck blocks or, if baseWidth is 0, with basic ones.
+// timmFamily describes one of timm's ResNets. It has bottleneck blocks, or basic blocks if baseWidth is 0.
 func timmFamily(name string, depths []int, baseWidth, groups int) family {
 	return family{name: name, kind: ImageModel, timm: true, convolutional: true, head: imageHead("fc"), backbone: func(b *builder) {
 		args := b.section("model_args")

@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// unsupported returns why a configuration without a family is refused, and what to use instead.
+// unsupported returns the error for a model whose architecture lockstep does not implement. The error explains what
+// kind of model it is, if that is recognizable, and suggests alternatives.
 func unsupported(name string, c Config) error {
 	named := func(names string) bool { return slices.Contains(strings.Fields(names), name) }
 	has := func(keys string) bool {
@@ -21,7 +22,8 @@ func unsupported(name string, c Config) error {
 		speech-encoder-decoder speecht5 moonshine clap encodec musicgen vits bark qwen2_audio`) || has("num_mel_bins"):
 		return refuse("an audio model", fmt.Sprintf("pretrained models read text (%s, %s) or images (%s)", encoders, language, images))
 	case named("t5 mt5 umt5 longt5 bart mbart marian pegasus led m2m_100 blenderbot t5gemma encoder-decoder vision-encoder-decoder") ||
-		c["is_encoder_decoder"] == true && !has("num_queries"): // object detectors have a decoder too
+		// num_queries identifies object detectors, which are also encoder-decoder models.
+		c["is_encoder_decoder"] == true && !has("num_queries"):
 		return refuse("a sequence-to-sequence model",
 			fmt.Sprintf("to generate text, fine-tune a language model (%s) on prompts and answers; to classify text, an encoder (%s)", language, encoders))
 	case strings.Contains(name, "moe") || named("mixtral gpt_oss dbrx deepseek_v2 deepseek_v3") || has("num_experts num_local_experts n_routed_experts"):
@@ -32,7 +34,7 @@ func unsupported(name string, c Config) error {
 	return fmt.Errorf("config.json: the architecture %q is not supported; lockstep implements %s, %s, %s", name, encoders, language, images)
 }
 
-// familyNames lists the families of transformers that are of a kind.
+// familyNames returns a comma-separated list of the supported transformers architectures of the given kind.
 func familyNames(kind Kind) string {
 	var names []string
 	for _, f := range families() {

@@ -12,7 +12,7 @@ func viT(b *builder) {
 	heads, inner, activation := b.size("num_attention_heads"), b.size("intermediate_size"), b.activation("hidden_act", "gelu")
 	patch, bias := b.sizeOr("patch_size", 16), b.flag("qkv_bias", true)
 	b.only("head_dim", b.Width/heads)
-	b.harmless("encoder_stride pooler_act pooler_output_size") // of other heads
+	b.harmless("encoder_stride pooler_act pooler_output_size") // These keys only affect heads that lockstep does not build.
 
 	b.weighted("conv2d", "embeddings.patch_embeddings.projection", fields{"filters": b.Width, "kernel": patch, "stride": patch})
 	b.layer("reshape", "", fields{"shape": []any{b.Width, (b.ImageSize / patch) * (b.ImageSize / patch)}})

@@ -13,22 +13,24 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// Weights reads the initial values of a network's tensors. want lists the tensors of the plan that
-// the network is part of; the result has those that the files provide, for Plan.StartFrom. digest
-// is the hex SHA-256 of the files, one after the other. bfloat16 tensors are not widened.
+// Weights loads the pretrained values of the tensors of n. want lists all tensors of the plan that contains n. The
+// result holds those that the model's files provide, to be passed to Plan.StartFrom. bfloat16 tensors are not converted
+// to float32. digest is the hex SHA-256 of the concatenated weight files.
 func (f *Folder) Weights(n *Network, want []nn.Tensor) (tensors []nn.Tensor, digest string, err error) {
 	return f.weights(n, want, safetensors.ReadBF16)
 }
 
-// Streams is Weights, except that matrices stay in their files, and have a Stream. The files stay open as
-// long as these are in use. Files without random access are read as by Weights.
+// Streams is like [Folder.Weights], but does not load matrices into memory. Each matrix instead has a Stream that reads
+// it from its file on demand, so the files stay open while the tensors are in use. Files that do not support random
+// access are loaded as by Weights.
 func (f *Folder) Streams(n *Network, want []nn.Tensor) (tensors []nn.Tensor, digest string, err error) {
 	return f.weights(n, want, nil)
 }
 
-// Outline is Weights without the elements of the tensors, for Plan.Outline. It makes the same checks.
+// Outline is like [Folder.Weights] and performs the same checks, but returns the tensors without their values, to be
+// passed to Plan.Outline.
 func (f *Folder) Outline(n *Network, want []nn.Tensor) (tensors []nn.Tensor, digest string, err error) {
-	names, _ := f.WeightFiles() // reading them reports the error
+	names, _ := f.WeightFiles() // Ignore the error: f.weights below reports it.
 	if files, ok := f.files.(hashingFS); ok && len(names) > 0 {
 		if digest = files.KnownHash(names...); digest != "" {
 			tensors, err = f.Shapes(n, want)
@@ -41,12 +43,12 @@ func (f *Folder) Outline(n *Network, want []nn.Tensor) (tensors []nn.Tensor, dig
 	})
 }
 
-// Shapes is Outline without the digest. It reads only the headers of the files.
+// Shapes is like [Folder.Outline], but computes no digest, so it only has to read the headers of the files.
 func (f *Folder) Shapes(n *Network, want []nn.Tensor) ([]nn.Tensor, error) {
 	return f.load(n, want, safetensors.ReadShapes, io.Discard)
 }
 
-// tensorReader reads a safetensors file of a known size. nil stands for safetensors.ReadStreamed.
+// tensorReader reads a safetensors file of the given size. A nil tensorReader selects safetensors.ReadStreamed.
 type tensorReader func(r io.Reader, size int64) ([]safetensors.Tensor, map[string]string, error)
 
 func (f *Folder) weights(n *Network, want []nn.Tensor, read tensorReader) ([]nn.Tensor, string, error) {
@@ -66,13 +68,15 @@ func (f *Folder) weights(n *Network, want []nn.Tensor, read tensorReader) ([]nn.
 	return tensors, digest, nil
 }
 
-// hashingFS is a file system that may have a faster way to the SHA-256 of its files, as an upload does.
+// hashingFS is a file system that may be able to compute the SHA-256 of its files faster. For example, the checksums of
+// uploaded files are already known.
 type hashingFS interface {
 	Hasher(names ...string) (content io.Writer, sum func() (string, error))
 	KnownHash(names ...string) string
 }
 
-// hasher returns a writer for the content of some files, and a function that returns its hex SHA-256.
+// hasher returns a writer to which the caller copies the named files, and a function that then returns the hex SHA-256
+// of their content.
 func (f *Folder) hasher(names []string) (content io.Writer, sum func() (string, error)) {
 	if files, ok := f.files.(hashingFS); ok {
 		return files.Hasher(names...)
@@ -116,7 +120,8 @@ func (f *Folder) load(n *Network, want []nn.Tensor, read tensorReader, hash io.W
 	return tensors, nil
 }
 
-// find returns the stored tensor of a source.
+// find looks up the tensor that s describes in stored. It tries the name with and without the backbone's prefix. Tied
+// embeddings may also be stored under the name of the language model head.
 func (n *Network) find(s Source, stored map[string]safetensors.Tensor) (t safetensors.Tensor, found bool) {
 	if t, found = stored[s.Prefix+s.Name]; !found {
 		t, found = stored[s.Name]
@@ -138,7 +143,7 @@ func (f *Folder) readTensors(name string, read tensorReader, hash io.Writer, sto
 			return safetensors.ReadStreamed(r, stays)
 		}
 	} else {
-		defer file.Close() // read only: nothing can be lost
+		defer file.Close() // The file is only read, so an error from Close does not matter.
 	}
 	if read == nil {
 		read = safetensors.ReadBF16
@@ -159,6 +164,7 @@ func (f *Folder) readTensors(name string, read tensorReader, hash io.Writer, sto
 		return errLFSPointer
 	}
 	tensors, _, err := read(io.TeeReader(r, hash), size)
+	// Old BERT checkpoints call the parameters of LayerNorm gamma and beta.
 	rename := strings.NewReplacer("LayerNorm.gamma", "LayerNorm.weight", "LayerNorm.beta", "LayerNorm.bias")
 	if strings.Contains(name, "_Dense/") {
 		rename = f.moduleNames(name)
@@ -169,7 +175,8 @@ func (f *Folder) readTensors(name string, read tensorReader, hash io.Writer, sto
 	return err
 }
 
-// convert returns a stored tensor in the form that the network wants.
+// convert checks the type and the shape of the stored tensor t, transposes it if necessary, and returns want with the
+// values of t.
 func convert(t safetensors.Tensor, s Source, want nn.Tensor) (nn.Tensor, error) {
 	if t.DType() != safetensors.F32 && t.DType() != safetensors.BF16 {
 		return want, fmt.Errorf("the tensor %s is of type %s; quantized weights are not supported", t.Name, t.DType())
@@ -181,7 +188,7 @@ func convert(t safetensors.Tensor, s Source, want nn.Tensor) (nn.Tensor, error) 
 	if s.Transposed {
 		t = t.Map(func(t safetensors.Tensor) []float32 {
 			wide := nn.Tensor{F32: t.F32, BF16: t.BF16}.Widen().F32
-			if len(wide) == 0 { // an outline has no elements
+			if len(wide) == 0 { // The tensor was read without its values, so there is nothing to transpose.
 				return wide
 			}
 			return Transpose(wide, shape[0], shape[1])
@@ -191,7 +198,7 @@ func convert(t safetensors.Tensor, s Source, want nn.Tensor) (nn.Tensor, error) 
 	return want, nil
 }
 
-// Transpose returns the transposed matrix of x (rows, cols).
+// Transpose returns the transpose of the row-major matrix x, which has the shape (rows, cols).
 func Transpose(x []float32, rows, cols int) []float32 {
 	y := make([]float32, len(x))
 	for r := range rows {

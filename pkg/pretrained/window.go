@@ -2,14 +2,14 @@ package pretrained
 
 import "slices"
 
-// The values of layer_types.
+// These are values of the list layer_types in config.json.
 const (
 	fullAttention    = "full_attention"
 	slidingAttention = "sliding_attention"
 )
 
-// perLayer returns a list that has one of two values for each layer, as whether that is the value yes.
-// Without the list, def tells it.
+// perLayer reads a configuration list that holds either the value yes or the value no for each layer. It returns true
+// for each layer whose value is yes. If the list is absent, def provides the result for each layer.
 func (b *builder) perLayer(key string, yes, no any, def func(layer int) bool) []bool {
 	list, is := valueOf(b.values, key, []any(nil), "a list"), make([]bool, b.depth("num_hidden_layers"))
 	if list != nil && (len(list) < len(is) || slices.ContainsFunc(list, func(x any) bool { return x != yes && x != no })) {
@@ -22,13 +22,14 @@ func (b *builder) perLayer(key string, yes, no any, def func(layer int) bool) []
 	return is
 }
 
-// slidingLayers returns for each layer whether it attends within a window. Without layer_types, def tells it.
+// slidingLayers returns, for each layer, whether it uses sliding-window attention. If the configuration has no
+// layer_types, def provides the result for each layer.
 func (b *builder) slidingLayers(def func(layer int) bool) []bool {
 	return b.perLayer("layer_types", slidingAttention, fullAttention, def)
 }
 
-// slidingWindow returns the size of the window, or 0 if there is none. Unlike other values, null is not
-// the same as absence, which means def.
+// slidingWindow returns the size of the sliding attention window, or 0 if there is none. Unlike for other keys, null
+// and absent differ here: null disables the window, and an absent key means def.
 func (b *builder) slidingWindow(def int) int {
 	const key = "sliding_window"
 	if value, given := b.config[key]; value == nil && (given || def == 0) {
@@ -37,8 +38,9 @@ func (b *builder) slidingWindow(def int) int {
 	return b.sizeOr(key, def)
 }
 
-// windows returns the window of each layer, or 0. size is that of the layers that slide, and 0 if the
-// configuration has none.
+// windows returns the attention window of each layer: size for layers with sliding-window attention, and 0 for the
+// others. size is 0 if the configuration disables the window. sliding selects the layers if the configuration has no
+// layer_types.
 func (b *builder) windows(size int, sliding func(layer int) bool) []int {
 	layers := b.slidingLayers(func(i int) bool { return size > 0 && sliding(i) })
 	if size == 0 && slices.Contains(layers, true) {
