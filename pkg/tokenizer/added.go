@@ -6,17 +6,19 @@ import (
 	"unicode/utf8"
 )
 
-// addedToken is a token that is cut out of the text before the model sees it.
+// addedToken is a token, such as [MASK], that is extracted from the text as a whole before the rest is split into
+// tokens.
 type addedToken struct {
 	ID             int32
 	Content        string
-	SingleWord     bool `json:"single_word"` // it does not match inside a word
-	LStrip, RStrip bool // it absorbs the whitespace on that side
-	Normalized     bool // it is matched in normalized text
-	Special        bool // Decode can skip it
+	SingleWord     bool `json:"single_word"` // never matches inside a word
+	LStrip, RStrip bool // also consumes whitespace on its left or right
+	Normalized     bool // is matched after the text has been normalized
+	Special        bool // is omitted when Decode skips special tokens
 }
 
-// splitAdded reports the added tokens of index in t, leftmost and longest first, and the text between them.
+// splitAdded splits the text in at the added tokens of index, preferring the leftmost and then the longest match. It
+// calls token for each added token, and between for each stretch of other text.
 func (t *Tokenizer) splitAdded(index *prefixIndex, in text, token func(int32, Span), between func(text)) {
 	done := 0
 	for i := 0; i < len(in.s); {
@@ -47,10 +49,12 @@ func (t *Tokenizer) splitAdded(index *prefixIndex, in text, token func(int32, Sp
 	}
 }
 
-// settled returns where an added token begins in s, or 0. However s continues, the text from there on has the
-// same tokens by itself as within s, and the tokens before it stay the same.
+// settled returns the last offset in s from which tokenization can safely be restarted, which is the start of an added
+// token, or 0. Whatever is appended to s, the tokens before that offset do not change. The text from that offset onward
+// has the same tokens alone as it has within s.
 func (t *Tokenizer) settled(s string) (at int) {
-	last := len(s) - t.longestAdded - utf8.UTFMax // whether a token matches before it does not depend on what follows s
+	// A match that starts after this offset could still change when text is appended to s.
+	last := len(s) - t.longestAdded - utf8.UTFMax
 	t.splitAdded(t.rawAdded, newText(s), func(id int32, from Span) {
 		if from.Start <= last && strings.HasPrefix(s[from.Start:], t.added[id].Content) {
 			at = from.Start

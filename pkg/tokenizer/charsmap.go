@@ -10,14 +10,15 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
-// charsmap is SentencePiece's precompiled normalizer: a double-array trie (Darts-clone) whose
-// values are offsets of NUL-terminated replacements.
+// charsmap is SentencePiece's precompiled normalizer. It is a double-array trie in the Darts-clone format, which maps
+// each key to the offset of a NUL-terminated string in replacements.
 type charsmap struct {
 	units        []uint32
 	replacements string
 }
 
-// newCharsmap reads the size of the trie in bytes, the trie and the replacements.
+// newCharsmap decodes a precompiled_charsmap. The data consists of the size of the trie in bytes, the trie itself, and
+// the replacement strings.
 func newCharsmap(data []byte) (normalizer, error) {
 	if len(data) == 0 {
 		return chain(), nil
@@ -37,8 +38,9 @@ func newCharsmap(data []byte) (normalizer, error) {
 	return m.normalize, nil
 }
 
-// normalize follows the tokenizers library, not SentencePiece: a grapheme cluster of fewer than six
-// bytes is replaced as a whole if any prefix of it has a replacement; others go rune by rune.
+// normalize applies the replacements in the same way as the Hugging Face tokenizers library, which differs from
+// SentencePiece. A grapheme cluster of fewer than six bytes is replaced as a whole if any of its prefixes has a
+// replacement. All other clusters are replaced rune by rune.
 func (m charsmap) normalize(t text) text {
 	b := newBuilder(len(t.s))
 	for i := 0; i < len(t.s); {
@@ -57,7 +59,8 @@ func (m charsmap) normalize(t text) text {
 	return b.text()
 }
 
-// lookup returns the replacement of the shortest prefix of key that has one, or else key.
+// lookup returns the replacement for the shortest prefix of key that is in the trie. If no prefix is in the trie, it
+// returns key and false.
 func (m charsmap) lookup(key string) (string, bool) {
 	offset := func(unit uint32) uint32 { return unit >> 10 << (unit & (1 << 9) >> 6) }
 	size, node := uint32(len(m.units)), offset(m.units[0])
@@ -79,8 +82,9 @@ func (m charsmap) lookup(key string) (string, bool) {
 	return key, false
 }
 
-// grapheme returns the length of the grapheme cluster at the start of s. It leaves out the rules of
-// UAX #29 for Hangul, flags and emoji sequences, which only join clusters of six bytes or more.
+// grapheme returns the length in bytes of the grapheme cluster at the start of s. It omits the rules of UAX #29 for
+// Hangul, flags and emoji sequences. Those rules only form clusters of six bytes or more, which normalize handles rune
+// by rune anyway.
 func grapheme(s string) int {
 	if strings.HasPrefix(s, "\r\n") {
 		return 2

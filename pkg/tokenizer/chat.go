@@ -11,38 +11,41 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer/internal/template"
 )
 
-// ErrNoChatTemplate means that the model has no chat template. Use plain text, or supply a template
-// with NewChat.
+// ErrNoChatTemplate is returned if the model has no chat template. The caller can use plain text instead, or supply a
+// template with [Tokenizer.NewChat].
 var ErrNoChatTemplate = errors.New("the model has no chat template; choose an instruction-tuned model")
 
-// ErrTemplateLimit means that a chat template needs too much time or memory. Use another one.
+// ErrTemplateLimit is returned if rendering a chat template would take too much time or memory. The caller must use a
+// different template.
 var ErrTemplateLimit = template.ErrLimit
 
 // Message is one turn of a conversation.
 type Message struct {
-	Role    string `json:"role"` // "system", "user", "assistant", or "tool" for the result of a call
+	Role    string `json:"role"` // Role is "system", "user", "assistant", or "tool" for the result of a tool call.
 	Content string `json:"content"`
-	// Reasoning is what the assistant thought before its answer.
+	// Reasoning is the assistant's chain of thought before its answer.
 	Reasoning string `json:"reasoning_content,omitempty"`
-	// ToolCalls is a list of the assistant's calls, as in OpenAI's API or as {"name": …, "arguments": …}.
-	// Arguments are an object, or a string that holds one.
+	// ToolCalls is a JSON list of the assistant's tool calls. Each call has either the format of OpenAI's API or the
+	// form {"name": …, "arguments": …}. The arguments are a JSON object, or a string that contains one.
 	ToolCalls JSON `json:"tool_calls,omitempty"`
-	// ToolCallID and Name tell which call of which tool a result belongs to. Few templates need them.
+	// ToolCallID and Name identify the call and the tool that produced a tool result. Few templates use them.
 	ToolCallID string `json:"tool_call_id,omitempty"`
 	Name       string `json:"name,omitempty"`
-	// NoLoss marks an answer that is only context in training.
+	// NoLoss excludes an assistant message from the training loss, so that it only serves as context.
 	NoLoss bool `json:"-"`
 }
 
 // Chat formats conversations with a Jinja chat template. It is safe for concurrent use.
 //
-// A template that asks for today's date gets 26 July 2024, Llama 3's own default, so that the same
-// conversation always has the same tokens. Its steps, memory, recursion and output are bounded, in
-// proportion to the conversation: see ErrTemplateLimit.
+// A template that asks for the current date always gets 26 July 2024, which is Llama 3's own default. The same
+// conversation therefore always has the same tokens.
+//
+// Rendering is limited in its number of steps, memory, recursion depth and output size. The limits grow with the size
+// of the conversation. Exceeding one returns [ErrTemplateLimit].
 type Chat struct {
 	tokenizer *Tokenizer
 	template  *template.Template
-	name      string // for errors
+	name      string // identifies the template in error messages
 	source    string
 
 	tools, arguments JSON
@@ -50,7 +53,8 @@ type Chat struct {
 	*habits
 }
 
-// habits of a template are found when they are first needed, by rendering short conversations.
+// habits holds properties of a chat template that are discovered by rendering short test conversations. Each property
+// is computed when it is first needed.
 type habits struct {
 	callStyle func() callStyle
 	endTokens func() []int32
@@ -59,15 +63,17 @@ type habits struct {
 // Source returns the text of the template.
 func (c *Chat) Source() string { return c.source }
 
-// Legacy returns a Chat for a model that release 0.4 or an earlier one has trained. Unlike Jinja, these print nothing
-// for a null, ignore map('upper'), regard case in dictsort, and let a tag trim white space beyond the tags next to it.
+// Legacy returns a Chat that renders templates as lockstep 0.4 and earlier did, for models that were trained with those
+// releases. They differ from Jinja in four ways: they print nothing for a null, they ignore map('upper'), their
+// dictsort is case-sensitive, and a tag can trim whitespace beyond its neighboring tags.
 func (c *Chat) Legacy() *Chat {
 	legacy, compiled := *c, *c.template
 	legacy.template, compiled.Legacy = &compiled, true
 	return &legacy
 }
 
-// Chat compiles the model's own template: chat_template.jinja, or else that of tokenizer_config.json.
+// Chat compiles the model's own chat template. It uses chat_template.jinja if that exists, and otherwise the template
+// in tokenizer_config.json.
 func (t *Tokenizer) Chat() (*Chat, error) {
 	return t.newChat("chat template in "+t.config.templateIn, t.config.template)
 }
@@ -82,7 +88,7 @@ func (t *Tokenizer) newChat(name, source string) (chat *Chat, err error) {
 		return nil, ErrNoChatTemplate
 	}
 	defer templateError(name, &err)
-	// Jinja normalizes line endings and drops the last one.
+	// Like Jinja, normalize the line endings and drop a trailing newline.
 	compiled, err := template.Compile(strings.TrimSuffix(strings.ReplaceAll(source, "\r\n", "\n"), "\n"))
 	if err != nil {
 		return nil, err
@@ -92,7 +98,8 @@ func (t *Tokenizer) newChat(name, source string) (chat *Chat, err error) {
 	return chat, nil
 }
 
-// templateError names the template in an error, and turns a panic of the library into one.
+// templateError prefixes *err with the name of the template. It must be deferred, because it also converts a panic in
+// the Jinja library into an error.
 func templateError(name string, err *error) {
 	if r := recover(); r != nil {
 		*err = fmt.Errorf("%v", r)
@@ -102,8 +109,8 @@ func templateError(name string, err *error) {
 	}
 }
 
-// Render returns the text of a conversation. With generationPrompt it ends with the header of the
-// assistant's next answer.
+// Render formats a conversation as text. If generationPrompt is true, the text ends with the header of the assistant's
+// next answer.
 func (c *Chat) Render(messages []Message, generationPrompt bool) (text string, err error) {
 	defer templateError(c.name, &err)
 	if len(messages) == 0 {

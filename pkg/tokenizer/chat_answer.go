@@ -12,7 +12,8 @@ import (
 func (c *Chat) thinking() reasoning.Marks { return reasoning.MarksIn(c.source) }
 
 var (
-	// promptThought matches the thinking block that a generation prompt opens, or opens and closes.
+	// promptThought matches a thinking block at the end of a generation prompt, which is either left open or closed
+	// while empty.
 	promptThought = regexp.MustCompile(`^(<think>|<\|channel>thought)\s*((</think>|<channel\|>)\s*)?$`)
 	emptyThought  = regexp.MustCompile(`^\s*<think>\s*</think>\s*`)
 
@@ -20,15 +21,17 @@ var (
 	errNoEnd         = errors.New("the chat template does not end this answer with a special token, so the model could not learn to stop; use another template")
 )
 
-// answer is the last message of a conversation as the model would generate it.
+// answer is the last message of a conversation, split into the prompt that the model sees and the text that it should
+// generate.
 type answer struct {
-	prompt string // the generation prompt
-	turn   string // what follows it
-	end    int    // in turn, of the token that ends the answer
+	prompt string // the earlier messages, followed by the header of the answer
+	turn   string // the text after prompt
+	end    int    // the offset in turn just after the token that ends the answer
 }
 
-// lastAnswer locates the last message. Usually the conversation begins with its generation prompt, and
-// the rest is the answer. Otherwise the two are put together from their parts.
+// lastAnswer renders the last message, which is an answer, and separates it from its generation prompt. Usually the
+// rendered conversation starts with that prompt, and the rest of the text is the answer. If it does not, lastAnswer
+// assembles the answer from its parts.
 func (c *Chat) lastAnswer(messages []Message) (a answer, err error) {
 	m := messages[len(messages)-1]
 	if a.prompt, err = c.Render(messages[:len(messages)-1], true); err != nil {
@@ -51,7 +54,7 @@ func (c *Chat) lastAnswer(messages []Message) (a answer, err error) {
 			return a, err
 		}
 	}
-	calls, _ := parseCalls(m.ToolCalls) // Render has checked them
+	calls, _ := parseCalls(m.ToolCalls) // Ignore the error: Render has already validated the calls.
 	if slices.ContainsFunc(calls, func(call toolCall) bool { return !strings.Contains(a.turn, call.name) }) {
 		return a, errCallsDropped
 	}
@@ -59,8 +62,9 @@ func (c *Chat) lastAnswer(messages []Message) (a answer, err error) {
 	return a, err
 }
 
-// withoutTextBesideCalls returns the messages without the content of earlier answers that call tools. Gemma 4's
-// template writes that content behind the results, and ends the turn there only in a prompt.
+// withoutTextBesideCalls returns a copy of messages in which earlier answers that call tools have no text content. This
+// is needed for Gemma 4. Its template writes such content after the tool results, and ends the turn there only when it
+// renders a prompt.
 func withoutTextBesideCalls(messages []Message) []Message {
 	messages = slices.Clone(messages)
 	for i := range messages[:len(messages)-1] {
@@ -71,10 +75,11 @@ func withoutTextBesideCalls(messages []Message) []Message {
 	return messages
 }
 
-// thinks reports whether the template knows thinking blocks.
+// thinks reports whether the chat template supports thinking blocks, in which a model reasons before it answers.
 func (c *Chat) thinks() bool { return strings.Contains(c.source, c.thinking().End) }
 
-// thought returns the reasoning of an answer, from its field or its content, and the rest of the content.
+// thought splits an answer into its reasoning and the rest of its content. The reasoning comes from m.Reasoning if that
+// is set, and otherwise from a thinking block inside m.Content.
 func (m Message) thought(marks reasoning.Marks) (thought, rest string) {
 	before, after, inline := strings.Cut(m.Content, marks.End)
 	if m.Reasoning != "" || !inline {
@@ -83,8 +88,8 @@ func (m Message) thought(marks reasoning.Marks) (thought, rest string) {
 	return strings.TrimSpace(strings.TrimPrefix(strings.TrimSpace(before), marks.Start)), strings.TrimLeft(after, "\n")
 }
 
-// DropsReasoning reports whether the last message has reasoning that is not trained, because its prompt
-// closes the thinking block.
+// DropsReasoning reports whether the last message has reasoning that would be left out of training. That happens if the
+// template's generation prompt already closes the thinking block.
 func (c *Chat) DropsReasoning(messages []Message) bool {
 	last, marks := len(messages)-1, c.thinking()
 	if last < 1 || messages[last].Role != "assistant" {
@@ -97,9 +102,10 @@ func (c *Chat) DropsReasoning(messages []Message) bool {
 	return err == nil && strings.HasSuffix(strings.TrimSpace(prompt), marks.End)
 }
 
-// assembleTurn returns what follows the prompt: a thinking block, and the rest of the answer as the
-// template writes it. DeepSeek-R1's template opens the block in the prompt, and drops it from all
-// answers. A prompt that closes the block turns thinking off, so the reasoning is left out.
+// assembleTurn builds the text that the model should generate after prompt: a thinking block, followed by the rest of
+// the answer as the template renders it. Some templates need this. For example, DeepSeek-R1's template opens the
+// thinking block in the prompt, but removes the block from all answers. If the prompt also closes the block, thinking
+// is turned off and the reasoning is left out.
 func (c *Chat) assembleTurn(prompt string, messages []Message) (string, error) {
 	header, block, marks := prompt, "", c.thinking()
 	if at := strings.LastIndex(prompt, marks.Start); at >= 0 && promptThought.MatchString(prompt[at:]) {
@@ -119,24 +125,27 @@ func (c *Chat) assembleTurn(prompt string, messages []Message) (string, error) {
 		return turn, err
 	case block == "":
 		thought = marks.Start + "\n" + thought
-	case thought == "" && marks.Gap == "": // Gemma's empty block has no empty line
+	case thought == "" && marks.Gap == "": // Gemma writes an empty thinking block without a blank line.
 		return marks.End + turn, err
 	}
 	return thought + "\n" + marks.End + marks.Gap + turn, err
 }
 
-// turnAfter returns the text of the last message, which follows the end of header. What precedes that
-// may differ: Mistral's template has the system message only in a prompt.
+// turnAfter renders the conversation and returns the text of its last message, which starts where header ends. The
+// rendered text before that point may differ from header. For example, Mistral's template includes the system message
+// only when it renders a prompt.
 func (c *Chat) turnAfter(header string, messages []Message) (string, error) {
 	closed, err := c.Render(messages, false)
 	if turn, ok := strings.CutPrefix(closed, header); ok || err != nil {
 		return turn, err
 	}
+	// The text does not start with header. Find where the content begins by rendering a different answer, and then
+	// search backward from there for the last bytes of header.
 	other, err := c.Render(append(slices.Clone(messages[:len(messages)-1]), Message{Role: "assistant", Content: "\ue000"}), false)
 	if err != nil {
 		return "", err
 	}
-	start := commonPrefix(closed, other) // of the content
+	start := commonPrefix(closed, other) // the offset at which the answer's content begins
 	const anchorBytes = len(" [/INST]")
 	anchor := header[max(len(header)-anchorBytes, 0):]
 	at := strings.LastIndex(closed[:start], anchor) + len(anchor)
@@ -146,14 +155,17 @@ func (c *Chat) turnAfter(header string, messages []Message) (string, error) {
 	return closed[at:], nil
 }
 
-// findEnd returns the end of the first special token after the content. Calls and reasoning may have
-// special tokens of their own, so they last up to a token that ends generation or a plain answer.
+// findEnd returns the offset in turn just after the token that ends the answer m. That is normally the first special
+// token after the content. Tool calls and reasoning may contain special tokens themselves. An answer with either of
+// them therefore extends to a token that stops generation or that ends a plain answer.
 func (c *Chat) findEnd(turn string, m Message) (int, error) {
 	content, contentEnd := strings.TrimSpace(m.Content), 0
 	if at := strings.Index(turn, content); at >= 0 {
 		contentEnd = at + len(content)
 	}
-	if thought, after, found := strings.Cut(turn, c.thinking().End); found { // its marks may be special tokens, or contain a short answer
+	// Search for the content after the thinking block. The block's delimiters may be special tokens, and a short answer
+	// may also occur inside the block.
+	if thought, after, found := strings.Cut(turn, c.thinking().End); found {
 		_, rest := m.thought(c.thinking())
 		from := len(thought) + len(c.thinking().End)
 		if at := strings.Index(after, strings.TrimSpace(rest)); at >= 0 {
@@ -173,7 +185,7 @@ func (c *Chat) findEnd(turn string, m Message) (int, error) {
 	return 0, errNoEnd
 }
 
-// findEndTokens returns the tokens that end generation, and the one that ends a plain answer.
+// findEndTokens returns the tokens that stop generation, plus the token with which the template ends a plain answer.
 func (c *Chat) findEndTokens() []int32 {
 	ends := c.tokenizer.EndTokens()
 	if a, err := c.lastAnswer([]Message{{Role: "user", Content: "a"}, {Role: "assistant", Content: "b"}}); err == nil {

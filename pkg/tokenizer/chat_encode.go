@@ -8,18 +8,20 @@ import (
 
 // Conversation is a conversation encoded for training.
 type Conversation struct {
-	IDs    []int32
-	Answer []bool // for each token, whether it is part of an assistant's answer or the token that ends one
+	IDs []int32
+	// Answer is true for each token that is part of an assistant's answer, including the token that ends the answer.
+	Answer []bool
 }
 
-// answerSpan is where an answer lies in a text: from the end of its generation prompt through its end token.
+// answerSpan is the position of an answer in a rendered conversation. It extends from the end of the answer's
+// generation prompt through the token that ends the answer.
 type answerSpan struct {
 	Span
 	loss bool
 }
 
-// EncodePrompt returns the ids from which the model generates its next answer. Only the template
-// adds special tokens, so the start token is never doubled.
+// EncodePrompt returns the token ids from which the model generates its next answer. Special tokens come only from the
+// template and not from the post-processor, so the start token is never duplicated.
 func (c *Chat) EncodePrompt(messages []Message) ([]int32, error) {
 	text, err := c.renderWhole(messages, true)
 	if err != nil {
@@ -28,10 +30,11 @@ func (c *Chat) EncodePrompt(messages []Message) ([]int32, error) {
 	return c.encode(text, c.findAnswers(text, messages)).IDs, nil
 }
 
-// EncodeLastAnswer encodes a conversation for training on its last message, which must be an answer.
-// It follows the ids that EncodePrompt returns for the other messages. Unlike EncodeConversation, it
-// works with templates that rewrite earlier turns, as Qwen3's drops their reasoning, and with those
-// whose conversations do not begin with their generation prompt.
+// EncodeLastAnswer encodes a conversation for training on its last message only, which must be an answer. The ids
+// before that answer are the ones that [Chat.EncodePrompt] returns for the earlier messages.
+//
+// Unlike [Chat.EncodeConversation], it works with templates that rewrite earlier turns, such as Qwen3's, which drops
+// their reasoning. It also works if the rendered conversation does not start with the generation prompt.
 func (c *Chat) EncodeLastAnswer(messages []Message) (Conversation, error) {
 	last := len(messages) - 1
 	if last < 1 || messages[last].Role != "assistant" {
@@ -54,12 +57,12 @@ func (c *Chat) EncodeLastAnswer(messages []Message) (Conversation, error) {
 
 var errNoAnswer = errors.New(`the conversation has no answer to learn: add a message with the role "assistant" after the prompt`)
 
-// EncodeConversation encodes a conversation for training on its answers. The ids before each answer
-// are exactly those that EncodePrompt returns for the messages before it: no token spans the start
-// of an answer. Otherwise the ids are those of the whole text, as in transformers.
+// EncodeConversation encodes a conversation for training on its answers. The ids before each answer are exactly the
+// ones that [Chat.EncodePrompt] returns for the preceding messages, so no token spans the start of an answer. Apart
+// from that, the ids equal those of the whole text, as in transformers.
 //
-// The cost is linear in the length of the conversation, unless the template rewrites turns far before the last question,
-// or the turns have no added token that is matched before normalization. Then it is quadratic.
+// The cost is normally linear in the length of the conversation. It is quadratic if the template rewrites turns long
+// before the last question, or if the turns contain no added token that is matched before normalization.
 func (c *Chat) EncodeConversation(messages []Message) (Conversation, error) {
 	text, err := c.renderWhole(messages, false)
 	if err != nil {
@@ -79,18 +82,22 @@ func (a answer) span(loss bool) answerSpan {
 	return answerSpan{Span{len(a.prompt), len(a.prompt) + a.end}, loss}
 }
 
-// encode tokenizes text in parts that end where answers start and end. A part is tokenized in context, because some
-// tokenizers put a space before a new text. That context begins at a recent added token: what precedes it changes no later token.
+// encode tokenizes text in parts, which are split at the start and the end of each answer.
+//
+// Each part is tokenized together with the text before it, because some tokenizers add a space at the start of a new
+// text. To keep the cost linear, this context only reaches back to a recent added token. The text before such a token
+// cannot affect later tokens.
 func (c *Chat) encode(text string, answers []answerSpan) Conversation {
 	var out Conversation
-	var start, done int // of the context
-	var context []token // of text[start:done]
+	var start, done int // the context is text[start:done]
+	var context []token // the tokens of the context
 	sameID := func(a, b token) bool { return a.id == b.id }
 
 	extend := func(end int, answer bool) {
 		all := c.tokenizer.tokenize(text[start:end])
 		part := all[min(len(context), len(all)):]
-		if !slices.EqualFunc(all[:len(all)-len(part)], context, sameID) { // a token spans the boundary
+		// A token spans the boundary, so the part has to be tokenized without its context.
+		if !slices.EqualFunc(all[:len(all)-len(part)], context, sameID) {
 			part = c.tokenizer.tokenize(text[done:end])
 		}
 		for _, t := range part {

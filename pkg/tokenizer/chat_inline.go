@@ -9,19 +9,21 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer/internal/template"
 )
 
-// The tags around the list of calls in an answer of Phi-4-mini.
+// Phi-4-mini encloses the list of tool calls in an answer with these tags.
 const inlineCallsStart, inlineCallsEnd = "<|tool_call|>", "<|/tool_call|>"
 
-// inlinesTools reports whether the template is like that of Phi-4-mini: it reads the tools as a text in
-// the system message, and leaves it to the content of an answer to hold the calls.
+// inlinesTools reports whether the template handles tools as Phi-4-mini's does. Such a template reads the tool
+// definitions as a string from the system message, and expects tool calls to be part of an answer's content.
 func (c *Chat) inlinesTools() bool {
 	_, hasTag := c.tokenizer.ID(inlineCallsStart)
 	return hasTag && strings.Contains(c.source, "message['tools']") && !strings.Contains(c.source, "tool_calls")
 }
 
-// inlineTools moves the tools and the calls of a template's values to where inlinesTools expects them.
+// inlineTools adapts the template variables to a template like Phi-4-mini's. It copies the tool definitions into the
+// system message, and appends each answer's tool calls to its content.
 func inlineTools(values map[string]jinja.Value) {
-	functions := func(list jinja.Value) string { // without the wrappers of OpenAI's API
+	// functions formats a list of tools or calls as JSON, without the {"function": …} wrappers of OpenAI's API.
+	functions := func(list jinja.Value) string {
 		items := slices.Clone(list.AsList().Items)
 		for i, item := range items {
 			if function := member(item, "function"); function.IsDict() {

@@ -9,29 +9,36 @@ import (
 	"strings"
 )
 
-// An answer is located in a text if the text begins with its generation prompt, followed by the answer. Rendering each
-// prompt would take quadratic time. So a long conversation is rendered in excerpts: the messages before the first
-// answer, and the latest ones. The prompts of two successive answers in one excerpt show how the template edits the end
-// of a prompt, and the same edit is applied to the whole previous prompt.
+// This file finds the assistant's answers in a rendered conversation.
 //
-// That is right if the template looks back no further than to the previous question, as published ones do. A missed
-// edit stays in all later prompts, so they are compared with whole renderings: whenever the number of messages has
-// doubled, and at the end. After a difference, every prompt is rendered whole.
+// An answer is found if the text starts with that answer's generation prompt, followed by the answer itself. Rendering
+// the whole prompt for every answer would take quadratic time, so a long conversation is rendered in excerpts. An
+// excerpt consists of the messages before the first answer and the most recent messages. Within an excerpt, the prompts
+// of two consecutive answers show how the template changes the end of the prompt. The same change is then applied to
+// the whole previous prompt.
+//
+// This is correct if the template only changes text back to the previous question, which holds for published templates.
+// A change that was missed would affect all later prompts. The result is therefore compared with a full rendering
+// whenever the number of messages has doubled, and again at the end. If they differ, every prompt is rendered in full.
 
-// shortChat is the number of messages up to which excerpts save nothing.
+// shortChat is the number of messages up to which every prompt is rendered in full. Rendering excerpts would not be
+// faster for such short conversations.
 const shortChat = 12
 
-// errNeedsHistory means that a template writes an excerpt differently from the whole conversation.
+// errNeedsHistory is returned if a template renders an excerpt differently from the whole conversation. The caller then
+// renders every prompt in full.
 var errNeedsHistory = errors.New("the chat template depends on the whole history")
 
-// findAnswers returns the answers that can be located in text, without a loss. No ids need to match
-// for the others, which are not trained on in this form.
+// findAnswers returns the positions of the answers that it can find in text, without marking them for training. It
+// skips any others. They are only context here, so their token boundaries need not match a prompt.
 func (c *Chat) findAnswers(text string, messages []Message) []answerSpan {
-	answers, _ := c.locateAnswers(text, messages, false) // only an answer with a loss causes an error
+	// Ignore the error: only answers that are marked for training can cause one.
+	answers, _ := c.locateAnswers(text, messages, false)
 	return answers
 }
 
-// locateAnswers returns the answers in text. With learn, those that are not marked NoLoss get a loss, and must be found.
+// locateAnswers returns the positions of the answers in text, which is the rendering of messages. If learn is true,
+// each answer without NoLoss is marked for training, and it is an error if such an answer cannot be found.
 func (c *Chat) locateAnswers(text string, messages []Message, learn bool) ([]answerSpan, error) {
 	answers, err := (&locator{chat: c, text: text, messages: messages, whole: shortChat}).all(learn)
 	if errors.Is(err, errNeedsHistory) {
@@ -40,24 +47,26 @@ func (c *Chat) locateAnswers(text string, messages []Message, learn bool) ([]ans
 	return answers, err
 }
 
-// locator follows the generation prompt from one answer to the next.
+// locator finds the answers in a rendered conversation. It updates the generation prompt incrementally from one answer
+// to the next.
 type locator struct {
 	chat     *Chat
 	text     string
 	messages []Message
-	whole    int // the last message whose prompt is always rendered whole
+	whole    int // prompts up to this message index are always rendered in full
 
-	first    int    // the first answer
-	current  int    // the last answer that the template could write, or 0
-	verified int    // the last answer that was rendered whole
-	prompt   []byte // of current
-	turn     string // of current, through its end token
-	common   int    // the bytes with which both prompt and text begin
+	first    int    // index of the first answer
+	current  int    // index of the latest answer that could be rendered, or 0
+	verified int    // index of the latest answer whose prompt was rendered in full
+	prompt   []byte // the generation prompt of the current answer
+	turn     string // the text of the current answer, including its end token
+	common   int    // the length of the common prefix of prompt and text
 }
 
 func (l *locator) all(learn bool) (answers []answerSpan, _ error) {
 	for i, m := range l.messages {
-		if i == 0 || m.Role != "assistant" { // a greeting that opens the conversation answers nothing
+		// An assistant message that opens the conversation is a greeting, not an answer.
+		if i == 0 || m.Role != "assistant" {
 			continue
 		}
 		l.first = cmp.Or(l.first, i)
@@ -81,7 +90,7 @@ func (l *locator) all(learn bool) (answers []answerSpan, _ error) {
 	return answers, l.verify()
 }
 
-// advance makes message i the current answer.
+// advance makes message i the current answer, and updates l.prompt and l.turn for it.
 func (l *locator) advance(i int) error {
 	if i <= l.whole || l.current == 0 {
 		a, err := l.chat.lastAnswer(l.messages[:i+1])
@@ -95,11 +104,13 @@ func (l *locator) advance(i int) error {
 
 	excerpt := slices.Concat(l.messages[:l.first], l.messages[l.excerptStart(i):i+1])
 	a, err := l.chat.lastAnswer(excerpt)
-	if err != nil { // it counts only if the whole conversation has it too
+	if err != nil { // The excerpt itself may have caused the error, so report it only if the whole conversation fails too.
 		_, err := l.chat.lastAnswer(l.messages[:i+1])
 		return cmp.Or(err, errNeedsHistory)
 	}
 
+	// Compare the prompts of the current and the new answer within the excerpt, and apply the same change to the full
+	// prompt.
 	before, err := l.chat.Render(excerpt[:len(excerpt)-1-(i-l.current)], true)
 	kept := commonPrefix(before, a.prompt)
 	if err != nil || !bytes.HasSuffix(l.prompt, []byte(before[kept:])) {
@@ -108,14 +119,16 @@ func (l *locator) advance(i int) error {
 	l.edit(len(l.prompt)-len(before[kept:]), a.prompt[kept:])
 	l.current, l.turn = i, a.turn[:a.end]
 
+	// Check against a full rendering only when the message index has doubled, which keeps the total cost linear.
 	if i >= 2*l.verified {
 		return l.verify()
 	}
 	return nil
 }
 
-// excerptStart returns the answer with which the excerpt for message i begins. It precedes the current answer, and,
-// if a new question follows that, also the previous question: templates then drop the reasoning between the two.
+// excerptStart returns the index of the answer with which the excerpt for message i begins. That answer comes before
+// the current answer. If a new question follows the current answer, the excerpt also includes the previous question,
+// because templates then drop the reasoning between the two questions.
 func (l *locator) excerptStart(i int) int {
 	start := l.current
 	if slices.ContainsFunc(l.messages[start:i], func(m Message) bool { return m.Role == "user" }) {
@@ -124,7 +137,8 @@ func (l *locator) excerptStart(i int) int {
 	return l.lastBefore(start, "assistant")
 }
 
-// lastBefore returns the last message of a role before message i, but none before the first answer.
+// lastBefore returns the index of the last message with the given role before message i. The result is never less than
+// the index of the first answer.
 func (l *locator) lastBefore(i int, role string) int {
 	for i--; i > l.first; i-- {
 		if l.messages[i].Role == role {
@@ -134,7 +148,7 @@ func (l *locator) lastBefore(i int, role string) int {
 	return l.first
 }
 
-// edit replaces what follows the first bytes of the prompt.
+// edit truncates the prompt to its first keep bytes, and appends end.
 func (l *locator) edit(keep int, end string) {
 	l.prompt = append(l.prompt[:keep], end...)
 	if l.common >= keep {
@@ -142,7 +156,8 @@ func (l *locator) edit(keep int, end string) {
 	}
 }
 
-// verify returns errNeedsHistory unless the current answer is the same when it is rendered whole.
+// verify renders the current answer with the whole conversation before it. It returns errNeedsHistory if the result
+// differs from what was derived from excerpts.
 func (l *locator) verify() error {
 	if l.verified == l.current {
 		return nil
@@ -156,7 +171,7 @@ func (l *locator) verify() error {
 	return nil
 }
 
-// commonPrefix returns the number of bytes with which two texts begin alike.
+// commonPrefix returns the length in bytes of the longest common prefix of a and b.
 func commonPrefix(a, b string) (n int) {
 	for n < min(len(a), len(b)) && a[n] == b[n] {
 		n++

@@ -12,18 +12,18 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer/internal/template"
 )
 
-// ErrToolsDropped means that a chat template leaves out or refuses the tools, tool calls or tool
-// results of a conversation. Use a template that writes them.
+// ErrToolsDropped is returned if a chat template omits or rejects the tool definitions, tool calls or tool results of a
+// conversation. The caller must use a template that supports them.
 var ErrToolsDropped = errors.New("the chat template does not write")
 
-// JSON is the text of a JSON value, or "" for none. Unlike a map, it keeps the order of keys, on which
-// the tokens depend.
+// JSON is the raw text of a JSON value, or "" for no value. It is used instead of a map because it preserves the order
+// of keys, which affects the tokens.
 type JSON string
 
-// MarshalJSON returns the value itself.
+// MarshalJSON returns the raw JSON text, or null if j is empty.
 func (j JSON) MarshalJSON() ([]byte, error) { return []byte(cmp.Or(j, "null")), nil }
 
-// UnmarshalJSON keeps the text of a value. Null and an empty list are none.
+// UnmarshalJSON stores the raw text of a JSON value. It stores "" for null and for an empty list.
 func (j *JSON) UnmarshalJSON(text []byte) error {
 	if *j = JSON(text); *j == "null" || len(text) > 1 && text[0] == '[' && strings.TrimSpace(string(text[1:])) == "]" {
 		*j = ""
@@ -31,8 +31,9 @@ func (j *JSON) UnmarshalJSON(text []byte) error {
 	return nil
 }
 
-// With returns a Chat that offers tools, a list of their JSON schemas, and gives the template
-// arguments, an object such as {"enable_thinking": false}. Either may be "".
+// With returns a copy of c that passes tools and arguments to the template. tools is a list of the JSON schemas of the
+// tools that the model may call. arguments is an object of extra template variables, such as {"enable_thinking":
+// false}. Either may be "".
 func (c *Chat) With(tools, arguments JSON) (*Chat, error) {
 	with := *c
 	with.tools, with.arguments = tools, arguments
@@ -46,7 +47,8 @@ func (c *Chat) With(tools, arguments JSON) (*Chat, error) {
 	return &with, nil
 }
 
-// addSettings adds the tools and the arguments. They are parsed anew because a template may change them.
+// addSettings adds the tools and the template arguments to the template variables in values. They are parsed again for
+// each rendering, because a template may modify them.
 func (c *Chat) addSettings(values map[string]jinja.Value) error {
 	if c.arguments != "" {
 		all, err := template.ParseJSON(string(c.arguments))
@@ -82,7 +84,7 @@ func isListOfObjects(v jinja.Value) bool {
 	return v.IsList() && !slices.ContainsFunc(v.AsList().Items, func(item jinja.Value) bool { return !item.IsDict() })
 }
 
-// member returns the value of a key, or none.
+// member returns the value of key in object. It returns Jinja's none if object is not a dict or lacks the key.
 func member(object jinja.Value, key string) jinja.Value {
 	if object.IsDict() {
 		if v, ok := object.AsDict().Get(key); ok {
@@ -113,7 +115,7 @@ func parseCalls(text JSON) (calls []toolCall, err error) {
 		}
 		name, arguments := member(function, "name"), member(function, "arguments")
 		if arguments.IsNone() {
-			arguments = member(function, "parameters") // as Llama writes them
+			arguments = member(function, "parameters") // Llama calls the arguments "parameters".
 		}
 		if arguments.IsNone() || arguments.IsString() && strings.TrimSpace(arguments.AsString()) == "" {
 			arguments = jinja.NewDict()
@@ -131,11 +133,13 @@ func parseCalls(text JSON) (calls []toolCall, err error) {
 	return calls, nil
 }
 
-// callStyle is how a template wants a message with tool calls. Most take what transformers documents,
-// the zero value. DeepSeek's take what OpenAI's API has.
+// callStyle describes the form in which a template expects a message with tool calls. The zero value is the form that
+// transformers documents, which most templates use. DeepSeek's templates expect the form of OpenAI's API, with null
+// content and with the arguments as a JSON string.
 type callStyle struct{ nullContent, textArguments bool }
 
-// findCallStyle returns the first style in which the template writes a call, with its arguments not as a Python dict.
+// findCallStyle renders a test conversation in each callStyle, and returns the first style that works. A style works if
+// the tool call appears in the output and its arguments are not printed as a Python dict.
 func (c *Chat) findCallStyle() callStyle {
 	probe := []Message{{Role: "user", Content: "a"}, {Role: "assistant", ToolCalls: `[{"id": "123456789", "name": "probe_name", "arguments": {"probe_key": 1}}]`}}
 	for _, style := range []callStyle{{false, false}, {true, false}, {false, true}, {true, true}} {
@@ -148,7 +152,7 @@ func (c *Chat) findCallStyle() callStyle {
 	return callStyle{}
 }
 
-// messageValue returns a message as templates read it.
+// messageValue converts a message to the Jinja dict that chat templates expect.
 func (c *Chat) messageValue(m Message) (jinja.Value, error) {
 	value := jinja.NewDict()
 	message := value.AsDict()
@@ -185,8 +189,8 @@ func (c *Chat) messageValue(m Message) (jinja.Value, error) {
 	return value, nil
 }
 
-// renderWhole is Render, but refuses a template whose text does not depend on the tools, on the calls
-// or on their results.
+// renderWhole is like Render, but returns an error if the template silently drops the tool definitions, the tool calls
+// or the tool results. It detects that by changing each of them and checking that the rendered text changes too.
 func (c *Chat) renderWhole(messages []Message, generationPrompt bool) (string, error) {
 	bare, noCalls, otherResults := *c, slices.Clone(messages), slices.Clone(messages)
 	bare.tools = ""

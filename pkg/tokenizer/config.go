@@ -13,7 +13,7 @@ import (
 	"strings"
 )
 
-// File is the file that describes a whole tokenizer.
+// File is the name of the file that describes a complete tokenizer.
 const File = "tokenizer.json"
 
 const (
@@ -23,22 +23,26 @@ const (
 	generationFile = "generation_config.json"
 )
 
-// OptionalFiles returns the other files that Load reads if they exist.
+// OptionalFiles returns the names of the files that [Load] reads in addition to tokenizer.json, if they exist.
 func OptionalFiles() []string { return []string{configFile, specialFile, templateFile, generationFile} }
 
-// config is what the optional files say.
+// config holds the settings from a tokenizer's optional files, such as tokenizer_config.json.
 type config struct {
-	names      map[string]string // such as "eos_token": "</s>"; "" if the file says null
+	// names maps each role to its token, such as "eos_token" to "</s>". The token is "" if the file has null.
+	names      map[string]string
 	maxLength  int
 	template   string
-	templateIn string // the file of template
+	templateIn string // the name of the file that template came from
 	files      map[string]string
-	ends       []int32 // eos_token_id
+	ends       []int32 // the ids listed in eos_token_id
 }
 
-// Load reads the tokenizer of a model folder, such as os.DirFS(dir): File and OptionalFiles. As in
-// transformers, settings such as do_lower_case override File; Files returns it with them applied.
-// Without File, it converts VocabularyFiles to the File that transformers would save.
+// Load reads the tokenizer from a model folder, such as os.DirFS(dir). It reads tokenizer.json and any of the
+// [OptionalFiles] that exist.
+//
+// As in transformers, settings such as do_lower_case override the content of tokenizer.json. [Tokenizer.Files] returns
+// that file with the overrides applied. If the folder has no tokenizer.json, Load converts the [VocabularyFiles] to the
+// tokenizer.json that transformers would save.
 func Load(folder fs.FS) (*Tokenizer, error) {
 	files, err := readFiles(folder, append([]string{File}, OptionalFiles()...))
 	if err != nil {
@@ -55,7 +59,7 @@ func Load(folder fs.FS) (*Tokenizer, error) {
 	return FromFiles(files)
 }
 
-// readFiles returns the content of those files that exist.
+// readFiles returns the content of each named file, keyed by name. Files that do not exist are skipped.
 func readFiles(folder fs.FS, names []string) (map[string]string, error) {
 	files := map[string]string{}
 	for _, name := range names {
@@ -68,10 +72,10 @@ func readFiles(folder fs.FS, names []string) (map[string]string, error) {
 	return files, nil
 }
 
-// Files returns the content of the files that Load or FromFiles read, by name.
+// Files returns the content of the files that [Load] or [FromFiles] read, keyed by file name.
 func (t *Tokenizer) Files() map[string]string { return maps.Clone(t.config.files) }
 
-// Digest returns the hex SHA-256 of Files.
+// Digest returns a hex SHA-256 of the names and contents of the tokenizer's files.
 func (t *Tokenizer) Digest() string {
 	hash := sha256.New()
 	for _, name := range slices.Sorted(maps.Keys(t.config.files)) {
@@ -80,7 +84,7 @@ func (t *Tokenizer) Digest() string {
 	return hex.EncodeToString(hash.Sum(nil))
 }
 
-// FromFiles is Load for the content of files, by name, as Files returns them.
+// FromFiles builds a tokenizer from file contents that are keyed by file name, as [Tokenizer.Files] returns them.
 func FromFiles(files map[string]string) (*Tokenizer, error) {
 	t, err := Parse([]byte(files[File]))
 	if err != nil {
@@ -101,7 +105,8 @@ func FromFiles(files map[string]string) (*Tokenizer, error) {
 	return t, nil
 }
 
-// read adds the settings of a JSON file. Tokens that an earlier file named stay.
+// read adds the settings from one JSON file to c. It does not replace special tokens that an earlier file has already
+// set.
 func (c *config) read(data []byte) error {
 	var fields map[string]any
 	if err := json.Unmarshal(data, &fields); err != nil {
@@ -115,7 +120,8 @@ func (c *config) read(data []byte) error {
 			c.names[key] = token
 		}
 	}
-	if n, ok := fields["model_max_length"].(float64); ok && n > 0 && n <= math.MaxInt32 { // 1e30 means no limit
+	// Ignore huge values, because transformers writes 1e30 to mean no limit.
+	if n, ok := fields["model_max_length"].(float64); ok && n > 0 && n <= math.MaxInt32 {
 		c.maxLength = int(n)
 	}
 	ends, _ := fields["eos_token_id"].([]any)
@@ -138,12 +144,13 @@ func (c *config) read(data []byte) error {
 	return nil
 }
 
-// Special has the ids of the tokens with a role, or -1 where the tokenizer has none. Pad may equal
-// EOS, so never recognize padding by its id.
+// Special holds the ids of the special tokens. An id is -1 if the tokenizer has no such token. Pad may equal EOS, so
+// the id alone must never be used to detect padding.
 type Special struct{ BOS, EOS, Pad, Unknown, Mask int32 }
 
-// Special returns the tokens that the configuration names. Where that is silent, as it is for BERT,
-// RoBERTa and GPT-2, special tokens with the conventional spellings take the roles.
+// Special returns the ids of the special tokens that the tokenizer's configuration defines. If the configuration does
+// not define a role, as is the case for BERT, RoBERTa and GPT-2, a special token with a conventional spelling such as
+// "[PAD]" is used.
 func (t *Tokenizer) Special() Special {
 	return Special{
 		BOS:     t.role("bos_token", "<s>", "<|endoftext|>"),
@@ -167,7 +174,7 @@ func (t *Tokenizer) role(key string, conventional ...string) int32 {
 	return none
 }
 
-// EndTokens returns the ids at which generation stops: Special.EOS, and eos_token_id of
+// EndTokens returns the ids at which generation stops. These are Special.EOS and the ids in eos_token_id of
 // generation_config.json.
 func (t *Tokenizer) EndTokens() []int32 {
 	ends := slices.Clone(t.config.ends)

@@ -15,31 +15,32 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
-// The files that describe a tokenizer without File.
+// These files describe the tokenizer of an older model that has no tokenizer.json.
 const (
 	wordPieceFile = "vocab.txt"
 	bpeFile       = "vocab.json"
 	mergesFile    = "merges.txt"
 	addedFile     = "added_tokens.json"
-	modelFile     = "config.json" // for the class, if configFile names none
+	modelFile     = "config.json" // modelFile determines the tokenizer class if tokenizer_config.json does not specify it.
 )
 
-// VocabularyFiles returns the files that Load reads, as far as they exist, in a folder without File.
+// VocabularyFiles returns the names of the files that [Load] looks for in a folder that has no tokenizer.json.
 func VocabularyFiles() []string {
 	return []string{wordPieceFile, bpeFile, mergesFile, addedFile, modelFile}
 }
 
 const writeFile = "transformers writes " + File + " with AutoTokenizer.from_pretrained(model).save_pretrained(folder)"
 
-// class is a tokenizer class of transformers, which knows what the vocabulary files do not say.
+// class describes a tokenizer class of transformers, such as BertTokenizer. It supplies the settings that are not
+// stored in the vocabulary files.
 type class struct {
-	wordPiece bool   // or else byte-level BPE
+	wordPiece bool   // true for WordPiece, false for byte-level BPE
 	processor string // the type of the post-processor that adds cls_token and sep_token
-	words     string // the pattern that splits NFC text, if it is not that of GPT-2
+	words     string // words is the regular expression that splits NFC-normalized text into words, or "" for GPT-2's default.
 	tokens    object // the default special tokens
 }
 
-// findClass takes the name of a class, or a model_type.
+// findClass returns the tokenizer class for name, which is either a class name of transformers or a model_type.
 func findClass(name string) (class, bool) {
 	const end = "<|endoftext|>"
 	roberta := object{"bos_token": "<s>", "eos_token": "</s>", "unk_token": "<unk>", "sep_token": "</s>", "pad_token": "<pad>", "cls_token": "<s>", "mask_token": "<mask>"}
@@ -61,16 +62,17 @@ func findClass(name string) (class, bool) {
 	return class{}, false
 }
 
-// converter builds the content of File.
+// converter builds a tokenizer.json from the vocabulary files of an older model.
 type converter struct {
 	class
 	files  map[string]string
-	config object // configFile over the defaults of the class
+	config object // the class's defaults, overridden by tokenizer_config.json
 	vocab  vocabulary
 	added  []addedToken
 }
 
-// convert returns the File that transformers would save for a folder without one. optional holds its OptionalFiles.
+// convert builds the tokenizer.json that transformers would save for a folder that only has vocabulary files. optional
+// holds the content of the folder's OptionalFiles.
 func convert(folder fs.FS, optional map[string]string) (string, error) {
 	files, err := readFiles(folder, VocabularyFiles())
 	if err != nil {
@@ -104,7 +106,7 @@ func convert(folder fs.FS, optional map[string]string) (string, error) {
 	return string(text), err
 }
 
-// noVocabulary explains why a folder has no tokenizer.
+// noVocabulary returns the error for a folder without any supported tokenizer files, with advice on how to get them.
 func noVocabulary(folder fs.FS) error {
 	for _, name := range []string{"tokenizer.model", "spiece.model", "sentencepiece.bpe.model", "spm.model"} {
 		if _, err := fs.Stat(folder, name); err == nil {
@@ -114,7 +116,8 @@ func noVocabulary(folder fs.FS) error {
 	return fmt.Errorf("%s: %w, nor does %s or %s; copy the tokenizer's files from the base model, or: %s", File, fs.ErrNotExist, wordPieceFile, bpeFile, writeFile)
 }
 
-// pipeline reads the vocabulary, and returns the stages up to the model, and the decoder.
+// pipeline reads the vocabulary, and returns the normalizer, pre-tokenizer, model and decoder sections of
+// tokenizer.json.
 func (c *converter) pipeline() (object, error) {
 	needed := []string{bpeFile, mergesFile}
 	if c.wordPiece {
@@ -178,7 +181,7 @@ func (c *converter) flag(key string, fallback bool) bool {
 	return fallback
 }
 
-// postProcessor returns the stage that puts special tokens around a text.
+// postProcessor returns the post_processor section of tokenizer.json, which adds special tokens around a text.
 func (c *converter) postProcessor() (any, error) {
 	if c.processor != "" {
 		cls, sep := c.find(textOf(c.config["cls_token"])), c.find(textOf(c.config["sep_token"]))

@@ -8,7 +8,8 @@ import (
 	"strings"
 )
 
-// roles returns the keys of special tokens, in the order in which transformers gives new ones their ids.
+// roles returns the configuration keys of the special tokens, such as "bos_token". They are in the order in which
+// transformers assigns ids to special tokens that are not in the vocabulary.
 func (c *converter) roles() []string {
 	roles := []string{"bos_token", "eos_token", "unk_token", "sep_token", "pad_token", "cls_token", "mask_token"}
 	for _, key := range slices.Sorted(maps.Keys(c.config)) {
@@ -19,7 +20,7 @@ func (c *converter) roles() []string {
 	return roles
 }
 
-// extraTokens returns the special tokens without a role.
+// extraTokens returns the configuration's additional special tokens, which have no role such as bos_token.
 func (c *converter) extraTokens() []any {
 	if extra, _ := c.config["extra_special_tokens"].([]any); len(extra) > 0 {
 		return extra
@@ -28,7 +29,8 @@ func (c *converter) extraTokens() []any {
 	return extra
 }
 
-// addTokens adds the tokens that the files list by id, and then the other special tokens.
+// addTokens collects the added tokens in c.added. The tokens that the files list with an id come first, followed by the
+// remaining special tokens.
 func (c *converter) addTokens() error {
 	listed, err := c.listedTokens()
 	if err != nil {
@@ -39,7 +41,9 @@ func (c *converter) addTokens() error {
 		if _, known := byContent[token.Content]; known || token.Content == "" {
 			return
 		}
-		if token.ID = c.vocab.id(token.Content); token.ID == none { // as in transformers, the listed ids give only the order
+		// A token that is not in the vocabulary gets the next free id. As in transformers, the ids in the files only
+		// determine the order.
+		if token.ID = c.vocab.id(token.Content); token.ID == none {
 			token.ID, next = next, next+1
 		}
 		byContent[token.Content], c.added = len(c.added), append(c.added, token)
@@ -59,7 +63,9 @@ func (c *converter) addTokens() error {
 	return nil
 }
 
-// listedTokens returns added_tokens_decoder. Only without it do the two older files count.
+// listedTokens returns the added tokens that the files list, keyed by id. It uses added_tokens_decoder from
+// tokenizer_config.json. Only if that is missing does it read the older files added_tokens.json and
+// special_tokens_map.json.
 func (c *converter) listedTokens() (map[int]any, error) {
 	var config struct {
 		Listed map[int]any `json:"added_tokens_decoder"`
@@ -95,7 +101,8 @@ func (c *converter) listedTokens() (map[int]any, error) {
 	return listed, nil
 }
 
-// textOf returns a string, or the content of a token with options.
+// textOf returns the text of a token in a configuration file. The value is either a string or an object with a
+// "content" field.
 func textOf(value any) string {
 	if fields, ok := value.(object); ok {
 		value = fields["content"]
@@ -104,7 +111,8 @@ func textOf(value any) string {
 	return text
 }
 
-// tokenOf takes a string, or a token with options.
+// tokenOf converts a token in a configuration file to an addedToken. The value is either a string or an object with a
+// "content" field and options.
 func tokenOf(value any, special bool) addedToken {
 	fields, _ := value.(object)
 	special = special || fields["special"] == true
@@ -112,7 +120,7 @@ func tokenOf(value any, special bool) addedToken {
 		SingleWord: fields["single_word"] == true, LStrip: fields["lstrip"] == true, RStrip: fields["rstrip"] == true}
 }
 
-// find returns an added token, or nil.
+// find returns the added token with the given text, or nil if there is none.
 func (c *converter) find(content string) *addedToken {
 	if i := slices.IndexFunc(c.added, func(a addedToken) bool { return a.Content == content }); i >= 0 {
 		return &c.added[i]

@@ -13,15 +13,15 @@ func (t *Tokenizer) Decode(ids []int32, skipSpecial bool) string {
 	return b.String() + stream.Flush()
 }
 
-// Stream decodes ids one at a time, for generation. Its outputs are valid UTF-8 and together equal
-// the result of Decode. It is not safe for concurrent use.
+// Stream decodes token ids one at a time, for use during generation. Each output is valid UTF-8, and the concatenated
+// outputs equal the result of [Tokenizer.Decode]. A Stream is not safe for concurrent use.
 type Stream struct {
 	tokenizer   *Tokenizer
 	skipSpecial bool
 	stages      []stage
 }
 
-// NewStream starts to decode a text.
+// NewStream returns a Stream that decodes one text. If skipSpecial is true, the stream omits special tokens.
 func (t *Tokenizer) NewStream(skipSpecial bool) *Stream {
 	s := &Stream{tokenizer: t, skipSpecial: skipSpecial}
 	for _, start := range t.decoders {
@@ -30,7 +30,8 @@ func (t *Tokenizer) NewStream(skipSpecial bool) *Stream {
 	return s
 }
 
-// Next returns the text that id completes. That is empty while a character is incomplete.
+// Next decodes one more id, and returns the text that is now complete. The result is empty while a multi-byte character
+// is still incomplete.
 func (s *Stream) Next(id int32) string {
 	token, ok := s.tokenizer.Token(id)
 	if !ok || s.skipSpecial && s.tokenizer.IsSpecial(id) {
@@ -39,7 +40,7 @@ func (s *Stream) Next(id int32) string {
 	return s.push([]string{token}, false)
 }
 
-// Flush ends the text and returns what was held back; an incomplete character becomes U+FFFD.
+// Flush ends the stream, and returns any text that is still buffered. An incomplete character becomes U+FFFD.
 func (s *Stream) Flush() string { return s.push(nil, true) }
 
 func (s *Stream) push(tokens []string, final bool) string {

@@ -8,10 +8,11 @@ import (
 	"unicode/utf8"
 )
 
-// stage rewrites the next tokens of one text. It may hold some back until final is set.
+// stage is one step of decoding a text. It transforms the next tokens of the text, and may buffer some of them until it
+// is called with final set to true.
 type stage func(tokens []string, final bool) []string
 
-// decoder starts a stage for a new text.
+// decoder creates a decoding stage with fresh state, for a new text.
 type decoder func() stage
 
 type decoderSpec struct {
@@ -42,7 +43,8 @@ func (d *decoderSpec) build() (decoders []decoder, err error) {
 	if d == nil {
 		return []decoder{wordPieceDecoder(func(token string) string { return " " + token }, false)}, nil
 	}
-	fused := false // the tokens count as one from here on, although a stream passes them in parts
+	// After Fuse or ByteLevel, the whole text counts as a single token, although a Stream still passes it in pieces.
+	fused := false
 	for _, step := range d.flatten() {
 		if fused && (step.Type != "Strip" || step.Stop > 0) {
 			return nil, fmt.Errorf("the decoder %q is not supported after Fuse or ByteLevel", step.Type)
@@ -101,8 +103,8 @@ func eachToken(rewrite func(token string, first bool) string) decoder {
 	}
 }
 
-// wordPieceDecoder passes every token but the first through join. Cleanup removes the space before
-// punctuation and contractions.
+// wordPieceDecoder returns a decoder that applies join to every token except the first. If cleanup is true, it also
+// removes the space before punctuation and contractions.
 func wordPieceDecoder(join func(string) string, cleanup bool) decoder {
 	fixes := [][2]string{
 		{" .", "."}, {" ?", "?"}, {" !", "!"}, {" ,", ","}, {" ' ", "'"}, {" n't", "n't"},
@@ -119,7 +121,8 @@ func wordPieceDecoder(join func(string) string, cleanup bool) decoder {
 	})
 }
 
-// strip removes up to Start copies of Content from the start of each token, and Stop from its end.
+// strip returns a stage that removes up to d.Start copies of d.Content from the start of each token, and up to d.Stop
+// copies from its end.
 func (d *decoderSpec) strip(fused bool) stage {
 	left := d.Start
 	return func(tokens []string, _ bool) []string {
@@ -142,7 +145,8 @@ func (d *decoderSpec) strip(fused bool) stage {
 	}
 }
 
-// byteLevelDecoder turns runes back into bytes. Each maximal invalid subsequence becomes one U+FFFD.
+// byteLevelDecoder converts the characters of GPT-2's byte-level alphabet back to bytes, and decodes those as UTF-8.
+// Each maximal invalid subsequence becomes one U+FFFD.
 func byteLevelDecoder() stage {
 	var pending []byte
 	return func(tokens []string, final bool) []string {
@@ -161,7 +165,8 @@ func byteLevelDecoder() stage {
 	}
 }
 
-// appendTokenBytes takes a token literally if it is not written in GPT-2's alphabet, as added tokens may be.
+// appendTokenBytes appends the bytes that a byte-level token stands for. A token with characters outside GPT-2's
+// byte-level alphabet, which an added token may have, is appended unchanged.
 func appendTokenBytes(bytes []byte, token string) []byte {
 	before := len(bytes)
 	for _, r := range token {
@@ -174,8 +179,8 @@ func appendTokenBytes(bytes []byte, token string) []byte {
 	return bytes
 }
 
-// byteFallbackDecoder joins each run of tokens such as <0xC3>. If a run is not valid UTF-8, all its
-// bytes become U+FFFD, so it is held back until it ends.
+// byteFallbackDecoder converts each run of byte tokens such as <0xC3> to text. If a run is not valid UTF-8, every byte
+// in it becomes U+FFFD. The decoder therefore has to buffer a run until it ends.
 func byteFallbackDecoder() stage {
 	var pending []byte
 	flush := func(out []string) []string {

@@ -5,23 +5,28 @@ type Options struct {
 	// NoSpecialTokens leaves out the tokens that the post-processor adds, such as [CLS]. Special
 	// tokens that are written in the text are recognized either way.
 	NoSpecialTokens bool
-	// MaxLength, if positive, limits the number of tokens. Texts lose their ends, the longer one
-	// of a pair first. The post-processor's tokens always stay, even if they alone exceed the limit.
+	// MaxLength, if positive, limits the number of tokens. A text that is too long is truncated at its end. In a pair,
+	// the longer text is truncated first. The special tokens that the post-processor adds are always kept, even if they
+	// alone exceed the limit.
 	MaxLength int
-	// TruncateLeft makes texts lose their beginnings instead.
+	// TruncateLeft truncates texts at their beginning instead of their end.
 	TruncateLeft bool
 }
 
 // Encoding is the result of encoding. Its slices have one element per token.
 type Encoding struct {
-	IDs       []int32
-	TypeIDs   []int32 // the segment ids that BERT calls token_type_ids
-	Sequences []int   // the input text of the token, 0 or 1; -1 if the post-processor added it
-	Spans     []Span  // where in that text, with any space that the token includes; tokens may share a rune
-	Truncated bool    // whether MaxLength removed tokens
+	IDs     []int32
+	TypeIDs []int32 // the segment ids that BERT calls token_type_ids
+	// Sequences is the index of the input text that each token comes from, 0 or 1. It is -1 for a token that the
+	// post-processor added.
+	Sequences []int
+	// Spans is each token's byte range in its input text, including any space that is part of the token. Several tokens
+	// may cover the same rune.
+	Spans     []Span
+	Truncated bool // whether MaxLength removed tokens
 }
 
-// token is an id and its origin.
+// token is a token id with the range of the input text that it comes from.
 type token struct {
 	id   int32
 	span Span
@@ -37,7 +42,7 @@ func (t *Tokenizer) EncodePair(first, second string, opts Options) Encoding {
 	return assemble(t.layout[1], [2][]token{t.tokenize(first), t.tokenize(second)}, opts)
 }
 
-// tokenize runs the pipeline up to the model.
+// tokenize splits s into tokens. It runs all stages except the post-processor, so it adds no special tokens.
 func (t *Tokenizer) tokenize(s string) []token { return t.tokenizeBy(t.preTokenize, s) }
 
 func (t *Tokenizer) tokenizeBy(preTokenize preTokenizer, s string) []token {
@@ -57,7 +62,8 @@ func (t *Tokenizer) tokenizeBy(preTokenize preTokenizer, s string) []token {
 	return tokens
 }
 
-// assemble truncates the texts and puts them into their slots.
+// assemble truncates the tokenized texts to opts.MaxLength, and combines them with the special tokens in the order that
+// slots gives.
 func assemble(slots []slot, texts [2][]token, opts Options) Encoding {
 	special := 0
 	for _, s := range slots {

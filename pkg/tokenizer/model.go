@@ -8,16 +8,16 @@ import (
 	"strings"
 )
 
-// none is the id of a token that the vocabulary lacks.
+// none is a placeholder id for a token that is not in the vocabulary.
 const none = -1
 
-// piece is a token and the bytes of its word that it covers.
+// piece is one token of a word, with the byte range [start, end) that it covers in the word.
 type piece struct {
 	id         int32
 	start, end int
 }
 
-// model appends the tokens of a word to pieces. It is safe for concurrent use.
+// model splits a word into tokens, and appends them to pieces. It is safe for concurrent use.
 type model func(pieces []piece, word string) []piece
 
 type modelSpec struct {
@@ -35,7 +35,8 @@ type modelSpec struct {
 	IgnoreMerges bool `json:"ignore_merges"`
 }
 
-// kind returns the type of the model, which older files leave to be inferred.
+// kind returns the type of the model, such as "BPE". Older files do not state the type, so it is then inferred from the
+// other fields.
 func (m *modelSpec) kind() string {
 	switch {
 	case m.Type != "":
@@ -50,7 +51,7 @@ func (m *modelSpec) kind() string {
 	return "WordLevel"
 }
 
-// build also enters the token of each id into tokens.
+// build returns the tokenization model and its vocabulary. It also fills tokens with the mapping from ids to tokens.
 func (m *modelSpec) build(tokens map[int32]string) (model, vocabulary, error) {
 	build := newBPE
 	switch m.kind() {
@@ -67,7 +68,8 @@ func (m *modelSpec) build(tokens map[int32]string) (model, vocabulary, error) {
 		return nil, nil, fmt.Errorf("vocab: %w", err)
 	}
 	for token, id := range vocab {
-		tokens[id] = max(tokens[id], token) // tokens that share an id must not depend on map order
+		// If several tokens share an id, pick one deterministically instead of depending on map order.
+		tokens[id] = max(tokens[id], token)
 	}
 	model, err := build(m, vocab)
 	return model, vocab, err
@@ -83,7 +85,8 @@ func (v vocabulary) id(token string) int32 {
 	return none
 }
 
-// byteTokens are the ids of <0x00> to <0xFF>, which spell out what is not in the vocabulary.
+// byteTokens holds the ids of the tokens <0x00> to <0xFF>. Byte fallback uses them to encode text that is not in the
+// vocabulary.
 type byteTokens []int32
 
 // newByteTokens returns nil if the model has no byte fallback.
@@ -94,7 +97,8 @@ func newByteTokens(m *modelSpec, vocab vocabulary) (ids byteTokens) {
 	return ids
 }
 
-// spell appends a token for each byte of word[start:end], if all of them have one.
+// spell appends a byte token for each byte of word[start:end]. If any of the bytes has no token, it appends nothing and
+// returns false.
 func (ids byteTokens) spell(pieces []piece, word string, start, end int) ([]piece, bool) {
 	before := len(pieces)
 	for i := start; i < end; i++ {
@@ -106,7 +110,7 @@ func (ids byteTokens) spell(pieces []piece, word string, start, end int) ([]piec
 	return pieces, true
 }
 
-// prefixIndex finds the tokens that start a string, by binary search in the sorted tokens.
+// prefixIndex finds the tokens that are prefixes of a string. It uses binary search in the sorted list of tokens.
 type prefixIndex struct {
 	entries []indexEntry
 	first   [257]int // entries[first[b]:first[b+1]] start with the byte b
@@ -131,9 +135,10 @@ func newPrefixIndex(vocab vocabulary) *prefixIndex {
 	return x
 }
 
-// prefixes reports the tokens that start s, shortest first. s is not empty.
+// prefixes calls found for each token that is a prefix of s, shortest first. s must not be empty.
 func (x *prefixIndex) prefixes(s string, found func(id int32, length int)) {
-	entries := x.entries[x.first[s[0]]:x.first[int(s[0])+1]] // those that start with s[:n]
+	// In each iteration, entries holds the tokens that start with s[:n].
+	entries := x.entries[x.first[s[0]]:x.first[int(s[0])+1]]
 	for n := 1; len(entries) > 0; n++ {
 		if len(entries[0].token) == n {
 			found(entries[0].id, n)
@@ -147,7 +152,8 @@ func (x *prefixIndex) prefixes(s string, found func(id int32, length int)) {
 	}
 }
 
-// longest returns the longest token that starts s; its length is 0 if there is none.
+// longest returns the id and the length of the longest token that is a prefix of s. The length is 0 if there is no such
+// token.
 func (x *prefixIndex) longest(s string) (id int32, length int) {
 	x.prefixes(s, func(i int32, n int) { id, length = i, n })
 	return id, length

@@ -10,13 +10,14 @@ import (
 	"unicode/utf8"
 )
 
-// The cache holds the first maxCachedWords words of at most maxCachedBytes.
+// BPE caches the tokens of the first maxCachedWords distinct words that it sees. Words longer than maxCachedBytes are
+// not cached.
 const (
 	maxCachedWords = 1 << 16
 	maxCachedBytes = 64
 )
 
-// mergeSpec is a pair of tokens, written "a b" or ["a", "b"].
+// mergeSpec is one BPE merge in tokenizer.json. It is a pair of tokens, written either as "a b" or as ["a", "b"].
 type mergeSpec [2]string
 
 func (m *mergeSpec) UnmarshalJSON(data []byte) error {
@@ -29,7 +30,7 @@ func (m *mergeSpec) UnmarshalJSON(data []byte) error {
 	return err
 }
 
-// merge is the rule for one pair of ids. Lower ranks are applied first.
+// merge is a BPE rule that replaces a pair of tokens with the token id. Rules with lower ranks are applied first.
 type merge struct{ rank, id int32 }
 
 // bpe is byte-pair encoding: a word starts as single runes, and neighbours are merged by rank.
@@ -87,7 +88,8 @@ func (b *bpe) tokenize(pieces []piece, word string) []piece {
 	return append(pieces, merged...)
 }
 
-// symbols returns the tokens of single runes. Without byte fallback and unk_token, unknown runes are dropped.
+// symbols splits a word into its initial tokens for BPE, one per rune. A rune that is not in the vocabulary becomes
+// byte tokens or the unknown token. If the model has neither, the rune is dropped.
 func (b *bpe) symbols(word string) []piece {
 	symbols := make([]piece, 0, len(word))
 	afterUnknown := false
@@ -118,8 +120,8 @@ func (b *bpe) symbols(word string) []piece {
 	return symbols
 }
 
-// merge applies the merges, lowest rank and leftmost first. The symbols form a linked list, in which
-// the right one of a merged pair gets the id none.
+// merge applies the BPE merges to symbols, starting with the lowest rank and breaking ties from the left. The symbols
+// form a linked list. When a pair is merged, its right symbol is unlinked and gets the id none.
 func (b *bpe) merge(symbols []piece) []piece {
 	n := len(symbols)
 	previous, next := make([]int, n+1), make([]int, n)
@@ -145,7 +147,7 @@ func (b *bpe) merge(symbols []piece) []piece {
 	for len(queue) > 0 {
 		c := heap.Pop(&queue).(candidate)
 		if m, ok := rule(c.left); !ok || m.id != c.id {
-			continue // one of the pair has been merged since
+			continue // The entry is stale, because one of its symbols has been merged since.
 		}
 		right := next[c.left]
 		symbols[c.left].id, symbols[c.left].end, symbols[right].id = c.id, symbols[right].end, none
@@ -165,7 +167,7 @@ type candidate struct {
 	left int
 }
 
-// candidates is a heap.
+// candidates is a min-heap of possible merges, ordered by rank and then by position.
 type candidates []candidate
 
 func (q candidates) Len() int      { return len(q) }

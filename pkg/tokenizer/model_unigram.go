@@ -8,11 +8,11 @@ import (
 	"unicode/utf8"
 )
 
-// unkPenalty is how much less an unknown rune scores than the rarest token, as in SentencePiece.
+// unkPenalty is subtracted from the score of the rarest token to get the score of an unknown rune, as in SentencePiece.
 const unkPenalty = 10
 
-// unigram is SentencePiece's model: the Viterbi algorithm finds the tokens with the highest sum of
-// log probabilities.
+// unigram is SentencePiece's Unigram model. It uses the Viterbi algorithm to split a word into the tokens with the
+// highest sum of log probabilities.
 type unigram struct {
 	index    *prefixIndex
 	scores   []float64
@@ -37,7 +37,8 @@ func newUnigram(m *modelSpec, tokens map[int32]string) (model, vocabulary, error
 		if !isString || !isNumber {
 			return nil, nil, fmt.Errorf("vocab: entry %d is not a token with a score", id)
 		}
-		vocab[token], tokens[int32(id)], u.scores[id] = int32(id), token, score // a token may have several ids
+		// A token may be listed under several ids. All of them can be decoded, and encoding uses the last one.
+		vocab[token], tokens[int32(id)], u.scores[id] = int32(id), token, score
 	}
 	u.index, u.unkScore, u.bytes = newPrefixIndex(vocab), slices.Min(u.scores)-unkPenalty, newByteTokens(m, vocab)
 	return u.tokenize, vocab, nil
@@ -56,13 +57,13 @@ func (u *unigram) tokenize(pieces []piece, word string) []piece {
 	return pieces
 }
 
-// viterbi returns the best tokens of a word, with neighbouring unknown runes fused.
+// viterbi returns the most probable tokenization of a word. Adjacent unknown runes are combined into one unknown token.
 func (u *unigram) viterbi(word string) []piece {
 	type path struct {
 		last  piece
 		score float64
 	}
-	best := make([]path, len(word)+1) // best[i] covers word[:i]
+	best := make([]path, len(word)+1) // best[i] is the best tokenization of word[:i]
 	for start, r := range word {
 		offer := func(id int32, length int, score float64) {
 			score += best[start].score

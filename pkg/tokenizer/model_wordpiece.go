@@ -6,8 +6,8 @@ import (
 	"unicode/utf8"
 )
 
-// newWordPiece returns BERT's model: it takes the longest token again and again, and a word that
-// cannot be finished that way is unknown as a whole.
+// newWordPiece returns BERT's WordPiece model, which greedily takes the longest matching token at each position of a
+// word. If no token matches at some position, the whole word becomes the unknown token.
 func newWordPiece(m *modelSpec, vocab vocabulary) (model, error) {
 	unkToken, maxChars := valueOr(m.UnkToken, "[UNK]"), valueOr(m.MaxChars, 100)
 	unk := vocab.id(unkToken)

@@ -105,7 +105,8 @@ func (n *normalizerSpec) bertRune(b *builder, r rune, from Span) {
 	}
 }
 
-// isChinese has the ranges of the tokenizers library, with its gap before U+2B920.
+// isChinese reports whether r is a CJK ideograph. It uses the same ranges as the Hugging Face tokenizers library,
+// including that library's gap before U+2B920.
 func isChinese(r rune) bool {
 	return 0x3400 <= r && r <= 0x4DBF || 0x4E00 <= r && r <= 0x9FFF || 0xF900 <= r && r <= 0xFAFF ||
 		0x20000 <= r && r <= 0x2A6DF || 0x2A700 <= r && r <= 0x2B81F || 0x2B920 <= r && r <= 0x2CEAF || 0x2F800 <= r && r <= 0x2FA1F
@@ -114,7 +115,7 @@ func isChinese(r rune) bool {
 func lowercase(t text) text {
 	return t.mapRunes(func(b *builder, r rune, from Span) {
 		b.addRune(unicode15.LowerRune(r), from)
-		if r == 'İ' { // the only letter whose lower case has two runes
+		if r == 'İ' { // This is the only letter whose lowercase form has two runes.
 			b.addRune('\u0307', from)
 		}
 	})

@@ -10,10 +10,12 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
-// pattern reports its matches in s from left to right. They are not empty and do not overlap.
+// pattern finds its matches in s, and calls match for each of them from left to right. Matches are never empty and
+// never overlap.
 type pattern func(s string, match func(start, end int))
 
-// These expressions need lookahead, which package regexp lacks, so they have scanners of their own.
+// These regular expressions from well-known tokenizers use lookahead, which package regexp does not support. Each one
+// is implemented by a hand-written scanner instead.
 const (
 	gpt2Regex   = `'s|'t|'re|'ve|'m|'ll|'d| ?\p{L}+| ?\p{N}+| ?[^\s\p{L}\p{N}]+|\s+(?!\S)|\s+`
 	llama3Regex = `(?i:'s|'t|'re|'ve|'m|'ll|'d)|[^\r\n\p{L}\p{N}]?\p{L}+|\p{N}{1,3}| ?[^\s\p{L}\p{N}]+[\r\n]*|\s*[\r\n]+|\s+(?!\S)|\s+`
@@ -26,7 +28,8 @@ const (
 		`\p{N}{1,3}| ?[^\s\p{L}\p{N}]+[\r\n/]*|\s*[\r\n]+|\s+(?!\S)|\s+`
 )
 
-// unportable finds the syntax that means something else to Oniguruma than to package regexp.
+// unportable matches regular expression syntax that has a different meaning in package regexp than in Oniguruma, the
+// engine that Hugging Face tokenizers uses. Patterns with such syntax are rejected.
 var unportable = regexp.MustCompile(`\\[sSwWdDbB]|(^|[^[\\])[$^]|\[:|&&|\(\?[a-z]`)
 
 // patternSpec is a pattern in tokenizer.json.
@@ -62,7 +65,8 @@ func (p patternSpec) compile() (pattern, error) {
 	}, nil
 }
 
-// scanner makes a pattern of a function that returns the length of the match at the start of s, or 0.
+// scanner builds a pattern from the function length, which returns the length of the match at the start of s, or 0 if
+// there is no match.
 func scanner(length func(s string) int) pattern {
 	return func(s string, match func(start, end int)) {
 		for i := 0; i < len(s); {
@@ -81,7 +85,7 @@ func literal(want string) pattern {
 	return scanner(func(s string) int { return len(s) - len(strings.TrimPrefix(s, want)) })
 }
 
-// eachRune matches single runes of a class.
+// eachRune returns a pattern that matches each single rune for which class is true.
 func eachRune(class func(rune) bool) pattern {
 	return scanner(func(s string) int {
 		if r, n := utf8.DecodeRuneInString(s); class(r) {
@@ -91,7 +95,7 @@ func eachRune(class func(rune) bool) pattern {
 	})
 }
 
-// wordOrSymbols scans \w+|[^\w\s]+.
+// wordOrSymbols returns the length of the match of \w+|[^\w\s]+ at the start of s.
 func wordOrSymbols(s string) int {
 	return max(run(s, isWord), run(s, func(r rune) bool { return !isWord(r) && !unicode.IsSpace(r) }))
 }
@@ -101,7 +105,7 @@ func isSymbol(r rune) bool {
 }
 func isNewline(r rune) bool { return r == '\r' || r == '\n' }
 
-// gpt2Word scans gpt2Regex.
+// gpt2Word returns the length of the match of gpt2Regex at the start of s.
 func gpt2Word(s string) int {
 	if n := contraction(s, func(a, b string) bool { return a == b }); n > 0 {
 		return n
@@ -113,7 +117,8 @@ func gpt2Word(s string) int {
 	return spaces(s)
 }
 
-// llama3Word scans llama3Regex, with numbers of at most maxDigits, and a class of letters.
+// llama3Word returns the length of the match of llama3Regex at the start of s. The parameters adapt it to similar
+// expressions: maxDigits is the maximum number of digits in one match, and isLetter defines what counts as a letter.
 func llama3Word(s string, maxDigits int, isLetter func(rune) bool) int {
 	if n := contraction(s, unicode15.EqualFold); n > 0 {
 		return n
@@ -130,12 +135,14 @@ func llama3Word(s string, maxDigits int, isLetter func(rune) bool) int {
 	return symbolsOrSpaces(s, func(r rune) bool { return isSymbol(r) && !isLetter(r) }, isNewline)
 }
 
-// qwen35Word scans qwen35Regex, in which marks are letters.
+// qwen35Word returns the length of the match of qwen35Regex at the start of s. That expression treats combining marks
+// as letters.
 func qwen35Word(s string) int {
 	return llama3Word(s, 1, func(r rune) bool { return unicode15.IsLetter(r) || unicode15.IsMark(r) })
 }
 
-// tekkenWord scans tekkenRegex, that of Mistral's newer models.
+// tekkenWord returns the length of the match of tekkenRegex at the start of s. Mistral's newer models use that
+// expression.
 func tekkenWord(s string) int {
 	if n := casedWord(s); n > 0 {
 		return n
@@ -143,7 +150,7 @@ func tekkenWord(s string) int {
 	return digitsOrSymbols(s, 1)
 }
 
-// o200kWord scans o200kRegex, that of Phi-4-mini.
+// o200kWord returns the length of the match of o200kRegex at the start of s. Phi-4-mini uses that expression.
 func o200kWord(s string) int {
 	n := casedWord(s)
 	if n == 0 {
@@ -155,7 +162,8 @@ func o200kWord(s string) int {
 	return n
 }
 
-// casedWord scans a word that ends before its next capital.
+// casedWord returns the length of the word at the start of s, or 0 if there is none. The word ends where a capital
+// follows a lowercase letter, so "camelCase" is two words.
 func casedWord(s string) int {
 	first, prefix := utf8.DecodeRuneInString(s)
 	if unicode15.IsNumber(first) {
@@ -177,7 +185,8 @@ func casedWord(s string) int {
 	return 0
 }
 
-// digitsOrSymbols scans what is not a word in tekkenRegex and o200kRegex.
+// digitsOrSymbols implements the alternatives of tekkenRegex and o200kRegex that match digits, symbols or spaces
+// instead of a word. It returns the length of the match at the start of s.
 func digitsOrSymbols(s string, maxDigits int) int {
 	if n := run(s[:runePrefix(s, maxDigits)], unicode15.IsNumber); n > 0 {
 		return n
@@ -185,7 +194,8 @@ func digitsOrSymbols(s string, maxDigits int) int {
 	return symbolsOrSpaces(s, isSymbol, func(r rune) bool { return isNewline(r) || r == '/' })
 }
 
-// Marks and letters without case count as both.
+// mayBeUpper reports whether r can be in the uppercase part of a word. Combining marks and letters without case count
+// as both uppercase and lowercase.
 func mayBeUpper(r rune) bool {
 	return unicode15.IsLetter(r) && !unicode15.IsLower(r) || unicode15.IsMark(r)
 }
@@ -193,7 +203,8 @@ func mayBeLower(r rune) bool {
 	return unicode15.IsLetter(r) && !unicode15.IsUpper(r) && !unicode15.IsTitle(r) || unicode15.IsMark(r)
 }
 
-// symbolsOrSpaces scans ` ?[symbol]+[trailing]*|\s*[\r\n]+|\s+(?!\S)|\s+`.
+// symbolsOrSpaces returns the length of the match of ` ?[symbol]+[trailing]*|\s*[\r\n]+|\s+(?!\S)|\s+` at the start of
+// s.
 func symbolsOrSpaces(s string, symbol, trailing func(rune) bool) int {
 	rest := strings.TrimPrefix(s, " ")
 	if n := run(rest, symbol); n > 0 {
@@ -217,7 +228,8 @@ func contraction(s string, equal func(a, b string) bool) int {
 	return 0
 }
 
-// spaces scans \s+(?!\S)|\s+: the last space of a run is left for the next word.
+// spaces returns the length of the match of \s+(?!\S)|\s+ at the start of s. If more text follows a run of several
+// spaces, the last space is left to become part of the next word.
 func spaces(s string) int {
 	n := run(s, unicode.IsSpace)
 	if _, last := utf8.DecodeLastRuneInString(s[:n]); last < n && n < len(s) {

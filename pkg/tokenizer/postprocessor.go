@@ -6,20 +6,21 @@ import (
 	"fmt"
 )
 
-// slot is one place in the output: a special token, or all tokens of one input text.
+// slot is one element of a post-processor's template. It stands either for one special token or for all tokens of one
+// input text.
 type slot struct {
-	sequence int // 0 or 1 for an input text, or none
+	sequence int // the index of the input text (0 or 1), or none for a special token
 	id       int32
 	typeID   int32
 }
 
-// layout has the slots for a single text and those for a pair.
+// layout holds a post-processor's two templates: first for a single text, then for a pair of texts.
 type layout [2][]slot
 
 type postProcessorSpec struct {
 	Type          string
 	Processors    []*postProcessorSpec
-	CLS, SEP      [2]json.RawMessage // token and id
+	CLS, SEP      [2]json.RawMessage // each is a [token, id] pair
 	Single, Pair  []slotSpec
 	SpecialTokens map[string]struct{ IDs []int32 } `json:"special_tokens"`
 }
@@ -31,7 +32,8 @@ type slotSpec struct {
 	}
 }
 
-// build returns nil if the post-processor changes no ids.
+// build returns the post-processor's templates for arranging texts and special tokens. It returns nil if the
+// post-processor does not change the ids.
 func (p *postProcessorSpec) build() (*layout, error) {
 	if p == nil {
 		return nil, nil

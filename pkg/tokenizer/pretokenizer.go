@@ -10,7 +10,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
-// preTokenizer appends the words of t to words. Neither t nor any word is empty.
+// preTokenizer splits t into words, and appends them to words. t must not be empty, and the resulting words are never
+// empty.
 type preTokenizer func(words []text, t text) []text
 
 type preTokenizerSpec struct {
@@ -25,14 +26,15 @@ type preTokenizerSpec struct {
 	spaceSpec
 }
 
-// spaceSpec has the settings that say how spaces are written.
+// spaceSpec holds the settings in tokenizer.json that control how spaces are represented in tokens.
 type spaceSpec struct {
 	Replacement    string
 	AddPrefixSpace *bool  `json:"add_prefix_space"`
 	PrependScheme  string `json:"prepend_scheme"`
 }
 
-// metaspace returns the prepend scheme of Metaspace, which older files give as add_prefix_space.
+// metaspace validates the settings of a Metaspace step, and returns its prepend scheme: "always", "first" or "never".
+// Older files express the scheme as add_prefix_space.
 func (s spaceSpec) metaspace() (string, error) {
 	scheme := cmp.Or(s.PrependScheme, "always")
 	if !valueOr(s.AddPrefixSpace, true) {
@@ -44,7 +46,7 @@ func (s spaceSpec) metaspace() (string, error) {
 	return scheme, nil
 }
 
-// behavior says what becomes of the matches of a pattern when a text is split.
+// behavior selects what happens to the delimiters when a text is split at the matches of a pattern.
 type behavior string
 
 const (
@@ -91,7 +93,7 @@ func (p *preTokenizerSpec) build() (preTokenizer, error) {
 	return nil, fmt.Errorf("the pre-tokenizer %q is not supported", p.Type)
 }
 
-// refine lets each step split the words of the step before it.
+// refine chains pre-tokenizers, so that each step further splits the words that the previous step produced.
 func refine(steps ...preTokenizer) preTokenizer {
 	return func(out []text, t text) []text {
 		words := []text{t}
@@ -108,8 +110,8 @@ func refine(steps ...preTokenizer) preTokenizer {
 
 func split(p pattern, how behavior, invert bool) preTokenizer {
 	return func(words []text, t text) []text {
-		var start, done int // the last word starts at start; all before done is handled
-		var previous bool   // whether the part before done is a match
+		var start, done int // The most recent word begins at start, and the text before done has been processed.
+		var previous bool   // whether the part that ends at done was a match
 		part := func(end int, match bool) {
 			if end == done {
 				return
@@ -150,7 +152,8 @@ func (p *preTokenizerSpec) buildMetaspace() (preTokenizer, error) {
 	}, err
 }
 
-// byteLevel splits as GPT-2 does and writes each byte as a printable rune.
+// byteLevel is the ByteLevel pre-tokenizer. It splits the text into words as GPT-2 does, and represents each byte as a
+// printable rune.
 func (p *preTokenizerSpec) byteLevel(words []text, t text) []text {
 	if valueOr(p.AddPrefixSpace, true) && t.s[0] != ' ' {
 		t = t.prepend(" ")
@@ -172,7 +175,8 @@ func (p *preTokenizerSpec) byteLevel(words []text, t text) []text {
 	return words
 }
 
-// byteRune is GPT-2's alphabet: printable bytes stand for themselves, and the others are numbered from U+0100.
+// byteRune maps a byte to its character in GPT-2's byte-level alphabet. Printable bytes map to themselves, and the
+// others map to consecutive code points from U+0100.
 func byteRune(b byte) rune {
 	switch {
 	case b <= ' ':

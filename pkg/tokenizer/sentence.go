@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// applyLowerCase makes the content of File convert texts to lower case first, if the folder is that of a
-// sentence-transformers model with do_lower_case. A file that converts them anyway stays as it is.
+// applyLowerCase adds a Lowercase normalizer to the tokenizer.json in files, if the folder holds a
+// sentence-transformers model that sets do_lower_case. A tokenizer that already lowercases its input is left unchanged.
 func applyLowerCase(folder fs.FS, files map[string]string) error {
 	const modules, config = "modules.json", "sentence_bert_config.json"
 	sentence, err := readFiles(folder, []string{modules})
@@ -19,7 +19,7 @@ func applyLowerCase(folder fs.FS, files map[string]string) error {
 		return err
 	}
 	var normalizer object
-	_ = json.Unmarshal(file["normalizer"], &normalizer) // there may be none
+	_ = json.Unmarshal(file["normalizer"], &normalizer) // Ignore the error: the file may have no normalizer.
 	steps, isSequence := normalizer["normalizers"].([]any)
 	if !isSequence && normalizer != nil {
 		steps = []any{normalizer}
@@ -27,7 +27,8 @@ func applyLowerCase(folder fs.FS, files map[string]string) error {
 	if slices.ContainsFunc(steps, func(step any) bool { s, _ := step.(object); return s["type"] == "Lowercase" || s["lowercase"] == true }) {
 		return nil
 	}
-	file["normalizer"], _ = json.Marshal(object{"type": "Sequence", "normalizers": slices.Insert(steps, 0, any(object{"type": "Lowercase"}))}) // it was JSON
+	// Marshal cannot fail, because the values were parsed from JSON.
+	file["normalizer"], _ = json.Marshal(object{"type": "Sequence", "normalizers": slices.Insert(steps, 0, any(object{"type": "Lowercase"}))})
 	text, err := json.Marshal(file)
 	files[File] = string(text)
 	return err

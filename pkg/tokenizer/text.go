@@ -11,13 +11,14 @@ import (
 // Span is the range of bytes [Start, End) of the input that a token stands for.
 type Span struct{ Start, End int }
 
-// text is valid UTF-8 on its way through the pipeline, with the origin of each byte.
+// text is a valid UTF-8 string that is being tokenized. spans[i] is the range of the original input that byte i of s
+// comes from, so that tokens can be traced back through normalization.
 type text struct {
 	s     string
 	spans []Span
 }
 
-// newText replaces each byte that is not valid UTF-8 with U+FFFD.
+// newText converts the input s to a text. Each byte that is not valid UTF-8 is replaced with U+FFFD.
 func newText(s string) text {
 	b := newBuilder(len(s))
 	for i := 0; i < len(s); {
@@ -30,7 +31,7 @@ func newText(s string) text {
 
 func (t text) slice(start, end int) text { return text{t.s[start:end], t.spans[start:end]} }
 
-// span returns the origin of a range of bytes that is not empty.
+// span returns the range of the original input that t.s[start:end] comes from. start must be less than end.
 func (t text) span(start, end int) Span { return Span{t.spans[start].Start, t.spans[end-1].End} }
 
 // mapRunes replaces each rune with what f adds to the builder.
@@ -42,7 +43,7 @@ func (t text) mapRunes(f func(b *builder, r rune, from Span)) text {
 	return b.text()
 }
 
-// prepend puts a prefix before a text that is not empty.
+// prepend returns t with prefix in front of it. An empty text is returned unchanged.
 func (t text) prepend(prefix string) text {
 	if t.s == "" {
 		return t
@@ -93,15 +94,15 @@ func (b *builder) align(from Span) {
 	}
 }
 
-// run returns the length of the longest prefix of s whose runes are all in a class.
+// run returns the length in bytes of the longest prefix of s in which class is true for every rune.
 func run(s string, class func(rune) bool) int { return len(s) - len(strings.TrimLeftFunc(s, class)) }
 
-// isWord is \w of Unicode regular expressions.
+// isWord reports whether r matches \w in a Unicode regular expression.
 func isWord(r rune) bool {
 	return unicode15.IsLetter(r) || unicode.In(r, unicode15.Nd, unicode15.M, unicode15.Pc, unicode15.Nl, unicode15.Other_Alphabetic, unicode15.Join_Control)
 }
 
-// isPunctuation includes all ASCII symbols, as in BERT.
+// isPunctuation reports whether r is punctuation. As in BERT, all ASCII symbols count as punctuation too.
 func isPunctuation(r rune) bool {
 	return unicode15.IsPunct(r) || r < utf8.RuneSelf && unicode15.IsSymbol(r)
 }

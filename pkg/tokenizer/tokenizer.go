@@ -14,21 +14,21 @@ type Tokenizer struct {
 	layout      layout
 	decoders    []decoder
 
-	preTokenizeWord preTokenizer // for EncodeWords
+	preTokenizeWord preTokenizer // the variant of preTokenize that EncodeWords uses
 
-	vocab                     vocabulary // of the model
+	vocab                     vocabulary // the model's vocabulary, without added tokens
 	tokens                    map[int32]string
 	size                      int
 	added                     map[int32]addedToken
 	addedIDs                  vocabulary
 	rawAdded, normalizedAdded *prefixIndex
-	longestAdded              int // the bytes of a token of rawAdded
+	longestAdded              int // the length in bytes of the longest token in rawAdded
 
 	config        config
-	truncatesLeft bool // as tokenizer.json says
+	truncatesLeft bool // the truncation direction in tokenizer.json
 }
 
-// fileSpec is tokenizer.json.
+// fileSpec is the JSON structure of tokenizer.json.
 type fileSpec struct {
 	AddedTokens   []addedToken `json:"added_tokens"`
 	Normalizer    *normalizerSpec
@@ -39,7 +39,8 @@ type fileSpec struct {
 	Truncation    struct{ Direction string }
 }
 
-// Parse reads the content of a tokenizer.json. Load also reads the files that go with it.
+// Parse builds a tokenizer from the content of a tokenizer.json alone. Use [Load] to also read the configuration files
+// that accompany it.
 func Parse(data []byte) (*Tokenizer, error) {
 	t, err := parse(data)
 	if err != nil {
@@ -67,7 +68,8 @@ func parse(data []byte) (*Tokenizer, error) {
 	if err := errors.Join(errs[:]...); err != nil {
 		return nil, err
 	}
-	t.preTokenizeWord, _ = spec.PreTokenizer.forWords().build() // as preTokenize
+	// Ignore the error: nearly the same pre-tokenizer was built successfully above.
+	t.preTokenizeWord, _ = spec.PreTokenizer.forWords().build()
 	t.layout = valueOr(slots, layout{{{}}, {{}, {sequence: 1, typeID: 1}}})
 	t.addTokens(spec.AddedTokens)
 	return t, t.checkIDs()
@@ -93,7 +95,8 @@ func (t *Tokenizer) addTokens(tokens []addedToken) {
 	t.rawAdded, t.normalizedAdded = newPrefixIndex(raw), newPrefixIndex(normalized)
 }
 
-// checkIDs finds the size of the vocabulary, and checks every id that encoding can return.
+// checkIDs sets the size of the vocabulary. It returns an error if encoding could produce an id that is negative or not
+// in the vocabulary.
 func (t *Tokenizer) checkIDs() error {
 	for id := range t.tokens {
 		if id < 0 {
@@ -131,7 +134,8 @@ func (t *Tokenizer) ID(token string) (int32, bool) {
 
 // IsSpecial reports whether an id is a special token, such as [CLS] or <|im_end|>.
 func (t *Tokenizer) IsSpecial(id int32) bool {
-	if same, ok := t.addedIDs[t.tokens[id]]; ok { // a Unigram vocabulary may list a token twice
+	// A Unigram vocabulary may list a token under two ids, so look up the id that it has as an added token.
+	if same, ok := t.addedIDs[t.tokens[id]]; ok {
 		id = same
 	}
 	return t.added[id].Special

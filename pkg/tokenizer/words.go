@@ -5,9 +5,9 @@ import (
 	"unicode/utf8"
 )
 
-// EncodeWords tokenizes a text that is already split into words, as is_split_into_words does in Python.
-// origins has the word of each token, or -1 if the post-processor added it. A word may have no tokens.
-// A byte-level tokenizer puts a space before each word, as with add_prefix_space.
+// EncodeWords tokenizes a text that is already split into words, like is_split_into_words in transformers. For each
+// token, origins holds the index of its word, or -1 if the post-processor added the token. A word may produce no
+// tokens. A byte-level tokenizer puts a space before each word, as with add_prefix_space.
 func (t *Tokenizer) EncodeWords(words []string) (ids []int32, origins []int) {
 	for _, s := range t.layout[0] {
 		if s.sequence == none {
@@ -23,18 +23,19 @@ func (t *Tokenizer) EncodeWords(words []string) (ids []int32, origins []int) {
 	return ids, origins
 }
 
-// forWords returns the pre-tokenizer for a text that is one word of many.
+// forWords returns the pre-tokenizer to use for input that is already split into words. A ByteLevel pre-tokenizer then
+// always adds a space before each word.
 func (p *preTokenizerSpec) forWords() *preTokenizerSpec {
 	if p == nil || p.Type != "ByteLevel" {
 		return p
 	}
 	spaced := *p
-	spaced.AddPrefixSpace = nil // the default
+	spaced.AddPrefixSpace = nil // nil selects the default, which is true
 	return &spaced
 }
 
-// SplitWords finds the words of a text as BERT does: they are separated by white space, and each
-// punctuation mark and each Chinese character is a word.
+// SplitWords returns the byte ranges of the words in a text, following BERT's rules. Words are separated by white
+// space, and each punctuation mark and each Chinese character is a word by itself.
 func SplitWords(text string) (words []Span) {
 	inWord := false
 	for i := 0; i < len(text); {

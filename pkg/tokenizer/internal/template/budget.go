@@ -10,15 +10,17 @@ import (
 	"github.com/ardanlabs/jinja"
 )
 
-// budget is the state of one rendering. Costs are bytes, in floats so that products cannot overflow.
+// budget tracks how much work one rendering of a template may still do. Costs are measured in bytes read and written.
+// They are floats so that multiplying them cannot overflow.
 type budget struct {
 	left     float64
 	callCost float64
-	legacy   bool  // see Template
-	calls    int   // that have not returned
-	err      error // the first limit that was exceeded
+	legacy   bool  // a copy of Template.Legacy
+	calls    int   // the current depth of nested calls
+	err      error // the error for the first limit that was exceeded
 
-	// The operands of the operation that is about to run.
+	// These fields hold the operands of the operation that is about to run, so that the rewritten template can retrieve
+	// them without evaluating them twice.
 	receiver jinja.Value
 	args     []jinja.Value
 	named    keywords
@@ -29,7 +31,8 @@ type (
 	function = func(args []jinja.Value, named keywords) (jinja.Value, error)
 )
 
-// functions returns what a rewritten template calls, and range.
+// functions returns the __guard_ functions that a rewritten template calls, and a replacement for Jinja's range that is
+// charged to the budget.
 func (b *budget) functions() map[string]jinja.Value {
 	all := map[string]jinja.Value{"range": jinja.NewCallable("range", b.numbers)}
 	for name, f := range map[string]function{
@@ -50,7 +53,7 @@ func (b *budget) functions() map[string]jinja.Value {
 	return all
 }
 
-// spend pays for an operation, or returns why the rendering must end.
+// spend charges the cost of the operation op to the budget. It returns an error once any limit has been exceeded.
 func (b *budget) spend(op string, cost float64) error {
 	if b.left -= cost + itemCost; !(b.left >= 0) && b.err == nil {
 		b.err = fmt.Errorf("%w: it needs too much time or memory, at %q; it may have a huge loop, a huge value or one that contains itself", ErrLimit, op)
@@ -58,7 +61,9 @@ func (b *budget) spend(op string, cost float64) error {
 	return b.err
 }
 
-// before takes a value, the name of an operation on it, and the operation's arguments. It returns the value.
+// before implements __guard_before, which charges an operation to the budget before the operation runs. Its arguments
+// are a value, the name of the operation on that value, and the operation's own arguments. It returns the value, and
+// saves the operation's arguments for __guard_arg.
 func (b *budget) before(args []jinja.Value, named keywords) (jinja.Value, error) {
 	value, op := args[0], args[1].AsString()
 	b.args, b.named = args[2:], named
@@ -66,7 +71,9 @@ func (b *budget) before(args []jinja.Value, named keywords) (jinja.Value, error)
 	if (op == "print" || op == "string") && err == nil && !(b.legacy && value.IsNone()) {
 		value = printable(value)
 	}
-	if op == "[:]" && err == nil { // the library counts through the bounds, and allocates for them
+	// Clamp the slice bounds to the value's length, because the Jinja library iterates and allocates according to the
+	// bounds.
+	if op == "[:]" && err == nil {
 		n := length(value) + 1
 		for i, bound := range b.args {
 			b.args[i] = jinja.NewInt(int64(min(max(number(bound), -n), n)))
@@ -75,7 +82,8 @@ func (b *budget) before(args []jinja.Value, named keywords) (jinja.Value, error)
 	return value, err
 }
 
-// arg returns an argument that before has seen, by position or name.
+// arg implements __guard_arg. It returns one of the arguments that the last call of __guard_before saved, selected by
+// position or by name.
 func (b *budget) arg(args []jinja.Value, _ keywords) (jinja.Value, error) {
 	if args[0].IsString() {
 		return b.named[args[0].AsString()], nil
@@ -83,7 +91,8 @@ func (b *budget) arg(args []jinja.Value, _ keywords) (jinja.Value, error) {
 	return b.args[args[0].AsInt()], nil
 }
 
-// call takes a name for messages, a function, the value whose method it is, and its arguments.
+// call implements __guard_call, which charges a function call to the budget and then makes the call. Its arguments are
+// a name for error messages, the function, the receiver if the function is a method, and the function's own arguments.
 func (b *budget) call(args []jinja.Value, named keywords) (jinja.Value, error) {
 	name, receiver := args[0].AsString(), args[2]
 	if !args[1].IsCallable() {
@@ -112,17 +121,19 @@ func (b *budget) call(args []jinja.Value, named keywords) (jinja.Value, error) {
 	}
 	result, err := run(args, named)
 	if result.IsString() || strings.HasPrefix(f.Name, "dict.") && f.Name != "dict.get" {
-		err = cmp.Or(err, b.spend(name, float64(2*shallowSize(result)))) // a macro has written it, and its caller will
+		// Charge the result twice: once for the macro that wrote it, and once for the caller that will write it again.
+		err = cmp.Or(err, b.spend(name, float64(2*shallowSize(result))))
 	}
 	return result, err
 }
 
-// loop takes the items of a loop and the cost of its body, and returns the items.
+// loop implements __guard_loop, which charges a whole for loop to the budget in advance. Its arguments are the loop's
+// items and the cost of one iteration. It returns the items.
 func (b *budget) loop(args []jinja.Value, _ keywords) (jinja.Value, error) {
 	return args[0], b.spend("for", float64(length(args[0])*float64(args[1].AsInt())))
 }
 
-// numbers replaces the function range.
+// numbers implements Jinja's function range, and charges the resulting list to the budget before allocating it.
 func (b *budget) numbers(args []jinja.Value, _ keywords) (jinja.Value, error) {
 	bounds := [3]int64{0, 0, 1} // start, stop, step
 	if len(args) == 1 {

@@ -8,8 +8,9 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
-// caseMapping returns the filter or the method (str.NAME) that changes the case of a text, or nil. Each does
-// what the library's does, which is not always what Python does, but by Unicode 15.
+// caseMapping returns the case conversion for a Jinja filter such as "upper", or for a string method such as
+// "str.upper". It returns nil for other names. The conversions use the tables of Unicode 15. Otherwise they behave like
+// the Jinja library's own, which sometimes differ from Python's.
 func caseMapping(name string) func(string) string {
 	keep := func(r rune) rune { return r }
 	always := func(rune) bool { return true }
@@ -31,7 +32,8 @@ func caseMapping(name string) func(string) string {
 	return nil
 }
 
-// capitalizeWords returns a function that maps the first rune of each word to upper case, and its other runes by rest.
+// capitalizeWords returns a function that converts the first rune of each word to uppercase, and applies rest to the
+// word's other runes. inWord defines which runes belong to a word.
 func capitalizeWords(inWord func(rune) bool, rest func(rune) rune) func(string) string {
 	return func(s string) string {
 		runes, begun := []rune(s), false
@@ -49,12 +51,14 @@ func capitalizeWords(inWord func(rune) bool, rest func(rune) rune) func(string) 
 	}
 }
 
-// toCase takes a string and the name of a caseMapping, and applies that.
+// toCase implements __guard_toCase. Its arguments are a string and the name of a case conversion (see caseMapping), and
+// it returns the converted string.
 func toCase(args []jinja.Value, _ keywords) (jinja.Value, error) {
 	return jinja.NewString(caseMapping(args[1].AsString())(args[0].AsString())), nil
 }
 
-// hasCase takes a value and "upper" or "lower". It is the test of that name.
+// hasCase implements the Jinja tests "is upper" and "is lower". Its arguments are the value to test and the name of the
+// test.
 func hasCase(args []jinja.Value, _ keywords) (jinja.Value, error) {
 	value, mapping := args[0], caseMapping(args[1].AsString())
 	return jinja.NewBool(value.IsString() && mapping(value.AsString()) == value.AsString()), nil

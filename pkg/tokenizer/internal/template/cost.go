@@ -11,11 +11,12 @@ import (
 )
 
 const (
-	itemCost = 32 // of a value in a list or a dict, and of an operation
+	// itemCost is the cost in bytes of one element of a list or dict. It is also the base cost of any operation.
+	itemCost = 32
 	tagCost  = 8
 )
 
-// operation is an operator, a filter or a method with its operands.
+// operation is one application of a Jinja operator, filter or method, together with its operands.
 type operation struct {
 	name  string
 	value jinja.Value
@@ -23,7 +24,8 @@ type operation struct {
 	named keywords
 }
 
-// cost returns the bytes that the operation reads and writes, up to a small factor. It may stop counting above limit.
+// cost estimates the number of bytes that the operation reads and writes, to within a small factor. It may stop
+// counting once the estimate exceeds limit.
 func (o operation) cost(limit float64) float64 {
 	switch o.name {
 	case "default", "d", "first", "last", "safe", "list.append":
@@ -51,9 +53,10 @@ func (o operation) cost(limit float64) float64 {
 	return value + args + o.growth(value, args, all)
 }
 
-// growth returns the cost of the operations that do more than pass over their operands. value and args are their sizes.
+// growth returns the additional cost of an operation that does more work than a single pass over its operands. value is
+// the size of the main operand, and args is the total size of the arguments.
 func (o operation) growth(value, args float64, all []jinja.Value) float64 {
-	var width float64 // of an indentation
+	var width float64 // the indentation width, for indent and tojson
 	for _, a := range all {
 		if o.name == "indent" || o.name == "tojson" {
 			width = max(width, number(a))
@@ -86,7 +89,8 @@ func (o operation) growth(value, args float64, all []jinja.Value) float64 {
 	return 0
 }
 
-// formatGrowth follows the library, which also fills in the braces of earlier arguments.
+// formatGrowth returns the additional cost of str.format. The Jinja library substitutes the arguments one after
+// another, so it also fills in braces that earlier arguments have inserted.
 func (o operation) formatGrowth(text float64) (cost float64) {
 	brace := jinja.NewString("{")
 	braces := occurrences(o.value, brace, text)
@@ -106,7 +110,8 @@ func (o operation) arg(i int) jinja.Value {
 	return o.args[i]
 }
 
-// occurrences returns 1 more than how often part is in text, or otherwise the bound.
+// occurrences returns the number of times that part occurs in text, plus one. If either value is not a string, it
+// returns bound plus one.
 func occurrences(text, part jinja.Value, bound float64) float64 {
 	if !text.IsString() || !part.IsString() {
 		return bound + 1
@@ -114,8 +119,8 @@ func occurrences(text, part jinja.Value, bound float64) float64 {
 	return float64(strings.Count(text.AsString(), part.AsString()) + 1)
 }
 
-// size returns the bytes of a value with all that it contains. It may stop counting above limit, and is
-// infinite for a value that is nested too deeply.
+// size returns the size in bytes of a value, including everything that it contains. It may stop counting once the size
+// exceeds limit. The size is infinite for a value that is nested too deeply.
 func size(v jinja.Value, limit float64) (total float64) {
 	var add func(v jinja.Value, depth int)
 	add = func(v jinja.Value, depth int) {
@@ -142,7 +147,8 @@ func size(v jinja.Value, limit float64) (total float64) {
 	return total
 }
 
-// shallowSize returns the bytes of a value without what it contains.
+// shallowSize returns the size in bytes of a value, counting each element of a list or dict as itemCost regardless of
+// its content.
 func shallowSize(v jinja.Value) float64 {
 	if v.IsString() {
 		return length(v)
@@ -150,7 +156,8 @@ func shallowSize(v jinja.Value) float64 {
 	return float64(length(v) * itemCost)
 }
 
-// length returns the bytes of a string, the items of a list or a dict, and otherwise 0.
+// length returns the number of bytes in a string, or the number of items in a list or dict. It returns 0 for other
+// values.
 func length(v jinja.Value) float64 {
 	switch {
 	case v.IsList():
@@ -168,7 +175,7 @@ func textLength(v jinja.Value) float64 {
 	return float64(len(v.AsString()))
 }
 
-// number returns what the library makes of a value where it needs an integer.
+// number converts a value to an integer in the same way as the Jinja library does when it needs an integer.
 func number(v jinja.Value) float64 {
 	var n int64
 	switch {
@@ -180,7 +187,7 @@ func number(v jinja.Value) float64 {
 	case v.IsBool() && v.AsBool():
 		n = 1
 	case v.IsString():
-		_, _ = fmt.Sscanf(v.AsString(), "%d", &n) // 0 for any other text
+		_, _ = fmt.Sscanf(v.AsString(), "%d", &n) // Ignore the error: text that is not a number counts as 0.
 	}
 	return float64(n)
 }

@@ -11,7 +11,8 @@ import (
 	"github.com/ardanlabs/jinja"
 )
 
-// tokenPattern finds the tokens of the library, which skips all other characters.
+// tokenPattern matches the tokens of an expression in the same way as the Jinja library's lexer. Like the library, the
+// parser skips all other characters.
 var tokenPattern = regexp.MustCompile(`(?s)'(?:\\.|[^'\\])*'|"(?:\\.|[^"\\])*"|\d+(?:\.\d+(?:[eE][-+]?\d*)?)?|[A-Za-z_]\w*|\*\*|//|[=!<>]=|[-+*/%<>=,.:()[\]{}|~]`)
 
 // operators lists the binary operators by precedence, from low to high.
@@ -20,12 +21,14 @@ var operators = [][]string{{"or"}, {"and"}, {"==", "!=", "<", ">", "<=", ">=", "
 // comparisons is the index of the comparisons in operators. The operator "not" binds just below them.
 const comparisons = 2
 
-// parser reads an expression by the grammar of the library. Its methods return the guarded text. After
-// an error it has no more tokens.
+// parser parses a Jinja expression with the same grammar as the Jinja library. Its methods return the expression's
+// source text, rewritten with calls that charge each operation to the budget. After an error it discards the remaining
+// tokens, which ends the parsing.
 type parser struct {
 	filters map[string]bool
-	cost    *int // of the enclosing loop or macro
-	// noCommas is for the default of a macro's parameter, which the library ends at the first comma.
+	cost    *int // accumulates the cost of the enclosing loop or macro
+	// noCommas makes the rewritten text avoid commas between arguments. It is set for the default value of a macro
+	// parameter, which the Jinja library cuts off at the first comma.
 	noCommas bool
 
 	tokens []string
@@ -60,7 +63,7 @@ func (p *parser) next() string {
 	return token
 }
 
-// accept skips the next token if it is this one.
+// accept consumes the next token if it equals token, and reports whether it did.
 func (p *parser) accept(token string) bool {
 	if token == "not in" && p.peek(0) == "not" && p.peek(1) == "in" {
 		p.next()
@@ -77,7 +80,7 @@ func (p *parser) expect(token string) {
 	}
 }
 
-// word returns a name or a number.
+// word consumes and returns the next token, which must be a name or a number.
 func (p *parser) word() string {
 	token := p.next()
 	if token == "" || strings.ContainsAny(token[:1], `'"-+*/%<>=!,.:()[]{}|~`) {
@@ -132,7 +135,7 @@ func (p *parser) binary(level int) string {
 	}
 }
 
-// test reads what follows "is".
+// test parses the Jinja test that follows "value is", and returns the rewritten expression.
 func (p *parser) test(value string) string {
 	is := " is "
 	if p.accept("not") {
@@ -181,7 +184,7 @@ func (p *parser) call(name, function, receiver string) string {
 	return prefix + "call" + p.list(append([]argument{{value: name}, {value: function}, {value: receiver}}, p.arguments()...))
 }
 
-// subscript reads what follows "[".
+// subscript parses the index or slice that follows "value[", and returns the rewritten expression.
 func (p *parser) subscript(value string) string {
 	var args []argument
 	bounds := []string{""}
@@ -203,23 +206,25 @@ func (p *parser) subscript(value string) string {
 	return p.use(op, value, args...) + "[" + strings.Join(bounds, ":") + "]"
 }
 
-// filter reads what follows "|".
+// filter parses the filter that follows "value|", and returns the rewritten expression.
 func (p *parser) filter(value string) string {
 	name := p.word()
 	var args []argument
 	if p.accept("(") {
 		args = p.arguments()
 	}
-	if !p.hasFilter(name) { // the library would call a macro of that name
+	if !p.hasFilter(name) { // Make an unknown filter fail. The Jinja library would otherwise call a macro of that name.
 		return "(" + value + ")|" + prefix + "unknown('" + name + "')"
 	}
-	if name == "map" && len(args) == 1 && strings.Trim(args[0].value, `'"`) == "upper" { // the library maps only attributes
+	// The Jinja library's map only supports attributes, so map('upper') needs its own implementation.
+	if name == "map" && len(args) == 1 && strings.Trim(args[0].value, `'"`) == "upper" {
 		return p.use(name, value, args...) + "|" + prefix + "mapUpper"
 	}
 	if caseMapping(name) != nil {
 		return p.use(name, value, args...) + "|string|" + prefix + "toCase('" + name + "')"
 	}
-	if name == "tojson" || name == "dictsort" { // those of the library differ from Python's
+	// The Jinja library's versions of these filters differ from Python's, so use our own.
+	if name == "tojson" || name == "dictsort" {
 		return p.use(name, value, args...) + "|" + prefix + name + p.replay(args)
 	}
 	return p.use(name, value, args...) + "|" + name + p.replay(args)
@@ -260,13 +265,15 @@ func (p *parser) atom() string {
 		}), ", ") + " }"
 	case strings.HasPrefix(token, "'"), strings.HasPrefix(token, `"`):
 		return p.next()
-	case token == "not": // in parentheses it would be the operator
+	// Reject "not" as a name, because the rewriting adds parentheses that would turn it into the operator.
+	case token == "not":
 		p.fail(fmt.Errorf("unexpected token %q", token))
 	}
 	return p.word()
 }
 
-// items reads up to the token end. Commas are optional.
+// items calls item for each element of a list, up to the closing token end, and returns the results. The commas between
+// elements are optional.
 func (p *parser) items(end string, item func() string) (all []string) {
 	for len(p.tokens) > 0 && p.peek(0) != end {
 		all = append(all, item())
@@ -277,10 +284,10 @@ func (p *parser) items(end string, item func() string) (all []string) {
 	return all
 }
 
-// argument is one of a call; name is empty if it is positional.
+// argument is one argument of a call. name is empty for a positional argument.
 type argument struct{ name, value string }
 
-// arguments reads what follows the "(" of a call.
+// arguments parses the arguments of a call whose opening "(" has already been consumed.
 func (p *parser) arguments() (args []argument) {
 	p.items(")", func() string {
 		var name string
@@ -294,7 +301,7 @@ func (p *parser) arguments() (args []argument) {
 	return args
 }
 
-// list writes arguments in parentheses.
+// list formats args as a parenthesized argument list.
 func (p *parser) list(args []argument) string {
 	texts, separator := make([]string, len(args)), ", "
 	for i, a := range args {
@@ -308,12 +315,14 @@ func (p *parser) list(args []argument) string {
 	return "(" + strings.Join(texts, separator) + ")"
 }
 
-// use returns value, after the budget has seen it and the arguments of the operation op.
+// use returns an expression that evaluates to value, but first charges the operation op on value and args to the
+// budget.
 func (p *parser) use(op, value string, args ...argument) string {
 	return "(" + value + ")|" + prefix + "before" + p.list(append([]argument{{value: "'" + op + "'"}}, args...))
 }
 
-// replay writes the arguments that use has just evaluated.
+// replay returns an argument list that retrieves the values of args which the expression from use has saved. This
+// avoids evaluating the arguments twice.
 func (p *parser) replay(args []argument) string {
 	again, position := slices.Clone(args), 0
 	for i, a := range args {

@@ -10,7 +10,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
-// dictSort is the filter dictsort, which ignores the case of the keys unless case_sensitive is set.
+// dictSort implements the Jinja filter dictsort. It ignores the case of the keys unless case_sensitive is set.
 func (b *budget) dictSort(args []jinja.Value, named keywords) (jinja.Value, error) {
 	if b.legacy {
 		args, named = args[:1], keywords{"case_sensitive": jinja.NewBool(true), "reverse": named["reverse"]}
@@ -35,7 +35,7 @@ func (b *budget) dictSort(args []jinja.Value, named keywords) (jinja.Value, erro
 	return jinja.NewList(items), nil
 }
 
-// mapUpper is the filter map('upper').
+// mapUpper implements the Jinja filter map('upper').
 func (b *budget) mapUpper(args []jinja.Value, _ keywords) (jinja.Value, error) {
 	if !args[0].IsList() {
 		return jinja.NewList(nil), nil

@@ -15,11 +15,11 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
-// The library writes values differently from Python: 1.0 as 1, indented objects with sorted keys, and
-// strings in lists without escapes. Tools and their arguments would get other tokens, so this file
-// replaces the filter tojson and the conversion to text.
+// The Jinja library formats values differently from Python. It prints 1.0 as 1, sorts the keys of indented objects, and
+// does not escape strings inside lists. Tool definitions and their arguments would then get different tokens than in
+// transformers. This file therefore replaces the filter tojson and the conversion of values to text.
 
-// ParseJSON returns the value of a JSON text. Keys keep their order, and 1.0 stays a float.
+// ParseJSON parses JSON text into a Jinja value. Object keys keep their order, and a number such as 1.0 stays a float.
 func ParseJSON(text string) (jinja.Value, error) {
 	if err := json.Unmarshal([]byte(text), new(json.RawMessage)); err != nil {
 		return jinja.None(), err
@@ -47,7 +47,7 @@ func parseValue(d *json.Decoder, depth int) (jinja.Value, error) {
 	return jinja.None(), err
 }
 
-// parseItems reads the rest of a list or an object.
+// parseItems parses the elements of a JSON list or object whose opening bracket has already been consumed.
 func parseItems(d *json.Decoder, object bool, depth int) (jinja.Value, error) {
 	var items []jinja.Value
 	for d.More() {
@@ -68,8 +68,9 @@ func parseItems(d *json.Decoder, object bool, depth int) (jinja.Value, error) {
 	return dict, err
 }
 
-// bigInteger begins the name of a callable that stands for an integer of more than 64 bits, which the
-// library has no type for. Its digits follow. It can only be written.
+// bigInteger is a name prefix that marks an integer of more than 64 bits. The Jinja library has no type for such
+// integers, so they are represented as callables whose name is this prefix followed by the digits. Templates can print
+// them, but cannot compute with them.
 const bigInteger = "integer "
 
 func parseNumber(n json.Number) (jinja.Value, error) {
@@ -80,7 +81,8 @@ func parseNumber(n json.Number) (jinja.Value, error) {
 	if i, err := n.Int64(); err == nil {
 		return jinja.NewInt(i), nil
 	}
-	if len(n) > 10*itemCost { // the budget does not see its size
+	// Limit the number of digits here, because the rendering budget does not fully account for them.
+	if len(n) > 10*itemCost {
 		return jinja.None(), fmt.Errorf("an integer has %d digits", len(n))
 	}
 	return jinja.NewCallable(bigInteger+string(n), func([]jinja.Value, keywords) (jinja.Value, error) {
@@ -88,7 +90,7 @@ func parseNumber(n json.Number) (jinja.Value, error) {
 	}), nil
 }
 
-// notation writes values as Python's json.dumps or repr does.
+// notation formats Jinja values as text, in the same way as Python's json.dumps or, if python is true, Python's repr.
 type notation struct {
 	strings.Builder
 	python, ascii, sorted bool
@@ -96,14 +98,15 @@ type notation struct {
 	newline, indent       string
 }
 
-// JSON returns a value as the filter tojson writes it.
+// JSON formats a value as JSON, in the same way as the template filter tojson.
 func JSON(v jinja.Value) string {
 	n := notation{comma: ", ", colon: ": "}
 	n.value(v, 0)
 	return n.String()
 }
 
-// printable replaces a value that the library would print differently by the text of Python's str.
+// printable converts v to the string that Python's str would give, if the Jinja library would print v differently.
+// Other values are returned unchanged.
 func printable(v jinja.Value) jinja.Value {
 	if !v.IsNone() && !v.IsFloat() && !v.IsList() && !v.IsDict() && digits(v) == "" {
 		return v
@@ -113,7 +116,7 @@ func printable(v jinja.Value) jinja.Value {
 	return jinja.NewString(n.String())
 }
 
-// toJSON is the filter tojson of transformers.
+// toJSON implements the template filter tojson as transformers defines it.
 func toJSON(args []jinja.Value, named keywords) (jinja.Value, error) {
 	option := func(at int, name string) jinja.Value {
 		if v, ok := named[name]; ok {
@@ -135,7 +138,8 @@ func toJSON(args []jinja.Value, named keywords) (jinja.Value, error) {
 	return jinja.NewString(n.String()), nil
 }
 
-// digits returns those of a big integer, or "".
+// digits returns the decimal digits of v if it represents an integer of more than 64 bits (see bigInteger), and ""
+// otherwise.
 func digits(v jinja.Value) string {
 	if v.IsCallable() {
 		if text, ok := strings.CutPrefix(v.AsCallable().Name, bigInteger); ok {
@@ -145,7 +149,8 @@ func digits(v jinja.Value) string {
 	return ""
 }
 
-// value writes v. The budget has refused values that contain themselves.
+// value appends the text of v. It needs no check for cycles, because the budget has already rejected values that
+// contain themselves.
 func (n *notation) value(v jinja.Value, depth int) {
 	switch {
 	case v.IsString():
@@ -223,7 +228,7 @@ func (n *notation) quote(s string) {
 			fmt.Fprintf(n, `\u%04x`, r)
 		case n.python:
 			fmt.Fprintf(n, `\U%08x`, r)
-		default: // a surrogate pair
+		default: // JSON escapes a rune above U+FFFF as a UTF-16 surrogate pair.
 			fmt.Fprintf(n, `\u%04x\u%04x`, 0xd800+(r-0x10000)>>10, 0xdc00+r&0x3ff)
 		}
 	}

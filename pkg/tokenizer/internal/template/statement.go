@@ -10,32 +10,37 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
-// prefix begins the names that the rewritten template uses.
+// prefix is the prefix of all helper functions that the rewriter inserts into a template.
 const prefix = "__guard_"
 
-// These find what the library's scanner and parser find.
+// These patterns recognize tags, statements and loops in the same way as the Jinja library's scanner and parser.
 var (
 	tagPattern       = regexp.MustCompile(strings.ReplaceAll(`(?s)\{#.*?#\}|\{\{BODY\}\}|\{%BODY%\}`, "BODY", `(?:'(?:\\.|[^'\\])*'|"(?:\\.|[^"\\])*"|[^'"])*?`))
 	statementPattern = unicode15.MustCompile(`(?s)^([\pL_]*)(.*)$`)
 	loopPattern      = regexp.MustCompile(`(?s)^([\w\s,()]*?)\bin\b(.*)$`)
 )
 
-// block is a statement that has begun.
+// block is a block statement, such as for or if, whose end tag has not been reached yet.
 type block struct {
 	keyword string
-	// cost is that of one run of a loop or a macro besides its guarded operations; other blocks share it.
+	// cost is the fixed cost of one loop iteration or macro call, excluding the operations that are charged
+	// individually. Other kinds of blocks share the counter of the enclosing block.
 	cost *int
 }
 
-// rewriter rewrites the tags of a template. It adds and removes none, so whitespace control stays the same.
+// rewriter inserts budget checks into the tags of a template. It never adds or removes a tag, so Jinja's whitespace
+// control is not affected.
 type rewriter struct {
-	out     []func() string // the cost of a loop is known only at its end
+	// out holds the parts of the output. They are functions because the start tag of a loop includes the loop's cost,
+	// which is only known at its end.
+	out     []func() string
 	blocks  []block
 	macros  []*int
-	filters map[string]bool // whether the library has them
+	filters map[string]bool // caches whether the Jinja library has each filter
 }
 
-// rewrite returns the guarded source, and the cost of its largest macro.
+// rewrite returns the template's source with budget checks inserted. It also returns the fixed cost of the most
+// expensive macro.
 func rewrite(source string) (guarded string, callCost int, err error) {
 	if strings.Contains(source, prefix) {
 		return "", 0, fmt.Errorf("names that begin with %s are reserved", prefix)
@@ -83,7 +88,8 @@ func (r *rewriter) tag(tag string) (err error) {
 		return nil
 	}
 	*r.top().cost += tagCost
-	r.write(begin + strings.Repeat("\n", strings.Count(body, "\n")) + " ") // the library's errors have line numbers
+	// Keep the tag's newlines, so that the line numbers in the Jinja library's errors match the original source.
+	r.write(begin + strings.Repeat("\n", strings.Count(body, "\n")) + " ")
 	if tag[1] == '{' {
 		err = r.expression(body, func(p *parser) string { return p.use("print", p.optional()) })
 	} else {
@@ -94,14 +100,14 @@ func (r *rewriter) tag(tag string) (err error) {
 	return err
 }
 
-// expression writes what parse makes of a text.
+// expression rewrites the expression in text with the given parser method, and appends the result to the output.
 func (r *rewriter) expression(text string, parse func(*parser) string) error {
 	out, err := (&parser{filters: r.filters, cost: r.top().cost}).run(text, parse)
 	r.write(out)
 	return err
 }
 
-// statement writes what follows the keyword of a statement.
+// statement rewrites rest, the part of a statement after its keyword, and appends the result to the output.
 func (r *rewriter) statement(keyword, rest string) error {
 	if err := r.nest(keyword, rest); err != nil {
 		return err
@@ -126,7 +132,8 @@ func (r *rewriter) statement(keyword, rest string) error {
 	return nil
 }
 
-// nest follows the blocks. The library refuses a template whose blocks do not match.
+// nest updates the stack of open blocks for a statement. It need not check that start and end tags match, because the
+// Jinja library rejects a template in which they do not.
 func (r *rewriter) nest(keyword, rest string) error {
 	switch keyword {
 	case "for", "macro", "call":
@@ -134,7 +141,7 @@ func (r *rewriter) nest(keyword, rest string) error {
 		if keyword != "for" {
 			r.macros = append(r.macros, r.top().cost)
 		}
-	case "filter": // the budget does not see its text
+	case "filter": // Filter blocks are restricted, because the text that they filter is not charged to the budget.
 		for _, b := range r.blocks {
 			if b.keyword == keyword {
 				return errors.New("a filter block within another is not supported")
@@ -151,7 +158,9 @@ func (r *rewriter) nest(keyword, rest string) error {
 			r.blocks = append(r.blocks, block{keyword, r.top().cost})
 		}
 	case "else":
-		if r.top().keyword == "for" { // runs once, also without items
+		// The else branch of a loop runs at most once, and even without items, so its cost belongs to the enclosing
+		// block.
+		if r.top().keyword == "for" {
 			r.blocks[len(r.blocks)-1].cost = r.blocks[len(r.blocks)-2].cost
 		}
 	case "end" + r.top().keyword:
@@ -163,7 +172,7 @@ func (r *rewriter) nest(keyword, rest string) error {
 	return nil
 }
 
-// loop writes "NAMES in ITEMS [if CONDITION] [recursive]".
+// loop rewrites the header of a for loop, which has the form "NAMES in ITEMS [if CONDITION] [recursive]".
 func (r *rewriter) loop(text string) error {
 	m := loopPattern.FindStringSubmatch(text)
 	if m == nil {
@@ -173,11 +182,13 @@ func (r *rewriter) loop(text string) error {
 	var items string
 	condition, err := (&parser{filters: r.filters, cost: body}).run(m[2], func(p *parser) (condition string) {
 		items = p.binary(0)
-		*outer += *body // the items are computed even if there are none
+		// The expression for the items is evaluated even if the loop runs zero times, so charge it to the enclosing
+		// block too.
+		*outer += *body
 		if p.accept("if") {
 			condition = " if (" + p.expression() + ")"
 		}
-		p.accept("recursive") // the library ignores it
+		p.accept("recursive") // The Jinja library ignores this keyword, so drop it.
 		return condition
 	})
 	r.out = append(r.out, func() string {
@@ -186,7 +197,7 @@ func (r *rewriter) loop(text string) error {
 	return err
 }
 
-// macro writes "NAME(PARAMETER, PARAMETER=DEFAULT)".
+// macro rewrites the header of a macro, which has the form "NAME(PARAMETER, PARAMETER=DEFAULT)".
 func (r *rewriter) macro(text string) error {
 	name, parameters, ok := strings.Cut(text, "(")
 	if !ok || strings.ContainsAny(name, `'"`) {
@@ -212,7 +223,7 @@ func (r *rewriter) macro(text string) error {
 	return nil
 }
 
-// call writes "[(PARAMETERS)] MACRO[(ARGUMENTS)]".
+// call rewrites the header of a call block, which has the form "[(PARAMETERS)] MACRO[(ARGUMENTS)]".
 func (r *rewriter) call(text string) error {
 	if parameters, rest, ok := strings.Cut(text, ")"); ok && text[0] == '(' {
 		if strings.ContainsAny(parameters, `'"`) {

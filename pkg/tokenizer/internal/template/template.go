@@ -1,16 +1,16 @@
-// Package template renders Jinja templates within a budget of time and memory.
+// Package template renders Jinja templates with limits on their time and memory use.
 //
-// The Jinja library has no limits and no hooks, so a template is rewritten before it is compiled. Every
-// operation whose cost depends on a value first shows its operands to the budget:
+// The underlying Jinja library has no limits and no hooks, so a template is rewritten before it is compiled. Every
+// operation whose cost depends on its operands is wrapped in a call that first passes those operands to a budget:
 //
 //	a * b                 (a|__guard_before('*', b) * __guard_arg(0))
 //	x|join(s)             x|__guard_before('join', s)|join(__guard_arg(0))
 //	f(x)                  __guard_call('f', f, none, x)
 //	{% for m in all %}    {% for m in __guard_loop(all, cost of the body) %}
 //
-// The budget predicts how many bytes the operation reads and writes (cost.go), and refuses it before it
-// runs. Each operand is still evaluated once, and in the same order. The budget counts no time, so a
-// template is refused on every machine or on none.
+// The budget estimates how many bytes the operation will read and write (see cost.go). If that exceeds what is left,
+// rendering fails before the operation runs. Each operand is still evaluated exactly once, in the original order. The
+// budget does not measure elapsed time, so a template is rejected either on every machine or on none.
 package template
 
 import (
@@ -22,46 +22,47 @@ import (
 	"github.com/ardanlabs/jinja"
 )
 
-// Limits of the source. With maxCalls they bound the stack.
+// These limits apply to a template's source. Together with maxCalls, they limit the depth of the stack.
 const (
 	maxSourceBytes = 128 << 10
 	maxTagTokens   = 2000
-	maxNesting     = 64 // of blocks, of expressions and of values
+	maxNesting     = 64 // the maximum depth of blocks, of expressions and of values
 )
 
-// Limits of one rendering. The input is the size of all values, and n the number of messages.
+// These limits apply to one rendering of a template. Below, input is the total size of all template variables, and n is
+// the number of messages.
 const (
-	maxCalls = 64      // macros within each other
-	maxRange = 100_000 // as in Jinja's sandbox
-	// The budget is baseBudget + input × linearPasses + min(input × n × passesPerMessage, maxQuadratic) bytes.
-	// Some templates of published models look at all messages for each message.
+	maxCalls = 64      // the maximum depth of nested macro calls
+	maxRange = 100_000 // the maximum length of a range, as in Jinja's sandbox
+	// The budget is baseBudget + input × linearPasses + min(input × n × passesPerMessage, maxQuadratic) bytes. The
+	// quadratic term is needed because the templates of some published models scan all messages for each message.
 	baseBudget       = 32 << 20
 	linearPasses     = 64
 	passesPerMessage = 4
 	maxQuadratic     = 1 << 30
-	// The text has at most baseOutput + input × outputPasses bytes.
+	// The rendered text may have at most baseOutput + input × outputPasses bytes.
 	baseOutput   = 1 << 20
 	outputPasses = 16
 )
 
-// ErrLimit means that a template needs too much time or memory: use another one.
+// ErrLimit is returned if a template would take too much time or memory. The caller must use a different template.
 var ErrLimit = errors.New("exceeds its limits")
 
 // Template is a compiled template. It is safe for concurrent use.
 type Template struct {
 	current, legacy program
-	// Legacy renders as release 0.4 did: a null is not printed, map('upper') changes nothing, dictsort regards case,
-	// and a tag trims white space beyond the tags next to it.
+	// Legacy makes the template render as in lockstep 0.4: a null is not printed, map('upper') has no effect, dictsort
+	// is case-sensitive, and a tag can trim whitespace beyond its neighboring tags.
 	Legacy bool
 }
 
-// program is a source as the library runs it.
+// program is a template that has been rewritten with budget checks and compiled by the Jinja library.
 type program struct {
 	compiled *jinja.Template
-	callCost float64 // of the largest macro
+	callCost float64 // the fixed cost of the most expensive macro
 }
 
-// Compile compiles a template. The library may panic, here and in Render.
+// Compile compiles a template. The Jinja library may panic, both here and in Render, so callers must recover.
 func Compile(source string) (*Template, error) {
 	if len(source) > maxSourceBytes {
 		return nil, fmt.Errorf("has %d bytes; at most %d are supported", len(source), maxSourceBytes)
@@ -86,8 +87,9 @@ func compile(source string) (program, error) {
 	return program{compiled, float64(callCost)}, err
 }
 
-// separateTags puts a space before each tag that follows no text, and makes the tag trim it. The library trims
-// the nearest text even if other tags are between, and would drop the space of "a {{ b }}{%- if c %}".
+// separateTags works around a bug in the Jinja library's whitespace control. A tag such as "{%-" trims the nearest text
+// even if other tags lie in between, so "a {{ b }}{%- if c %}" would lose the space after "a". To prevent that, each
+// tag that does not directly follow text gets a space of its own to trim.
 func separateTags(source string) string {
 	var out strings.Builder
 	done := 0
@@ -102,7 +104,8 @@ func separateTags(source string) string {
 	return out.String() + source[done:]
 }
 
-// Render returns the text for these values, which hold a number of messages.
+// Render renders the template with the given variables. messages is the number of chat messages among them, which is
+// used to size the budget.
 func (t *Template) Render(values map[string]jinja.Value, messages int) (string, error) {
 	var input float64
 	for _, v := range values {
@@ -118,7 +121,7 @@ func (t *Template) Render(values map[string]jinja.Value, messages int) (string, 
 	maps.Copy(all, values)
 	text, err := p.compiled.RenderValues(all)
 	switch limit := baseOutput + int(input)*outputPasses; {
-	case b.err != nil: // the library drops errors in the bounds of a slice
+	case b.err != nil: // Check b.err even if err is nil, because the Jinja library discards errors in the bounds of a slice.
 		return "", b.err
 	case len(text) > limit:
 		return "", fmt.Errorf("%w: it writes %d bytes for this conversation, and may write %d", ErrLimit, len(text), limit)
