@@ -68,11 +68,11 @@ func autoFormat(root *node) {
 	switch {
 	case data.field("user") != nil || data.field("item") != nil:
 		format = "interactions"
-	case namesTags(data):
+	case hasTaggedWords(data):
 		format = formatTagged
 	case slices.ContainsFunc([]string{"time", "by", "horizon", "window", "period", "combine", "gaps"}, func(key string) bool { return data.field(key) != nil }):
 		format = "series"
-	case data.field("target") == nil && !namesTable(data):
+	case data.field("target") == nil && !trainsOnTable(data):
 		format = "images"
 	}
 	data.entries = slices.Insert(data.entries, 0, entry{"format", data.at, &node{value: format, at: data.at}})

@@ -89,7 +89,7 @@ func (z normalizer) value(path string, n *node, f nn.Field) {
 		}
 		normalizePlain(n, false)
 	default:
-		if z.spellingCounts(path, n) {
+		if z.mustKeepSpelling(path, n) {
 			return
 		}
 		normalizePlain(n, slices.Contains([]string{nn.TypeNumber, nn.TypeNumbers, nn.TypeWeights}, f.Type))
@@ -116,9 +116,9 @@ func repeatsOneNumber(path string, n *node) bool {
 	return complete && !slices.ContainsFunc(n.items, func(item *node) bool { return item.value != n.items[0].value })
 }
 
-// spellingCounts reports whether a field must be left as written, because normalizing it would change how the job is
+// mustKeepSpelling reports whether a field must be left as written, because normalizing it would change how the job is
 // later resolved.
-func (z normalizer) spellingCounts(path string, n *node) bool {
+func (z normalizer) mustKeepSpelling(path string, n *node) bool {
 	switch path {
 	case "data.horizon": // In an automatic job, "horizon: 3" means [1, 2, 3], so [3] must not be shortened to 3.
 		return z.spec.Auto != nil && len(n.items) == 1

@@ -148,11 +148,11 @@ func defaultFormat(root *node) {
 	}
 	format := "language"
 	switch {
-	case namesTags(data):
+	case hasTaggedWords(data):
 		format = formatTagged
 	case data.field("target") != nil:
 		format = "table"
-	case !namesTable(data):
+	case !trainsOnTable(data):
 	case slices.ContainsFunc(data.entries, func(e entry) bool { return !dataset.Has(format, e.key) }):
 		return
 	case data.field("table") == nil:
@@ -161,17 +161,17 @@ func defaultFormat(root *node) {
 	data.entries = slices.Insert(data.entries, 0, entry{"format", data.at, &node{value: format, at: data.at}})
 }
 
-// namesTags reports whether a data section describes tagged words. It does if it has the field words or tags, which
+// hasTaggedWords reports whether a data section describes tagged words. It does if it has the field words or tags, which
 // only the format "tagged" has, or if its training file is a CoNLL file.
-func namesTags(data *node) bool {
+func hasTaggedWords(data *node) bool {
 	train := data.field("train")
 	name, _ := cmp.Or(train.field("path"), train).value.(string)
 	return data.field("words") != nil || data.field("tags") != nil || dataset.IsCoNLL(name)
 }
 
-// namesTable reports whether the name of the training file contains the extension of a table format, such as .csv or
+// trainsOnTable reports whether the name of the training file contains the extension of a table format, such as .csv or
 // .parquet.
-func namesTable(data *node) bool {
+func trainsOnTable(data *node) bool {
 	train := unicode15.ToLower(fmt.Sprint(plain(data.field("train"))))
 	tables := []filekind.Class{filekind.CSV, filekind.TSV, filekind.Parquet, filekind.Workbook, filekind.Array}
 	// Existing job files depend on exactly this set of extensions.

@@ -14,7 +14,7 @@ func (j *Job) Cost() cost.Job {
 	net := j.Plan.Cost(meanLengths(m))
 	steps, epochs := j.Length()
 	records := float64(j.Train.Dealer.EpochRecords()) / float64(j.StepsPerEpoch()) // per step
-	cached := float64(records * net.Cached * j.uncached(len(j.Spec.Augment) == 0 && j.Spec.FeedSteps == 0 && j.Refit == nil, float64(steps)/float64(j.StepsPerEpoch())))
+	cached := float64(records * net.Cached * j.uncachedFraction(len(j.Spec.Augment) == 0 && j.Spec.FeedSteps == 0 && j.Refit == nil, float64(steps)/float64(j.StepsPerEpoch())))
 	c := cost.Job{
 		Lanes: j.Spec.Lanes, Steps: steps + j.RefitSteps(steps), LocalSteps: min(j.Plan.LocalSteps(), j.StepsPerEpoch()),
 		Forward: float64(records*net.Forward) + cached, Cached: cached,
@@ -50,15 +50,15 @@ func (j *Job) Cost() cost.Job {
 func (j *Job) addEvaluations(c *cost.Job, s *Split, times int) {
 	net := j.Plan.Cost(meanLengths(s.Manifest))
 	records := float64(times) * float64(s.Manifest.Records)
-	cached := float64(records * net.Cached * j.uncached(true, float64(times)))
+	cached := float64(records * net.Cached * j.uncachedFraction(true, float64(times)))
 	c.Evaluation += float64(records*net.Forward) + cached
 	c.CachedEvaluation += cached
 }
 
-// uncached returns how much of the frozen layers' computation remains over the given number of passes, as a fraction,
+// uncachedFraction returns how much of the frozen layers' computation remains over the given number of passes, as a fraction,
 // when their output is cached. The first pass computes all records, and later passes compute only the records that did
 // not fit into the cache.
-func (j *Job) uncached(cacheable bool, passes float64) float64 {
+func (j *Job) uncachedFraction(cacheable bool, passes float64) float64 {
 	if !cacheable || passes <= 1 || j.featureBytes() == 0 {
 		return 1
 	}

@@ -37,14 +37,14 @@ func (j *Job) Rows(lanes int) int {
 	if j.Spec.Workers.Records > 0 || j.Plan.WholeBatch() != "" {
 		return j.Spec.Workers.Rows(lane, lanes)
 	}
-	room := float64(maxActivations)
+	activationLimit := float64(maxActivations)
 	if slices.ContainsFunc(j.Plan.Input().Features, func(f nn.Feature) bool { return f.Variable }) {
-		room *= 2 // Allow more, because most sequences are shorter than the maximum and use only part of their memory.
+		activationLimit *= 2 // Allow more, because most sequences are shorter than the maximum and use only part of their memory.
 	}
 	if s := j.Spec.Scale; s != nil && s.Planned > 1 && j.Spec.Exact && lanes < j.Spec.Lanes {
-		room *= 2 // Prefer larger groups on a cluster, because the all-reduce can only overlap with the last group.
+		activationLimit *= 2 // Prefer larger groups on a cluster, because the all-reduce can only overlap with the last group.
 	}
-	fit := min(room/(j.Plan.Memory(lane, 1)-j.Plan.Memory(0, 1)), float64(j.Spec.Lanes))
+	fit := min(activationLimit/(j.Plan.Memory(lane, 1)-j.Plan.Memory(0, 1)), float64(j.Spec.Lanes))
 	return lane * min(evenGroup(j.Spec.Lanes, int(fit)), lanes)
 }
 

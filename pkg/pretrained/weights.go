@@ -138,9 +138,9 @@ func (f *Folder) readTensors(name string, read tensorReader, hash io.Writer, sto
 	if err != nil {
 		return err
 	}
-	if stays, ok := file.(safetensors.File); ok && read == nil {
+	if randomAccess, ok := file.(safetensors.File); ok && read == nil {
 		read = func(r io.Reader, _ int64) ([]safetensors.Tensor, map[string]string, error) {
-			return safetensors.ReadStreamed(r, stays)
+			return safetensors.ReadStreamed(r, randomAccess)
 		}
 	} else {
 		defer file.Close() // The file is only read, so an error from Close does not matter.

@@ -50,12 +50,12 @@ type Chat struct {
 
 	tools, arguments JSON
 
-	*habits
+	*templateTraits
 }
 
-// habits holds properties of a chat template that are discovered by rendering short test conversations. Each property
+// templateTraits holds properties of a chat template that are discovered by rendering short test conversations. Each property
 // is computed when it is first needed.
-type habits struct {
+type templateTraits struct {
 	callStyle func() callStyle
 	endTokens func() []int32
 }
@@ -94,7 +94,7 @@ func (t *Tokenizer) newChat(name, source string) (chat *Chat, err error) {
 		return nil, err
 	}
 	chat = &Chat{tokenizer: t, template: compiled, name: name, source: source}
-	chat.habits = &habits{sync.OnceValue(chat.findCallStyle), sync.OnceValue(chat.findEndTokens)}
+	chat.templateTraits = &templateTraits{sync.OnceValue(chat.findCallStyle), sync.OnceValue(chat.findEndTokens)}
 	return chat, nil
 }
 

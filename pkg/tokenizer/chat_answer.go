@@ -43,7 +43,7 @@ func (c *Chat) lastAnswer(messages []Message) (a answer, err error) {
 	}
 	var follows bool
 	a.turn, follows = strings.CutPrefix(closed, a.prompt)
-	if thought, _ := m.thought(c.thinking()); !follows || c.thinks() && !strings.Contains(a.turn, thought) {
+	if thought, _ := m.thought(c.thinking()); !follows || c.supportsThinking() && !strings.Contains(a.turn, thought) {
 		a.turn, err = c.assembleTurn(a.prompt, messages)
 		if bare := withoutTextBesideCalls(messages); errors.Is(err, errPromptDiffers) && !slices.Equal(bare, messages) {
 			var other answer
@@ -75,8 +75,8 @@ func withoutTextBesideCalls(messages []Message) []Message {
 	return messages
 }
 
-// thinks reports whether the chat template supports thinking blocks, in which a model reasons before it answers.
-func (c *Chat) thinks() bool { return strings.Contains(c.source, c.thinking().End) }
+// supportsThinking reports whether the chat template supports thinking blocks, in which a model reasons before it answers.
+func (c *Chat) supportsThinking() bool { return strings.Contains(c.source, c.thinking().End) }
 
 // thought splits an answer into its reasoning and the rest of its content. The reasoning comes from m.Reasoning if that
 // is set, and otherwise from a thinking block inside m.Content.
@@ -111,7 +111,7 @@ func (c *Chat) assembleTurn(prompt string, messages []Message) (string, error) {
 	if at := strings.LastIndex(prompt, marks.Start); at >= 0 && promptThought.MatchString(prompt[at:]) {
 		header, block = prompt[:at], prompt[at:]
 	}
-	if block == "" && !c.thinks() {
+	if block == "" && !c.supportsThinking() {
 		return c.turnAfter(header, messages)
 	}
 	messages = slices.Clone(messages)

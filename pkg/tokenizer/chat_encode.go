@@ -23,7 +23,7 @@ type answerSpan struct {
 // EncodePrompt returns the token ids from which the model generates its next answer. Special tokens come only from the
 // template and not from the post-processor, so the start token is never duplicated.
 func (c *Chat) EncodePrompt(messages []Message) ([]int32, error) {
-	text, err := c.renderWhole(messages, true)
+	text, err := c.renderChecked(messages, true)
 	if err != nil {
 		return nil, err
 	}
@@ -40,11 +40,11 @@ func (c *Chat) EncodeLastAnswer(messages []Message) (Conversation, error) {
 	if last < 1 || messages[last].Role != "assistant" {
 		return Conversation{}, errNoAnswer
 	}
-	if _, err := c.renderWhole(messages[:last], true); err != nil {
+	if _, err := c.renderChecked(messages[:last], true); err != nil {
 		return Conversation{}, err
 	}
 	if messages[last].ToolCalls != "" {
-		if _, err := c.renderWhole(messages, false); err != nil {
+		if _, err := c.renderChecked(messages, false); err != nil {
 			return Conversation{}, err
 		}
 	}
@@ -64,7 +64,7 @@ var errNoAnswer = errors.New(`the conversation has no answer to learn: add a mes
 // The cost is normally linear in the length of the conversation. It is quadratic if the template rewrites turns long
 // before the last question, or if the turns contain no added token that is matched before normalization.
 func (c *Chat) EncodeConversation(messages []Message) (Conversation, error) {
-	text, err := c.renderWhole(messages, false)
+	text, err := c.renderChecked(messages, false)
 	if err != nil {
 		return Conversation{}, err
 	}
@@ -105,7 +105,7 @@ func (c *Chat) encode(text string, answers []answerSpan) Conversation {
 			out.Answer = append(out.Answer, answer)
 		}
 
-		skipped := c.tokenizer.settled(text[start:end])
+		skipped := c.tokenizer.restartOffset(text[start:end])
 		context = slices.DeleteFunc(all, func(t token) bool { return t.span.Start < skipped })
 		start, done = start+skipped, end
 	}

@@ -203,10 +203,10 @@ func TestTextAfterASettledTokenStandsAlone(t *testing.T) {
 				text += []string{"x</s>yy", "x", "y", "</s>", " ", "\n", "<|im_end|>"}[r.IntN(7)]
 			}
 			start := text[:r.IntN(len(text))]
-			at := tok.settled(start)
+			at := tok.restartOffset(start)
 			got := slices.Concat(ids(tok.tokenize(start), at), ids(tok.tokenize(text[at:]), len(text)))
 			if want := ids(tok.tokenize(text), len(text)); !slices.Equal(got, want) {
-				t.Fatalf("%v: %q is not settled at %d after %d bytes", flags, text, at, len(start))
+				t.Fatalf("%v: %q is not restartOffset at %d after %d bytes", flags, text, at, len(start))
 			}
 		}
 	}

@@ -144,7 +144,7 @@ func (c *Chat) findCallStyle() callStyle {
 	probe := []Message{{Role: "user", Content: "a"}, {Role: "assistant", ToolCalls: `[{"id": "123456789", "name": "probe_name", "arguments": {"probe_key": 1}}]`}}
 	for _, style := range []callStyle{{false, false}, {true, false}, {false, true}, {true, true}} {
 		styled := *c
-		styled.habits = &habits{func() callStyle { return style }, c.endTokens}
+		styled.templateTraits = &templateTraits{func() callStyle { return style }, c.endTokens}
 		if text, _ := styled.Render(probe, false); strings.Contains(text, "probe_name") && !strings.Contains(text, "{'probe_key'") {
 			return style
 		}
@@ -189,9 +189,9 @@ func (c *Chat) messageValue(m Message) (jinja.Value, error) {
 	return value, nil
 }
 
-// renderWhole is like Render, but returns an error if the template silently drops the tool definitions, the tool calls
+// renderChecked is like Render, but returns an error if the template silently drops the tool definitions, the tool calls
 // or the tool results. It detects that by changing each of them and checking that the rendered text changes too.
-func (c *Chat) renderWhole(messages []Message, generationPrompt bool) (string, error) {
+func (c *Chat) renderChecked(messages []Message, generationPrompt bool) (string, error) {
 	bare, noCalls, otherResults := *c, slices.Clone(messages), slices.Clone(messages)
 	bare.tools = ""
 	for i, m := range messages {

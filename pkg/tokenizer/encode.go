@@ -72,14 +72,14 @@ func assemble(slots []slot, texts [2][]token, opts Options) Encoding {
 		}
 	}
 	a, b := len(texts[0]), len(texts[1])
-	room := max(opts.MaxLength-special, 0)
-	truncated := opts.MaxLength > 0 && a+b > room
+	maxTextTokens := max(opts.MaxLength-special, 0)
+	truncated := opts.MaxLength > 0 && a+b > maxTextTokens
 	if truncated && a <= b {
-		a = min(a, room/2)
-		b = room - a
+		a = min(a, maxTextTokens/2)
+		b = maxTextTokens - a
 	} else if truncated {
-		b = min(b, room/2)
-		a = room - b
+		b = min(b, maxTextTokens/2)
+		a = maxTextTokens - b
 	}
 	if opts.TruncateLeft {
 		texts[0], texts[1] = texts[0][len(texts[0])-a:], texts[1][len(texts[1])-b:]

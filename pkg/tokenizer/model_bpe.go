@@ -75,11 +75,11 @@ func (b *bpe) tokenize(pieces []piece, word string) []piece {
 	}
 	b.mu.RLock()
 	merged, cached := b.cache[word]
-	room := len(b.cache) < maxCachedWords
+	cacheHasSpace := len(b.cache) < maxCachedWords
 	b.mu.RUnlock()
 	if !cached {
 		merged = b.merge(b.symbols(word))
-		if room && len(word) <= maxCachedBytes {
+		if cacheHasSpace && len(word) <= maxCachedBytes {
 			b.mu.Lock()
 			b.cache[strings.Clone(word)] = merged
 			b.mu.Unlock()

@@ -67,11 +67,11 @@ func (r *Report) mergeAdapters(spec *job.Spec, file []safetensors.Tensor, metada
 		case own == nil && inNetwork[adapter]:
 		case own != nil && (old == nil || sameAdapter(old, own)):
 		case old == nil || !fitAdapter(w, a, b, old.Int("lora_rank")):
-			return nil, bad("start.weights", "%s has a LoRA adapter for %s, which cannot be merged because the file does not describe it; "+
+			return nil, fieldErrorf("start.weights", "%s has a LoRA adapter for %s, which cannot be merged because the file does not describe it; "+
 				"give the layer the same lora_rank and lora_alpha, or add the adapters to start.skip", spec.Start.Weights, layer)
 		default:
 			if err := merge(old, w, *a, *b); err != nil {
-				return nil, bad("start.weights", "%v", err)
+				return nil, fieldErrorf("start.weights", "%v", err)
 			}
 			r.Merged, merged[a.Name], merged[b.Name] = append(r.Merged, layer), true, true
 		}

@@ -51,7 +51,7 @@ func OriginOf(s *job.Start, root string) (*Origin, error) {
 		o.Data, err = shard.CodingOf(metadata)
 	}
 	if err != nil {
-		return nil, bad("start.weights", "%s: %v", f.Name(), err)
+		return nil, fieldErrorf("start.weights", "%s: %v", f.Name(), err)
 	}
 	for _, name := range names {
 		if name, ok := s.Name(name); ok {
@@ -86,8 +86,8 @@ type growth struct {
 	unknown           int      // index of the unknown token, or -1 if the input is numeric
 	// foreign is true if oldInputs comes from a vocabulary file. Its tokens may then be in a different order than in
 	// the new data.
-	foreign bool
-	wider   bool // true once a tensor has been extended for new words or columns
+	foreign     bool
+	addedInputs bool // true once a tensor has been extended for new words or columns
 
 	resizes  map[string]resize // the resizes that start.grow needs, keyed by tensor name
 	features int               // the number of features that the resizes add
@@ -98,7 +98,7 @@ type growth struct {
 // loaded weights were trained on (then).
 type labels struct {
 	now, then []string
-	more      bool // true once a tensor has been extended for new classes of this target
+	extended  bool // true once a tensor has been extended for new classes of this target
 }
 
 // labelsOf matches each target of the new dataset with the same target of the old dataset, and returns the class names
@@ -123,7 +123,7 @@ func newGrowth(s *job.Start, plan *nn.Plan, metadata map[string]string, vocabula
 		then = &shard.Manifest{Input: data.Input, Fit: shard.Fit{Vocabulary: vocabulary}}
 	}
 	if err != nil {
-		return nil, bad("start.weights", "%s: %v", s.Weights, err)
+		return nil, fieldErrorf("start.weights", "%s: %v", s.Weights, err)
 	}
 	if then == nil || data == nil {
 		return nil, nil
@@ -137,7 +137,7 @@ func newGrowth(s *job.Start, plan *nn.Plan, metadata map[string]string, vocabula
 	if s.Grow && data.Input.Tokens == 0 {
 		g.input = nil
 		if g.resizes, g.features, err = resizesOf(plan, data, then); err != nil {
-			return nil, caused("start.grow", err)
+			return nil, wrapFieldError("start.grow", err)
 		}
 	}
 	_, layers := plan.Graph()
@@ -153,9 +153,9 @@ func newGrowth(s *job.Start, plan *nn.Plan, metadata map[string]string, vocabula
 	return g, nil
 }
 
-// miscounts reports whether t is an embedding whose number of rows differs from the number of tokens in the job's
+// vocabularyMismatch reports whether t is an embedding whose number of rows differs from the number of tokens in the job's
 // vocabulary file.
-func (g *growth) miscounts(t *safetensors.Tensor, name string) bool {
+func (g *growth) vocabularyMismatch(t *safetensors.Tensor, name string) bool {
 	return g != nil && g.foreign && slices.Contains(g.input, name) && len(t.Shape) > 0 && t.Shape[0] != len(g.oldInputs)
 }
 
@@ -190,7 +190,7 @@ func (g *growth) extend(t *safetensors.Tensor, name string, want []int) bool {
 	case slices.Contains(g.input, name) && len(want) > 1:
 		grown = grow(t, want, 1, g.oldInputs, g.inputs, zeroRow)
 	}
-	g.wider = g.wider || grown
+	g.addedInputs = g.addedInputs || grown
 	return grown
 }
 
@@ -216,10 +216,10 @@ func (g *growth) extendOutput(t *safetensors.Tensor, want []int, axis int) bool 
 		if !grow(t, want, axis, l.then, l.now, fill) {
 			continue
 		}
-		g.wider = g.wider || fill != meanRow
+		g.addedInputs = g.addedInputs || fill != meanRow
 		for j := i; j < len(g.targets) && fill == meanRow; j++ {
 			o := &g.targets[j]
-			o.more = o.more || len(o.then) == old && len(o.now) == want[axis]
+			o.extended = o.extended || len(o.then) == old && len(o.now) == want[axis]
 		}
 		return true
 	}
@@ -316,13 +316,13 @@ func (g *growth) added() (inputs int, classes []string) {
 		return 0, nil
 	}
 	for _, at := range places(g.oldInputs, g.inputs) {
-		if g.wider && at < 0 {
+		if g.addedInputs && at < 0 {
 			inputs++
 		}
 	}
 	for _, l := range g.targets {
 		for i, at := range places(l.then, l.now) {
-			if l.more && at < 0 && !slices.Contains(classes, l.now[i]) {
+			if l.extended && at < 0 && !slices.Contains(classes, l.now[i]) {
 				classes = append(classes, l.now[i])
 			}
 		}

@@ -92,11 +92,11 @@ func initial(spec *job.Spec, root string, plan *nn.Plan, data *shard.Manifest, d
 func fromPretrained(p job.Pretrained, scope *pathscope.Scope, root string, plan *nn.Plan, d depth) ([]nn.Tensor, error) {
 	files, whole := hub.LocateAdapted(scope, root, p.Model, p.Base), cmp.Or(p.Base, p.Model)
 	if _, err := fs.Stat(files, "config.json"); errors.Is(err, fs.ErrNotExist) {
-		return nil, bad(p.Path, "%s is not on this machine, in %s; `lockstep submit --upload always` sends it with the job", whole, hub.Locate(scope, root, whole).Dir)
+		return nil, fieldErrorf(p.Path, "%s is not on this machine, in %s; `lockstep submit --upload always` sends it with the job", whole, hub.Locate(scope, root, whole).Dir)
 	}
 	folder, err := pretrained.Open(files)
 	if err != nil {
-		return nil, bad(p.Path, "%s: %v", p.Model, err)
+		return nil, fieldErrorf(p.Path, "%s: %v", p.Model, err)
 	}
 	tensors, sum := []nn.Tensor(nil), p.SHA256
 	switch d {
@@ -110,10 +110,10 @@ func fromPretrained(p job.Pretrained, scope *pathscope.Scope, root string, plan 
 		tensors, sum, err = folder.Streams(p.Network, plan.Tensors())
 	}
 	if err != nil {
-		return nil, bad(p.Path, "%s: %v", p.Model, err)
+		return nil, fieldErrorf(p.Path, "%s: %v", p.Model, err)
 	}
 	if p.SHA256 != "" && sum != p.SHA256 {
-		return nil, caused(p.Path+".sha256", finding.OfChecksum("the weights of "+p.Model+" have", sum, p.SHA256, " and config"))
+		return nil, wrapFieldError(p.Path+".sha256", finding.OfChecksum("the weights of "+p.Model+" have", sum, p.SHA256, " and config"))
 	}
 	return tensors, nil
 }

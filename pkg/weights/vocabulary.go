@@ -31,20 +31,20 @@ const (
 func readVocabulary(s *job.Start, root string, digest io.Writer) ([]string, error) {
 	f, err := s.Scope.Open(s.Scope.Path(root, s.Vocabulary))
 	if err != nil {
-		return nil, bad("start.vocabulary", "%v", err)
+		return nil, fieldErrorf("start.vocabulary", "%v", err)
 	}
 	defer f.Close() // The file is only read, so an error from Close does not matter.
 	text, err := io.ReadAll(io.TeeReader(io.LimitReader(f, maxVocabularyBytes+1), digest))
 	if err != nil {
-		return nil, bad("start.vocabulary", "%v", err)
+		return nil, fieldErrorf("start.vocabulary", "%v", err)
 	}
 	tokens, err := parseVocabulary(strings.TrimPrefix(string(text), "\ufeff"), filepath.Ext(s.Vocabulary) == ".json")
 	switch {
 	case len(text) > maxVocabularyBytes || len(tokens) > maxTokens:
-		return nil, bad("start.vocabulary", "%s exceeds %d tokens or %d MiB; keep the most frequent tokens, in it and in the embedding",
+		return nil, fieldErrorf("start.vocabulary", "%s exceeds %d tokens or %d MiB; keep the most frequent tokens, in it and in the embedding",
 			s.Vocabulary, maxTokens, maxVocabularyBytes>>20)
 	case err != nil:
-		return nil, bad("start.vocabulary", "%s: %v", s.Vocabulary, err)
+		return nil, fieldErrorf("start.vocabulary", "%s: %v", s.Vocabulary, err)
 	}
 	rename := func(to string, aliases ...string) {
 		i := slices.IndexFunc(tokens, func(t string) bool { return slices.Contains(aliases, unicode15.ToLower(t)) })
@@ -56,7 +56,7 @@ func readVocabulary(s *job.Start, root string, digest io.Writer) ([]string, erro
 	rename(unknownToken, "[unk]", "<unk>", "<oov>")
 	for i, at := range places(tokens, tokens) {
 		if at != i {
-			return nil, bad("start.vocabulary", "%s lists %q twice, for rows %d and %d; each row needs a token of its own", s.Vocabulary, tokens[i], i, at)
+			return nil, fieldErrorf("start.vocabulary", "%s lists %q twice, for rows %d and %d; each row needs a token of its own", s.Vocabulary, tokens[i], i, at)
 		}
 	}
 	return tokens, nil

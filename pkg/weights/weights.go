@@ -66,11 +66,13 @@ func (e *Error) Error() string { return e.Path + ": " + e.Msg }
 // job.FieldError.
 func (e *Error) FieldPath() (path, message string) { return e.Path, e.Msg }
 
-func bad(path, format string, args ...any) error {
+func fieldErrorf(path, format string, args ...any) error {
 	return &Error{Path: path, Msg: fmt.Sprintf(format, args...)}
 }
 
-func caused(path string, err error) error { return &Error{Path: path, Msg: err.Error(), cause: err} }
+func wrapFieldError(path string, err error) error {
+	return &Error{Path: path, Msg: err.Error(), cause: err}
+}
 
 // Start is like [Load] with a nil manifest, so it cannot extend tensors for new words or classes.
 //
@@ -96,7 +98,7 @@ func Load(s *job.Start, root string, plan *nn.Plan, data *shard.Manifest) (*nn.P
 	}
 	out, err := plan.StartFrom(used)
 	if err != nil {
-		return nil, nil, bad("start", "%v", err)
+		return nil, nil, fieldErrorf("start", "%v", err)
 	}
 	return out, r, nil
 }
@@ -128,11 +130,11 @@ func fromStart(spec *job.Spec, root string, plan *nn.Plan, data *shard.Manifest,
 	sum := cmp.Or(known, s.SHA256)
 	if d != headersOnly {
 		if sum, err = finish(); err != nil {
-			return nil, nil, bad("start.weights", "%v", err)
+			return nil, nil, fieldErrorf("start.weights", "%v", err)
 		}
 	}
 	if s.SHA256 != "" && sum != s.SHA256 {
-		return nil, nil, caused("start.sha256", finding.OfChecksum(s.Weights+" has", sum, s.SHA256, " and submit the job again"))
+		return nil, nil, wrapFieldError("start.sha256", finding.OfChecksum(s.Weights+" has", sum, s.SHA256, " and submit the job again"))
 	}
 	r := &Report{File: s.Weights, SHA256: sum, Started: []string{}, Drawn: []string{}, Unused: []string{}}
 	g, err := newGrowth(s, plan, metadata, vocabulary, data)
@@ -195,7 +197,7 @@ func Files(s *job.Start, root string) ([]string, error) {
 		return s.Scope.Open(all[len(all)-1])
 	})
 	if err != nil {
-		return nil, bad("start.weights", "%s: %v", s.Weights, err)
+		return nil, fieldErrorf("start.weights", "%s: %v", s.Weights, err)
 	}
 	return all, nil
 }
@@ -203,11 +205,11 @@ func Files(s *job.Start, root string) ([]string, error) {
 // open opens the file in start.weights, whose path is relative to root.
 func open(s *job.Start, root string) (*os.File, error) {
 	if ext := filepath.Ext(s.Weights); ext != ".safetensors" && ext != ".onnx" {
-		return nil, bad("start.weights", "%s is neither a .safetensors nor an .onnx file", s.Weights)
+		return nil, fieldErrorf("start.weights", "%s is neither a .safetensors nor an .onnx file", s.Weights)
 	}
 	f, err := s.Scope.Open(s.Scope.Path(root, s.Weights))
 	if err != nil {
-		return nil, bad("start.weights", "%v", err)
+		return nil, fieldErrorf("start.weights", "%v", err)
 	}
 	return f, nil
 }
@@ -221,7 +223,7 @@ func read(s *job.Start, root string, digest io.Writer, sum func() (string, error
 	}
 	f, err := delta.JoinAt(file, s.Scope, s.Scope.Path(root, s.Weights))
 	if err != nil {
-		return nil, nil, bad("start.weights", "%v", err)
+		return nil, nil, fieldErrorf("start.weights", "%v", err)
 	}
 	if d != withStreams { // Streamed tensors are read later, so their file must stay open.
 		defer f.Close() // The file is only read, so an error from Close does not matter.
@@ -244,7 +246,7 @@ func read(s *job.Start, root string, digest io.Writer, sum func() (string, error
 		err = cmp.Or(changed, f.Verify(model))
 	}
 	if err = cmp.Or(err, startmodel.CheckReader(metadata)); err != nil {
-		return nil, nil, bad("start.weights", "%s: %v", f.Name(), err)
+		return nil, nil, fieldErrorf("start.weights", "%s: %v", f.Name(), err)
 	}
 
 	// Drop the outlier channels that were stored for int8 quantization, because each job selects its own.
@@ -292,7 +294,7 @@ func (r *Report) match(s *job.Start, file []safetensors.Tensor, network []nn.Ten
 		if ok && has && g.mayExtend(t.Shape, want) {
 			var err error
 			if t, err = t.Load(); err != nil {
-				return nil, bad("start.weights", "%v", err)
+				return nil, fieldErrorf("start.weights", "%v", err)
 			}
 		}
 		switch {
@@ -305,8 +307,8 @@ func (r *Report) match(s *job.Start, file []safetensors.Tensor, network []nn.Ten
 			wrong = append(wrong, fmt.Sprintf("%s is of type %s, but weights are floating-point numbers", t.Name, t.DType()))
 		case sources[name] != "":
 			wrong = append(wrong, fmt.Sprintf("%s and %s both match %s", sources[name], t.Name, name))
-		case g.miscounts(&t, name):
-			return nil, bad("start.vocabulary", "%s has %d tokens, but %s has shape %s; it needs one token per row", s.Vocabulary, len(g.oldInputs), t.Name, shape(t.Shape))
+		case g.vocabularyMismatch(&t, name):
+			return nil, fieldErrorf("start.vocabulary", "%s has %d tokens, but %s has shape %s; it needs one token per row", s.Vocabulary, len(g.oldInputs), t.Name, shape(t.Shape))
 		case g.extend(&t, name, want):
 			used = append(used, nn.Tensor{Name: name, Shape: t.Shape, F32: t.F32})
 		case !slices.Equal(t.Shape, want):
@@ -321,7 +323,7 @@ func (r *Report) match(s *job.Start, file []safetensors.Tensor, network []nn.Ten
 		r.NewFeatures = g.features
 	}
 	if len(wrong) > 0 {
-		return nil, bad("start.weights", "%s does not fit the network: %s; rename or skip these tensors", s.Weights, abbreviate(wrong))
+		return nil, fieldErrorf("start.weights", "%s does not fit the network: %s; rename or skip these tensors", s.Weights, abbreviate(wrong))
 	}
 	for _, t := range used {
 		delete(shapes, t.Name)
@@ -334,7 +336,7 @@ func (r *Report) match(s *job.Start, file []safetensors.Tensor, network []nn.Ten
 		}
 	}
 	if len(used) == 0 {
-		return nil, bad("start.weights", "no tensor of %s has the name of one of the network; the file has %s; the network has %s; give the layers the same names or use rename",
+		return nil, fieldErrorf("start.weights", "no tensor of %s has the name of one of the network; the file has %s; the network has %s; give the layers the same names or use rename",
 			s.Weights, abbreviate(r.Unused), abbreviate(r.Drawn))
 	}
 	return used, nil
@@ -378,15 +380,15 @@ func (r *Report) Lines() []string {
 	return lines
 }
 
-// most is the maximum number of names that a message lists.
-const most = 12
+// maxListedNames is the maximum number of names that a message lists.
+const maxListedNames = 12
 
 func abbreviate(names []string) string {
 	switch n := len(names); {
 	case n == 0:
 		return "none"
-	case n > most:
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), n-most)
+	case n > maxListedNames:
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:maxListedNames], ", "), n-maxListedNames)
 	}
 	return strings.Join(names, ", ")
 }
