@@ -165,7 +165,8 @@ func (d *decoder) spec() *Spec {
 		Int8:         d.Text("precision") == "int8",
 		Mixed:        d.Text("precision") == "mixed",
 	}
-	if s.Net.Model, s.Pretrained = d.model(); hasTrainingDefaults(d.root) && d.root.field("lanes") == nil {
+	s.Net.Model, s.Pretrained = d.model()
+	if hasTrainingDefaults(d.root) && d.root.field("lanes") == nil {
 		// This number of lanes is provisional. The final number is chosen when the job is resolved.
 		s.Lanes = min(max(s.Lanes, s.Workers.Min, s.Workers.Max), cmp.Or(s.GlobalBatch, math.MaxInt))
 	}

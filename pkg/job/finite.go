@@ -31,7 +31,8 @@ func markFinite(s *Spec) {
 			}
 			inputs = union(inputs, reached)
 		}
-		switch last = nil; n.Kind {
+		last = nil
+		switch n.Kind {
 		case "dense", "conv1d", "conv2d", "conv_transpose2d", "attention", "rnn", "lstm", "gru", "batch_norm", "layer_norm", "rms_norm", "group_norm", "l2_norm":
 			arrays.Finite = union(arrays.Finite, inputs)
 		case "flatten", "reshape", "transpose", "permute", "expand", "pad", "concat", "identity", "add", "subtract", "multiply", "scale", "positions",

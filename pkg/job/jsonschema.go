@@ -166,7 +166,8 @@ func (g *schemaGenerator) mapping(fields []nn.Field, value func(nn.Field) jsonSc
 	properties := jsonSchema{}
 	for _, f := range fields {
 		s := value(f)
-		if s["description"] = f.Summary; f.Default != nil {
+		s["description"] = f.Summary
+		if f.Default != nil {
 			s["default"] = f.Default
 		}
 		properties[f.Name] = s

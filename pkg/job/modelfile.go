@@ -55,7 +55,8 @@ func (r Reader) openModelFile(root *node, ps *problems) string {
 // job's model.
 func dropModelFile(root *node, file string) {
 	if start := root.field("start"); file != "" && scalarOf(start.field("weights")) == file {
-		if start.remove("weights"); len(start.entries) == 0 {
+		start.remove("weights")
+		if len(start.entries) == 0 {
 			root.remove("start")
 		}
 	}

@@ -89,7 +89,8 @@ func (p *yamlParser) invalidText(text []byte) (place, bool) {
 		if r == utf8.RuneError && n == 1 || r < ' ' && r != '\n' && r != '\t' {
 			return place{line: line, column: column, set: p.set}, false
 		}
-		if column++; r == '\n' {
+		column++
+		if r == '\n' {
 			line, column = line+1, 1
 		}
 		i += n
@@ -126,7 +127,8 @@ func (p *yamlParser) document(text []byte) (root *node) {
 	case 0:
 		return &node{at: place{line: 1, column: 1, set: p.set}}
 	case 1:
-		if root = p.convert(bodies[0]); p.refused {
+		root = p.convert(bodies[0])
+		if p.refused {
 			return nil
 		}
 		return root

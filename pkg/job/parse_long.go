@@ -87,7 +87,8 @@ type flowReader struct {
 
 // layers parses the list that follows "model:", up to the end of the list's last line.
 func (r *flowReader) layers() *node {
-	if r.take(""); strings.HasPrefix(r.rest, "[") {
+	r.take("")
+	if strings.HasPrefix(r.rest, "[") {
 		return r.endLine(r.value(1))
 	}
 	dash := listItem.FindString(r.rest)
@@ -98,7 +99,8 @@ func (r *flowReader) layers() *node {
 		item := r.endLine(r.value(2))
 		if item == nil && strings.HasPrefix(r.rest, ":") {
 			*r = start
-			if item = (&node{kind: mappingKind, at: r.at}); !r.entry(item, 2, map[string]bool{}) {
+			item = (&node{kind: mappingKind, at: r.at})
+			if !r.entry(item, 2, map[string]bool{}) {
 				return nil
 			}
 		}
@@ -116,7 +118,8 @@ func (r *flowReader) layers() *node {
 
 // endLine returns n if only spaces remain on the current line, and nil otherwise.
 func (r *flowReader) endLine(n *node) *node {
-	if r.take(""); r.rest != "" && r.rest[0] != '\n' {
+	r.take("")
+	if r.rest != "" && r.rest[0] != '\n' {
 		return nil
 	}
 	return n

@@ -219,7 +219,8 @@ func (d *decoder) model() (layers []nn.Node, entries []Pretrained) {
 			continue
 		}
 		p := d.pretrained(n, entries)
-		if p.Last = i == len(nodes)-1; p.Network != nil {
+		p.Last = i == len(nodes)-1
+		if p.Network != nil {
 			layers = append(layers, p.Network.Layers...)
 			layers[len(layers)-1].Blocks = n.Blocks
 		}
@@ -253,7 +254,8 @@ func (d *decoder) pretrained(n nn.Node, earlier []Pretrained) Pretrained {
 	if p.Pooling == noPooling {
 		p.Pooling = ""
 	}
-	switch d.checkModelFile(n, p.Model); {
+	d.checkModelFile(n, p.Model)
+	switch {
 	case len(wrong) > 0:
 	case a.Text("pooling") == noPooling && p.Output == pretrained.Embedding:
 		d.fail(n.Path+".pooling", "is none, but an embedding is pooled; choose a pooling, or use %s", remedy.Set(n.Path+".output", "hidden"))

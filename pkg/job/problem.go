@@ -57,7 +57,8 @@ func excerpt(line string, column int) (string, int) {
 func indent(source string, column int) string {
 	var b strings.Builder
 	for _, r := range source {
-		if column--; column <= 0 {
+		column--
+		if column <= 0 {
 			break
 		}
 		if r != '\t' {

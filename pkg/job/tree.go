@@ -121,7 +121,8 @@ func splitPath(path string) ([]seg, bool) {
 			if after == "" {
 				break
 			}
-			if rest, indexed = strings.CutPrefix(after, "["); !indexed {
+			rest, indexed = strings.CutPrefix(after, "[")
+			if !indexed {
 				return nil, false
 			}
 		}

@@ -20,7 +20,8 @@ func (j *Job) WithWeights() (*Job, error) {
 // loadWeights reads the job's initial weights, and makes both of its plans start from them.
 func (j *Job) loadWeights() error {
 	tensors, report, err := weights.Initial(j.Spec, j.Root, j.Plan, j.Train.Manifest)
-	if j.Start = report; err != nil {
+	j.Start = report
+	if err != nil {
 		return j.Spec.Explain(err)
 	}
 	return j.startWith((*nn.Plan).StartFrom, tensors)
@@ -30,7 +31,8 @@ func (j *Job) loadWeights() error {
 // values in memory.
 func (j *Job) outlineWeights() error {
 	tensors, report, err := weights.Outline(j.Spec, j.Root, j.Plan, j.Train.Manifest)
-	if j.Start = report; err != nil {
+	j.Start = report
+	if err != nil {
 		return j.Spec.Explain(err)
 	}
 	return j.startWith((*nn.Plan).Outline, tensors)
@@ -39,7 +41,8 @@ func (j *Job) outlineWeights() error {
 // outlineShapes is like outlineWeights, but does not verify checksums. loadWeights verifies them later.
 func (j *Job) outlineShapes() error {
 	tensors, report, err := weights.Shapes(j.Spec, j.Root, j.Plan, j.Train.Manifest)
-	if j.Start = report; err != nil {
+	j.Start = report
+	if err != nil {
 		return j.Spec.Explain(err)
 	}
 	return j.startWith((*nn.Plan).Outline, tensors)

@@ -154,7 +154,8 @@ func (f *Folder) describeHead(task any) error {
 		return err
 	}
 	for _, key := range []string{"architectures", "id2label", "label2id", "num_labels", "problem_type", "sentence_transformers"} {
-		if delete(f.Config, key); saved[key] != nil {
+		delete(f.Config, key)
+		if saved[key] != nil {
 			f.Config[key] = saved[key]
 		}
 	}

@@ -42,7 +42,8 @@ func qualify(prefix, name string) string {
 // layer appends a layer without parameters, and returns its name. If name is empty, a name is generated from the last
 // explicitly named layer.
 func (b *builder) layer(kind, name string, f fields, from ...string) string {
-	if b.anonymous++; name == "" {
+	b.anonymous++
+	if name == "" {
 		name = b.scope + "." + kind + strconv.Itoa(b.anonymous)
 	} else {
 		b.scope, b.anonymous = name, 0
@@ -136,7 +137,8 @@ func (b *builder) residual(skip string) string { return b.layer("add", "", nil, 
 // pool appends a layer that pools the hidden states into one vector. An empty kind selects the architecture's default
 // pooling.
 func (b *builder) pool(kind string) {
-	if kind = cmp.Or(kind, b.Pooling); b.convolutional {
+	kind = cmp.Or(kind, b.Pooling)
+	if b.convolutional {
 		b.layer(map[string]string{"mean": "global_avg_pool", "max": "global_max_pool"}[kind], "pooling", nil)
 		return
 	}
@@ -149,7 +151,8 @@ func (b *builder) pool(kind string) {
 func (b *builder) hiddenHead(name string, inBackbone bool) {
 	b.weighted("dense", name, fields{"units": b.Width, "init": "normal"})
 	b.source(func(s *Source) {
-		if s.Optional = b.options.Output == Head; !inBackbone {
+		s.Optional = b.options.Output == Head
+		if !inBackbone {
 			s.Prefix = ""
 		}
 	})
@@ -158,7 +161,8 @@ func (b *builder) hiddenHead(name string, inBackbone bool) {
 // classifier appends the last layer of a head.
 func (b *builder) classifier(name string, more fields) {
 	f := fields{"init": "normal"}
-	if maps.Copy(f, more); b.options.Output == Labels {
+	maps.Copy(f, more)
+	if b.options.Output == Labels {
 		f["units"] = cmp.Or(len(b.config.Labels()), b.sizeOr("num_labels", b.sizeOr("num_classes", 2)))
 	}
 	b.weighted("dense", name, f)
@@ -169,7 +173,8 @@ func (b *builder) classifier(name string, more fields) {
 // tied to the embeddings when the adapters are merged.
 func (b *builder) languageHead() {
 	f := fields{"units": b.Vocabulary, "bias": false}
-	if b.inHead = true; b.options.Mode != Full {
+	b.inHead = true
+	if b.options.Mode != Full {
 		f["lr_factor"] = 0.0
 	}
 	if b.softcap != 0 {

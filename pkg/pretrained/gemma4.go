@@ -21,7 +21,8 @@ func gemma4Family(variant, class string) family {
 			b.harmless("num_experts top_k_experts moe_intermediate_size expert_intermediate_size")
 			b.only("use_bidirectional_attention", "vision")
 			g := &gemma4{builder: b, activation: b.activation("hidden_activation", "gelu_pytorch_tanh"), shared: map[bool][2]string{}}
-			if b.harmless("hidden_size_per_layer_input vocab_size_per_layer_input"); variant == "" && b.config["hidden_size_per_layer_input"] != 0.0 {
+			b.harmless("hidden_size_per_layer_input vocab_size_per_layer_input")
+			if variant == "" && b.config["hidden_size_per_layer_input"] != 0.0 {
 				g.perLayerWidth = b.sizeOr("hidden_size_per_layer_input", 256)
 			}
 			g.build()
@@ -53,7 +54,8 @@ func (g *gemma4) build() {
 		l.wideMLP = g.flag("use_double_wide_mlp", false) && reuses
 		l.mlp(g.builder, p+"mlp", g.activation, g.norm(p+"pre_feedforward_layernorm"))
 		g.norm(p + "post_feedforward_layernorm")
-		if x = g.residual(x); perLayer != "" {
+		x = g.residual(x)
+		if perLayer != "" {
 			g.dense(p+"per_layer_input_gate", g.perLayerWidth, false)
 			gate := g.layer(g.activation, "", nil)
 			g.layer("multiply", "", nil, gate, g.layer("slice", "", fields{"axis": -1, "start": i * g.perLayerWidth, "end": (i + 1) * g.perLayerWidth}, perLayer))
@@ -80,7 +82,8 @@ func (g *gemma4) norm(name string, from ...string) string {
 // normParts splits x into parts of the given width, such as attention heads, and applies RMSNorm to each part. If name
 // is empty, the norm has no learned weight.
 func (g *gemma4) normParts(name, x string, width int) string {
-	if x = g.layer("reshape", "", fields{"shape": []any{0, -1, width}}, x); name != "" {
+	x = g.layer("reshape", "", fields{"shape": []any{0, -1, width}}, x)
+	if name != "" {
 		g.norm(name)
 	} else {
 		g.layer("multiply", "", nil, x, x)
@@ -113,7 +116,8 @@ func (g *gemma4) attention(i int, name, x string, slides, reuses bool) {
 	heads, bias, keysAreValues := g.size("num_attention_heads"), g.flag("attention_bias", false), g.flag("attention_k_eq_v", false) && !slides
 	width, kvHeads := g.headSizes(i, slides, keysAreValues)
 	f := fields{"heads": heads, "kv_heads": kvHeads, "causal": true, "scale": 1.0, "dropout": g.rate("attention_dropout", 0)}
-	if maps.Copy(f, g.rotary(slides, width)); slides {
+	maps.Copy(f, g.rotary(slides, width))
+	if slides {
 		f["window"] = g.sizeOr("sliding_window", 512)
 	}
 	q := g.normParts(name+".q_norm", g.dense(name+".q_proj", heads*width, bias, x), width)
@@ -138,7 +142,8 @@ func (g *gemma4) headSizes(i int, slides, keysAreValues bool) (width, kvHeads in
 	g.harmless("global_head_dim num_global_key_value_heads")
 	layers := g.section("per_layer_config")
 	if _, listed := g.config["per_layer_config"]; !listed && !slides {
-		if width = g.sizeOr("global_head_dim", 512); keysAreValues {
+		width = g.sizeOr("global_head_dim", 512)
+		if keysAreValues {
 			kvHeads = g.sizeOr("num_global_key_value_heads", kvHeads)
 		}
 	}
@@ -165,7 +170,8 @@ func (g *gemma4) rotary(slides bool, width int) fields {
 	const stopped = 1e300 // Dividing a frequency by this gives exactly 0 in float32.
 	divisors, turning := make([]any, min(width, maxScaledWidth)/2), math.Floor(r.number("partial_rotary_factor", 1)*float64(width)/2)
 	for i := range divisors {
-		if divisors[i] = r.number("factor", 1); float64(i) >= turning {
+		divisors[i] = r.number("factor", 1)
+		if float64(i) >= turning {
 			divisors[i] = stopped
 		}
 	}

@@ -82,7 +82,8 @@ func (f *Folder) Twins(n *Network, token int) (twins int, err error) {
 	matrices, at := append(slices.Clip(n.tiedTo), headMatrix), 0
 	var own []float32
 	err = f.eachRow(matrices, func(row []float32) bool {
-		if at++; at > token {
+		at++
+		if at > token {
 			own = slices.Clone(row)
 		}
 		return own == nil

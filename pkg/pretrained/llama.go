@@ -74,7 +74,8 @@ func (l llama) attention(b *builder, i int, name, x string) {
 		f["window"] = l.windows[i]
 	}
 	project := func(which string, heads int) string {
-		if b.dense(name+"."+which+"_proj", heads*width, l.qkvBias, x); l.headNorm && which != "v" {
+		b.dense(name+"."+which+"_proj", heads*width, l.qkvBias, x)
+		if l.headNorm && which != "v" {
 			splitHeads(b, width)
 			l.norm(b, name+"."+which+"_norm")
 			joinHeads(b)

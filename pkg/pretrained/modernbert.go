@@ -51,7 +51,8 @@ func modernBERT(b *builder) {
 		if slides {
 			attention = local
 		}
-		if attention["heads"], attention["dropout"] = heads, attentionDropout; i > 0 {
+		attention["heads"], attention["dropout"] = heads, attentionDropout
+		if i > 0 {
 			modernBERTNorm(b, p+"attn_norm")
 		}
 		b.dense(p+"attn.Wqkv", 3*b.Width, attentionBias)

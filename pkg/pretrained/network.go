@@ -177,12 +177,14 @@ func (f family) build(config values, o Options) *Network {
 		Network: &Network{Family: f.name, Kind: f.kind, Class: f.class, Pooler: f.pooler, Pooling: f.pooling(), prefix: f.prefix, sources: map[string]Source{}}}
 	b.adapted, b.rank, b.alpha = map[string]bool{}, o.Rank, o.Alpha
 	b.only("quantization_config")
-	if b.harmless("auto_map"); !f.publishedWithCode {
+	b.harmless("auto_map")
+	if !f.publishedWithCode {
 		b.only("auto_map")
 	}
 	b.only("pruned_heads", map[string]any{})
 	b.input = b.layer("identity", "inputs", nil)
-	if f.backbone(b); b.tiedHead {
+	f.backbone(b)
+	if b.tiedHead {
 		b.shared = b.tokenTable + ".weight"
 	}
 	b.checkTargets()
@@ -223,12 +225,14 @@ func (b *builder) finish(f family) {
 		if o.Normalize {
 			b.layer("l2_norm", "normalize", nil)
 		}
-		if b.EmbeddingSize = min(b.section(SentenceConfig).sizeOr("truncate_dim", size), size); b.EmbeddingSize < size {
+		b.EmbeddingSize = min(b.section(SentenceConfig).sizeOr("truncate_dim", size), size)
+		if b.EmbeddingSize < size {
 			// Like sentence-transformers, do not normalize again after truncating.
 			b.layer("slice", "truncate", fields{"end": b.EmbeddingSize})
 		}
 	case Head, Labels:
-		switch b.inHead = true; {
+		b.inHead = true
+		switch {
 		case o.PerToken && f.tokenHead != nil:
 			f.tokenHead(b)
 		case o.PerToken:

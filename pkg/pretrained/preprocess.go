@@ -58,7 +58,8 @@ func imageProcessor(v values, usual string) fields {
 	kind := v.text("image_processor_type", v.text("feature_extractor_type", usual))
 	var mean, std any = 0.5, 0.5
 	crops := strings.HasPrefix(kind, "Bit")
-	switch v.only("do_center_crop", crops); {
+	v.only("do_center_crop", crops)
+	switch {
 	case crops:
 		filter, mean, std = bicubic, []any{0.48145466, 0.4578275, 0.40821073}, []any{0.26862954, 0.26130258, 0.27577711}
 		maps.Copy(data, centerCrop(v))
@@ -66,7 +67,8 @@ func imageProcessor(v values, usual string) fields {
 		data["size"] = []any{imageSide(v, "height", 224), imageSide(v, "width", 224)}
 	case strings.HasPrefix(kind, "ConvNext"):
 		side := imageSide(v, "shortest_edge", 384)
-		if data["size"], filter = side, bicubic; side < 384 { // ConvNeXt's processor only crops for sizes below 384.
+		data["size"], filter = side, bicubic
+		if side < 384 { // ConvNeXt's processor only crops for sizes below 384.
 			data["stretch"], data["crop_pct"], data["crop_rounding"] = false, v.number("crop_pct", 0.875), "down"
 		}
 	default:

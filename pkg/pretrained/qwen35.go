@@ -18,7 +18,8 @@ func qwen35Family() family {
 		l.embed(b)
 		for i, linear := range b.perLayer("layer_types", "linear_attention", fullAttention, func(i int) bool { return (i+1)%interval != 0 }) {
 			p, x := fmt.Sprintf("layers.%d.", i), b.last
-			if l.norm(b, p+"input_layernorm"); linear {
+			l.norm(b, p+"input_layernorm")
+			if linear {
 				gatedDeltaNet(b, p+"linear_attn", activation)
 			} else {
 				gatedAttention(b, l, p+"self_attn")

@@ -83,7 +83,8 @@ func (b *builder) resNetBlock(convs []convolution, activation string, names func
 	}
 	for j, c := range convs {
 		conv, norm := names(j)
-		if b.convNorm(conv, norm, c, x); j == len(convs)-1 {
+		b.convNorm(conv, norm, c, x)
+		if j == len(convs)-1 {
 			b.residual(skip)
 		}
 		x = b.layer(activation, "", nil)

@@ -68,7 +68,8 @@ func (f *Folder) readActivation(v values, key string) {
 	if v.config[key] == sigmoidClass && f.Config["problem_type"] == nil {
 		f.Config["problem_type"] = "multi_label_classification"
 	}
-	if v.neutral(key, identityClass); f.Config["problem_type"] == "multi_label_classification" {
+	v.neutral(key, identityClass)
+	if f.Config["problem_type"] == "multi_label_classification" {
 		v.neutral(key, sigmoidClass)
 	}
 }
@@ -105,7 +106,8 @@ func (f *Folder) readSentenceConfig(v values, kept fields) {
 	if f.SkipPrompt {
 		kept["include_prompt"] = false
 	}
-	if delete(f.Config, SentenceConfig); len(kept) > 0 {
+	delete(f.Config, SentenceConfig)
+	if len(kept) > 0 {
 		f.Config[SentenceConfig] = kept
 	}
 }

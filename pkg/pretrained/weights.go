@@ -32,7 +32,8 @@ func (f *Folder) Streams(n *Network, want []nn.Tensor) (tensors []nn.Tensor, dig
 func (f *Folder) Outline(n *Network, want []nn.Tensor) (tensors []nn.Tensor, digest string, err error) {
 	names, _ := f.WeightFiles() // Ignore the error: f.weights below reports it.
 	if files, ok := f.files.(hashingFS); ok && len(names) > 0 {
-		if digest = files.KnownHash(names...); digest != "" {
+		digest = files.KnownHash(names...)
+		if digest != "" {
 			tensors, err = f.Shapes(n, want)
 			return tensors, digest, err
 		}
@@ -123,7 +124,8 @@ func (f *Folder) load(n *Network, want []nn.Tensor, read tensorReader, hash io.W
 // find looks up the tensor that s describes in stored. It tries the name with and without the backbone's prefix. Tied
 // embeddings may also be stored under the name of the language model head.
 func (n *Network) find(s Source, stored map[string]safetensors.Tensor) (t safetensors.Tensor, found bool) {
-	if t, found = stored[s.Prefix+s.Name]; !found {
+	t, found = stored[s.Prefix+s.Name]
+	if !found {
 		t, found = stored[s.Name]
 	}
 	if !found && s.Name == n.shared {

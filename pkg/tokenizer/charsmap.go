@@ -70,7 +70,8 @@ func (m charsmap) lookup(key string) (string, bool) {
 			break
 		}
 		hasLeaf := m.units[node]&(1<<8) != 0
-		if node ^= offset(m.units[node]); hasLeaf && node < size {
+		node ^= offset(m.units[node])
+		if hasLeaf && node < size {
 			at := int(m.units[node] &^ (1 << 31))
 			if at >= len(m.replacements) || !utf8.RuneStart(m.replacements[at]) {
 				break

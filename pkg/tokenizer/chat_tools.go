@@ -25,7 +25,8 @@ func (j JSON) MarshalJSON() ([]byte, error) { return []byte(cmp.Or(j, "null")), 
 
 // UnmarshalJSON stores the raw text of a JSON value. It stores "" for null and for an empty list.
 func (j *JSON) UnmarshalJSON(text []byte) error {
-	if *j = JSON(text); *j == "null" || len(text) > 1 && text[0] == '[' && strings.TrimSpace(string(text[1:])) == "]" {
+	*j = JSON(text)
+	if *j == "null" || len(text) > 1 && text[0] == '[' && strings.TrimSpace(string(text[1:])) == "]" {
 		*j = ""
 	}
 	return nil
@@ -62,7 +63,8 @@ func (c *Chat) addSettings(values map[string]jinja.Value) error {
 			values[name] = all.AsDict().Data[name]
 		}
 	}
-	if values["tools"] = jinja.None(); c.tools == "" {
+	values["tools"] = jinja.None()
+	if c.tools == "" {
 		return nil
 	}
 	tools, err := template.ParseJSON(string(c.tools))
@@ -179,7 +181,8 @@ func (c *Chat) messageValue(m Message) (jinja.Value, error) {
 		function := jinja.NewDict()
 		function.AsDict().Set("name", jinja.NewString(call.name))
 		function.AsDict().Set("arguments", call.arguments)
-		if list[i] = jinja.NewDict(); !call.id.IsNone() {
+		list[i] = jinja.NewDict()
+		if !call.id.IsNone() {
 			list[i].AsDict().Set("id", call.id)
 		}
 		list[i].AsDict().Set("type", jinja.NewString("function"))

@@ -157,7 +157,8 @@ func (c *converter) bpePipeline() (object, error) {
 	}
 	merges := []string{}
 	for i, line := range slices.Collect(strings.Lines(c.files[mergesFile])) {
-		switch line = strings.TrimRight(line, "\r\n"); {
+		line = strings.TrimRight(line, "\r\n")
+		switch {
 		case strings.HasPrefix(line, "#version"):
 		case strings.Count(line, " ") != 1:
 			return nil, fmt.Errorf("%s:%d: expected two tokens with a space between them, got %.40q", mergesFile, i+1, line)

@@ -41,9 +41,10 @@ func (c *converter) addTokens() error {
 		if _, known := byContent[token.Content]; known || token.Content == "" {
 			return
 		}
+		token.ID = c.vocab.id(token.Content)
 		// A token that is not in the vocabulary gets the next free id. As in transformers, the ids in the files only
 		// determine the order.
-		if token.ID = c.vocab.id(token.Content); token.ID == none {
+		if token.ID == none {
 			token.ID, next = next, next+1
 		}
 		byContent[token.Content], c.added = len(c.added), append(c.added, token)

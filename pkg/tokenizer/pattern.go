@@ -241,7 +241,8 @@ func spaces(s string) int {
 // runePrefix returns the length in bytes of the first n runes of s.
 func runePrefix(s string, n int) int {
 	for i := range s {
-		if n--; n < 0 {
+		n--
+		if n < 0 {
 			return i
 		}
 	}

@@ -86,7 +86,8 @@ func merge(fields nn.Args, w *safetensors.Tensor, a, b safetensors.Tensor) error
 	b, errB := b.Load()
 	widen(&a, &b)
 	*w = w.Map(func(t safetensors.Tensor) []float32 {
-		if widen(&t); len(t.F32) == 0 { // The tensor was read without its values, so there is nothing to merge.
+		widen(&t)
+		if len(t.F32) == 0 { // The tensor was read without its values, so there is nothing to merge.
 			return t.F32
 		}
 		return nn.MergeLoRA(fields, t.F32, a.F32, b.F32)

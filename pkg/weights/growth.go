@@ -130,8 +130,9 @@ func newGrowth(s *job.Start, plan *nn.Plan, metadata map[string]string, vocabula
 	}
 	g := &growth{inputs: data.InputNames(), oldInputs: then.InputNames(), targets: labelsOf(data, then), unknown: -1}
 	g.foreign = vocabulary != nil
+	g.input, g.output = plan.Ends()
 	// Named inputs are only extended if the job sets start.grow, which is handled below.
-	if g.input, g.output = plan.Ends(); len(data.Input.Features) > 0 {
+	if len(data.Input.Features) > 0 {
 		g.input = nil
 	}
 	if s.Grow && data.Input.Tokens == 0 {

@@ -81,7 +81,8 @@ func initial(spec *job.Spec, root string, plan *nn.Plan, data *shard.Manifest, d
 			if r != nil && slices.Contains(r.Started, t.Name) {
 				continue
 			}
-			if tensors = append(tensors, t); r != nil {
+			tensors = append(tensors, t)
+			if r != nil {
 				r.Drawn = slices.DeleteFunc(r.Drawn, func(name string) bool { return name == t.Name })
 			}
 		}

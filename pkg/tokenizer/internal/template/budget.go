@@ -55,7 +55,8 @@ func (b *budget) functions() map[string]jinja.Value {
 
 // spend charges the cost of the operation op to the budget. It returns an error once any limit has been exceeded.
 func (b *budget) spend(op string, cost float64) error {
-	if b.left -= cost + itemCost; !(b.left >= 0) && b.err == nil {
+	b.left -= cost + itemCost
+	if !(b.left >= 0) && b.err == nil {
 		b.err = fmt.Errorf("%w: it needs too much time or memory, at %q; it may have a huge loop, a huge value or one that contains itself", ErrLimit, op)
 	}
 	return b.err
@@ -109,7 +110,8 @@ func (b *budget) call(args []jinja.Value, named keywords) (jinja.Value, error) {
 		cost += operation{f.Name, jinja.None(), args, named}.cost(b.left)
 	}
 	defer func() { b.calls-- }()
-	if b.calls++; b.calls > maxCalls {
+	b.calls++
+	if b.calls > maxCalls {
 		b.err = cmp.Or(b.err, fmt.Errorf("%w: more than %d calls are within each other, at %q; it may have an endless recursion", ErrLimit, maxCalls, name))
 	}
 	if err := b.spend(name, cost); err != nil {
@@ -141,7 +143,8 @@ func (b *budget) numbers(args []jinja.Value, _ keywords) (jinja.Value, error) {
 	}
 	valid := len(args) == 2 || len(args) == 3
 	for i := 0; valid && i < len(args); i++ {
-		if valid = args[i].IsInt(); valid {
+		valid = args[i].IsInt()
+		if valid {
 			bounds[i] = args[i].AsInt()
 		}
 	}

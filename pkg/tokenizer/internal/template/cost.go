@@ -124,7 +124,8 @@ func occurrences(text, part jinja.Value, bound float64) float64 {
 func size(v jinja.Value, limit float64) (total float64) {
 	var add func(v jinja.Value, depth int)
 	add = func(v jinja.Value, depth int) {
-		switch total += shallowSize(v); {
+		total += shallowSize(v)
+		switch {
 		case depth > maxNesting:
 			total = math.Inf(1)
 		case v.IsList():
@@ -135,7 +136,8 @@ func size(v jinja.Value, limit float64) (total float64) {
 			}
 		case v.IsDict():
 			for key, item := range v.AsDict().Data {
-				if total += float64(len(key)); total <= limit && !math.IsInf(total, 1) {
+				total += float64(len(key))
+				if total <= limit && !math.IsInf(total, 1) {
 					add(item, depth+1)
 				}
 			}

@@ -37,7 +37,8 @@ type parser struct {
 }
 
 func (p *parser) run(text string, parse func(*parser) string) (string, error) {
-	if p.tokens = tokenPattern.FindAllString(text, -1); len(p.tokens) > maxTagTokens {
+	p.tokens = tokenPattern.FindAllString(text, -1)
+	if len(p.tokens) > maxTagTokens {
 		return "", fmt.Errorf("%w: a tag has more than %d words and signs", ErrLimit, maxTagTokens)
 	}
 	*p.cost += len(p.tokens)
@@ -98,14 +99,16 @@ func (p *parser) optional() string {
 
 func (p *parser) expression() string {
 	defer func() { p.depth-- }()
-	if p.depth++; p.depth > maxNesting {
+	p.depth++
+	if p.depth > maxNesting {
 		p.fail(fmt.Errorf("%w: more than %d expressions are within each other", ErrLimit, maxNesting))
 	}
 	out := p.binary(0)
 	if !p.accept("if") {
 		return out
 	}
-	if out += " if " + p.binary(0); p.accept("else") {
+	out += " if " + p.binary(0)
+	if p.accept("else") {
 		out += " else " + p.expression()
 	}
 	return "(" + out + ")"
@@ -162,7 +165,8 @@ func (p *parser) postfix() string {
 	for {
 		switch {
 		case p.accept("."):
-			if name = p.word(); p.accept("(") {
+			name = p.word()
+			if p.accept("(") {
 				out = p.call(name, "("+out+")|"+prefix+"hold."+name, prefix+"held()")
 			} else {
 				out += " . " + name
@@ -305,7 +309,8 @@ func (p *parser) arguments() (args []argument) {
 func (p *parser) list(args []argument) string {
 	texts, separator := make([]string, len(args)), ", "
 	for i, a := range args {
-		if texts[i] = a.value; p.noCommas {
+		texts[i] = a.value
+		if p.noCommas {
 			texts[i], separator = prefix+"same("+a.value+")", " "
 		}
 		if a.name != "" {
@@ -326,7 +331,8 @@ func (p *parser) use(op, value string, args ...argument) string {
 func (p *parser) replay(args []argument) string {
 	again, position := slices.Clone(args), 0
 	for i, a := range args {
-		if again[i].value = prefix + "arg('" + a.name + "')"; a.name == "" {
+		again[i].value = prefix + "arg('" + a.name + "')"
+		if a.name == "" {
 			again[i].value = fmt.Sprintf("%sarg(%d)", prefix, position)
 			position++
 		}

@@ -44,7 +44,8 @@ func (b *budget) mapUpper(args []jinja.Value, _ keywords) (jinja.Value, error) {
 	}
 	items := slices.Clone(args[0].AsList().Items)
 	for i, item := range items {
-		if item = printable(item); !item.IsString() {
+		item = printable(item)
+		if !item.IsString() {
 			item = jinja.NewString(item.String())
 		}
 		items[i] = jinja.NewString(unicode15.ToUpper(item.AsString()))

@@ -209,7 +209,8 @@ func formatFloat(f float64) string {
 func (n *notation) quote(s string) {
 	quote, escaped := '"', "\n\r\t\b\f"
 	if n.python {
-		if escaped = escaped[:3]; !strings.Contains(s, "'") || strings.Contains(s, `"`) {
+		escaped = escaped[:3]
+		if !strings.Contains(s, "'") || strings.Contains(s, `"`) {
 			quote = '\''
 		}
 	}
