@@ -161,8 +161,8 @@ func defaultFormat(root *node) {
 	data.entries = slices.Insert(data.entries, 0, entry{"format", data.at, &node{value: format, at: data.at}})
 }
 
-// hasTaggedWords reports whether a data section describes tagged words. It does if it has the field words or tags, which
-// only the format "tagged" has, or if its training file is a CoNLL file.
+// hasTaggedWords reports whether a data section describes tagged words. It does if it has the field words or tags,
+// which only the format "tagged" has, or if its training file is a CoNLL file.
 func hasTaggedWords(data *node) bool {
 	train := data.field("train")
 	name, _ := cmp.Or(train.field("path"), train).value.(string)

@@ -55,9 +55,9 @@ func (j *Job) addEvaluations(c *cost.Job, s *Split, times int) {
 	c.CachedEvaluation += cached
 }
 
-// uncachedFraction returns how much of the frozen layers' computation remains over the given number of passes, as a fraction,
-// when their output is cached. The first pass computes all records, and later passes compute only the records that did
-// not fit into the cache.
+// uncachedFraction returns how much of the frozen layers' computation remains over the given number of passes, as a
+// fraction, when their output is cached. The first pass computes all records, and later passes compute only the records
+// that did not fit into the cache.
 func (j *Job) uncachedFraction(cacheable bool, passes float64) float64 {
 	if !cacheable || passes <= 1 || j.featureBytes() == 0 {
 		return 1

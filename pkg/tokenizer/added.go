@@ -49,9 +49,9 @@ func (t *Tokenizer) splitAdded(index *prefixIndex, in text, token func(int32, Sp
 	}
 }
 
-// restartOffset returns the last offset in s from which tokenization can safely be restarted, which is the start of an added
-// token, or 0. Whatever is appended to s, the tokens before that offset do not change. The text from that offset onward
-// has the same tokens alone as it has within s.
+// restartOffset returns the last offset in s from which tokenization can safely be restarted, which is the start of an
+// added token, or 0. Whatever is appended to s, the tokens before that offset do not change. The text from that offset
+// onward has the same tokens alone as it has within s.
 func (t *Tokenizer) restartOffset(s string) (at int) {
 	// A match that starts after this offset could still change when text is appended to s.
 	last := len(s) - t.longestAdded - utf8.UTFMax

@@ -53,8 +53,8 @@ type Chat struct {
 	*templateTraits
 }
 
-// templateTraits holds properties of a chat template that are discovered by rendering short test conversations. Each property
-// is computed when it is first needed.
+// templateTraits holds properties of a chat template that are discovered by rendering short test conversations. Each
+// property is computed when it is first needed.
 type templateTraits struct {
 	callStyle func() callStyle
 	endTokens func() []int32

@@ -75,7 +75,8 @@ func withoutTextBesideCalls(messages []Message) []Message {
 	return messages
 }
 
-// supportsThinking reports whether the chat template supports thinking blocks, in which a model reasons before it answers.
+// supportsThinking reports whether the chat template supports thinking blocks, in which a model reasons before it
+// answers.
 func (c *Chat) supportsThinking() bool { return strings.Contains(c.source, c.thinking().End) }
 
 // thought splits an answer into its reasoning and the rest of its content. The reasoning comes from m.Reasoning if that

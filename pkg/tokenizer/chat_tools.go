@@ -192,8 +192,8 @@ func (c *Chat) messageValue(m Message) (jinja.Value, error) {
 	return value, nil
 }
 
-// renderChecked is like Render, but returns an error if the template silently drops the tool definitions, the tool calls
-// or the tool results. It detects that by changing each of them and checking that the rendered text changes too.
+// renderChecked is like Render, but returns an error if the template silently drops the tool definitions, the tool
+// calls or the tool results. It detects that by changing each of them and checking that the rendered text changes too.
 func (c *Chat) renderChecked(messages []Message, generationPrompt bool) (string, error) {
 	bare, noCalls, otherResults := *c, slices.Clone(messages), slices.Clone(messages)
 	bare.tools = ""

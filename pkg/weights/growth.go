@@ -154,8 +154,8 @@ func newGrowth(s *job.Start, plan *nn.Plan, metadata map[string]string, vocabula
 	return g, nil
 }
 
-// vocabularyMismatch reports whether t is an embedding whose number of rows differs from the number of tokens in the job's
-// vocabulary file.
+// vocabularyMismatch reports whether t is an embedding whose number of rows differs from the number of tokens in the
+// job's vocabulary file.
 func (g *growth) vocabularyMismatch(t *safetensors.Tensor, name string) bool {
 	return g != nil && g.foreign && slices.Contains(g.input, name) && len(t.Shape) > 0 && t.Shape[0] != len(g.oldInputs)
 }
