@@ -8,27 +8,32 @@ import (
 	"time"
 )
 
-// auxiliaryTimeout bounds the wait for auxiliary rings: without them, sums only take longer. It
-// grows by auxiliaryTrips round trips, which take long on links that are full.
+// The ranks wait for extra connections (auxiliary rings) for at most auxiliaryTimeout plus auxiliaryTrips round trips.
+// Giving up is safe, because the extra connections only make sums faster. The round trips are added because they can
+// take a long time on a saturated link.
 const auxiliaryTimeout, auxiliaryTrips = 3 * time.Second, 8
 
-// joinAuxiliary joins further rings, while all other ranks of r do the same. These auxiliary rings break and
-// close with c. Either all ranks get them or none does: there are none if all ranks
-// share the memory of one machine, or if some cannot reach each other.
+// joinAuxiliary opens the extra connections that a faster algorithm needs, by joining one auxiliary ring for each of
+// the given memberships. All ranks of r must call it at the same time. The auxiliary rings break or close when c does.
+//
+// Either all ranks get their connections, or all get nil. They get nil if the whole ring already communicates through
+// shared memory, or if any rank fails to connect.
 func (c *Conn) joinAuxiliary(ctx context.Context, r *Ring, rings []Membership) ([]*Conn, error) {
 	began := time.Now()
 	if far, err := r.anyRank(ctx, !r.Near()); err != nil || !far {
 		return nil, err
 	}
+	// Use the duration of the vote above to estimate the latency of one round trip.
 	trip := time.Since(began) / time.Duration(r.size-1)
 	conns, ok := c.joinAll(ctx, rings, auxiliaryTimeout+auxiliaryTrips*trip)
+	// Vote again, so that all ranks drop their connections if any rank has failed.
 	if failed, err := r.anyRank(ctx, !ok); err != nil || failed {
 		return nil, errors.Join(err, closeAll(conns))
 	}
 	return conns, nil
 }
 
-// anyRank reports whether at least one rank says yes.
+// anyRank takes a vote over the ring, and reports whether at least one rank passed yes = true.
 func (r *Ring) anyRank(ctx context.Context, yes bool) (bool, error) {
 	votes := []int32{0}
 	if yes {
@@ -38,15 +43,16 @@ func (r *Ring) anyRank(ctx context.Context, yes bool) (bool, error) {
 	return votes[0] > 0, err
 }
 
-// joinAll joins several rings at once. It returns the connections that were made, and reports
-// whether all were and c is still open.
+// joinAll joins several rings concurrently and returns the connections that succeeded. The result ok is true if all of
+// them succeeded and c is still open.
 func (c *Conn) joinAll(ctx context.Context, rings []Membership, timeout time.Duration) (conns []*Conn, ok bool) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	conns = make([]*Conn, len(rings))
 	var work sync.WaitGroup
 	for i, m := range rings {
-		work.Go(func() { conns[i], _ = c.join(ctx, m) }) // whatever the error, the ring does without
+		// Ignore the error: the main ring also works without auxiliary rings.
+		work.Go(func() { conns[i], _ = c.join(ctx, m) })
 	}
 	work.Wait()
 	conns = slices.DeleteFunc(conns, func(c *Conn) bool { return c == nil })
@@ -56,7 +62,7 @@ func (c *Conn) joinAll(ctx context.Context, rings []Membership, timeout time.Dur
 	return conns, len(conns) == len(rings) && !c.closed && c.cause == nil
 }
 
-// closeAll closes several connections at once.
+// closeAll closes the connections concurrently and returns their combined errors.
 func closeAll(conns []*Conn) error {
 	errs := make([]error, len(conns))
 	var work sync.WaitGroup

@@ -12,15 +12,16 @@ import (
 	"google.golang.org/grpc/mem"
 )
 
-// Sizes of the transport, in bytes. The window of flow control must hold the
-// Options.Window of segments at MaxSegmentBytes; a fixed smaller one is slower.
+// These are the sizes of gRPC's flow-control window and of its socket buffers, in bytes. The flow-control window must
+// be large enough for Options.Window segments of MaxSegmentBytes each. A smaller fixed window reduces throughput.
 const (
 	streamWindow = 16 << 20
 	socketBuffer = 512 << 10
 )
 
-// ServerOptions are what a gRPC server needs to serve Peer.Ring: the raw codec
-// (other methods keep protobuf), its windows, and pings that find a dead peer.
+// ServerOptions returns the options that a gRPC server needs to serve the Peer.Ring method. They install a codec that
+// passes ring messages through unchanged (other methods still use protobuf), enlarge the flow-control windows, and
+// enable keepalive pings to detect dead peers.
 func ServerOptions() []grpc.ServerOption {
 	return []grpc.ServerOption{
 		grpc.ForceServerCodecV2(codec{}),
@@ -33,7 +34,8 @@ func ServerOptions() []grpc.ServerOption {
 	}
 }
 
-// dialOptions are the calling side's; the caller adds its credentials.
+// dialOptions returns the gRPC client options for connecting to a neighbour. The caller must add the transport
+// credentials.
 func dialOptions() []grpc.DialOption {
 	return []grpc.DialOption{
 		grpc.WithNoProxy(),
@@ -51,18 +53,18 @@ func dialOptions() []grpc.DialOption {
 	}
 }
 
-// codec hands frames to the transport as they are, and leaves every other
-// message to protobuf, so that one server can speak both.
+// codec is a gRPC codec that passes the ring's binary frames through unchanged and encodes all other messages with
+// protobuf. One server can therefore handle both kinds of messages.
 type codec struct{}
 
-// outFrame is a whole frame to send. Its memory goes back to its pool when the
-// transport has let go of it.
+// outFrame is an encoded message, header and payload, that is ready to be sent. Its buffer returns to the pool once
+// gRPC has finished with it.
 type outFrame struct{ buf mem.Buffer }
 
-// inFrame receives a frame, in the pieces in which it came.
+// inFrame holds a received message in the buffers that gRPC delivered, without joining them.
 type inFrame struct{ data mem.BufferSlice }
 
-// Name returns the content-subtype.
+// Name returns the codec's name, which gRPC uses as the content subtype.
 func (codec) Name() string { return "lockstep-raw" }
 
 // Marshal implements encoding.CodecV2.
@@ -85,7 +87,8 @@ func (codec) Unmarshal(data mem.BufferSlice, v any) error {
 
 func protobuf() encoding.CodecV2 { return encoding.GetCodecV2(proto.Name) }
 
-// segment decodes the frame. It takes over the memory, also when it fails.
+// segment decodes the received frame into a Segment, which takes ownership of the frame's buffers. If decoding fails,
+// segment frees the buffers.
 func (f *inFrame) segment() (*Segment, error) {
 	data := f.data
 	f.data = nil
@@ -97,8 +100,8 @@ func (f *inFrame) segment() (*Segment, error) {
 	return s, nil
 }
 
-// parseFrame makes a segment of a frame whose pieces may be cut anywhere. The
-// memory stays the caller's until it is freed.
+// parseFrame decodes a frame into a Segment without copying the payload. The frame may be split across the buffers of
+// data at any byte. The segment refers to those buffers, and its Free function frees them.
 func parseFrame(data mem.BufferSlice) (*Segment, error) {
 	var head [HeaderSize]byte
 	n := copyPrefix(head[:], data)
@@ -128,11 +131,11 @@ func copyPrefix(dst []byte, data mem.BufferSlice) int {
 	return n
 }
 
-// bufferPool keeps the memory of frames on their way out. Put is the sign of
-// the transport that it has let go of one.
+// bufferPool recycles the buffers of outgoing frames. gRPC calls Put when it has finished with a buffer.
 type bufferPool struct{ free sync.Pool }
 
-// minBuffer is above the size below which package mem does not pool.
+// minBuffer is the smallest capacity of a buffer, in bytes. It is above the threshold below which gRPC's mem package
+// does not return buffers to their pool.
 const minBuffer = 4 << 10
 
 // Get implements mem.BufferPool.
@@ -148,7 +151,7 @@ func (p *bufferPool) Get(n int) *[]byte {
 // Put implements mem.BufferPool.
 func (p *bufferPool) Put(b *[]byte) { p.free.Put(b) }
 
-// frame copies a segment into a frame.
+// frame copies a header and its payload into a pooled buffer, ready for sending.
 func (p *bufferPool) frame(h Header, payload []byte) *outFrame {
 	b := p.Get(HeaderSize + len(payload))
 	h.Put(*b)

@@ -13,40 +13,44 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// Conn is the place of one rank in the ring of one generation, a Link over two
-// gRPC streams: one that it opened to the right neighbour, and one that the
-// left neighbour opened to it.
+// Conn connects one rank to its two neighbours in a ring. It implements [Link] with two gRPC streams: one that this
+// rank opened to its right neighbour, and one that the left neighbour opened to this rank. A Conn belongs to a single
+// generation, that is, to one fixed set of ring members.
 //
 //	Send -> stream .....> stream -> reader -> in -> Recv
-//	          watcher (how the right side ends)
+//	          watcher (detects the end of the stream to the right)
 //
-// During a sum the reader puts payloads straight into the vector, and only their
-// headers pass through in (inplace.go).
+// During a sum, the reader goroutine writes payloads directly into the vector, and only their headers pass through the
+// channel in (inplace.go).
 //
-// It goes from open to broken (the first error stands, on both sides) or closed.
-// Whoever breaks or closes tells both neighbours in good order, so that only
-// the loss of a process or of the network looks like one to them.
+// A Conn starts out open and ends up either broken or closed. Once it is broken, both Send and Recv return the first
+// error. In both cases the Conn ends its streams cleanly, so the neighbours can distinguish a rank that has left from a
+// crashed process or a network failure.
 type Conn struct {
 	m      Membership
 	linger time.Duration
-	join   func(ctx context.Context, m Membership) (*Conn, error) // as this one was made
-	hub    *Hub
-	// spin is how long Recv looks into shared memory before it sleeps. To be woken
-	// takes longer than most waits, but a rank without a processor of its own must not look.
+	// join opens another Conn with the same hub and dial settings as this Conn.
+	join func(ctx context.Context, m Membership) (*Conn, error)
+	hub  *Hub
+	// spin is how long Recv busy-polls shared memory before it sleeps. Polling pays off because a wakeup takes longer
+	// than most waits. The value is zero if there are more ranks than CPUs, because polling would then take CPU time
+	// from other ranks.
 	spin time.Duration
 
-	dialer    dialer
-	right     rightStream
-	sending   chan struct{} // holds one element while a Send runs, and for ever after the end
-	rightGone chan struct{} // closed when the right neighbour has left in good order
-	rightOver chan struct{} // closed when the stream to it has ended in any way
+	dialer dialer
+	right  rightStream
+	// sending acts as a lock on the outgoing stream. It holds an element while a Send is running, and permanently once
+	// the stream has ended.
+	sending   chan struct{}
+	rightGone chan struct{} // rightGone is closed when the right neighbour has left the ring cleanly.
+	rightOver chan struct{} // rightOver is closed when the stream to the right neighbour has ended, cleanly or not.
 
 	left     leftStream
 	in       chan *Segment
 	inPlace  *inPlace
-	leftErr  error         // why in was closed; read it after
-	leftCame chan struct{} // closed when the left neighbour is there
-	leftGone chan struct{} // closed when it has left in good order
+	leftErr  error         // leftErr is the reason why the incoming stream ended. Read it only after the channel in is closed.
+	leftCame chan struct{} // leftCame is closed when the left neighbour has connected.
+	leftGone chan struct{} // leftGone is closed when the left neighbour has left the ring cleanly.
 
 	broken  chan struct{} // closed by fail
 	closing chan struct{} // closed by Close
@@ -54,16 +58,16 @@ type Conn struct {
 
 	sendTimer, recvTimer *time.Timer
 
-	mu        sync.Mutex // guards what follows
-	cause     error      // why broken
+	mu        sync.Mutex // mu guards the fields below.
+	cause     error      // cause is the first error that broke the connection, or nil.
 	closed    bool
-	seated    bool         // the left neighbour has taken its place
-	auxiliary []*Conn      // see branch
-	notified  chan<- error // see notify; may be nil
-	under     send         // the Send under way
+	seated    bool         // leftAttached is true once a left neighbour has been admitted.
+	auxiliary []*Conn      // auxiliary holds the extra connections that break and close together with this Conn.
+	notified  chan<- error // notified, if not nil, receives the error that breaks the connection.
+	under     send         // activeSend describes the Send call in progress, if there is one.
 }
 
-// send holds the bounds of a Send. The zero send is none.
+// send holds the context and the deadline of a Send call in progress. The zero value means that no Send is running.
 type send struct {
 	ctx   context.Context
 	wait  time.Duration
@@ -83,7 +87,9 @@ func newConn(m Membership, linger time.Duration) *Conn {
 		closing:   make(chan struct{}),
 		recvTimer: time.NewTimer(time.Hour),
 	}
-	if len(m.Members) <= min(runtime.GOMAXPROCS(0), runtime.NumCPU()) { // the first follows the limit of a container
+	// Busy-poll only if every rank can have its own CPU. Unlike NumCPU, GOMAXPROCS respects the CPU limit of a
+	// container.
+	if len(m.Members) <= min(runtime.GOMAXPROCS(0), runtime.NumCPU()) {
 		c.spin = 5 * time.Millisecond
 	}
 	c.recvTimer.Stop()
@@ -92,11 +98,11 @@ func newConn(m Membership, linger time.Duration) *Conn {
 	return c
 }
 
-// Membership returns what the connection was made for.
+// Membership returns the job, generation, rank and members with which the ring was joined.
 func (c *Conn) Membership() Membership { return c.m }
 
-// Ring makes the ring of this connection; Generation and Members of opts are
-// those of the membership.
+// Ring returns a Ring that communicates over this connection. It overrides opts.Generation and opts.Members with the
+// values from the connection's Membership.
 func (c *Conn) Ring(opts Options) (*Ring, error) {
 	opts.Generation, opts.Members = c.m.Generation, c.m.names()
 	if c.m.onOneMachine() {
@@ -110,7 +116,7 @@ func (c *Conn) Ring(opts Options) (*Ring, error) {
 	return r, err
 }
 
-// Send implements Link. It writes straight from payload, so that nothing is copied.
+// Send implements [Link.Send]. It writes directly from payload to avoid a copy.
 func (c *Conn) Send(ctx context.Context, wait time.Duration, h Header, payload []byte) error {
 	if len(payload) > MaxSegmentBytes || int(h.Bytes) != len(payload) {
 		return c.fail(fmt.Errorf("allreduce: a segment of %d bytes, its header says %d: at most %d", len(payload), h.Bytes, MaxSegmentBytes))
@@ -125,6 +131,7 @@ func (c *Conn) Send(ctx context.Context, wait time.Duration, h Header, payload [
 	case <-c.closing:
 		return ErrClosed
 	}
+	// The stream's send takes no deadline, so a timer breaks the connection if the send blocks for too long.
 	c.bound(send{ctx, wait, time.Now().Add(wait)})
 	c.sendTimer.Reset(min(wait, sendCheckInterval))
 	err := c.right.send(h, payload)
@@ -138,7 +145,7 @@ func (c *Conn) Send(ctx context.Context, wait time.Duration, h Header, payload [
 	return nil
 }
 
-// sendCheckInterval is the interval at which a stuck Send checks whether to give up.
+// sendCheckInterval is how often a blocked Send checks whether it has timed out or been cancelled.
 const sendCheckInterval = 20 * time.Millisecond
 
 func (c *Conn) bound(s send) {
@@ -147,8 +154,8 @@ func (c *Conn) bound(s send) {
 	c.under = s
 }
 
-// checkSendDeadline breaks the connection if the Send under way has no time left, which
-// ends it. The timer of Send calls it.
+// checkSendDeadline runs on a timer while a Send is in progress. If the Send has timed out or its context is cancelled,
+// checkSendDeadline breaks the connection, which unblocks the Send.
 func (c *Conn) checkSendDeadline() {
 	c.mu.Lock()
 	s := c.under
@@ -164,8 +171,9 @@ func (c *Conn) checkSendDeadline() {
 	}
 }
 
-// sendFailed breaks the connection after the stream has refused a segment, and
-// returns why. The watcher knows best, as soon as it has heard.
+// sendFailed breaks the connection after a write to the stream has failed, and returns the cause. The write error does
+// not show whether the right neighbour left cleanly or was lost, so sendFailed first waits briefly for the watch
+// goroutine to receive the stream's final status.
 func (c *Conn) sendFailed(err error) error {
 	timer := time.NewTimer(brokenLinger)
 	defer timer.Stop()
@@ -195,11 +203,12 @@ func (c *Conn) Recv(ctx context.Context, wait time.Duration) (*Segment, error) {
 		if err != nil || s.Header.Kind != 0 {
 			return s, err
 		}
-		s.Free() // it was a doorbell
+		s.Free() // This message had no data and only woke us up, so check shared memory again.
 	}
 }
 
-// recvStream returns the next segment or doorbell of the stream.
+// recvStream waits for the next message on the gRPC stream from the left neighbour. The message is either a segment or
+// a doorbell, which signals that new data is waiting in shared memory.
 func (c *Conn) recvStream(ctx context.Context, wait time.Duration) (*Segment, error) {
 	select {
 	case s, ok := <-c.in:
@@ -232,8 +241,9 @@ func (c *Conn) received(s *Segment, ok bool) (*Segment, error) {
 	return s, nil
 }
 
-// fail breaks the connection, unless it is broken or closed already, and
-// returns why it is. A nil err only asks.
+// fail marks the connection and its auxiliary connections as broken by err, unless the connection is already broken or
+// closed. It returns the first error that broke the connection, or ErrClosed if the connection was closed before it
+// broke. If err is nil, fail only reports the current state.
 func (c *Conn) fail(err error) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -253,20 +263,22 @@ func (c *Conn) fail(err error) error {
 	return c.cause
 }
 
-// notify makes the connection send its error to a channel when it breaks. There must be room for it.
+// notify registers a channel that receives the connection's error when the connection breaks. The channel must have
+// free buffer space, because the error is sent while c.mu is held.
 func (c *Conn) notify(broken chan<- error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.notified = broken
 }
 
-// ended returns why the connection can not be used, nil while it can.
+// ended returns the reason why the connection is no longer usable, or nil if it is still usable.
 func (c *Conn) ended() error { return c.fail(nil) }
 
-// Close leaves the ring and returns when everything that Connect started has
-// ended. What was sent still reaches the right neighbour, if it takes it within
-// HubOptions.Linger; a broken connection does not wait for that. Close may be
-// called at any time and more than once; it ends a Sum in progress.
+// Close leaves the ring and waits until all of the connection's goroutines have exited. Segments that were already sent
+// still reach the right neighbour if it receives them within HubOptions.Linger. A broken connection does not wait that
+// long.
+//
+// Close may be called at any time and more than once. It aborts a sum that is in progress.
 func (c *Conn) Close() error {
 	c.mu.Lock()
 	first, healthy, auxiliary := !c.closed, c.cause == nil, c.auxiliary
@@ -294,7 +306,7 @@ func (c *Conn) Close() error {
 	return err
 }
 
-// drain gives the memory of segments back that nobody takes any more.
+// drain frees the segments that were received but never consumed.
 func (c *Conn) drain() {
 	for {
 		select {
@@ -309,11 +321,11 @@ func (c *Conn) drain() {
 	}
 }
 
-// brokenLinger is how long a broken connection tries to tell the right
-// neighbour that it left.
+// brokenLinger is how long a broken connection keeps trying to notify the right neighbour that this rank has left.
 const brokenLinger = 100 * time.Millisecond
 
-// closeGracefully waits until the right neighbour knows that this rank leaves.
+// closeGracefully waits, for a limited time, until the right neighbour has ended the stream in response to this rank
+// leaving. The limit is shorter if the connection is not healthy.
 func (c *Conn) closeGracefully(healthy bool) {
 	linger := c.linger
 	if !healthy {
@@ -334,8 +346,8 @@ func blameMember(who Member, err error) error {
 	return &NeighbourError{WorkerID: who.ID, Address: who.Address, Round: -1, Err: err}
 }
 
-// leaving returns the status that tells the left neighbour that this rank leaves in
-// good order.
+// leaving returns the gRPC status with which this rank ends its left neighbour's stream. The code Aborted signals that
+// this rank is leaving cleanly and has not crashed.
 func (c *Conn) leaving() error {
 	why := c.ended()
 	if why == nil || errors.Is(why, ErrClosed) {

@@ -5,28 +5,32 @@ import (
 	"math/bits"
 )
 
-// maxDoublingLen is the longest vector that is summed by doubling. Its 8 KiB take 66 µs at 1 Gbit/s, about as
-// long as a round without data.
+// maxDoublingLen is the largest number of elements that are summed by recursive doubling, which sends the whole vector
+// in every round. Sending these 8 KiB takes 66 µs at 1 Gbit/s, which is about the latency of a round without data.
 const maxDoublingLen = 2048
 
-// leap is one round of a sum by recursive doubling, in which whole vectors go to the rank that is distance to the right.
+// doublingRound describes one round of an all-reduce by recursive doubling. In each round, a rank sends whole vectors
+// to the rank that is distance positions to its right.
 //
-// Before it, a rank's vector is the sum over the last distance ranks, up to itself. If the size is not a power
-// of two, the rank also holds a remainder: the sum over the last size mod distance ranks. The remainder that
-// arrives covers the ranks just before those of the vector, so in the last round it completes the sum.
+// Before the round, a rank's vector holds the sum over distance consecutive ranks, ending with the rank itself. If the
+// size of the ring is not a power of two, the rank also keeps a second vector, the remainder, which holds the sum over
+// the last (size mod distance) ranks. The remainder that a rank receives covers the ranks just before those in its own
+// vector, so in the last round it completes the sum.
 type leap struct {
 	distance          int
-	vector, remainder bool // what goes and comes
-	extends           bool // the new remainder is the vector from before the round, plus the remainder that comes
+	vector, remainder bool // These flags select whether the vector and the remainder are exchanged in this round.
+	extends           bool // If extends is true, the new remainder is the vector from before this round plus the received remainder.
 }
 
-// leapAt returns the round at a distance of 1, 2, 4 … below the size.
+// doublingRoundAt returns the round of recursive doubling for the given distance, which must be a power of two below
+// size.
 func leapAt(distance, size int) leap {
 	last, bit := 2*distance > size, size&distance != 0
 	return leap{distance: distance, vector: !last, remainder: bit && size%distance > 0, extends: bit && !last}
 }
 
-// doubling returns how many bytes a rank sends in each round of a sum of n numbers by doubling.
+// doubling returns the number of bytes that a rank sends in each round when size ranks sum n numbers by recursive
+// doubling.
 func doubling(size, n int) (sent []int) {
 	for d := 1; d < size; d *= 2 {
 		if l := leapAt(d, size); l.vector && l.remainder {
@@ -38,7 +42,7 @@ func doubling(size, n int) (sent []int) {
 	return sent
 }
 
-// double is SumInt32 by doubling.
+// double sums v across all ranks by recursive doubling, which takes log2(size) rounds.
 func (s *route) double(ctx context.Context, r *Ring, v []int32) error {
 	if s.remainder == nil {
 		s.remainder = make([]int32, maxDoublingLen)
@@ -51,7 +55,8 @@ func (s *route) double(ctx context.Context, r *Ring, v []int32) error {
 	return nil
 }
 
-// leap does one round. Segment 0 is the vector, and segment 1 the remainder.
+// exchangeWhole runs one round of recursive doubling. It sends the vector as segment 0 and the remainder as segment 1,
+// if the round calls for them, and then adds the segments that it receives.
 func (s *route) leap(ctx context.Context, r *Ring, v []int32, l leap) error {
 	round := bits.TrailingZeros(uint(l.distance))
 	h := Header{Generation: r.opts.Generation, Operation: r.done, Elements: uint64(len(v)), Kind: Int32, Round: uint32(round), Bytes: uint32(4 * len(v))}
@@ -65,6 +70,8 @@ func (s *route) leap(ctx context.Context, r *Ring, v []int32, l leap) error {
 		}
 		r.sent += int64(h.Bytes)
 	}
+	// Choose where the received remainder is added: to the new remainder, which starts as a copy of v, or else directly
+	// to v.
 	if l.extends {
 		copy(parts[1], v)
 	} else {

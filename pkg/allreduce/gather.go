@@ -5,9 +5,11 @@ import (
 	"fmt"
 )
 
-// Gather is an all-gather: every rank has filled parts[rank], and gets the other parts. The parts may differ in length,
-// but all ranks must give the same lengths. A rank sends half as many bytes as in a sum of all parts, in half as many
-// rounds. Errors are as in SumInt32, but leave parts[rank] intact.
+// Gather performs an all-gather. Each rank fills parts[rank] before the call, and Gather fills in the parts of all
+// other ranks. The parts may differ in length, but all ranks must pass the same lengths.
+//
+// Gather sends half as many bytes as a sum over all parts would, in half as many rounds. It fails in the same ways as
+// [Ring.SumInt32], but an error leaves parts[rank] intact.
 func (r *Ring) Gather(ctx context.Context, parts [][]int32) error {
 	switch {
 	case len(parts) != r.size:
@@ -31,9 +33,11 @@ func (r *Ring) Gather(ctx context.Context, parts [][]int32) error {
 	return choose(ctx, r, r.selector.gatherTrials, g.elements, func(algorithm int) error { return g.run(ctx, routes[algorithm]) })
 }
 
-// gather is one Gather under way. It takes the second half of the rounds of a sum. Every part is cut into the same
-// number of slices, and a message holds one slice of each part that its round sends. As in a sum, a block of up to
-// a window of slices goes through the rounds together, and the next block follows without a pause.
+// gather holds the state of one Gather call. It reuses the second half of the rounds of an all-reduce.
+//
+// Every part is split into the same number of slices, and a message carries one slice of each part that is sent in its
+// round. The slices are grouped into blocks of at most Options.Window slices. One block goes through all rounds
+// together, and the next block follows without a pause.
 type gather struct {
 	*Ring
 	parts             [][]int32
@@ -41,11 +45,12 @@ type gather struct {
 
 	by               *route
 	rounds           []fold
-	blocks, segments int // segments is the number of slices in a block
+	blocks, segments int // There are blocks blocks, and each contains segments slices of every part.
 }
 
 func (g *gather) run(ctx context.Context, by *route) (err error) {
 	g.by, g.rounds = by, by.folds[len(by.folds)/2:]
+	// Choose the number of slices so that the round with the most parts still fits one slice of each into a segment.
 	widest := 0
 	for _, f := range g.rounds {
 		widest = max(widest, f.chunks)
@@ -54,6 +59,7 @@ func (g *gather) run(ctx context.Context, by *route) (err error) {
 	g.blocks = ceilDiv(slices, g.opts.Window)
 	g.segments = ceilDiv(slices, g.blocks)
 	total, legs := g.blocks*len(g.rounds)*g.segments, g.rounds[0].legs(g.size)
+	// Sending runs g.segments messages ahead of receiving, so the iterations with a negative t only send.
 	for t := -g.segments; t < total && err == nil; t++ {
 		for leg := 0; leg < legs && err == nil && t >= 0; leg++ {
 			err = g.recv(ctx, t, leg)
@@ -68,7 +74,8 @@ func (g *gather) run(ctx context.Context, by *route) (err error) {
 	return err
 }
 
-// message returns the header without Bytes, the link and the round of a leg of message t.
+// message returns the header (with Bytes unset), the link and the round for message number t. In a full mesh a round
+// involves several peers, and leg selects one of them.
 func (g *gather) message(t, leg int) (Header, Link, fold) {
 	h := Header{Generation: g.opts.Generation, Operation: g.done, Elements: uint64(g.elements), Kind: Gathered,
 		Block: uint32(t / g.segments / len(g.rounds)), Round: uint32(t / g.segments % len(g.rounds)), Segment: uint32(t % g.segments)}
@@ -76,7 +83,8 @@ func (g *gather) message(t, leg int) (Header, Link, fold) {
 	return h, link, f
 }
 
-// slice returns what a message holds of a chunk. The part of a rank takes the place of the chunk that it sends first.
+// slice returns the bytes that the message with header h carries for the given chunk. The rounds refer to chunk
+// numbers, so slice maps them to parts: the chunk that a rank sends first stands for that rank's own part.
 func (g *gather) slice(h Header, chunk int) []byte {
 	p := g.parts[mod(chunk-g.rounds[0].send+g.rank, g.size)]
 	lo, hi := part(0, len(p), g.blocks*g.segments, int(h.Block)*g.segments+int(h.Segment))

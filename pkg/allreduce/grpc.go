@@ -14,7 +14,7 @@ import (
 	lockstepv1 "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// grpcDialer is a dialer over a client of grpc-go.
+// grpcDialer implements dialer with a standard grpc-go client.
 type grpcDialer struct {
 	cc   *grpc.ClientConn
 	pool bufferPool
@@ -42,7 +42,7 @@ func (d *grpcDialer) open(ctx context.Context, md metadata.MD) (rightStream, err
 	return nil, errors.Join(context.Cause(ctx), err)
 }
 
-// openRing opens a stream and waits until the other side has taken it.
+// openRing opens a Peer.Ring stream and waits until the neighbour has accepted it.
 func openRing(ctx context.Context, cc *grpc.ClientConn) (grpc.ClientStream, error) {
 	desc := &grpc.StreamDesc{StreamName: "Ring", ClientStreams: true, ServerStreams: true}
 	s, err := cc.NewStream(ctx, desc, lockstepv1.Peer_Ring_FullMethodName, grpc.WaitForReady(true))
@@ -62,7 +62,7 @@ func openRing(ctx context.Context, cc *grpc.ClientConn) (grpc.ClientStream, erro
 	return s, nil
 }
 
-// grpcRight is a rightStream of grpc-go.
+// grpcRight implements rightStream, the outgoing stream to the next rank, with grpc-go.
 type grpcRight struct {
 	stream grpc.ClientStream
 	end    context.CancelFunc
@@ -90,7 +90,7 @@ func (r *grpcRight) wait() error {
 	return err
 }
 
-// grpcLeft is a leftStream of grpc-go.
+// grpcLeft implements leftStream, the incoming stream from the previous rank, with grpc-go.
 type grpcLeft struct{ grpc.ServerStream }
 
 func (l grpcLeft) accept() error { return l.SendHeader(metadata.Pairs(keyAccepted, "1")) }

@@ -5,19 +5,21 @@ import (
 	"math/bits"
 )
 
-// fold is one round of a sum by halving: a rank sends some chunks to the one that is distance to
-// the right of it, and receives as many from the same distance to the left. Chunks are counted
-// mod size.
+// fold describes one round of an all-reduce for one rank. The rank sends a range of chunks to the rank that is distance
+// positions to its right, and receives the same number of chunks from the rank that is distance positions to its left.
+// Chunk numbers wrap around modulo the size of the ring.
 type fold struct {
 	distance   int
-	send, recv int  // the first chunks that go and come
-	chunks     int  // how many
-	reduce     bool // add what comes to what is held; if false it replaces it
+	send, recv int  // These are the indexes of the first chunk to send and the first chunk to receive.
+	chunks     int  // chunks is the number of chunks that are sent, and also the number that are received.
+	reduce     bool // If reduce is true, received chunks are added to the local ones. Otherwise they overwrite them.
 }
 
-// folds returns the rounds of one rank. In the first half, each rank gives away the sums that
-// farther ranks will finish, half of what it holds each time, until it holds the whole sum of
-// chunk rank. In the second half the sums return, twice as many each time.
+// folds returns the rounds that one rank runs in an all-reduce by recursive halving.
+//
+// The first half of the rounds is a reduce-scatter. In each round the rank sends away about half of the partial sums
+// that it still holds, until it is left with the complete sum of chunk number rank. The second half is an all-gather,
+// in which the number of finished chunks that the rank holds doubles in each round.
 func folds(rank, size int) []fold {
 	var all []fold
 	for d, held := 1<<(bits.Len(uint(size-1))-1), size; d >= 1; d, held = d/2, d {
@@ -30,8 +32,9 @@ func folds(rank, size int) []fold {
 	return all
 }
 
-// Halving returns how many bytes a rank sends in each round of a sum of n numbers by halving, or by
-// doubling if they take at most 8 KiB. It returns nil if such a sum always goes round the ring.
+// Halving returns the number of bytes that a rank sends in each round when n numbers are summed by recursive halving,
+// or by recursive doubling if they take at most 8 KiB. It returns nil if a sum of this size can only use the plain ring
+// algorithm.
 func Halving(rank, size, n int) []int {
 	if size < minHalvingRanks || n < 1 || n > maxHalvingLen || rank < 0 || rank >= size {
 		return nil
@@ -51,10 +54,11 @@ func Halving(rank, size, n int) []int {
 	return sent
 }
 
-// maxHalvingLen is the longest vector that is summed by halving: a run of chunks is one message.
+// maxHalvingLen is the largest number of elements that are summed by recursive halving. Halving sends a whole range of
+// chunks as one message, so the vector is limited to the maximum message size.
 const maxHalvingLen = MaxSegmentBytes / 4
 
-// halve is SumInt32 by halving, or by doubling if v is short enough.
+// halve sums v across all ranks by recursive halving, or by recursive doubling if v is short enough.
 func (s *route) halve(ctx context.Context, r *Ring, v []int32) error {
 	if len(v) <= maxDoublingLen {
 		return s.double(ctx, r, v)
@@ -67,8 +71,8 @@ func (s *route) halve(ctx context.Context, r *Ring, v []int32) error {
 	return nil
 }
 
-// exchange does one round. What a rank sends in it fits into the link, so nobody waits for a
-// neighbour that waits as well.
+// exchange runs one round of recursive halving: it first sends its chunks and then receives. This order cannot
+// deadlock, because the link can buffer everything that a rank sends in one round.
 func (s *route) exchange(ctx context.Context, r *Ring, v []int32, round int, f fold) error {
 	link := s.links[bits.TrailingZeros(uint(f.distance))]
 	h := Header{Generation: r.opts.Generation, Operation: r.done, Elements: uint64(len(v)), Kind: Int32, Round: uint32(round)}
@@ -92,7 +96,8 @@ func (s *route) exchange(ctx context.Context, r *Ring, v []int32, round int, f f
 	return nil
 }
 
-// merge receives a segment and adds it to part, or replaces part by it.
+// merge receives one segment and checks its header against want. It adds the payload to part if reduce is true, and
+// otherwise overwrites part with the payload.
 func (r *Ring) merge(ctx context.Context, link Link, want Header, part []int32, reduce bool) error {
 	s, err := link.Recv(ctx, r.opts.StepTimeout)
 	if err != nil {
@@ -110,8 +115,8 @@ func (r *Ring) merge(ctx context.Context, link Link, want Header, part []int32, 
 	return nil
 }
 
-// runs returns n of the size chunks of v, from the given one on: one run, and a second if they go
-// on at the beginning of v.
+// runs splits v into size chunks and returns n consecutive chunks, starting at index first. If the range wraps around
+// the end of v, the result has two slices. Otherwise the second slice is nil.
 func runs(v []int32, size, first, n int) [2][]int32 {
 	from, _ := part(0, len(v), size, first)
 	_, to := part(0, len(v), size, mod(first+n-1, size))

@@ -6,23 +6,23 @@ import (
 	"fmt"
 )
 
-// ErrFrame means that bytes which came from a neighbour are not the segment
-// that is due: garbage, another generation, or a rank that has lost step. The
-// ring can not be used any more.
+// ErrFrame means that a neighbour sent something other than the expected segment. The data may be corrupt, may belong
+// to another generation of the ring, or may come from a rank that is out of sync. The ring cannot be used after this
+// error.
 var ErrFrame = errors.New("not the segment that is due")
 
 // Kind is the type of the numbers in a segment.
 type Kind uint32
 
-// The kinds of numbers.
+// These are the kinds of payload that a segment can carry.
 const (
 	Int32    Kind = 1
 	Float32  Kind = 2
-	Packed   Kind = 3 // int32, in as few bits as each block needs
-	Gathered Kind = 4 // int32 that are copied, not summed
+	Packed   Kind = 3 // int32 values, bit-packed in blocks
+	Gathered Kind = 4 // int32 values of an all-gather, which are copied and not summed
 )
 
-// String returns the name of the Go type.
+// String returns a readable name for the kind, such as "int32" or "packed int32".
 func (k Kind) String() string {
 	switch k {
 	case Int32:
@@ -37,22 +37,23 @@ func (k Kind) String() string {
 	return fmt.Sprintf("kind %d", uint32(k))
 }
 
-// Header stands before the numbers of every segment.
+// Header precedes the payload of every segment. The receiver compares it with the header that it expects, to detect
+// ranks that are out of sync.
 type Header struct {
-	Generation uint64 // of the sender
-	Operation  uint64 // how many operations the sender did before, in this generation
-	Elements   uint64 // length of the whole vector that is summed
-	Kind       Kind   // of its numbers
-	Block      uint32 // 0 <= Block < blocks of the vector
-	Round      uint32 // 0 <= Round < 2*(size-1)
-	Segment    uint32 // 0 <= Segment < segments per chunk
-	Bytes      uint32 // of the payload
+	Generation uint64 // Generation identifies the set of ring members that the sender belongs to.
+	Operation  uint64 // Operation is the number of operations that the sender has already run in this generation.
+	Elements   uint64 // Elements is the length of the whole vector.
+	Kind       Kind   // Kind is the type of the numbers in the payload.
+	Block      uint32 // Block is the index of the vector's block that the segment belongs to.
+	Round      uint32 // Round is the index of the round, from 0 to 2*(size-1)-1.
+	Segment    uint32 // Segment is the index of the segment within its chunk.
+	Bytes      uint32 // Bytes is the length of the payload.
 }
 
 // HeaderSize is the length of an encoded Header in bytes.
 const HeaderSize = 48
 
-// magic begins every frame, and names its version.
+// magic is the first four bytes of every frame. It identifies the version of the frame format.
 const magic = 0x4c4b5331 // "LKS1"
 
 // Put encodes h into the first HeaderSize bytes of b.
@@ -70,8 +71,8 @@ func (h Header) Put(b []byte) {
 	le.PutUint32(b[44:], h.Bytes)
 }
 
-// ParseHeader decodes the header of a frame of size bytes, which begins with b.
-// Errors are ErrFrame.
+// ParseHeader decodes the header at the start of b, and checks it against size, the length of the whole frame in bytes.
+// All errors wrap ErrFrame.
 func ParseHeader(b []byte, size int) (Header, error) {
 	if len(b) < HeaderSize || size < HeaderSize {
 		return Header{}, fmt.Errorf("%w: a frame of %d bytes is shorter than its header of %d", ErrFrame, min(size, len(b)), HeaderSize)
@@ -96,8 +97,8 @@ func ParseHeader(b []byte, size int) (Header, error) {
 	return h, nil
 }
 
-// match says what is wrong with a received header, the most telling first. It
-// returns nil if got is want.
+// match returns nil if the received header equals the expected header. Otherwise it returns an error that describes the
+// most informative difference.
 func match(got, want Header) error {
 	if got == want {
 		return nil

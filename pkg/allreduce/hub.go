@@ -18,23 +18,21 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/allreduce/internal/shm"
 )
 
-// HubOptions set how rings are made. The zero value of a field stands for the
-// default.
+// HubOptions configures how a Hub connects to its neighbours. A field that is zero selects the default.
 type HubOptions struct {
-	// ConnectTimeout bounds the wait until the right neighbour is reached. Default
-	// 10 s.
+	// ConnectTimeout limits how long to wait for a network connection to the right neighbour. The default is 10 s.
 	ConnectTimeout time.Duration
-	// BeginTimeout bounds the wait for neighbours that can be reached but are not
-	// ready for the generation; they may still read their data. Whoever makes
-	// generations must notice those that died. Default: ConnectTimeout.
+	// BeginTimeout limits how long to wait for neighbours that are reachable but have not joined the ring yet, for
+	// example because they are still loading data. The hub does not detect a neighbour that dies during this wait; that
+	// is up to the component that assigns the ring's members. The default is ConnectTimeout.
 	BeginTimeout time.Duration
-	// Linger bounds how long Close waits for the right neighbour to take what is
-	// still on its way. Default 5 s.
+	// Linger limits how long Conn.Close waits for the right neighbour to receive the segments that are still in flight.
+	// The default is 5 s.
 	Linger time.Duration
-	// NoSharedMemory sends everything over the network, even to a neighbour on this
+	// NoSharedMemory disables shared memory, so that all data goes over the network, even to a neighbour on the same
 	// machine.
 	NoSharedMemory bool
-	// Dialer connects to neighbours. Default: over TCP.
+	// Dialer opens the network connections to neighbours. The default dials plain TCP.
 	Dialer Dialer
 }
 
@@ -59,46 +57,50 @@ func (o HubOptions) withDefaults() HubOptions {
 	return o
 }
 
-// Hub is where the neighbours of one process meet: there is one for each gRPC
-// server, and the server's Peer.Ring is its ServeRing. For each job it knows the
-// newest generation:
+// Hub manages the ring connections of one process. It dials right neighbours, and matches the incoming streams of left
+// neighbours with their rings. Each gRPC server has one Hub, and its Peer.Ring handler calls ServeRing.
 //
-//	          Connect(g)             Connect(g' > g)
-//	(none) -------------> g is held -----------------> g' is held, g is broken
+// A job gets a new generation number whenever the members of its ring change. The Hub keeps only the newest generation
+// of each job:
 //
-// A left neighbour of an older generation is refused, one of a newer waits
-// until that generation is held here too. Nobody comes back to a generation.
+//	          Join(g)                  Join(g' > g)
+//	(none) -------------> g is current -------------> g' is current, g is broken
 //
-// The Hub remembers the last membership of every job it ever served.
+// A left neighbour from an older generation is rejected. A left neighbour from a newer generation waits until this
+// process has joined that generation too. A generation can be joined only once.
+//
+// The Hub remembers the last membership of every job that it has ever served.
 type Hub struct {
 	opts   HubOptions
-	direct connections // of left neighbours that no gRPC server looks after
+	direct connections // direct tracks the incoming connections that the hub serves itself, bypassing the gRPC server.
 
-	patience atomic.Int64  // see SetPatience
-	segments atomic.Uint64 // see Segments
+	patience atomic.Int64  // patience is the time.Duration that was passed to SetPatience.
+	segments atomic.Uint64 // segments counts the segments that all rings of the hub have sent.
 
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // mu guards the fields below.
 	newest  map[string]*Conn
-	changed chan struct{} // closed, and made anew, when newest changes
+	changed chan struct{} // changed is closed and replaced whenever a job gets a new generation, to wake waiting goroutines.
 }
 
-// NewHub returns a hub without connections. It starts nothing.
+// NewHub returns a Hub that has no connections yet. It starts no goroutines.
 func NewHub(opts HubOptions) *Hub {
 	return &Hub{opts: opts.withDefaults(), newest: map[string]*Conn{}, changed: make(chan struct{})}
 }
 
-// SetPatience makes the links of later calls of Join survive an outage of the network of this length.
-// By default a link breaks after 15 to 25 s without a sign of life. A neighbour that computes gives such signs.
+// SetPatience sets the longest network outage that a link survives. It applies to the links of later calls to Join. By
+// default, a link breaks after 15 to 25 s without any response from the neighbour. A neighbour that is merely busy
+// computing still responds.
 func (h *Hub) SetPatience(d time.Duration) { h.patience.Store(int64(d)) }
 
-// Segments returns the number of segments that all rings of the hub have sent. It grows while a sum advances.
+// Segments returns the total number of segments that the hub's rings have sent. The count rises as long as a sum is
+// making progress.
 func (h *Hub) Segments() uint64 { return h.segments.Load() }
 
-// Join joins the ring of m: it calls the right neighbour, with creds, and waits
-// for the left one, for as long as the HubOptions say. It breaks the connection
-// of an older generation of the job, and returns ErrStale if this or a newer one
-// was held before. Errors about a neighbour are NeighbourError. The caller closes
-// the Conn.
+// Join connects this process to the ring that m describes. It dials the right neighbour with creds and waits for the
+// left neighbour to connect, within the timeouts of HubOptions. The caller must close the returned Conn.
+//
+// Joining breaks the job's connection from any older generation. Join returns ErrStale if the hub has already joined
+// this generation or a newer one. If a neighbour fails, the error is a *NeighbourError.
 func (h *Hub) Join(ctx context.Context, m Membership, creds credentials.TransportCredentials) (*Conn, error) {
 	return h.join(ctx, m, func(to Member) (dialer, error) {
 		if to.Dialer == nil {
@@ -109,8 +111,8 @@ func (h *Hub) Join(ctx context.Context, m Membership, creds credentials.Transpor
 	})
 }
 
-// Connect is Join over a client of grpc-go with options of its own, which must
-// hold the credentials. The same sums take several times the CPU time.
+// Connect is like Join, but uses a standard grpc-go client with the given dial options, which must include the
+// credentials. Sums over this client take several times as much CPU time.
 //
 // Deprecated: use Join.
 func (h *Hub) Connect(ctx context.Context, m Membership, dialOpts []grpc.DialOption) (*Conn, error) {
@@ -130,6 +132,8 @@ func (h *Hub) join(ctx context.Context, m Membership, dial func(Member) (dialer,
 	c := newConn(m, h.opts.Linger)
 	c.hub, c.inPlace = h, into
 	c.join = func(ctx context.Context, m Membership) (*Conn, error) { return h.join(ctx, m, dial) }
+	// Register the connection before dialing. Otherwise every rank would wait for its right neighbour to register
+	// first.
 	if err := h.hold(c); err != nil {
 		return nil, err
 	}
@@ -152,7 +156,8 @@ func (h *Hub) join(ctx context.Context, m Membership, dial func(Member) (dialer,
 	return c, nil
 }
 
-// hold makes c the newest generation of its job.
+// hold registers c as the newest generation of its job, and breaks the previous generation's connection. It returns
+// ErrStale if c is not newer than the registered connection.
 func (h *Hub) hold(c *Conn) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -169,7 +174,8 @@ func (h *Hub) hold(c *Conn) error {
 	return nil
 }
 
-// forget keeps only the membership of a closed connection, so that its buffers can be freed.
+// forget replaces a closed connection with a stub, so that its buffers can be garbage collected. The stub keeps the
+// membership, which the hub needs to reject stale generations.
 func (h *Hub) forget(c *Conn) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -178,13 +184,14 @@ func (h *Hub) forget(c *Conn) {
 	}
 }
 
-// ServeRing serves Peer.Ring: it takes the segments of a left neighbour until
-// either side closes. The server must have been made with ServerOptions.
+// ServeRing implements the Peer.Ring gRPC method. It receives segments from a left neighbour until either side closes
+// the stream. The server must have been created with ServerOptions.
 func (h *Hub) ServeRing(stream grpc.ServerStream) error {
 	return h.serve(stream.Context(), grpcLeft{stream}, func(err error) error { return err })
 }
 
-// serve serves a left neighbour. end gets the result while Close still waits.
+// serve matches a left neighbour's incoming stream with its Conn, and serves the stream until it ends. It then calls
+// end with the final status. Conn.Close does not return before end has returned.
 func (h *Hub) serve(ctx context.Context, stream leftStream, end func(error) error) error {
 	md, _ := metadata.FromIncomingContext(ctx)
 	who, err := parseCaller(md)
@@ -199,8 +206,9 @@ func (h *Hub) serve(ctx context.Context, stream leftStream, end func(error) erro
 	return end(c.serve(stream))
 }
 
-// awaitConn finds the connection that a left neighbour belongs to, waiting for its
-// generation to be held here. On success the caller owns one count of c.work.
+// awaitConn returns the Conn that a calling left neighbour belongs to. If this process has not joined the caller's
+// generation yet, awaitConn waits for at most BeginTimeout. On success, the caller must call c.work.Done when it has
+// finished.
 func (h *Hub) awaitConn(ctx context.Context, who caller) (*Conn, error) {
 	timeout := time.NewTimer(h.opts.BeginTimeout)
 	defer timeout.Stop()
@@ -219,8 +227,9 @@ func (h *Hub) awaitConn(ctx context.Context, who caller) (*Conn, error) {
 	}
 }
 
-// attachLeft gives the left neighbour its place if its generation is held. If it is
-// still to come, it returns what to wait for.
+// attachLeft admits the caller as the left neighbour of its job's Conn, and returns that Conn. If this process has not
+// joined the caller's generation yet, attachLeft instead returns a channel that is closed when it is worth trying
+// again.
 func (h *Hub) attachLeft(who caller) (*Conn, <-chan struct{}, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

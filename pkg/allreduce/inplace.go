@@ -6,23 +6,26 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// pieceBytes is how much of a segment is read before it is added, so that it is still in the L2 cache.
+// pieceBytes is how many bytes of a segment are read at a time before they are added to the vector. It is small enough
+// that the bytes are still in the L2 cache when they are added.
 const pieceBytes = 256 << 10
 
-// inPlace lets the reader of a Conn receive segments straight into the vector of the operation
-// under way. An all-gather segment is then copied once, by the kernel, and a reduce-scatter segment
-// passes through one small buffer. Segments that arrive before their operation has begun are
-// buffered, and so are those that do not belong to it; the operation checks all headers in order.
+// inPlace avoids copies by letting a Conn's reader goroutine write received segments directly into the vector that is
+// being summed. An all-gather segment is then copied only once, by the kernel, and a reduce-scatter segment passes
+// through one small buffer.
+//
+// A segment is buffered instead if it arrives before its operation has begun, or if it does not belong to the current
+// operation. Either way, the operation still checks every header in order.
 type inPlace struct {
-	sent   atomic.Int64   // messages of the operation whose Send has returned
-	engine *tensor.Engine // adds on the reader's goroutine
+	sent   atomic.Int64   // sent counts the messages that the current operation has finished sending.
+	engine *tensor.Engine // engine performs the additions on the reader goroutine.
 
-	// held has one element while the fields below are in use. It is not a mutex, because the reader
-	// holds it while it waits for the network, and that would stop the clock of testing/synctest.
+	// held is a lock that guards the fields below. It is a channel and not a sync.Mutex because the reader holds it
+	// while waiting for the network, and a goroutine that blocks on a mutex stops the fake clock of testing/synctest.
 	held     chan struct{}
 	vector   []byte // nil between operations
 	schedule Schedule
-	id       Header // Generation, Operation and Kind of the operation
+	id       Header // id holds the Generation, Operation and Kind that the current operation expects.
 	piece    []byte
 }
 
@@ -37,7 +40,7 @@ func newInPlace() (*inPlace, error) {
 func (p *inPlace) lock()   { p.held <- struct{}{} }
 func (p *inPlace) unlock() { <-p.held }
 
-// begin offers the vector of an operation to the reader.
+// begin lets the reader goroutine write into vector until end is called.
 func (p *inPlace) begin(vector []byte, s Schedule, id Header) {
 	p.lock()
 	defer p.unlock()
@@ -45,19 +48,19 @@ func (p *inPlace) begin(vector []byte, s Schedule, id Header) {
 	p.sent.Store(0)
 }
 
-// end returns when the reader no longer touches the vector. After a failed operation, the Conn
-// must be broken first, which interrupts the reader.
+// end waits until the reader goroutine has stopped writing to the vector, and revokes its access. If the operation has
+// failed, the caller must first break the Conn, to interrupt a reader that is blocked in the middle of a segment.
 func (p *inPlace) end() {
 	p.lock()
 	defer p.unlock()
 	p.vector = nil
 }
 
-// payloadReader reads the next len(p) bytes of a message.
+// payloadReader reads a message incrementally. Each Read fills p with the next len(p) bytes.
 type payloadReader interface{ Read(p []byte) error }
 
-// receive reads the payload that follows h into the vector. It reports false, and reads nothing, if
-// the segment has to be buffered.
+// receive reads the payload of the segment with header h, and adds or copies it directly into the vector. If that is
+// not possible yet, receive reads nothing and returns false, and the caller must buffer the segment.
 func (p *inPlace) receive(h Header, from payloadReader) (bool, error) {
 	p.lock()
 	defer p.unlock()
@@ -86,7 +89,8 @@ func (p *inPlace) receive(h Header, from payloadReader) (bool, error) {
 	return true, nil
 }
 
-// locateLocked returns the part of the vector that a segment is for, if it may be written now.
+// locateLocked returns the part of the vector that the segment with header h belongs to. The result ok is false if the
+// segment is not part of the current operation, or if that part of the vector must not be overwritten yet.
 func (p *inPlace) locateLocked(h Header) (part []byte, hop Hop, ok bool) {
 	if p.vector == nil {
 		return nil, Hop{}, false
@@ -98,12 +102,13 @@ func (p *inPlace) locateLocked(h Header) (part []byte, hop Hop, ok bool) {
 	}
 	want, lo, hi, hop := s.message(t, false)
 	want.Generation, want.Operation, want.Kind = p.id.Generation, p.id.Operation, p.id.Kind
-	// An all-gather segment overwrites what this rank sent size-1 rounds earlier.
+	// An all-gather segment overwrites the data that this rank sent size-1 rounds earlier, so that earlier Send must
+	// have returned first.
 	inUse := !hop.Reduce && int64(t-(s.size-1)*s.segments) >= p.sent.Load()
 	return p.vector[4*lo : 4*hi], hop, h == want && !inUse
 }
 
-// addBytes adds the numbers in b to those in dst, which is aligned for them.
+// addBytes interprets dst and b as numbers of type T and adds b to dst. The memory of dst must be aligned for T.
 func addBytes[T number](e *tensor.Engine, dst, b []byte) {
 	numbers, _ := numbersIn[T](dst)
 	addWhole(e, numbers, b)

@@ -7,55 +7,55 @@ import (
 	"time"
 )
 
-// Link is the ring as one rank sees it: a neighbour on each side. One goroutine
-// at a time may use it. After any error the link is dead.
+// Link connects one rank to its two neighbours in the ring. It sends to the right neighbour and receives from the left
+// neighbour. A Link is not safe for concurrent use, and it cannot be used after any error.
 type Link interface {
-	// Send gives a segment to the right neighbour. It returns when payload may be
-	// overwritten, which is before it has arrived. It waits for room at most for
-	// wait, and must have room for the window of the ring (Options.Window).
+	// Send sends a segment to the right neighbour. It returns as soon as the caller may overwrite payload, without
+	// waiting for delivery. If the link's buffer is full, Send blocks for at most wait. The buffer must hold at least
+	// Options.Window segments, or the ring could deadlock.
 	Send(ctx context.Context, wait time.Duration, h Header, payload []byte) error
 
-	// Recv waits at most for wait for the next segment of the left neighbour.
-	// Segments come in the order they were sent. The caller calls Free once.
+	// Recv returns the next segment from the left neighbour, blocking for at most wait. Segments arrive in the order in
+	// which they were sent. The caller must call the segment's Free function exactly once.
 	Recv(ctx context.Context, wait time.Duration) (*Segment, error)
 }
 
 // Segment is a received message.
 type Segment struct {
 	Header Header
-	// Payload holds the numbers, little-endian, in pieces as the transport
-	// delivered them: a number may begin in one and end in the next.
+	// Payload holds the numbers in little-endian order, split into the buffers that the transport delivered. A number
+	// may span two buffers.
 	Payload [][]byte
-	// Free gives the memory back; the segment must not be used after it.
+	// Free releases the segment's memory. The segment must not be used afterwards.
 	Free func()
 
-	inPlace bool // the numbers are in the vector already, and Payload is empty
+	inPlace bool // inPlace is true if the payload was written directly into the vector. Payload is then empty.
 }
 
-// ErrTimeout means that a neighbour did not do its part within the deadline.
+// ErrTimeout means that a neighbour did not connect, send or receive before the deadline.
 var ErrTimeout = errors.New("no answer within the deadline")
 
-// ErrLeft means that a neighbour closed its side in good order. It lives: look
-// for the cause of a broken ring elsewhere.
+// ErrLeft means that a neighbour closed its connection cleanly. That neighbour is still alive, so the cause of the
+// broken ring lies elsewhere.
 var ErrLeft = errors.New("left the ring")
 
-// ErrClosed means that the link was closed on this side.
+// ErrClosed means that this process has closed the link.
 var ErrClosed = errors.New("the ring is closed")
 
-// ErrStale means that a newer generation took the place of this one: drop what
-// was begun in it.
+// ErrStale means that the ring has been replaced by a newer generation, that is, by a new set of members. The caller
+// should abandon any work that it began on the old ring.
 var ErrStale = errors.New("a newer generation has taken over")
 
-// NeighbourError says which neighbour failed. The worker named is the one that
-// this rank lost sight of, which need not be the one that is at fault.
+// NeighbourError reports a failure in communicating with a neighbour. It identifies the worker with which this rank
+// lost contact, which is not necessarily the worker that caused the failure.
 type NeighbourError struct {
-	WorkerID string // as in Membership; "rank N" if no names were given
-	Address  string // where it was called, if it is known
-	Round    int    // of the operation; -1 outside of one
+	WorkerID string // WorkerID is the neighbour's Member.ID, or "rank N" if the ring was given no IDs.
+	Address  string // Address is the neighbour's network address, if it is known.
+	Round    int    // Round is the round in which the operation failed, or -1 if no operation was running.
 	Err      error
 }
 
-// Error names the worker, its address and the round.
+// Error returns a message that includes the worker, its address and the round.
 func (e *NeighbourError) Error() string {
 	who := e.WorkerID
 	if e.Address != "" {

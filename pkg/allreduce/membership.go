@@ -11,24 +11,25 @@ import (
 
 // Member is one worker of a ring.
 type Member struct {
-	ID      string // names the worker in errors
-	Address string // host:port of its gRPC server
-	// Network names the private network in which Address is valid, if any. Members of different networks
-	// are on different machines, whatever their addresses.
+	ID      string // ID identifies the worker in error messages.
+	Address string // Address is the host:port of the worker's gRPC server.
+	// Network is the name of the private network in which Address is valid, if there is one. Members of different
+	// networks are treated as being on different machines, even if their addresses have the same host.
 	Network string
-	// Dialer, if not nil, connects to this member in place of HubOptions.Dialer.
+	// Dialer, if not nil, is used instead of HubOptions.Dialer to connect to this member.
 	Dialer Dialer
 }
 
-// Membership is one generation of a job as one of its ranks sees it.
+// Membership describes the workers that form a job's ring, and this worker's position among them. Generation numbers
+// the successive rings of a job: it increases whenever the ring is formed anew.
 type Membership struct {
 	Job        string
 	Generation uint64
-	Rank       int      // own position in Members
-	Members    []Member // by rank
+	Rank       int      // Rank is this worker's index in Members.
+	Members    []Member // Members lists the workers in order of rank.
 }
 
-// Validate reports all that is wrong.
+// Validate checks the membership and returns all of its problems in one error.
 func (m Membership) Validate() error {
 	var errs []error
 	if m.Job == "" {
@@ -49,8 +50,8 @@ func (m Membership) left() Member  { return m.Members[m.leftRank()] }
 func (m Membership) leftRank() int { return mod(m.Rank-1, len(m.Members)) }
 func (m Membership) right() Member { return m.Members[mod(m.Rank+1, len(m.Members))] }
 
-// onOneMachine reports whether all members have one host. All ranks see the same
-// addresses, so they agree.
+// onOneMachine reports whether all members have the same host and network. Every rank sees the same addresses, so all
+// ranks get the same answer.
 func (m Membership) onOneMachine() bool {
 	hosts := map[[2]string]bool{}
 	for _, w := range m.Members {
@@ -63,7 +64,7 @@ func (m Membership) onOneMachine() bool {
 	return len(hosts) == 1
 }
 
-// names returns the worker ids by rank.
+// names returns the worker IDs in order of rank.
 func (m Membership) names() []string {
 	ids := make([]string, len(m.Members))
 	for i, w := range m.Members {
@@ -72,16 +73,17 @@ func (m Membership) names() []string {
 	return ids
 }
 
-// Request metadata of Peer.Ring.
+// These are the gRPC metadata keys that a rank sends when it opens a Peer.Ring stream.
 const (
 	keyJob        = "lockstep-job"
 	keyGeneration = "lockstep-generation"
 	keyRank       = "lockstep-rank"
 	keySize       = "lockstep-size"
-	keyMemory     = "lockstep-memory" // an offer; in the response, that it is accepted
+	// In a request, keyMemory offers a shared memory region. In the response, it accepts the offer.
+	keyMemory = "lockstep-memory"
 )
 
-// caller is who a left neighbour says it is.
+// caller is the identity that a left neighbour claims in the metadata of its Peer.Ring request.
 type caller struct {
 	job        string
 	generation uint64

@@ -7,15 +7,18 @@ import (
 )
 
 const (
-	// maxMeshRanks bounds the connections of a rank. Package cost has this limit too.
+	// maxMeshRanks is the largest ring that may form a full mesh, which limits the number of connections per rank.
+	// Package cost uses the same limit.
 	maxMeshRanks = 16
-	// minMeshDelay is the time of a round without data from which fewer rounds clearly repay more messages.
+	// minMeshDelay is the latency per round at which the ranks switch to a full mesh. From this latency on, saving
+	// rounds clearly outweighs the cost of sending more messages.
 	minMeshDelay = 8 * time.Millisecond
-	// everyRank is the distance of a fold in a mesh.
+	// everyRank is a special value of fold.distance. It marks a round in which each rank exchanges data with all other
+	// ranks.
 	everyRank = 0
 )
 
-// legs returns the number of ranks to which a rank sends in a round.
+// legs returns the number of peers that a rank sends to in this round. The exchange with one peer is called a leg.
 func (f fold) legs(size int) int {
 	if f.distance == everyRank {
 		return size - 1
@@ -23,8 +26,9 @@ func (f fold) legs(size int) int {
 	return 1
 }
 
-// leg returns the link to one of those ranks, and what travels at that distance. In a mesh a rank first sends every chunk
-// straight to the rank that finishes it, and then its finished chunk to all.
+// leg returns the link to the i-th peer of round f, and a fold that describes the chunks exchanged over that link. Only
+// the rounds of a full mesh have more than one peer. In the first round of a mesh, a rank sends each chunk directly to
+// the rank that sums it. In the second round, it sends its own finished chunk to all ranks.
 func (s *route) leg(f fold, i int) (Link, fold) {
 	if f.distance != everyRank {
 		return s.links[bits.TrailingZeros(uint(f.distance))], f
@@ -37,8 +41,9 @@ func (s *route) leg(f fold, i int) (Link, fold) {
 	return s.links[i], f
 }
 
-// connectMesh links every rank with every other, if they have shortcuts and are distant. The mesh then takes the
-// place of the shortcuts for packed sums, all-gathers and the shortest vectors.
+// connectMesh connects every rank to every other rank if the network has high latency, so that operations need fewer
+// rounds. It builds on the shortcuts, the extra links for recursive halving, and does nothing without them. The mesh
+// then replaces the shortcuts for packed sums, all-gathers and sums of the shortest vectors.
 func (w *selector) connectMesh(ctx context.Context, r *Ring) error {
 	if w.shortcuts == nil || r.size > maxMeshRanks || w.conn.m.onOneMachine() {
 		return nil
@@ -46,6 +51,7 @@ func (w *selector) connectMesh(ctx context.Context, r *Ring) error {
 	if distant, err := w.distant(ctx, r); err != nil || !distant {
 		return err
 	}
+	// The distances that are powers of two already have links, so connect only the others.
 	var rings []Membership
 	for d := 1; d < r.size; d++ {
 		if d&(d-1) != 0 {
@@ -56,6 +62,7 @@ func (w *selector) connectMesh(ctx context.Context, r *Ring) error {
 	if conns == nil {
 		return err
 	}
+	// A sum over the mesh has two rounds: a reduce-scatter and an all-gather.
 	own := fold{distance: everyRank, send: r.rank, recv: r.rank, chunks: 1}
 	mesh, halving := &route{folds: []fold{own, own}}, w.shortcuts
 	mesh.folds[0].reduce = true
@@ -75,8 +82,11 @@ func (w *selector) connectMesh(ctx context.Context, r *Ring) error {
 	return nil
 }
 
-// distant reports whether rounds take minMeshDelay. Of three sums, the first waits for the last rank, the second is timed,
-// and the third adds those times. Only their mean counts: the ranks leave a sum at different times, so one may not wait at all.
+// distant reports whether a round takes at least minMeshDelay, on average over the ranks.
+//
+// It runs three tiny sums. The first sum waits for the slowest rank, the second is timed, and the third adds up the
+// times of all ranks. Only the mean is meaningful: the ranks finish a sum at different moments, so an individual rank
+// may not have to wait at all.
 func (w *selector) distant(ctx context.Context, r *Ring) (bool, error) {
 	least, microseconds := minMeshDelay*time.Duration(len(w.shortcuts.links)*r.size), []int32{0}
 	for i := range 3 {
@@ -91,7 +101,8 @@ func (w *selector) distant(ctx context.Context, r *Ring) (bool, error) {
 	return int64(microseconds[0]) >= least.Microseconds(), nil
 }
 
-// broadcast is SumInt32 in one round of a mesh: every rank sends its whole vector to all others.
+// broadcast sums v across all ranks in a single round of a full mesh. Every rank sends its whole vector to all other
+// ranks, and adds the vectors that it receives.
 func (s *route) broadcast(ctx context.Context, r *Ring, v []int32) error {
 	h := Header{Generation: r.opts.Generation, Operation: r.done, Elements: uint64(len(v)), Kind: Int32, Bytes: uint32(4 * len(v))}
 	for i, link := range s.links {

@@ -9,17 +9,20 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/numerics/bitpack"
 )
 
-// SumPacked is SumInt32 for small integers, such as quantized gradients. Every block of 64 partial sums
-// travels in as many bits as it needs, and blocks of zeros do not travel. The rank that finishes a block
-// rounds it to a width of 2 to 32 bits, with stochastic rounding, before the all-gather. The result is a
-// function of the exact sum alone: it does not depend on the number of ranks or on who contributed what.
-// A width of 32 keeps the exact sum. With less, its magnitude must be at most 2^30.
+// SumPacked is like [Ring.SumInt32], but compresses small integers, such as quantized gradients. Each block of 64
+// partial sums is sent in as few bits as it needs, and blocks of zeros are skipped.
+//
+// Before the all-gather, the finished sums are quantized to width bits with stochastic rounding. The result depends
+// only on the exact sum, and not on the number of ranks or on which rank contributed what.
+//
+// The width must be between 2 and 32. A width of 32 preserves the exact sum. With a smaller width, the magnitude of the
+// sum must not exceed 2^30.
 func (r *Ring) SumPacked(ctx context.Context, v []int32, width int) error {
 	return r.SumPackedWith(ctx, v, width, nil)
 }
 
-// SumPackedWith is SumPacked, and also sums a second vector without rounding it. Both travel in the same
-// messages, so they wait for the links only once.
+// SumPackedWith is like [Ring.SumPacked], but also sums the vector exact, without rounding it. Both vectors are sent in
+// the same messages, so the network latency is paid only once.
 func (r *Ring) SumPackedWith(ctx context.Context, v []int32, width int, exact []int32) error {
 	if err := r.start(ctx, operands{v, width, exact}); err != nil {
 		return err
@@ -27,14 +30,17 @@ func (r *Ring) SumPackedWith(ctx context.Context, v []int32, width int, exact []
 	return r.finishPacked(ctx)
 }
 
-// StartPacked is SumPacked, but may return before the all-gather. The caller must not touch v until the next
-// sum of any kind has returned, which completes this one. If that is StartPacked too, both travel at once.
-// All ranks must make the same choice between the two methods.
+// StartPacked is like [Ring.SumPacked], but may return before the all-gather has finished. The next sum of any kind
+// completes it, and the caller must not touch v until that next call has returned. If the next call is also
+// StartPacked, the two sums overlap on the network.
+//
+// All ranks must make the same choice between StartPacked and SumPacked.
 func (r *Ring) StartPacked(ctx context.Context, v []int32, width int) error {
 	return r.start(ctx, operands{v: v, width: width})
 }
 
-// operands are the vectors of a packed sum. They travel as one, in which exact begins with a new block.
+// operands holds the inputs of a packed sum: v, which is rounded to width bits, and exact, which is not rounded. They
+// are sent as one concatenated vector, in which exact starts at a bit-packing block boundary.
 type operands struct {
 	v     []int32
 	width int
@@ -48,7 +54,8 @@ func (o operands) len() int {
 	return ceilDiv(len(o.v), bitpack.Block)*bitpack.Block + len(o.exact)
 }
 
-// slice returns the parts of v and exact among n elements of the whole.
+// slice takes the n elements at offset from in the concatenated vector, and returns the parts of v and of exact that
+// fall into that range.
 func (o operands) slice(from, n int) [2][]int32 {
 	clip := func(v []int32, from int) []int32 { return v[min(max(from, 0), len(v)):min(max(from+n, 0), len(v))] }
 	return [2][]int32{clip(o.v, from), clip(o.exact, from-(o.len()-len(o.exact)))}
@@ -70,39 +77,49 @@ func (r *Ring) start(ctx context.Context, o operands) error {
 }
 
 const (
-	// minPiece is the length below which a message costs more than it overlaps.
+	// minPiece is the smallest number of elements that is worth a separate message. Below it, the overhead of a message
+	// outweighs the gain from pipelining.
 	minPiece = 1 << 14
-	// maxPacked is the number of integers that fit into a message even if they need all of their bits.
-	// It leaves room for rounding the length of pieces up.
+	// maxPacked is the number of integers that fit into one message even if each needs all 32 bits. It includes a
+	// margin, because the length of the pieces in a message is rounded up.
 	maxPacked = MaxSegmentBytes / (2 + 4*bitpack.Block) * (bitpack.Block - 1)
 )
 
-// wave is a part of a packed sum that goes through the rounds together, in a few segments. A segment is rows of
-// pieces. The pieces of a row belong to the chunks in turn, so that all chunks get their part of a run of zeros:
+// wave is a part of a bit-packed vector that passes through the rounds of the all-reduce as a unit. It is split into a
+// few segments for pipelining.
+//
+// Each segment consists of rows, and each row has one piece per chunk. Interleaving the chunks in this way spreads a
+// long run of zeros, which is cheap to send, evenly over all chunks:
 //
 //	segment  0           1
 //	piece    0 1 2 3 4 5 6 7 8 9 10 11
 //	chunk    0 1 2 0 1 2 0 1 2 0 1  2
 //
-// A message holds the pieces of one segment that a round sends. The zero wave has no rounds.
+// A message carries those pieces of one segment whose chunks are sent in the current round. The zero value is an empty
+// wave without rounds.
 type wave struct {
 	route
 	operands
-	header   Header // without Round, Segment and Bytes; Block is the number of the wave
+	// header is the template for the wave's messages. Block is the index of the wave, and Round, Segment and Bytes are
+	// unset.
+	header   Header
 	segments int
-	rows     int // of a segment
-	length   int // of a piece, in whole blocks; the last pieces may be shorter or empty
-	round    int // whose messages this rank has sent, and receives next
+	rows     int // rows is the number of rows in a segment.
+	// length is the number of elements in a piece, a multiple of bitpack.Block. The last pieces of the vector may be
+	// shorter or empty.
+	length int
+	round  int // round is the current round: this rank has sent its messages, but not yet received any.
 }
 
-// cut sets the shape of the waves of the vector, and returns their number. Two waves fill a window.
+// cut decides how to split the vector into waves. It sets w.segments, w.rows and w.length, and returns the number of
+// waves. A wave uses at most half of the window, because two waves are in flight at once.
 func (w *wave) cut(size, window int) (waves int) {
 	const block = bitpack.Block
-	chunks, widest := 0, 0 // in all rounds, and in one
+	chunks, widest := 0, 0 // These count the chunks sent in all rounds together, and in the largest round.
 	for _, f := range w.folds {
 		chunks, widest = chunks+f.chunks, max(widest, f.chunks)
 	}
-	blocks := ceilDiv(ceilDiv(w.len(), block), size) // of a chunk
+	blocks := ceilDiv(ceilDiv(w.len(), block), size) // This is the number of bit-packing blocks in one chunk.
 	w.segments = max(min(blocks*block*chunks/len(w.folds)/minPiece, window/2), 1)
 	waves = ceilDiv(blocks, w.segments*max(maxPacked/block/widest, 1))
 	blocks = ceilDiv(blocks, waves*w.segments)
@@ -111,13 +128,15 @@ func (w *wave) cut(size, window int) (waves int) {
 	return waves
 }
 
-// piece returns piece i of a segment, among those of some chunks from the first on.
+// piece returns the i-th piece of a message, as a part of v and a part of exact. The message belongs to the given
+// segment, and carries chunks consecutive chunks, starting at index first.
 func (w *wave) piece(size, segment, first, chunks, i int) [2][]int32 {
 	row := (int(w.header.Block)*w.segments+segment)*w.rows + i/chunks
 	return w.slice((row*size+mod(first+i%chunks, size))*w.length, w.length)
 }
 
-// message returns the header, the link and the work of a leg of a round.
+// message returns the header, the link and the chunks to exchange for one segment of a round. In a full mesh a round
+// involves several peers, and leg selects one of them.
 func (w *wave) message(round, segment, leg int) (Header, Link, fold) {
 	link, f := w.leg(w.folds[round], leg)
 	h := w.header
@@ -125,12 +144,14 @@ func (w *wave) message(round, segment, leg int) (Header, Link, fold) {
 	return h, link, f
 }
 
-// startPacked is StartPacked over a route.
+// startPacked starts a packed sum over the given route. It leaves the all-gather of the last wave unfinished, for the
+// next operation to complete.
 func (r *Ring) startPacked(ctx context.Context, by *route, o operands) error {
 	if err := r.finishStriped(ctx); err != nil {
 		return err
 	}
-	// On a link that both use, the rest of a longer all-gather would arrive behind the start of this one.
+	// If the previous sum's route has more rounds than this one, finish that sum first. Otherwise, on a link that both
+	// routes share, the end of its all-gather would arrive after the start of this sum's all-gather.
 	if len(r.gathering.folds) > len(by.folds) {
 		if err := r.finishPacked(ctx); err != nil {
 			return err
@@ -143,7 +164,7 @@ func (r *Ring) startPacked(ctx context.Context, by *route, o operands) error {
 		if err := r.follow(ctx, w); err != nil {
 			return err
 		}
-		if r.opts.Window == 1 { // there is no room for a second wave
+		if r.opts.Window == 1 { // Waves cannot overlap if only one segment may be in flight.
 			if err := r.finishPacked(ctx); err != nil {
 				return err
 			}
@@ -153,7 +174,7 @@ func (r *Ring) startPacked(ctx context.Context, by *route, o operands) error {
 	return nil
 }
 
-// finishPacked completes the packed sum that has been started, if there is one.
+// finishPacked completes the packed sum that an earlier call left unfinished, if there is one.
 func (r *Ring) finishPacked(ctx context.Context) error {
 	if err := r.finishStriped(ctx); err != nil {
 		return err
@@ -161,8 +182,9 @@ func (r *Ring) finishPacked(ctx context.Context) error {
 	return r.follow(ctx, wave{})
 }
 
-// follow runs the all-gather of the last wave and the reduce-scatter of the next one, a round of each in turn.
-// Ranks receive in the order in which they send, and are at most a window ahead, so none is stuck for ever.
+// overlapWaves runs the all-gather of the previous wave and the reduce-scatter of the next wave, alternating between
+// their rounds. This cannot deadlock, because all ranks receive in the order in which they send, and no rank is more
+// than one window of segments ahead.
 func (r *Ring) follow(ctx context.Context, next wave) (err error) {
 	last, half := r.gathering, len(next.folds)/2
 	r.gathering = wave{}
@@ -185,7 +207,8 @@ func (r *Ring) follow(ctx context.Context, next wave) (err error) {
 	return nil
 }
 
-// advance receives a round of a wave, and sends each segment on as soon as it has arrived.
+// advance receives the wave's current round. It forwards each segment for the next round as soon as that segment has
+// arrived.
 func (r *Ring) advance(ctx context.Context, w *wave) error {
 	for segment := range w.segments {
 		for leg := range w.folds[w.round].legs(r.size) {
@@ -205,11 +228,11 @@ func (r *Ring) advance(ctx context.Context, w *wave) error {
 	return nil
 }
 
-// sendPacked sends a segment in a round.
+// sendPacked bit-packs one segment of a wave and sends it to the peers of the given round.
 func (r *Ring) sendPacked(ctx context.Context, w *wave, round, segment int) error {
 	for leg := range w.folds[round].legs(r.size) {
 		h, link, f := w.message(round, segment, leg)
-		if leg == 0 || f.reduce { // all legs of an all-gather get the same bytes
+		if leg == 0 || f.reduce { // In an all-gather every peer gets the same bytes, so pack them only once.
 			r.pack(w, round, segment, f)
 		}
 		h.Bytes = uint32(len(r.packed))
@@ -221,13 +244,14 @@ func (r *Ring) sendPacked(ctx context.Context, w *wave, round, segment int) erro
 	return nil
 }
 
-// pack sets r.packed to the chunks of a segment that f sends.
+// pack encodes the chunks of a segment that are sent in round f, and stores the message in r.packed.
 func (r *Ring) pack(w *wave, round, segment int, f fold) {
 	defer r.timePacking(time.Now())
 	r.packed = r.packed[:0]
 	for i := range w.rows * f.chunks {
 		piece := w.piece(r.size, segment, f.send, f.chunks, i)
-		if round == len(w.folds)/2 { // the all-gather begins with the chunk that this rank has finished
+		// The all-gather begins with the chunk whose sum this rank has completed, so round that chunk now.
+		if round == len(w.folds)/2 {
 			bitpack.Round(piece[0], w.width)
 		}
 		r.packed = bitpack.Append(bitpack.Append(r.packed, piece[0]), piece[1])
@@ -236,7 +260,8 @@ func (r *Ring) pack(w *wave, round, segment int, f fold) {
 
 func (r *Ring) timePacking(began time.Time) { r.packing += time.Since(began) }
 
-// recvPacked receives a message of a wave.
+// recvPacked receives one bit-packed message and unpacks it into the wave's vectors. It adds the values during the
+// reduce-scatter, and overwrites them during the all-gather.
 func (r *Ring) recvPacked(ctx context.Context, w *wave, want Header, link Link, f fold) error {
 	rest, err := r.payload(ctx, link, want)
 	if err != nil {
@@ -260,7 +285,8 @@ func (r *Ring) recvPacked(ctx context.Context, w *wave, want Header, link Link, 
 	return nil
 }
 
-// payload returns the payload of the next segment, which may have any length.
+// payload receives the next segment, checks every header field except the length against want, and returns the payload.
+// The result aliases r.packed, so it is valid only until the next message is sent or received.
 func (r *Ring) payload(ctx context.Context, link Link, want Header) ([]byte, error) {
 	got, err := link.Recv(ctx, r.opts.StepTimeout)
 	if err != nil {

@@ -8,33 +8,41 @@ import (
 )
 
 const (
-	// minStripedLen is the length from which a packed sum may go in stripes.
+	// minStripedLen is the smallest number of elements for which a packed sum may be split into parallel stripes.
 	minStripedLen = 1 << 17
-	// Stripes are tried if a rank without them reaches minStripedRate, in bytes per second, or packs for minPackingFraction of
-	// the time. Narrow integers and slow cores do the latter on slower links, and TLS and system calls take longer than the
-	// packing. Otherwise the link is the limit rather than a core, and a trial would cost much.
+	// Splitting a packed sum into parallel stripes helps only if a CPU core, and not the network, is the bottleneck.
+	// Otherwise even trying stripes would be expensive. They are therefore tried only if a rank sends more than
+	// minStripedRate bytes per second, or spends more than minPackingFraction of a sum on packing.
+	//
+	// The second test catches low bit widths and slow cores on slower links. The fraction is small because TLS and
+	// system calls take even more CPU time than the packing.
 	minStripedRate, minPackingFraction = 1e9 / 8, 0.125
-	// rateProbes is the number of sums in which the ranks measure that.
+	// rateProbes is the number of packed sums that the ranks time to find out whether the CPU may be the bottleneck.
 	rateProbes = 3
 )
 
-// striping decides whether long packed sums go in stripes. Each stripe packs, encrypts and unpacks its part on a goroutine of
-// its own. Parts consist of whole blocks, which are rounded by themselves, so stripes change no bit.
+// striping holds the measurements that decide whether long packed sums are split into stripes. Each stripe packs,
+// encrypts and unpacks its part of the vector on its own goroutine. Striping does not change the result, because the
+// parts consist of whole bit-packing blocks, and each block is rounded independently.
 type striping struct {
-	probes int            // sums so far, up to rateProbes
-	fast   bool           // this rank may be limited by its core; after the probes, any may
-	trials map[int]*trial // by the length of the vector
+	probes int // probes counts the sums that have been timed so far, up to rateProbes.
+	// cpuBound is true if the CPU may be this rank's bottleneck. After the last probe, it is true if that holds for any
+	// rank.
+	fast   bool
+	trials map[int]*trial // trials holds the timings with and without stripes, keyed by vector length.
 }
 
-// AllowPackedStripes lets long packed sums go in stripes where that proves faster. Either no rank calls it, or all do
-// between the same two operations. Ranks of release 0.8 cannot.
+// AllowPackedStripes lets the ring split long packed sums over several connections and goroutines, if measurements show
+// that this is faster. Either no rank calls it, or all ranks call it between the same two operations. Workers of
+// release 0.8 do not support it.
 func (r *Ring) AllowPackedStripes() {
 	if r.selector != nil && r.selector.striping == nil {
 		r.selector.striping = &striping{trials: map[int]*trial{}}
 	}
 }
 
-// startPacked is Ring.StartPacked. Stripes compete with the winner of the trial in startUnstriped.
+// startPacked starts a packed sum, either in parallel stripes or on a single goroutine. It considers stripes only after
+// startUnstriped has settled on its fastest route, so that the stripes are compared with that route.
 func (w *selector) startPacked(ctx context.Context, r *Ring, o operands) error {
 	s := w.striping
 	routed := w.meshAsked && (w.shortcuts == nil || w.packedTrials[o.len()].decided())
@@ -55,7 +63,8 @@ func (w *selector) startPacked(ctx context.Context, r *Ring, o operands) error {
 	})
 }
 
-// probeRate times a whole packed sum. After the last probe it connects the stripes, if they may help.
+// probeRate runs and times a complete packed sum without stripes, to find out whether the CPU may be the bottleneck.
+// After the last probe the ranks vote, and they connect the stripes if any rank may benefit.
 func (w *selector) probeRate(ctx context.Context, r *Ring, o operands) error {
 	if err := r.finishPacked(ctx); err != nil {
 		return err
@@ -75,7 +84,9 @@ func (w *selector) probeRate(ctx context.Context, r *Ring, o operands) error {
 		return nil
 	}
 
-	s.fast, r.broken = r.anyRank(ctx, s.fast) // the times of all but the last to arrive include waiting
+	// One vote is enough, because only the slowest rank measures its true speed. The times of the other ranks include
+	// waiting for it.
+	s.fast, r.broken = r.anyRank(ctx, s.fast)
 	if r.broken == nil && s.fast && !w.long.asked {
 		w.long.asked = true
 		r.broken = w.connectStripes(ctx, r, 0)
@@ -83,12 +94,14 @@ func (w *selector) probeRate(ctx context.Context, r *Ring, o operands) error {
 	return r.broken
 }
 
-// coreMayLimit reports whether stripes are worth a trial, given the bytes that a rank has sent in a sum, and its times.
+// coreMayLimit reports whether a CPU core, and not the network, may have limited the speed of a sum. Its arguments are
+// the bytes that the rank sent, the time that it spent packing, and the duration of the whole sum.
 func coreMayLimit(sent int64, packing, took time.Duration) bool {
 	return float64(sent) > minStripedRate*took.Seconds() || packing.Seconds() > minPackingFraction*took.Seconds()
 }
 
-// startPacked is Ring.StartPacked in stripes. Each of them overlaps its part with that of the previous sum.
+// startPacked starts a packed sum that is split across the stripes. Each stripe overlaps its part of this sum with its
+// part of the previous sum.
 func (s *stripes) startPacked(ctx context.Context, r *Ring, o operands) error {
 	if err := r.follow(ctx, wave{}); err != nil {
 		return err
@@ -101,7 +114,8 @@ func (s *stripes) startPacked(ctx context.Context, r *Ring, o operands) error {
 	return r.broken
 }
 
-// startPart starts stripe i of a packed sum. The last stripe carries the exact words.
+// startPart starts the part of a packed sum that belongs to stripe i. The last stripe also carries the whole of
+// o.exact, the vector that is summed without rounding.
 func startPart(ctx context.Context, stripe *Ring, o operands, i int) error {
 	lo, hi := part(0, ceilDiv(len(o.v), bitpack.Block), stripeCount, i)
 	o.v = o.v[lo*bitpack.Block : min(hi*bitpack.Block, len(o.v))]
@@ -111,7 +125,7 @@ func startPart(ctx context.Context, stripe *Ring, o operands, i int) error {
 	return stripe.start(ctx, o)
 }
 
-// finishStriped completes the packed sum that has been started in stripes, if there is one.
+// finishStriped completes the unfinished packed sum that is running on the stripes, if there is one.
 func (r *Ring) finishStriped(ctx context.Context) error {
 	s := r.striped
 	if s == nil {

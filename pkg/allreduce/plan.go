@@ -8,13 +8,13 @@ import (
 // Hop describes the work of one rank in one round. It is plain data, so that a whole
 // schedule can be printed and checked without a network.
 type Hop struct {
-	Send   int  // chunk that goes to the right neighbour
-	Recv   int  // chunk that comes from the left neighbour
-	Reduce bool // add what comes to what is held; if false it replaces it
+	Send   int  // Send is the index of the chunk that is sent to the right neighbour.
+	Recv   int  // Recv is the index of the chunk that is received from the left neighbour.
+	Reduce bool // If Reduce is true, the received chunk is added to the local one. Otherwise it overwrites it.
 }
 
-// Plan returns the hops of one rank, by round: none in a ring of one, otherwise
-// 2*(size-1). It needs 0 <= rank < size.
+// Plan returns what the given rank sends and receives in each round of a ring all-reduce. There are 2*(size-1) rounds,
+// so a ring with a single rank has none. Plan requires 0 <= rank < size.
 func Plan(rank, size int) []Hop {
 	hops := make([]Hop, 2*(size-1))
 	for k := range hops {
@@ -27,8 +27,9 @@ func Plan(rank, size int) []Hop {
 	return hops
 }
 
-// Picture draws the plan of a whole ring, a line for each round. "r0:0>+2" says
-// that rank 0 sends chunk 0 and adds chunk 2; "=" stands for replacing.
+// Picture returns a text diagram of the plans of all ranks, with one line per round. For example, "r0:0>+2" means that
+// rank 0 sends chunk 0, and receives chunk 2 and adds it. An "=" instead of the "+" means that the received chunk
+// overwrites the local one.
 func Picture(size int) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "ring size=%d\n----\n", size)
@@ -47,18 +48,19 @@ func Picture(size int) string {
 	return b.String()
 }
 
-// layout describes how a vector is cut: into blocks, each block into a chunk for each
-// rank, each chunk into segments. The blocks go round the ring one behind the
-// other without a pause. So what a rank adds up it sends on at once, while the
-// caches hold it, and a window of one chunk keeps the links busy.
+// layout describes how a vector is split for a ring all-reduce. The vector is split into blocks, each block into one
+// chunk per rank, and each chunk into segments of one message each.
+//
+// The blocks are pipelined through the ring without a pause. A rank can therefore forward each partial sum while it is
+// still in the CPU cache, and one chunk in flight is enough to keep the links busy.
 type layout struct {
 	elements int
-	size     int // chunks of a block
+	size     int // number of chunks per block, which equals the number of ranks
 	blocks   int
-	segments int // of a chunk
+	segments int // number of segments per chunk
 }
 
-// newLayout cuts n > 0 elements so that no segment is longer than per and no
+// newLayout splits a vector of n > 0 elements for a ring of size ranks. No segment has more than per elements, and no
 // chunk has more than window segments.
 func newLayout(n, size, per, window int) layout {
 	total := ceilDiv(ceilDiv(n, size), per)
@@ -66,16 +68,16 @@ func newLayout(n, size, per, window int) layout {
 	return layout{elements: n, size: size, blocks: blocks, segments: ceilDiv(total, blocks)}
 }
 
-// bounds returns where a segment lies in the vector. Some are empty when the
-// vector has fewer elements than the layout has segments.
+// bounds returns the range [lo, hi) of the vector that a segment covers. Some segments are empty if the vector has
+// fewer elements than the layout has segments.
 func (l layout) bounds(block, chunk, segment int) (lo, hi int) {
 	lo, hi = part(0, l.elements, l.blocks, block)
 	lo, hi = part(lo, hi, l.size, chunk)
 	return part(lo, hi, l.segments, segment)
 }
 
-// part returns the i-th of n parts of [lo, hi). The parts cover it in order and
-// differ by at most one element.
+// part splits the range [lo, hi) into n consecutive parts and returns the bounds of part i. The lengths of the parts
+// differ by at most one.
 func part(lo, hi, n, i int) (int, int) {
 	share, extra := (hi-lo)/n, (hi-lo)%n
 	from := lo + i*share + min(i, extra)

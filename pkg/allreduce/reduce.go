@@ -11,8 +11,8 @@ import (
 // number lists the types that a ring can sum.
 type number interface{ int32 | float32 }
 
-// bytesOf returns the memory of v. On a little-endian machine that is the wire
-// format; New refuses others.
+// bytesOf returns the memory of v as bytes, without copying. On a little-endian machine these bytes are already in the
+// wire format, and New rejects big-endian machines.
 func bytesOf[T number](v []T) []byte {
 	if len(v) == 0 {
 		return nil
@@ -20,7 +20,7 @@ func bytesOf[T number](v []T) []byte {
 	return unsafe.Slice((*byte)(unsafe.Pointer(&v[0])), 4*len(v))
 }
 
-// numbersIn returns b as numbers. It reports false if b is not aligned for them.
+// numbersIn reinterprets b as a slice of T, without copying. It returns false if b is not 4-byte aligned.
 func numbersIn[T number](b []byte) ([]T, bool) {
 	p := unsafe.Pointer(unsafe.SliceData(b))
 	if uintptr(p)%4 != 0 {
@@ -29,12 +29,12 @@ func numbersIn[T number](b []byte) ([]T, bool) {
 	return unsafe.Slice((*T)(p), len(b)/4), true
 }
 
-// littleEndian says whether this machine keeps numbers as the wire does.
+// littleEndian reports whether this machine is little-endian, like the wire format.
 func littleEndian() bool {
 	return binary.NativeEndian.Uint16([]byte{1, 0}) == 1
 }
 
-// replace copies a payload over dst, which has exactly its length.
+// replace overwrites dst with a payload that is split into pieces. The pieces together must be exactly as long as dst.
 func replace[T number](dst []T, pieces [][]byte) {
 	b := bytesOf(dst)
 	for _, p := range pieces {
@@ -42,14 +42,15 @@ func replace[T number](dst []T, pieces [][]byte) {
 	}
 }
 
-// add adds a payload to dst, which has exactly its length. It is
+// add adds a payload to dst, element by element. The payload may be split into pieces at any byte, and must be exactly
+// as long as dst. The function is equivalent to
 //
 //	for i := range dst {
 //		dst[i] += number i of the payload
 //	}
 func add[T number](e *tensor.Engine, dst []T, pieces [][]byte) {
-	var split [4]byte // a number that straddles pieces
-	held := 0         // bytes of it so far
+	var split [4]byte // split collects the bytes of a number that spans several pieces.
+	held := 0         // held is the number of bytes collected in split so far.
 	for _, p := range pieces {
 		if held > 0 {
 			n := copy(split[held:], p)
@@ -67,7 +68,7 @@ func add[T number](e *tensor.Engine, dst []T, pieces [][]byte) {
 	}
 }
 
-// addWhole adds the len(dst) numbers in b to dst. Integers wrap around.
+// addWhole adds the len(dst) numbers that are encoded in b to dst. Integers wrap around on overflow.
 func addWhole[T number](e *tensor.Engine, dst []T, b []byte) {
 	x, aligned := numbersIn[T](b)
 	if !aligned {
@@ -82,7 +83,8 @@ func addWhole[T number](e *tensor.Engine, dst []T, b []byte) {
 	}
 }
 
-// addUnaligned is addWhole for memory of any alignment.
+// addUnaligned adds the little-endian numbers in b to dst, one at a time. It is the fallback for a b that is not 4-byte
+// aligned.
 func addUnaligned[T number](dst []T, b []byte) {
 	le := binary.LittleEndian
 	switch d := any(dst).(type) {

@@ -10,29 +10,29 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// Options set how a Ring works. The zero value of a field stands for the
-// default. All ranks of a ring need the same Generation, SegmentBytes and
-// Window.
+// Options configures a Ring. A field that is zero selects the default. All ranks of a ring must use the same
+// Generation, SegmentBytes and Window.
 type Options struct {
-	// Generation is carried by every segment; another one is refused.
+	// Generation identifies the current set of ring members. Every segment carries it, and segments from any other
+	// generation are rejected.
 	Generation uint64
-	// Members are the worker ids by rank, for errors. Empty: "rank N".
+	// Members lists the worker IDs in order of rank, for use in error messages. If it is empty, errors refer to "rank
+	// N".
 	Members []string
-	// SegmentBytes is the most a message carries: a multiple of 4 up to
-	// MaxSegmentBytes. Default DefaultSegmentBytes, or half of it where Conn.Ring finds
-	// all ranks on one machine. Smaller ones overlap better, larger ones cost fewer
-	// messages.
+	// SegmentBytes is the maximum payload size of a message. Smaller messages overlap better with computation, while
+	// larger messages have less overhead. It must be a multiple of 4 and at most MaxSegmentBytes. The default is
+	// DefaultSegmentBytes, but Conn.Ring uses half of that if all ranks are on one machine.
 	SegmentBytes int
-	// Window is the largest number of segments that a rank sends ahead of what it receives.
-	// Default DefaultWindow, which is the most: a link must hold that many; half of it
-	// where Conn.Ring finds all ranks on one machine.
+	// Window is the maximum number of segments that a rank sends ahead of those that it has received. The default is
+	// DefaultWindow, but Conn.Ring uses half of that if all ranks are on one machine. DefaultWindow is also the
+	// maximum, because links are only required to buffer that many segments.
 	Window int
-	// StepTimeout is the longest wait for one segment of a neighbour, that is for
-	// the slowest rank to come to the same operation. Default 30 s.
+	// StepTimeout is the maximum time to wait for one segment from a neighbour. It therefore also limits how long the
+	// slowest rank may take to reach the same operation. The default is 30 s.
 	StepTimeout time.Duration
 }
 
-// Defaults and bounds of Options.
+// These are the defaults and limits for the fields of Options.
 const (
 	DefaultSegmentBytes = 512 << 10
 	MaxSegmentBytes     = 2 << 20
@@ -40,14 +40,14 @@ const (
 	DefaultStepTimeout  = 30 * time.Second
 )
 
-// Defaults of Options for a ring on one machine. No wire needs to be kept full there,
-// and what is on its way should fit into the caches of the processor.
+// These smaller defaults for Options apply when all ranks are on one machine. There is no network link to saturate in
+// that case, and the data in flight should fit into the CPU caches.
 const (
 	localSegmentBytes = shm.SlotSize
 	localWindow       = DefaultWindow / 2
 )
 
-// withDefaults fills in what is zero and reports all that is wrong.
+// withDefaults returns a copy of o with defaults in place of zero fields. The error lists every invalid field.
 func (o Options) withDefaults(size int) (Options, error) {
 	if o.SegmentBytes == 0 {
 		o.SegmentBytes = DefaultSegmentBytes
@@ -74,26 +74,29 @@ func (o Options) withDefaults(size int) (Options, error) {
 	return o, errors.Join(errs...)
 }
 
-// Ring sums vectors over its ranks. The ranks do the same operations in the
-// same order. One goroutine at a time may use it. It needs no closing, but its link does.
+// Ring is one worker's handle for summing vectors across all workers (ranks) of a ring. All ranks must call the same
+// operations in the same order. A Ring is not safe for concurrent use. It does not need to be closed, but its link
+// does.
 type Ring struct {
 	rank, size int
 	link       Link
 	opts       Options
 	hops       []Hop
-	engine     *tensor.Engine // adds, on the caller's thread
-	done       uint64         // operations finished
-	sent       int64          // bytes of numbers
-	broken     error          // why the ring can not be used any more
-	selector   *selector      // nil in a ring of one and without a Conn
-	plain      route          // the hops, for packed sums
-	gathering  wave           // of the packed sum that is not complete yet
-	striped    *stripes       // if they have that sum instead
-	packed     []byte         // a message of a packed sum
-	packing    time.Duration  // spent rounding, packing and unpacking
+	engine     *tensor.Engine // engine performs the additions on the calling goroutine.
+	done       uint64         // done counts the operations so far, and numbers them in message headers.
+	sent       int64          // sent counts the payload bytes that this rank has sent.
+	broken     error          // broken is the error that made the ring unusable, or nil.
+	// selector picks the fastest algorithm. It is nil if there is only one rank, or if the Ring was not created by
+	// Conn.Ring.
+	selector  *selector
+	plain     route         // plain is the basic ring algorithm in the form that packed sums and all-gathers use.
+	gathering wave          // gathering is the last part of a packed sum whose all-gather has not finished yet.
+	striped   *stripes      // striped is not nil while an unfinished packed sum is running on parallel connections.
+	packed    []byte        // packed is a scratch buffer for one message of a packed sum or an all-gather.
+	packing   time.Duration // packing is the total time spent rounding, packing and unpacking integers.
 }
 
-// New makes the ring of one rank. A ring of one needs no link.
+// New returns the Ring for the given rank in a ring of size ranks. The link may be nil if size is 1.
 func New(rank, size int, link Link, opts Options) (*Ring, error) {
 	if size < 1 || rank < 0 || rank >= size {
 		return nil, fmt.Errorf("allreduce: rank %d of %d: must be at least 0 and below the size", rank, size)
@@ -128,18 +131,18 @@ func (r *Ring) Size() int { return r.size }
 // Sent returns the number of bytes that this rank has sent so far, without headers.
 func (r *Ring) Sent() int64 { return r.sent }
 
-// Near reports whether all ranks are on one machine and the left neighbour sends through its
-// memory. Then they share the processors too, and summing while computing gains nothing.
+// Near reports whether all ranks are on one machine and the left neighbour sends through shared memory. In that case
+// the ranks also share the CPUs, so overlapping the all-reduce with computation gains nothing.
 func (r *Ring) Near() bool {
 	c, ok := r.link.(*Conn)
 	return ok && c.left != nil && c.left.near() && c.m.onOneMachine()
 }
 
-// SumInt32 replaces v, on every rank, by the sum of the v of all ranks; sums
-// wrap around. Every rank must give the same length. After an error v is partly
-// summed and must be thrown away, and the ring is broken: close its link. That
-// this rank has the sum does not say that every other has: one may have died in
-// the last round.
+// SumInt32 replaces v, on every rank, with the element-wise sum of the vectors of all ranks. Sums wrap around on
+// overflow. All ranks must pass vectors of the same length.
+//
+// After an error, v holds partial sums and must be discarded. The ring is then broken, and the caller should close its
+// link. Success on this rank does not imply success on the others, because a rank may have died in the last round.
 func (r *Ring) SumInt32(ctx context.Context, v []int32) error {
 	if err := r.finishPacked(ctx); err != nil {
 		return err
@@ -150,8 +153,8 @@ func (r *Ring) SumInt32(ctx context.Context, v []int32) error {
 	return sum(ctx, r, v, Int32)
 }
 
-// SumFloat32 is SumInt32 for float32. The order of the additions depends on the
-// size of the ring, but all ranks get the same bits.
+// SumFloat32 is like [Ring.SumInt32], but for float32. All ranks get bit-identical results. However, the order of the
+// additions, and hence the rounding, depends on the size of the ring.
 func (r *Ring) SumFloat32(ctx context.Context, v []float32) error {
 	if err := r.finishPacked(ctx); err != nil {
 		return err
@@ -159,13 +162,13 @@ func (r *Ring) SumFloat32(ctx context.Context, v []float32) error {
 	return sum(ctx, r, v, Float32)
 }
 
-// operation is one sum under way. It lives on the stack of the caller.
+// operation holds the state of one ring all-reduce in progress. It lives on the caller's stack.
 type operation[T number] struct {
 	*Ring
 	Schedule
 	v       []T
 	kind    Kind
-	inPlace *inPlace // nil if all segments are buffered
+	inPlace *inPlace // inPlace receives segments directly into v. It is nil if the link does not support that.
 }
 
 func sum[T number](ctx context.Context, r *Ring, v []T, kind Kind) error {
@@ -187,7 +190,8 @@ func sum[T number](ctx context.Context, r *Ring, v []T, kind Kind) error {
 	return nil
 }
 
-// runInPlace is run, with segments received straight into the vector where the link can do that.
+// runInPlace runs the all-reduce. If the link is a Conn, its reader goroutine writes received segments directly into
+// the vector, which saves a copy.
 func (o *operation[T]) runInPlace(ctx context.Context) error {
 	c, ok := o.link.(*Conn)
 	if !ok {
@@ -197,14 +201,15 @@ func (o *operation[T]) runInPlace(ctx context.Context) error {
 	o.inPlace.begin(bytesOf(o.v), o.Schedule, Header{Generation: o.opts.Generation, Operation: o.done, Kind: o.kind})
 	err := o.run(ctx)
 	if err != nil {
-		c.fail(err) // the reader may be waiting in the middle of a segment
+		c.fail(err) // Break the connection to interrupt the reader, which may be blocked in the middle of a segment.
 	}
 	o.inPlace.end()
 	return err
 }
 
-// run keeps one chunk on its way (see the package comment). Segments are
-// numbered through all rounds of all blocks.
+// run sends and receives all segments of the all-reduce. It starts by sending one chunk's worth of segments, and then
+// sends one more segment for each segment that it receives. The index t counts segments across all rounds of all
+// blocks.
 func (o *operation[T]) run(ctx context.Context) error {
 	total := o.Messages()
 	for t := range o.Ahead() {
@@ -257,15 +262,15 @@ func (o *operation[T]) recv(ctx context.Context, t int) error {
 	return nil
 }
 
-// segment returns the header, the place and the hop of segment t of those that
-// are sent or received.
+// segment returns the header of segment number t, the part of the vector that the segment covers, and the plan for its
+// round. It describes an outgoing segment if sent is true, and an incoming segment otherwise.
 func (o *operation[T]) segment(t int, sent bool) (Header, []T, Hop) {
 	h, lo, hi, hop := o.message(t, sent)
 	h.Generation, h.Operation, h.Kind = o.opts.Generation, o.done, o.kind
 	return h, o.v[lo:hi], hop
 }
 
-// check says whether s is the segment that is due, and as long as it says.
+// check returns an error unless s has the expected header, and a payload of the length that the header declares.
 func check(s *Segment, want Header) error {
 	if err := match(s.Header, want); err != nil || s.inPlace {
 		return err
@@ -280,8 +285,9 @@ func check(s *Segment, want Header) error {
 	return nil
 }
 
-// blame makes the error of a round. A link that knows better than the
-// direction of the call who failed says so with a NeighbourError of its own.
+// blame wraps an error from the given round in a NeighbourError that identifies rank, the peer of the failed send or
+// receive. If the link has already identified the failed neighbour, blame keeps that neighbour instead. Errors with a
+// local cause, such as cancellation, are not attributed to any neighbour.
 func (r *Ring) blame(rank, round int, err error) error {
 	var known *NeighbourError
 	if errors.As(err, &known) {

@@ -2,14 +2,15 @@ package allreduce
 
 import "fmt"
 
-// Schedule lists the messages of one rank in one sum. A Ring follows it; predictions read it.
+// Schedule lists the messages that one rank sends and receives in one ring all-reduce. A Ring executes the schedule,
+// and performance models use it to predict how long the all-reduce takes.
 type Schedule struct {
 	layout
 	hops []Hop
 }
 
-// NewSchedule returns the messages of a rank in a sum of n > 0 numbers, in a ring of at least
-// two. All ranks send equally many.
+// NewSchedule returns the given rank's schedule for summing n > 0 numbers in a ring of at least two ranks. All ranks
+// send the same number of messages.
 func NewSchedule(rank, size, n int, o Options) (Schedule, error) {
 	if size < 2 || rank < 0 || rank >= size || n < 1 {
 		return Schedule{}, fmt.Errorf("allreduce: rank %d of %d sends nothing for a sum of %d numbers", rank, size, n)
@@ -21,27 +22,29 @@ func NewSchedule(rank, size, n int, o Options) (Schedule, error) {
 	return Schedule{newLayout(n, size, o.SegmentBytes/4, o.Window), Plan(rank, size)}, nil
 }
 
-// Messages returns how many messages the rank sends. It receives as many.
+// Messages returns the number of messages that the rank sends, which is also the number that it receives.
 func (s Schedule) Messages() int { return s.blocks * len(s.hops) * s.segments }
 
-// Ahead returns how many messages the rank sends before it receives one. From then on it sends
-// one after each that it has received.
+// Ahead returns the number of messages that the rank sends before it first waits to receive. After that, it sends one
+// message for each message that it receives.
 func (s Schedule) Ahead() int { return s.segments }
 
-// Sent describes message t of those that the rank sends: where it belongs and its length.
+// Sent returns the header of the t-th message that the rank sends. Only the fields for the message's position and
+// length are set.
 func (s Schedule) Sent(t int) Header {
 	h, _, _, _ := s.message(t, true)
 	return h
 }
 
-// index returns the number of the message at the position that h names, if there is one.
+// index returns the sequence number of the message with the Block, Round and Segment of h. The result ok is false if
+// any of them is out of range.
 func (s Schedule) index(h Header) (t int, ok bool) {
 	ok = h.Block < uint32(s.blocks) && h.Round < uint32(len(s.hops)) && h.Segment < uint32(s.segments)
 	return (int(h.Block)*len(s.hops)+int(h.Round))*s.segments + int(h.Segment), ok
 }
 
-// message describes message t of those that are sent or received: its header, the numbers in
-// it, from lo to hi, and what to do with them.
+// message returns the header of message number t, the range [lo, hi) of the vector that it carries, and the plan for
+// its round. It describes an outgoing message if sent is true, and an incoming message otherwise.
 func (s Schedule) message(t int, sent bool) (h Header, lo, hi int, hop Hop) {
 	segment, round := t%s.segments, t/s.segments%len(s.hops)
 	block := t / s.segments / len(s.hops)

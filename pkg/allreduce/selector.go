@@ -6,49 +6,52 @@ import (
 	"time"
 )
 
-// selector chooses how each vector of integers is summed. Besides the plain ring there is one
-// alternative for short vectors (shortcuts.go) and one for long vectors (stripes.go). The ranks
-// time both algorithms with the first vectors of each length, and all keep the alternative if it saves
-// at least 5 %. Sums of integers do not depend on their order, so the choice changes no bit.
+// selector picks the fastest all-reduce algorithm for each length of integer vector.
+//
+// Besides the plain ring, there is one alternative for short vectors (recursive halving, shortcuts.go) and one for long
+// vectors (parallel stripes, stripes.go). The ranks time both candidates on the first few vectors of each length, and
+// all of them keep the alternative if it is at least 5% faster. The choice never affects the result, because integer
+// addition is associative.
 type selector struct {
-	conn                 *Conn // of the ring
-	short, long          alternative
-	shortcuts            *route         // nil unless all ranks are connected
-	stripes              *stripes       // likewise
-	striping             *striping      // nil unless packed sums may use them
-	meshAsked            bool           // the ranks have decided whether to make a mesh of the shortcuts
-	trials, packedTrials map[int]*trial // by the length of the vector
+	conn        *Conn // conn is the connection of the main ring.
+	short, long alternative
+	// shortcuts holds the extra links for recursive halving. It is nil unless all ranks have connected them.
+	shortcuts            *route
+	stripes              *stripes       // stripes holds the parallel rings for long vectors. It is nil unless all ranks have connected them.
+	striping             *striping      // striping is nil until Ring.AllowPackedStripes is called.
+	meshAsked            bool           // meshAsked is true once the ranks have decided whether to build a full mesh.
+	trials, packedTrials map[int]*trial // These hold the timings of plain sums and of packed sums, keyed by vector length.
 	gatherTrials         map[int]*trial
 }
 
-// alternative is an algorithm that needs further connections.
+// alternative is an all-reduce algorithm that may beat the plain ring, but needs extra connections.
 type alternative struct {
-	asked bool // the ranks have decided whether to connect it
-	// sum is nil unless all ranks are connected.
+	asked bool // asked is true once the ranks have decided whether to open the extra connections.
+	// sum runs the algorithm. It is nil unless all ranks have opened the extra connections.
 	sum func(ctx context.Context, r *Ring, v []int32) error
 }
 
-// trial compares both algorithms for vectors of one length.
+// trial compares the speed of the plain ring with that of an alternative algorithm, for vectors of one length.
 type trial struct {
-	sums      int              // that were timed; the two algorithms take turns
-	best      [2]time.Duration // by algorithm
+	sums      int              // sums counts the timed sums, in which the two algorithms take turns.
+	best      [2]time.Duration // best is the shortest time measured for each algorithm.
 	over      bool
-	algorithm int // the result
+	algorithm int // algorithm is the winner, byRing or byAlternative. It is valid once over is true.
 }
 
-// decided reports whether a trial, which may be nil, has its result.
+// decided reports whether the trial has picked a winner. It returns false for a nil trial.
 func (t *trial) decided() bool { return t != nil && t.over }
 
-// The algorithms of a trial.
+// These identify the two algorithms that a trial compares.
 const (
 	byRing = iota
 	byAlternative
 )
 
-// trials is the number of sums that are timed.
+// trials is the number of sums that are timed for each vector length before an algorithm is chosen.
 const trials = 6
 
-// alternativeFor returns the alternative for vectors of n numbers.
+// alternativeFor returns the algorithm that competes with the plain ring for vectors of n numbers.
 func (w *selector) alternativeFor(n int) *alternative {
 	if n > maxHalvingLen {
 		return &w.long
@@ -56,7 +59,7 @@ func (w *selector) alternativeFor(n int) *alternative {
 	return &w.short
 }
 
-// sum is Ring.SumInt32.
+// sum implements Ring.SumInt32 with the algorithm that is fastest for the length of v.
 func (w *selector) sum(ctx context.Context, r *Ring, v []int32) error {
 	a := w.alternativeFor(len(v))
 	if !a.asked {
@@ -66,13 +69,16 @@ func (w *selector) sum(ctx context.Context, r *Ring, v []int32) error {
 	if a.sum == nil {
 		return sum(ctx, r, v, Int32)
 	}
-	if len(v) <= maxDoublingLen { // a trial would mostly time the wait for the last rank
+	// Do not time the algorithms on tiny vectors, because that would mostly measure the wait for the slowest rank.
+	if len(v) <= maxDoublingLen {
 		return a.by(ctx, r, v, byAlternative)
 	}
 	return choose(ctx, r, w.trials, len(v), func(algorithm int) error { return a.by(ctx, r, v, algorithm) })
 }
 
-// startUnstriped is Ring.StartPacked on one goroutine. Its alternative is halving or the mesh, whatever the length.
+// startUnstriped starts a packed sum on the calling goroutine, without splitting it into parallel stripes. For vectors
+// of any length, it picks the faster of the plain ring and recursive halving, or of the plain ring and the full mesh if
+// there is one.
 func (w *selector) startUnstriped(ctx context.Context, r *Ring, o operands) error {
 	if !w.short.asked {
 		w.short.asked = true
@@ -93,7 +99,8 @@ func (w *selector) startUnstriped(ctx context.Context, r *Ring, o operands) erro
 	return choosePacked(ctx, r, w.packedTrials, o.len(), func(algorithm int) error { return r.startPacked(ctx, routes[algorithm], o) })
 }
 
-// choosePacked is choose for a function that starts a packed sum. Sums that are timed travel alone.
+// choosePacked calls start with the fastest algorithm for packed sums of n numbers. While the algorithms are still
+// being timed, it runs each sum to completion, so that overlapping sums do not distort the measurement.
 func choosePacked(ctx context.Context, r *Ring, byLength map[int]*trial, n int, start func(algorithm int) error) error {
 	if t := byLength[n]; t.decided() {
 		return start(t.algorithm)
@@ -109,7 +116,8 @@ func choosePacked(ctx context.Context, r *Ring, byLength map[int]*trial, n int, 
 	})
 }
 
-// choose calls sum with the algorithm that has won the trial for vectors of n numbers, or whose turn it is.
+// choose calls sum with the algorithm that has proved fastest for vectors of n numbers. Until there is a winner, it
+// alternates between the two algorithms and times each call.
 func choose(ctx context.Context, r *Ring, byLength map[int]*trial, n int, sum func(algorithm int) error) error {
 	t := byLength[n]
 	if t == nil {
@@ -131,7 +139,8 @@ func choose(ctx context.Context, r *Ring, byLength map[int]*trial, n int, sum fu
 	return err
 }
 
-// first sums the first short or long vector round the ring, and then connects its alternative.
+// first handles the ring's first short vector or first long vector. It sums v with the plain ring algorithm, and then
+// opens the extra connections that the alternative algorithm for that length needs.
 func (w *selector) first(ctx context.Context, r *Ring, v []int32) error {
 	began, before := time.Now(), r.sent
 	if err := sum(ctx, r, v, Int32); err != nil {
@@ -144,7 +153,7 @@ func (w *selector) first(ctx context.Context, r *Ring, v []int32) error {
 	return w.connectStripes(ctx, r, time.Since(began)/time.Duration(segments))
 }
 
-// by sums v in one of the two algorithms.
+// by sums v with the given algorithm, which is byRing or byAlternative.
 func (a *alternative) by(ctx context.Context, r *Ring, v []int32, algorithm int) error {
 	if algorithm == byRing {
 		return sum(ctx, r, v, Int32)
@@ -155,8 +164,11 @@ func (a *alternative) by(ctx context.Context, r *Ring, v []int32, algorithm int)
 	return r.broken
 }
 
-// decide adds up the times of all ranks, so that all come to the same result for vectors of n numbers.
-// The times of the shortest vectors are mostly waiting for the last rank, so for those the ring must win clearly.
+// decide picks the faster algorithm for vectors of n numbers. It sums the best times of all ranks, so that every rank
+// picks the same algorithm.
+//
+// The alternative must normally be at least 5% faster. For the shortest vectors, the times consist mostly of waiting
+// for the slowest rank, so the alternative is chosen unless it takes twice as long as the ring.
 func (t *trial) decide(ctx context.Context, r *Ring, n int) error {
 	times := make([]int32, len(t.best))
 	for i, d := range t.best {

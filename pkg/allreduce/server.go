@@ -11,10 +11,11 @@ import (
 	lockstepv1 "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// ServerCredentials returns the credentials for the gRPC server that the hub
-// belongs to: creds, but neighbours that have joined with Join come straight to
-// the hub. Without them ServeRing serves such neighbours too, for more processor
-// time. Stop the hub after the server.
+// ServerCredentials wraps creds for use by the gRPC server that the hub belongs to. The wrapper hands the connections
+// of neighbours that use Join directly to the hub, bypassing the gRPC server. Without the wrapper, ServeRing still
+// serves these neighbours, but needs more CPU time.
+//
+// Call Stop on the hub after stopping the server.
 func (h *Hub) ServerCredentials(creds credentials.TransportCredentials) credentials.TransportCredentials {
 	return rawgrpc.Dispatch(creds, func(conn net.Conn) {
 		if !h.direct.add(conn) {
@@ -23,7 +24,7 @@ func (h *Hub) ServerCredentials(creds credentials.TransportCredentials) credenti
 		}
 		go func() {
 			defer h.direct.remove(conn)
-			// The neighbour and the ring have the error, if there is one.
+			// Ignore the error: both the neighbour and the local ring have already seen it.
 			_ = rawgrpc.Serve(conn, lockstepv1.Peer_Ring_FullMethodName, func(r *rawgrpc.Request) error {
 				r.SetPatience(time.Duration(h.patience.Load()))
 				return h.serve(r.Context(), newWireLeft(r), r.End)
@@ -32,20 +33,21 @@ func (h *Hub) ServerCredentials(creds credentials.TransportCredentials) credenti
 	})
 }
 
-// Stop ends the connections that came straight to the hub and returns when they
-// have ended. Close the rings first, or their neighbours see them as lost.
+// Stop closes the connections that the hub serves directly (see ServerCredentials), and waits for their goroutines to
+// exit. Close the rings first, or their neighbours will report this worker as lost.
 func (h *Hub) Stop() { h.direct.stop() }
 
-// connections are open connections with a goroutine each.
+// connections tracks open network connections, each served by its own goroutine, so that they can be shut down
+// together.
 type connections struct {
 	work sync.WaitGroup
 
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // mu guards the fields below.
 	stopped bool
 	open    map[net.Conn]struct{}
 }
 
-// add reports false after stop.
+// add registers conn. It returns false if stop has already been called.
 func (c *connections) add(conn net.Conn) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -5,21 +5,21 @@ import (
 	"fmt"
 )
 
-// route holds the rounds of a sum, and the links that they take.
+// route describes an all-reduce algorithm as a list of rounds, together with the links that the rounds use.
 type route struct {
-	links []Link // at the distances 1, 2, 4 …; in a mesh, at 1, 2, 3 …
+	links []Link // links lead to the ranks at the distances 1, 2, 4 …, or at the distances 1, 2, 3 … in a full mesh.
 	folds []fold
 
-	remainder []int32 // see leap
+	remainder []int32 // remainder is a scratch vector for recursive doubling; see doublingRound.
 }
 
-// minHalvingRanks is the smallest ring in which halving takes fewer rounds.
+// minHalvingRanks is the smallest number of ranks for which recursive halving takes fewer rounds than the plain ring.
 const minHalvingRanks = 4
 
-// connectShortcuts links the ranks at the distances 2, 4, 8 … of a ring. Over these shortcuts a short or
-// packed vector is summed by halving (see fold), in 2*log2(size) rounds instead of 2*(size-1).
+// connectShortcuts opens shortcuts: extra links to the ranks at the distances 2, 4, 8 … in the ring. With them, a short
+// or packed vector can be summed by recursive halving, in 2*log2(size) rounds instead of 2*(size-1).
 //
-// A shortcut is an ordinary connection: that of the ring which the ranks at its distance form.
+// A shortcut is an ordinary Conn. The ranks that are a given distance apart simply form another ring.
 func (w *selector) connectShortcuts(ctx context.Context, r *Ring) error {
 	if r.size < minHalvingRanks {
 		return nil
@@ -40,7 +40,8 @@ func (w *selector) connectShortcuts(ctx context.Context, r *Ring) error {
 	return nil
 }
 
-// skip returns the ring of the members that are reached from this one in steps of a distance.
+// skip returns the ring that is formed by starting at this member and repeatedly moving distance ranks to the right.
+// The member with the lowest rank becomes rank 0 of the new ring.
 func (m Membership) skip(distance int) Membership {
 	size := len(m.Members)
 	first := m.Rank

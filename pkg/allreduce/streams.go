@@ -14,17 +14,17 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 )
 
-// keyAccepted is the response metadata that says that the right neighbour has
-// taken the stream.
+// keyAccepted is the response metadata key with which a rank confirms that it has accepted its left neighbour's stream.
 const keyAccepted = "lockstep-accepted"
 
-// redialBackoff is the pause before a neighbour that is not there yet is called again.
+// redialBackoff is how long to wait before redialing a neighbour that is not available yet.
 const redialBackoff = 50 * time.Millisecond
 
 var errNotTaken = errors.New("it answered without taking the stream")
 
-// dialRight opens the stream to the right neighbour and starts its goroutines. It
-// waits for the neighbour to take it, if there is a connection after reach.
+// dialRight opens the stream to the right neighbour, and starts the goroutines that monitor and close it. It gives up
+// if there is no network connection after the duration reach. Once connected, it waits until the neighbour accepts the
+// stream or ctx ends.
 func (c *Conn) dialRight(ctx context.Context, reach time.Duration, d dialer) error {
 	c.dialer = d
 	ctx, giveUp := context.WithCancelCause(ctx)
@@ -35,6 +35,7 @@ func (c *Conn) dialRight(ctx context.Context, reach time.Duration, d dialer) err
 		}
 	})
 	defer late.Stop()
+	// Retry while the neighbour is unavailable. If time runs out, report the last real error along with the timeout.
 	for last := error(nil); ; {
 		stream, err := d.open(ctx, c.m.metadata())
 		if err == nil {
@@ -47,7 +48,8 @@ func (c *Conn) dialRight(ctx context.Context, reach time.Duration, d dialer) err
 		if status.Code(err) != codes.Unavailable {
 			return c.blameRight(fmt.Errorf("refused the stream: %w", err))
 		}
-		if deadline, ok := ctx.Deadline(); !ok || time.Now().Before(deadline) { // a dial can time out before ctx says so
+		// A dial can hit the deadline just before ctx reports it. Do not let that timeout replace the earlier error.
+		if deadline, ok := ctx.Deadline(); !ok || time.Now().Before(deadline) {
 			last = err
 		}
 		_ = ctxtime.Sleep(ctx, redialBackoff)
@@ -58,8 +60,8 @@ func (c *Conn) dialRight(ctx context.Context, reach time.Duration, d dialer) err
 	return nil
 }
 
-// leaveRight ends the stream to the right when the connection is closed or
-// broken: in good order, unless a Send is stuck.
+// leaveRight waits until the connection is closed or broken, and then ends the stream to the right neighbour. It closes
+// the stream cleanly, unless a blocked Send forces it to drop the connection.
 func (c *Conn) leaveRight() {
 	defer c.work.Done()
 	select {
@@ -70,7 +72,7 @@ func (c *Conn) leaveRight() {
 	defer timer.Stop()
 	select {
 	case c.sending <- struct{}{}:
-		_ = c.right.closeSend() // if it fails, watch learns why
+		_ = c.right.closeSend() // Ignore the error: the watch goroutine reports a failed stream.
 	case <-timer.C:
 		c.right.hangUp()
 		c.sending <- struct{}{}
@@ -78,7 +80,7 @@ func (c *Conn) leaveRight() {
 	c.right.release()
 }
 
-// watch learns how the stream to the right ends.
+// watch waits for the stream to the right neighbour to end. It breaks the connection unless the neighbour left cleanly.
 func (c *Conn) watch() {
 	defer c.work.Done()
 	defer close(c.rightOver)
@@ -90,8 +92,8 @@ func (c *Conn) watch() {
 	c.fail(c.blameRight(fmt.Errorf("lost: %w", err)))
 }
 
-// takeLeft gives the place of the left neighbour away, once. The caller gets
-// one count of c.work.
+// takeLeft reserves this connection for an incoming left neighbour, and fails if it already has one or has ended. On
+// success, the caller must call c.work.Done when it has finished.
 func (c *Conn) takeLeft() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -106,7 +108,7 @@ func (c *Conn) takeLeft() error {
 	return nil
 }
 
-// awaitLeft returns when the left neighbour is there.
+// awaitLeft waits until the left neighbour has connected.
 func (c *Conn) awaitLeft(ctx context.Context) error {
 	select {
 	case <-c.leftCame:
@@ -118,7 +120,8 @@ func (c *Conn) awaitLeft(ctx context.Context) error {
 	}
 }
 
-// serve runs the left neighbour's stream until either side ends it.
+// serve accepts the left neighbour's stream and receives segments from it until either side ends it. It returns the
+// stream's final gRPC status.
 func (c *Conn) serve(stream leftStream) error {
 	if err := stream.accept(); err != nil {
 		return err
@@ -146,10 +149,11 @@ func (c *Conn) serve(stream leftStream) error {
 	case <-c.broken:
 	case <-c.closing:
 	}
-	return c.leaving() // which also ends the reader
+	return c.leaving() // Returning ends the stream, which also stops the reader goroutine.
 }
 
-// read moves segments of the left neighbour to in, and returns why it ended.
+// read receives segments from the left neighbour and queues them in c.in until the stream or the connection ends. It
+// returns the reason, which is ErrLeft if the neighbour left cleanly.
 func (c *Conn) read(stream leftStream) error {
 	for {
 		s, err := stream.recv(c.inPlace)

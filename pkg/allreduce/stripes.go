@@ -9,11 +9,11 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
 )
 
-// stripeCount is the number of connections over which a long vector may travel at once.
+// stripeCount is the number of parallel connections over which a long vector can be split.
 const stripeCount = 4
 
-// Stripes returns the number of equal parts in which a vector of n integers may go round the ring
-// at once, each over a connection of its own. The ranks do so if it proves faster.
+// Stripes returns the number of equal parts into which a vector of n integers may be split, so that the parts are
+// summed in parallel over separate connections. The ranks split the vector only if they measure that this is faster.
 func Stripes(n int) int {
 	if n > maxHalvingLen {
 		return stripeCount
@@ -21,29 +21,36 @@ func Stripes(n int) int {
 	return 1
 }
 
-// stripes sum the parts of a long vector at the same time, each over its own ring of the same
-// ranks. That fills links which one connection cannot: those that hold more bytes than its
-// window, that limit the rate of each connection, or that are faster than a core encrypts.
+// stripes sums a long vector in several parts at once. Each part, or stripe, uses a separate ring of connections
+// between the same ranks.
+//
+// This saturates network links that a single connection cannot. Examples are links whose bandwidth-delay product
+// exceeds a connection's window, links that limit the rate of each connection, and links that are faster than one core
+// can encrypt.
 type stripes struct {
-	conn  *Conn // of the main ring
+	conn  *Conn // conn is the connection of the main ring.
 	rings [stripeCount]*Ring
-	parts [stripeCount]func() // call runPart; created only once, because closures allocate
-	ended chan error          // the result of each part
-	// broken gets the error of each connection at once, even while its part is stuck in a Send.
+	// parts[i] runs stripe i. The closures are created only once, to avoid allocating in every sum.
+	parts [stripeCount]func()
+	ended chan error // ended receives the result of each stripe when it finishes.
+	// broken receives an error as soon as a stripe's connection breaks, even if that stripe's goroutine is still
+	// blocked in Send.
 	broken chan error
 
-	// The sum under way.
+	// These fields pass the arguments of the current run call to the stripes' goroutines.
 	ctx      context.Context
 	operands operands
 	work     partFunc
 }
 
-// partFunc does the work of stripe i.
+// partFunc processes the i-th part of the vectors in o, using the ring of that stripe.
 type partFunc func(ctx context.Context, stripe *Ring, o operands, i int) error
 
-// connectStripes connects the alternative for long vectors. perSegment is the time that a segment
-// took on the plain ring. Stripes share the link, not always fairly, so there are none if their
-// segments could come close to the timeout.
+// connectStripes opens the parallel connections over which long vectors can be summed. The argument perSegment is the
+// time that one segment took on the plain ring.
+//
+// Stripes share the network link, and not always fairly, so a segment can take much longer on a stripe. If that could
+// come close to the timeout on any rank, no stripes are opened.
 func (w *selector) connectStripes(ctx context.Context, r *Ring, perSegment time.Duration) error {
 	if slow, err := r.anyRank(ctx, 4*stripeCount*perSegment > r.opts.StepTimeout); err != nil || slow {
 		return err
@@ -69,19 +76,19 @@ func (w *selector) connectStripes(ctx context.Context, r *Ring, perSegment time.
 	return nil
 }
 
-// sum is SumInt32 in stripes.
+// sum splits v into stripeCount parts and sums them across all ranks in parallel.
 func (s *stripes) sum(ctx context.Context, r *Ring, v []int32) error {
 	return s.run(ctx, r, operands{v: v}, sumPart)
 }
 
-// sumPart sums stripe i.
+// sumPart sums the i-th part of o.v over the given stripe's ring.
 func sumPart(ctx context.Context, stripe *Ring, o operands, i int) error {
 	lo, hi := part(0, len(o.v), stripeCount, i)
 	return stripe.SumInt32(ctx, o.v[lo:hi])
 }
 
-// run calls work for all stripes at once. It returns when all of them have ended. The first error breaks the
-// main ring, and with it all stripes.
+// run calls work concurrently for every stripe and waits for all calls to return. The first error breaks the main
+// ring's connection, which in turn breaks all stripes.
 func (s *stripes) run(ctx context.Context, r *Ring, o operands, work partFunc) (first error) {
 	s.ctx, s.operands = ctx, o
 	s.work = work
@@ -111,8 +118,11 @@ func (s *stripes) runPart(i int) (err error) {
 	return s.work(s.ctx, s.rings[i], s.operands, i)
 }
 
-// asDeparture turns the loss of a neighbour into ErrLeft if it has said goodbye on the main ring, which
-// is idle. On a slow link, a neighbour that leaves may have to hang up in the middle of a segment.
+// asDeparture converts the error of a stripe that has lost a neighbour into ErrLeft, if that neighbour has left the
+// main ring cleanly.
+//
+// On a slow link, a departing neighbour may have to drop a stripe's connection in the middle of a segment, which looks
+// like a crash. The main ring is idle during a striped sum, so it can still be closed cleanly.
 func (s *stripes) asDeparture(err error) error {
 	var lost *NeighbourError
 	if !errors.As(err, &lost) {

@@ -7,47 +7,49 @@ import (
 	"google.golang.org/grpc/metadata"
 )
 
-// dialer opens streams to the right neighbour. There are two: one of our own
-// (wire.go), and one over a client of grpc-go (grpc.go).
+// dialer opens streams to the right neighbour. It has two implementations: wireDialer uses our own package rawgrpc, and
+// grpcDialer uses grpc-go.
 type dialer interface {
-	// open returns when the neighbour has taken the stream. ctx bounds only that.
-	// An error with the status Unavailable says that it may be there later.
+	// open opens a stream and returns once the neighbour has accepted it. The context limits only this wait, and not
+	// the lifetime of the stream. An error with the gRPC code Unavailable means that a retry may succeed.
 	open(ctx context.Context, md metadata.MD) (rightStream, error)
-	// reached reports whether there is a connection.
+	// reached reports whether a network connection to the neighbour is established.
 	reached() bool
 	close() error
 }
 
-// rightStream is the stream to the right neighbour. One goroutine sends while
-// another waits.
+// rightStream is the outgoing stream to the right neighbour. One goroutine may call send while another is blocked in
+// wait.
 type rightStream interface {
-	// send returns when payload may be overwritten. It waits until the neighbour
-	// takes the segment; only hangUp ends that.
+	// send writes one segment and returns once payload may be overwritten. It blocks for as long as the neighbour
+	// accepts no data, and only hangUp interrupts it.
 	send(h Header, payload []byte) error
-	// closeSend tells the neighbour that this rank leaves in good order.
+	// closeSend notifies the neighbour that this rank is leaving the ring cleanly.
 	closeSend() error
-	// wait returns how the neighbour ends the stream: nil or the status Aborted
-	// stand for good order.
+	// wait blocks until the neighbour ends the stream, and returns the final status. Both nil and the gRPC code Aborted
+	// mean that the neighbour left cleanly.
 	wait() error
-	// hangUp ends everything at once. It may be called again.
+	// hangUp aborts the stream immediately. It may be called more than once.
 	hangUp()
-	// release gives memory back. Nobody sends any more.
+	// release frees the stream's memory. It must be called only after the last send has returned.
 	release()
 }
 
 // leftStream is the stream that the left neighbour has opened.
 type leftStream interface {
-	// accept tells the neighbour that it has its place.
+	// accept notifies the neighbour that its stream has been accepted.
 	accept() error
-	// take returns the next segment if it comes through shared memory within spin, or
-	// else nil: then the next one of recv is due, or a doorbell after which take has one.
+	// take polls shared memory for up to spin and returns the next segment. It returns nil if there is no segment in
+	// shared memory. The caller must then wait for recv, which delivers either the segment itself or a doorbell, a
+	// message that means that take should be called again.
 	take(spin time.Duration) (*Segment, error)
-	// near reports whether segments come through shared memory.
+	// near reports whether the neighbour sends its segments through shared memory.
 	near() bool
-	// recv returns the next segment or doorbell of the stream, or io.EOF if the neighbour
-	// leaves in good order. A doorbell has no Kind. It offers each payload to into first.
+	// recv returns the next message from the network stream, or io.EOF if the neighbour has left cleanly. The message
+	// is either a segment or a doorbell, which has Kind 0 and signals new data in shared memory. If possible, recv uses
+	// into to write the payload directly into the vector.
 	recv(into *inPlace) (*Segment, error)
-	// release gives memory back, as soon as all segments are freed. Nobody receives
-	// any more.
+	// release frees the stream's memory as soon as all received segments have been freed. It must be called only after
+	// the last receive has returned.
 	release()
 }

@@ -19,17 +19,17 @@ import (
 	lockstepv1 "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// doorbellSize is the size of the message that wakes the right neighbour, which no other message
-// has. Its content means nothing.
+// doorbellSize is the length in bytes of a doorbell, the message that wakes the right neighbour when new data is in
+// shared memory. A doorbell is recognized by its length alone, and its content is ignored.
 const doorbellSize = 4
 
-// wireDialer is a dialer that speaks gRPC by package rawgrpc.
+// wireDialer implements dialer with package rawgrpc, which needs less CPU time than grpc-go.
 type wireDialer struct {
 	address  string
 	creds    credentials.TransportCredentials
 	dialer   Dialer
-	patience time.Duration // see Hub.SetPatience
-	noMemory bool          // HubOptions.NoSharedMemory
+	patience time.Duration // patience is the longest network outage that the stream survives.
+	noMemory bool          // noMemory disables shared memory, even for a neighbour on the same machine.
 	up       atomic.Bool
 }
 
@@ -41,6 +41,7 @@ func (d *wireDialer) open(ctx context.Context, md metadata.MD) (_ rightStream, e
 	if err != nil {
 		return nil, unavailable(err)
 	}
+	// Close the socket if ctx ends, to interrupt the handshake or the wait for the neighbour's response.
 	stop := context.AfterFunc(ctx, func() { _ = raw.Close() })
 	defer func() {
 		if !stop() && err == nil {
@@ -56,6 +57,7 @@ func (d *wireDialer) open(ctx context.Context, md metadata.MD) (_ rightStream, e
 		return nil, unavailable(err)
 	}
 	d.up.Store(true)
+	// Offer shared memory to a neighbour on the same machine. If no region can be created, use the network alone.
 	if d.noMemory || !sameMachine(raw) {
 		return d.callRight(conn, md, nil)
 	}
@@ -68,16 +70,16 @@ func (d *wireDialer) open(ctx context.Context, md metadata.MD) (_ rightStream, e
 	return d.callRight(conn, md, m)
 }
 
-// sameMachine reports whether both ends of a connection have one address. In a
-// container of its own, a process does not look like one of the same machine.
+// sameMachine reports whether both ends of conn have the same IP address. A process in a separate container has its own
+// address, so it is treated as being on another machine.
 func sameMachine(conn net.Conn) bool {
 	here, ok := conn.LocalAddr().(*net.TCPAddr)
 	there, both := conn.RemoteAddr().(*net.TCPAddr)
 	return ok && both && here.IP.Equal(there.IP)
 }
 
-// callRight calls Peer.Ring on conn and waits for the neighbour to take the
-// stream. m is memory that md offers, or nil.
+// callRight calls Peer.Ring on conn and waits until the neighbour accepts the stream. The argument m is the shared
+// memory region that md offers to the neighbour, or nil. The region is released if the neighbour does not accept it.
 func (d *wireDialer) callRight(conn net.Conn, md metadata.MD, m *shm.Region) (rightStream, error) {
 	r := &wireRight{memory: m}
 	answer, err := r.call(conn, md, d.patience)
@@ -94,8 +96,8 @@ func (d *wireDialer) callRight(conn net.Conn, md metadata.MD, m *shm.Region) (ri
 	return r, err
 }
 
-// unavailable gives an error of the network the status of a neighbour that may be
-// there later. Others it returns as they are.
+// unavailable converts a network error into the gRPC status Unavailable, so that the caller retries. It returns gRPC
+// status errors and protocol errors unchanged.
 func unavailable(err error) error {
 	if _, ok := status.FromError(err); ok || errors.Is(err, rawgrpc.ErrProtocol) {
 		return err
@@ -103,14 +105,14 @@ func unavailable(err error) error {
 	return status.Error(codes.Unavailable, err.Error())
 }
 
-// wireRight is a rightStream of package rawgrpc.
+// wireRight implements rightStream, the outgoing stream to the next rank, with package rawgrpc.
 type wireRight struct {
 	*rawgrpc.Call
 	head   [HeaderSize]byte
-	memory *shm.Region // shared with the neighbour, or nil
+	memory *shm.Region // memory is the region shared with the neighbour, or nil.
 }
 
-// call starts the call and waits for the answer.
+// call starts the Peer.Ring RPC on conn and waits for the response metadata.
 func (r *wireRight) call(conn net.Conn, md metadata.MD, patience time.Duration) (answer metadata.MD, err error) {
 	if r.Call, err = rawgrpc.Start(conn, lockstepv1.Peer_Ring_FullMethodName, md); err != nil {
 		return nil, unavailable(err)
@@ -147,10 +149,10 @@ func (r *wireRight) release() {
 	}
 }
 
-// wireLeft is a leftStream of package rawgrpc.
+// wireLeft implements leftStream, the incoming stream from the previous rank, with package rawgrpc.
 type wireLeft struct {
 	request *rawgrpc.Request
-	memory  *shm.Region // shared with the neighbour, or nil
+	memory  *shm.Region // memory is the region shared with the neighbour, or nil.
 	head    [HeaderSize]byte
 	spare   chan *inSegment
 }
@@ -163,7 +165,8 @@ func (l *wireLeft) accept() error {
 	md, _ := metadata.FromIncomingContext(l.request.Context())
 	answer := metadata.Pairs(keyAccepted, "1")
 	if offer := md.Get(keyMemory); len(offer) == 1 {
-		if m, err := shm.Accept(offer[0]); err == nil { // otherwise it is another machine's
+		// Failing to map the region is normal if the neighbour is on another machine. The stream then carries all data.
+		if m, err := shm.Accept(offer[0]); err == nil {
 			l.memory = m
 			answer.Set(keyMemory, "1")
 		}
@@ -176,6 +179,7 @@ func (l *wireLeft) recv(into *inPlace) (*Segment, error) {
 	if err != nil {
 		return nil, err
 	}
+	// A doorbell carries no data. Return it as a segment with an empty header, to wake the receiver.
 	if l.memory != nil && n == doorbellSize {
 		s := l.segment()
 		s.Header = Header{}
@@ -194,6 +198,7 @@ func (l *wireLeft) recv(into *inPlace) (*Segment, error) {
 	}
 	s := l.segment()
 	s.Header, s.Payload = h, nil
+	// Try to read the payload directly into the vector, and otherwise buffer it.
 	if s.inPlace, err = into.receive(h, l.request); s.inPlace {
 		return &s.Segment, err
 	}
@@ -223,7 +228,7 @@ func (l *wireLeft) take(spin time.Duration) (*Segment, error) {
 	}
 }
 
-// inSlot returns the segment whose payload is in a slot of the shared memory.
+// inSlot returns a segment whose payload points into the given slot of the shared memory.
 func (l *wireLeft) inSlot(head shm.Header, slot uint32) (*Segment, error) {
 	h, err := ParseHeader(head[:], HeaderSize+int(binary.LittleEndian.Uint32(head[HeaderSize-4:])))
 	if err != nil {
@@ -236,7 +241,8 @@ func (l *wireLeft) inSlot(head shm.Header, slot uint32) (*Segment, error) {
 	return &s.Segment, nil
 }
 
-// segment returns one that is used again after Free.
+// segment returns an unused inSegment, recycling an earlier one if possible. The segment's Free function makes it
+// available for reuse.
 func (l *wireLeft) segment() *inSegment {
 	select {
 	case s := <-l.spare:
@@ -264,16 +270,16 @@ func (l *wireLeft) release() {
 	}
 }
 
-// inSegment is a segment whose payload lies in memory of its own or in shared one.
+// inSegment is a reusable received segment. Its payload is either in its own buffer or in a slot of shared memory.
 type inSegment struct {
 	Segment
-	pieces [1][]byte   // what Payload is
-	memory []byte      // of its own
-	from   *shm.Region // shared, or nil
-	slot   uint32      // of from
+	pieces [1][]byte   // pieces is the backing array of Payload.
+	memory []byte      // memory is the segment's own buffer.
+	from   *shm.Region // from is the shared memory region that holds the payload, or nil.
+	slot   uint32      // slot is the index of the payload's slot in that region.
 }
 
-// own makes the payload n bytes of the segment's own memory and returns them.
+// own points the payload at n bytes of the segment's own buffer, and returns them for the caller to fill.
 func (s *inSegment) own(n int) []byte {
 	if cap(s.memory) < n {
 		s.memory = make([]byte, n)
@@ -283,7 +289,8 @@ func (s *inSegment) own(n int) []byte {
 	return s.pieces[0]
 }
 
-// view makes the payload that which the neighbour has placed in a slot of m. Free releases the slot.
+// view points the payload at the given slot of the shared memory region m, without copying. Freeing the segment
+// releases the slot.
 func (s *inSegment) view(m *shm.Region, slot uint32) {
 	s.pieces[0] = m.Slot(slot)[:s.Header.Bytes]
 	s.Payload, s.from, s.slot = s.pieces[:], m, slot

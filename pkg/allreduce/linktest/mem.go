@@ -1,5 +1,5 @@
-// Package linktest has what tests of rings need: links in memory that can be
-// broken at will, and a suite that every implementation of a link must pass.
+// Package linktest helps to test code that uses package allreduce. It provides in-memory links with fault injection,
+// and a conformance suite that every implementation of allreduce.Link must pass.
 package linktest
 
 import (
@@ -12,12 +12,13 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
 )
 
-// ErrCut is the error that the neighbours of a cut link get.
+// ErrCut is the error that Send and Recv return after a link has been closed or cut by an injected fault.
 var ErrCut = errors.New("link cut")
 
-// Mem is one rank's link of a ring in memory. Fault, if set, is asked before
-// every Send; when it returns an error, the link is cut on both sides as if the
-// rank had died. In steady state a Mem allocates nothing.
+// Mem is an in-memory allreduce.Link for one rank. It does not allocate in steady state.
+//
+// If Fault is set, it is called before every Send. When it returns an error, the connections to both neighbours are
+// cut, as if the rank had crashed.
 type Mem struct {
 	Fault func(h allreduce.Header) error
 
@@ -25,7 +26,7 @@ type Mem struct {
 	sendTimer, recvTimer *time.Timer
 }
 
-// edge is the way from one rank to the next.
+// edge is the one-way channel from a rank to its right neighbour.
 type edge struct {
 	data chan *allreduce.Segment
 	free chan *allreduce.Segment
@@ -33,7 +34,7 @@ type edge struct {
 	cut  chan struct{}
 }
 
-// Ring returns the links of a ring of size ranks in memory.
+// Ring returns in-memory links that connect size ranks in a ring, in order of rank.
 func Ring(size int) []*Mem {
 	edges := make([]*edge, size)
 	for i := range edges {
@@ -89,7 +90,7 @@ func (m *Mem) Recv(ctx context.Context, wait time.Duration) (*allreduce.Segment,
 	m.recvTimer.Reset(wait)
 	defer m.recvTimer.Stop()
 	select {
-	case s := <-m.left.data: // what has arrived counts, cut or not
+	case s := <-m.left.data: // Deliver segments that have already arrived, even if the link has since been cut.
 		return s, nil
 	default:
 	}
@@ -107,7 +108,7 @@ func (m *Mem) Recv(ctx context.Context, wait time.Duration) (*allreduce.Segment,
 	}
 }
 
-// Close cuts the link.
+// Close cuts the connections to both neighbours.
 func (m *Mem) Close() error {
 	m.cut()
 	return nil
@@ -119,7 +120,7 @@ func (m *Mem) cut() {
 	}
 }
 
-// segment copies a message into recycled memory.
+// segment copies a header and its payload into a Segment, reusing a freed Segment if there is one.
 func (e *edge) segment(h allreduce.Header, payload []byte) *allreduce.Segment {
 	var s *allreduce.Segment
 	select {

@@ -19,9 +19,8 @@ type Link interface {
 	Close() error
 }
 
-// Run checks that connect makes links as allreduce.Link and allreduce.Ring
-// need them. connect returns the links of a new ring by rank; the suite closes
-// them.
+// Run checks that the links created by connect satisfy the contract of allreduce.Link and work with allreduce.Ring. The
+// function connect must return the links of a new ring in order of rank. The suite closes them.
 func Run(t *testing.T, connect func(t *testing.T, size int) []Link) {
 	fresh := func(t *testing.T, size int) []Link {
 		links := connect(t, size)
@@ -39,7 +38,7 @@ func Run(t *testing.T, connect func(t *testing.T, size int) []Link) {
 	}
 }
 
-// timeout is far longer than anything here takes.
+// timeout is far longer than any operation in this suite should take.
 const timeout = time.Minute
 
 func closeAll(t *testing.T, links []Link) {
@@ -52,7 +51,7 @@ func closeAll(t *testing.T, links []Link) {
 	}
 }
 
-// together runs one function for every link at once.
+// together calls f concurrently for every link, and fails the test if any call returns an error.
 func together(t *testing.T, links []Link, f func(rank int, l Link) error) {
 	t.Helper()
 	var g errgroup.Group
@@ -69,7 +68,7 @@ func together(t *testing.T, links []Link, f func(rank int, l Link) error) {
 	}
 }
 
-// message returns a header and a payload that depend on the rank and on i.
+// message returns a header and an n-byte payload of test data, which differ for each rank and each message index i.
 func message(rank, i, n int) (allreduce.Header, []byte) {
 	p := make([]byte, n)
 	for j := range p {
@@ -78,8 +77,8 @@ func message(rank, i, n int) (allreduce.Header, []byte) {
 	return allreduce.Header{Generation: 9, Operation: uint64(i), Elements: uint64(rank), Kind: allreduce.Int32, Bytes: uint32(n)}, p
 }
 
-// order: segments of any size come whole and in the order sent, and what is
-// sent may be overwritten at once.
+// order checks that segments of any size arrive intact and in order, and that the sender may overwrite a payload as
+// soon as Send returns.
 func order(t *testing.T, links []Link) {
 	sizes := []int{0, 4, 1, 40, 4096, 16384, 16379, 65537, 1 << 20, allreduce.MaxSegmentBytes, 0, 8}
 	together(t, links, func(rank int, l Link) error {
@@ -104,8 +103,7 @@ func order(t *testing.T, links []Link) {
 	})
 }
 
-// window: a link takes as many segments as a ring may have under way while
-// nobody receives.
+// window checks that a link can buffer allreduce.DefaultWindow segments while nobody is receiving.
 func window(t *testing.T, links []Link) {
 	together(t, links, func(rank int, l Link) error {
 		for i := range allreduce.DefaultWindow {
@@ -118,8 +116,7 @@ func window(t *testing.T, links []Link) {
 	})
 }
 
-// silence: a wait for a neighbour that sends nothing ends at its deadline, and
-// the link is dead after it.
+// silence checks that Recv returns ErrTimeout at its deadline if the neighbour sends nothing.
 func silence(t *testing.T, links []Link) {
 	begin := time.Now()
 	_, err := links[0].Recv(t.Context(), 30*time.Millisecond)
@@ -131,7 +128,7 @@ func silence(t *testing.T, links []Link) {
 	}
 }
 
-// stuck: sending to a neighbour that takes nothing ends at its deadline.
+// stuck checks that Send eventually returns ErrTimeout if the neighbour never receives.
 func stuck(t *testing.T, links []Link) {
 	_, p := message(0, 0, allreduce.MaxSegmentBytes)
 	for i := range 200 {
@@ -148,7 +145,7 @@ func stuck(t *testing.T, links []Link) {
 	t.Fatal("a neighbour that takes nothing was sent 400 MiB: the link has no bound")
 }
 
-// cancelled: the caller's context ends a wait.
+// cancelled checks that cancelling the context interrupts a blocked Recv.
 func cancelled(t *testing.T, links []Link) {
 	why := errors.New("enough")
 	ctx, cancel := context.WithCancelCause(t.Context())
@@ -158,7 +155,8 @@ func cancelled(t *testing.T, links []Link) {
 	}
 }
 
-// closing: Close ends the waits of the rank itself and of both neighbours.
+// closing checks that Close interrupts a blocked Recv on both the closing rank and its right neighbour, and that Close
+// can be called twice.
 func closing(t *testing.T, links []Link) {
 	time.AfterFunc(10*time.Millisecond, func() { _ = links[0].Close() })
 	together(t, links[:2], func(rank int, l Link) error {
@@ -172,8 +170,8 @@ func closing(t *testing.T, links []Link) {
 	}
 }
 
-// sums: a ring over the links adds vectors of every awkward length, many
-// segments and few, int32 exactly and float32 to the same bits everywhere.
+// sums checks that a ring over the links correctly sums int32 and float32 vectors. The lengths cover edge cases, from
+// an empty vector to one with many segments.
 func sums(t *testing.T, links []Link) {
 	size := len(links)
 	together(t, links, func(rank int, l Link) error {
@@ -190,7 +188,8 @@ func sums(t *testing.T, links []Link) {
 	})
 }
 
-// sumOnce sums a vector of each kind in which every element tells ranks apart.
+// sumOnce sums an int32 and a float32 vector of length n, and checks the results. Each rank contributes different
+// values, so that a missing or duplicated contribution is detected.
 func sumOnce(ctx context.Context, r *allreduce.Ring, n int) error {
 	ints, floats := make([]int32, n), make([]float32, n)
 	for i := range n {

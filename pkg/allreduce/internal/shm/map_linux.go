@@ -12,15 +12,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// memoryName is the name under which the kernel shows our regions.
+// memoryName is the name of the memfd files that back the regions, as shown in /proc.
 const memoryName = "lockstep-ring"
 
-// seals keep a region from shrinking while it is mapped.
+// seals are the memfd seals that prevent a region from being resized while it is mapped.
 const seals = unix.F_SEAL_SHRINK | unix.F_SEAL_GROW | unix.F_SEAL_SEAL
 
-// Offer makes a region. The offer tells a process of the same user on the
-// same machine how to find it; others find nothing, or not its secret. withdraw ends
-// the offer, not the memory.
+// Offer creates a shared memory region. It also returns an offer, a string that another process passes to Accept to map
+// the same region.
+//
+// Only a process of the same user on the same machine can accept the offer. The offer includes a random secret, so that
+// a process elsewhere cannot map an unrelated region by mistake. Calling withdraw invalidates the offer, but existing
+// mappings stay valid.
 func Offer() (m *Region, offer string, withdraw func(), err error) {
 	fd, err := unix.MemfdCreate(memoryName, unix.MFD_CLOEXEC|unix.MFD_ALLOW_SEALING)
 	if err != nil {
@@ -32,7 +35,7 @@ func Offer() (m *Region, offer string, withdraw func(), err error) {
 			closeFD()
 		}
 	}()
-	// Fallocate reserves the memory: without it, a full machine would end in SIGBUS.
+	// Reserve the memory now. Otherwise a later write would crash with SIGBUS if the machine had run out of memory.
 	if err := unix.Fallocate(fd, 0, 0, regionSize); err != nil {
 		return nil, "", nil, err
 	}
@@ -48,14 +51,16 @@ func Offer() (m *Region, offer string, withdraw func(), err error) {
 	return newRegion(region), fmt.Sprintf("%d/%d/%s", os.Getpid(), fd, hex.EncodeToString(secret)), closeFD, nil
 }
 
-// Accept maps the region of an offer. An error says that the offer is not
-// meant for this process, which is normal between machines.
+// Accept maps the region that another process created with Offer. An error means that this process cannot access the
+// region, which is normal if the two processes run on different machines.
 func Accept(offer string) (*Region, error) {
 	var pid, fd int
 	var secret string
 	if _, err := fmt.Sscanf(strings.ReplaceAll(offer, "/", " "), "%d %d %s", &pid, &fd, &secret); err != nil {
 		return nil, fmt.Errorf("offer of memory %q: %w", offer, err)
 	}
+	// The offer may come from another machine, where the same numbers refer to an unrelated file. Check the file's
+	// name, seals, size and secret before using it.
 	path := fmt.Sprintf("/proc/%d/fd/%d", pid, fd)
 	if name, err := os.Readlink(path); err != nil || !strings.HasPrefix(name, "/memfd:"+memoryName) {
 		return nil, fmt.Errorf("offer of memory: %s is %q: %w", path, name, errors.Join(err, os.ErrNotExist))
@@ -88,7 +93,8 @@ func mapMemory(fd int) ([]byte, error) {
 	return region, nil
 }
 
-func unmap(region []byte) { _ = unix.Munmap(region) } // fails for a wrong region only
+// unmap unmaps a region. It ignores the error, because munmap fails only if the region is invalid.
+func unmap(region []byte) { _ = unix.Munmap(region) }
 
-// Yield gives the CPU to another runnable thread, between two polls.
+// Yield lets another runnable thread use the CPU. Call it between the polls of a busy wait.
 func Yield() { _, _, _ = unix.Syscall(unix.SYS_SCHED_YIELD, 0, 0, 0) }

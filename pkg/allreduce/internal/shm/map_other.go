@@ -4,13 +4,13 @@ package shm
 
 import "errors"
 
-// Offer fails: only Linux has anonymous memory that processes can share.
+// Offer always fails, because this package supports shared memory only on Linux.
 func Offer() (*Region, string, func(), error) { return nil, "", nil, errors.ErrUnsupported }
 
-// Accept fails, like Offer.
+// Accept always fails, because this package supports shared memory only on Linux.
 func Accept(string) (*Region, error) { return nil, errors.ErrUnsupported }
 
-// Yield does nothing.
+// Yield does nothing on systems other than Linux.
 func Yield() {}
 
 func unmap([]byte) {}

@@ -7,25 +7,26 @@ import (
 	"unsafe"
 )
 
-// queue is a circular buffer of descriptors in shared memory.
+// queue is a single-producer, single-consumer circular buffer of message descriptors in shared memory.
 //
-// The receiver polls it for a while before it sleeps, because a message over the network takes
-// twenty times as long. The order of these steps ensures that no wakeup is lost:
+// A sleeping receiver must be woken by a message over the network, called the doorbell. That takes twenty times as long
+// as shared memory, so the receiver polls the queue for a while before it sleeps. The order of these steps ensures that
+// no wakeup is lost:
 //
 //	sender     push a descriptor   sleeping?  -> clear the flag, ring the doorbell
 //	receiver   set sleeping        empty?     -> wait for the doorbell
 type queue struct {
-	sleeping    *atomic.Uint32 // 1 while the receiver waits for the doorbell
+	sleeping    *atomic.Uint32 // sleeping is 1 while the receiver is waiting to be woken by the sender.
 	descriptors *[QueueLen]descriptor
-	next        int // the sender's next write, or the receiver's next read
+	next        int // next is the position that this side of the queue writes or reads next.
 }
 
-// descriptor announces one message.
+// descriptor is a queue entry. It holds the header of one message and the slot that contains its payload.
 type descriptor struct {
-	full   atomic.Uint32 // written last, cleared when it has been read
+	full   atomic.Uint32 // The sender sets full after writing the other fields, and the receiver clears it after reading them.
 	slot   uint32
 	header Header
-	_      [8]byte // fills a cache line
+	_      [8]byte // This padding makes a descriptor as large as a cache line.
 }
 
 func newQueue(memory []byte) queue {
@@ -47,13 +48,15 @@ func (q *queue) push(h *Header, slot uint32) (wake bool, err error) {
 	return q.sleeping.CompareAndSwap(1, 0), nil
 }
 
-// pop takes the next descriptor, if there is one. Errors are ErrCorrupt.
+// pop removes and returns the next descriptor, if there is one. It returns ErrCorrupt if the descriptor's slot or size
+// is out of range.
 func (q *queue) pop() (h Header, slot uint32, ok bool, err error) {
 	d := &q.descriptors[q.next%QueueLen]
 	if d.full.Load() == 0 {
 		return Header{}, 0, false, nil
 	}
-	h, slot = d.header, d.slot // copies, which the other process cannot change after the check
+	// Copy the fields first, so that the other process cannot change them after they are validated.
+	h, slot = d.header, d.slot
 	d.full.Store(0)
 	q.next++
 	if size := binary.LittleEndian.Uint32(h[HeaderSize-4:]); slot != NoSlot && (slot >= slots || size > SlotSize) {
@@ -62,7 +65,8 @@ func (q *queue) pop() (h Header, slot uint32, ok bool, err error) {
 	return h, slot, true, nil
 }
 
-// sleep implements Region.Sleep.
+// sleep sets the flag that asks the sender for a wakeup. It returns false if a message has arrived for which the sender
+// will send no wakeup, in which case the receiver must not sleep.
 func (q *queue) sleep() bool {
 	q.sleeping.Store(1)
 	return q.descriptors[q.next%QueueLen].full.Load() == 0 || !q.sleeping.CompareAndSwap(1, 0)

@@ -1,14 +1,14 @@
 // Package shm passes messages from one process to another through shared memory, on Linux.
 //
-// The sender offers a [Region], and the receiver maps it. A message is a header and a payload. The
-// sender copies the payload into a free slot and appends a descriptor to a single-producer,
-// single-consumer queue. The receiver uses the payload in place and then releases the slot.
+// The sender creates a [Region] with [Offer], and the receiver maps it with [Accept]. A message consists of a header
+// and a payload. The sender copies the payload into a free slot and appends a descriptor to a single-producer,
+// single-consumer queue. The receiver uses the payload in place and then releases the slot. A region has this layout:
 //
 //	| secret | one busy flag per slot | sleeping flag | descriptor queue | slot 0 | slot 1 | …
 //
-// The sender takes the first free slot, so that the same few stay in the CPU caches. Nobody waits
-// for room: without a free slot the descriptor says [NoSlot], and the caller sends the payload over
-// its network connection. That connection also carries the doorbell that wakes a sleeping receiver.
+// The sender always takes the first free slot, so that the same few slots stay in the CPU caches. It never waits for a
+// slot. If none is free, the descriptor contains [NoSlot], and the caller sends the payload over its network connection
+// instead. That connection also carries the doorbell, a short message that wakes a sleeping receiver.
 package shm
 
 import (
@@ -25,35 +25,36 @@ const (
 	SlotSize = 256 << 10
 	// QueueLen is the number of messages that may be in flight.
 	QueueLen = 512
-	// NoSlot is the slot of a payload that is not in the region.
+	// NoSlot is the slot number of a message whose payload is not in shared memory and must be sent over the network.
 	NoSlot = ^uint32(0)
 )
 
-// Layout of a region.
+// These constants define the memory layout of a region. Sizes and offsets are in bytes.
 const (
 	secretSize     = 16
 	sleepingOffset = 512
 	queueOffset    = 4 << 10
-	slotsOffset    = queueOffset + QueueLen*(HeaderSize+16) // whole pages
-	slots          = 32                                     // ranks*window, if no payload is to take the network
+	slotsOffset    = queueOffset + QueueLen*(HeaderSize+16) // The slots start at a page boundary.
+	slots          = 32                                     // A ring needs ranks*window slots to be sure that no payload falls back to the network.
 	regionSize     = slotsOffset + slots*SlotSize
 )
 
-// ErrCorrupt means that the sender wrote an invalid descriptor: close the connection.
+// ErrCorrupt means that the sender wrote an invalid descriptor. The receiver should close the connection.
 var ErrCorrupt = errors.New("invalid descriptor in shared memory")
 
-// Header describes a message. Its last four bytes are the size of the payload, little-endian; the
-// others are the caller's.
+// Header describes a message. Its last four bytes must hold the size of the payload in little-endian order. The caller
+// defines the meaning of the other bytes.
 type Header = [HeaderSize]byte
 
-// Region is one side's mapping of the shared memory. One goroutine may call Send, and one Receive.
+// Region is one process's mapping of the shared memory. Only one goroutine may call Send, and only one may call
+// Receive.
 type Region struct {
 	memory []byte
-	busy   *[slots]atomic.Uint32 // in memory
-	queue  queue                 // in memory
+	busy   *[slots]atomic.Uint32 // busy holds one in-use flag per slot. It points into the shared memory.
+	queue  queue                 // queue holds the message descriptors. It points into the shared memory.
 
-	mu       sync.Mutex // guards what follows, which only the receiver needs
-	borrowed int        // slots that are received and not released
+	mu       sync.Mutex // mu guards the fields below, which only the receiver needs.
+	borrowed int        // borrowed counts the slots that have been received but not yet released.
 	closed   bool
 }
 
@@ -61,15 +62,17 @@ func newRegion(memory []byte) *Region {
 	return &Region{memory: memory, busy: (*[slots]atomic.Uint32)(unsafe.Pointer(&memory[secretSize])), queue: newQueue(memory)}
 }
 
-// Send queues a message. If wake is set, the caller must ring the doorbell. If the slot is NoSlot,
-// it must then send the payload itself.
+// Send queues a message for the receiver. If wake is true, the receiver is asleep, and the caller must wake it with a
+// message over the network. If slot is NoSlot, the payload did not fit into shared memory, and the caller must then
+// send the payload over the network too.
 func (r *Region) Send(h *Header, payload []byte) (slot uint32, wake bool, err error) {
 	slot = r.place(payload)
 	wake, err = r.queue.push(h, slot)
 	return slot, wake, err
 }
 
-// place copies a payload into a free slot and returns its number, or NoSlot.
+// place copies a payload into a free slot and returns the slot's index. It returns NoSlot if the payload is too large
+// or all slots are busy.
 func (r *Region) place(payload []byte) uint32 {
 	if len(payload) > SlotSize {
 		return NoSlot
@@ -90,8 +93,8 @@ func (r *Region) Slot(i uint32) []byte {
 	return r.memory[at : at+SlotSize]
 }
 
-// Receive takes the next message, if there is one, without waiting. Unless its slot is NoSlot, the
-// slot stays mapped until the caller calls Release.
+// Receive returns the next message without blocking, or ok = false if there is none. Unless slot is NoSlot, the caller
+// must call Release when it has finished with the payload. The slot stays mapped until then.
 func (r *Region) Receive() (h Header, slot uint32, ok bool, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -104,8 +107,8 @@ func (r *Region) Receive() (h Header, slot uint32, ok bool, err error) {
 	return h, slot, ok, err
 }
 
-// Sleep announces that the receiver waits for the doorbell. It reports false if a message has
-// arrived for which none will ring.
+// Sleep asks the sender to wake the receiver when the next message is queued. It returns false if a message has already
+// arrived for which there will be no wakeup. The caller must then call Receive instead of sleeping.
 func (r *Region) Sleep() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
