@@ -8,14 +8,14 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Revoke revokes the certificates that have been issued to a user or machine so far, and the tokens
-// that it has had, and closes its connections. It needs the role admin.
+// Revoke revokes all certificates that have been issued to a user or machine so far, along with the join tokens that it
+// has held, and closes its connections. It requires the admin role.
 func (c *Client) Revoke(ctx context.Context, r *pb.RevokeRequest) error {
 	_, err := c.RevokeAccess(ctx, r)
 	return err
 }
 
-// RevokeAccess is Revoke, and also returns the IDs of the tokens.
+// RevokeAccess is like [Client.Revoke], but also returns the IDs of the revoked tokens.
 func (c *Client) RevokeAccess(ctx context.Context, r *pb.RevokeRequest) (tokenIDs []string, err error) {
 	err = c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
 		response, err := pb.NewCertificatesClient(conn).Revoke(ctx, r)
@@ -25,7 +25,7 @@ func (c *Client) RevokeAccess(ctx context.Context, r *pb.RevokeRequest) (tokenID
 	return tokenIDs, err
 }
 
-// Identities lists the users and workers that have joined, in the order of their names. It needs the role admin.
+// Identities lists the users and workers that have joined the cluster, sorted by name. It requires the admin role.
 func (c *Client) Identities(ctx context.Context) (all []*pb.Identity, err error) {
 	err = c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
 		response, err := pb.NewIdentitiesClient(conn).ListIdentities(ctx, &pb.ListIdentitiesRequest{})
@@ -35,7 +35,8 @@ func (c *Client) Identities(ctx context.Context) (all []*pb.Identity, err error)
 	return all, err
 }
 
-// Revocations lists the revocations in the order of their names. It needs the role admin.
+// Revocations lists the users and machines whose certificates have been revoked, sorted by name. It requires the admin
+// role.
 func (c *Client) Revocations(ctx context.Context) (all []*pb.Revocation, err error) {
 	err = c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
 		response, err := pb.NewCertificatesClient(conn).ListRevocations(ctx, &pb.ListRevocationsRequest{})

@@ -1,5 +1,4 @@
-// Package client is the Go SDK for lockstep clusters. The lockstep command is built
-// on it.
+// Package client is the Go SDK for lockstep clusters. The lockstep command is built on it.
 //
 //	c, err := client.New(client.Config{Coordinators: []string{"10.0.0.1:7400", "10.0.0.2:7400"}})
 //	…
@@ -10,15 +9,20 @@
 //
 // # Failover
 //
-// Any coordinator answers; followers forward calls to the leader. The client uses
-// the first one that reaches a leader. If that fails, it looks for another, until the context ends or
-// nothing has worked for Config.Patience. Retrying is safe for every call: Submit
-// carries a request id, and the others may be repeated. Watch and Logs continue
-// where they broke off, and so does Download. Once the cluster has answered, they wait for it
-// through an outage: see Config.ReconnectTimeout.
+// A cluster is managed by a group of coordinators, one of which is the Raft leader. The client can talk to any of them,
+// because followers forward calls to the leader. It uses the first coordinator that can reach a leader. If that
+// coordinator fails, the client looks for another one, until the context ends or no attempt has made progress for
+// Config.Patience.
 //
-// For a client, an id keeps meaning the job or search that it has submitted or watched under it. If the cluster goes
-// back to a state without that one, calls fail with the code NotFound.
+// Every call is safe to retry: Submit carries a request ID that prevents duplicates, and the other calls can simply be
+// repeated. Watch, Logs and Download resume where they were interrupted. Once the cluster has responded to this client,
+// these three also wait out longer outages; see Config.ReconnectTimeout.
+//
+// # Job IDs
+//
+// A cluster that is restored to an earlier state may give an ID that it had already used to a new job. A Client
+// protects against that for every job or search that it has submitted or watched: the ID keeps referring to the
+// original. If the cluster no longer has the original, calls fail with the code NotFound.
 package client
 
 import (
@@ -49,33 +53,37 @@ const (
 	maxMessage      = 64 << 20 // bytes
 )
 
-// ErrUnreachable means that no coordinator answered for Config.Patience or Config.ReconnectTimeout. Check
-// the addresses, and that a quorum of the coordinators is running.
+// ErrUnreachable means that no coordinator responded within Config.Patience or Config.ReconnectTimeout. Check the
+// addresses, and check that a quorum of the coordinators is running.
 var ErrUnreachable = errors.New("no coordinator answers")
 
-// Config tells a client how to reach the cluster.
+// Config specifies how a Client connects to the cluster.
 type Config struct {
-	// Coordinators lists addresses of coordinators, host:port. One is enough; with
-	// several, calls survive the loss of any one.
+	// Coordinators lists the coordinators' addresses, as host:port. One address is enough, but with several, calls
+	// survive the loss of any single coordinator.
 	Coordinators []string
-	// Security names the certificates of a cluster that uses mutual TLS. The zero
-	// value connects without encryption.
+	// Security holds the certificate paths for a cluster that uses mutual TLS. The zero value connects without
+	// encryption.
 	Security Security
-	// Patience is how long a call is retried while no coordinator answers; 0 means
-	// 10s. It should be longer than an election, which takes about two seconds.
+	// Patience is how long a call is retried while no coordinator responds. Zero means 10 s. It should be longer than a
+	// leader election, which takes about two seconds.
 	Patience time.Duration
-	// ReconnectTimeout replaces Patience in Watch, WatchSearch, Logs with follow and downloads, once the cluster has
-	// answered any call. A negative value means no limit. So does 0, unless Patience is set, which then applies.
+	// ReconnectTimeout is how long Watch, WatchSearch, downloads and Logs with follow wait for the cluster during an
+	// outage. It applies instead of Patience once the cluster has responded to any call from this client.
+	//
+	// A negative value means no limit. Zero means that Patience applies if Patience is set, and otherwise that there is
+	// no limit.
 	ReconnectTimeout time.Duration
-	// OnOutage, if not nil, is called with the cause when calls have failed for a few seconds, and with nil when the
-	// cluster answers again. It must not block or call the client.
+	// OnOutage, if not nil, is called with the error when calls have been failing for a few seconds, and with nil when
+	// the cluster responds again. It must not block, and it must not call the Client.
 	OnOutage func(cause error)
 }
 
-// Security names the files for mutual TLS, which `lockstep certs` creates: CA is the path
-// of the authority's certificate, Cert and Key are the paths of this program's certificate
-// and private key. Proxy calls the coordinators through the proxy that the environment variable
-// HTTPS_PROXY names. Insecure is for servers; clients leave it false.
+// Security holds the paths of the files for mutual TLS, which `lockstep certs` creates. CA is the certificate of the
+// certificate authority. Cert and Key are this program's certificate and private key.
+//
+// If Proxy is true, the client connects through the proxy in the HTTPS_PROXY environment variable. Insecure applies
+// only to servers, so clients should leave it false.
 type Security = secure.Config
 
 // Client talks to one cluster. It is safe for concurrent use.
@@ -90,13 +98,13 @@ type Client struct {
 	reconnectTimeout time.Duration
 	contact          contact
 
-	mu     sync.Mutex // guards what follows
+	mu     sync.Mutex // mu guards the fields below.
 	use    int        // index of the connection to try first
-	probed bool       // that connection reached a leader, and has not failed since
+	probed bool       // probed is true if the connection at index use has reached a leader and has not failed since.
 }
 
-// New returns a client, which the caller must Close. It does not connect yet: an
-// error means that conf is wrong.
+// New returns a Client, which the caller must Close. New does not connect to the cluster yet, so an error always means
+// that conf is invalid.
 func New(conf Config) (*Client, error) {
 	if len(conf.Coordinators) == 0 {
 		return nil, errors.New("no coordinators: give at least one address, host:port")
@@ -143,7 +151,7 @@ func dial(address string, options []grpc.DialOption) (*grpc.ClientConn, error) {
 	}, options...)...)
 }
 
-// Close ends all calls and closes the connections.
+// Close aborts all calls in progress and closes the connections.
 func (c *Client) Close() error {
 	var errs []error
 	for _, conn := range c.conns {
@@ -158,12 +166,13 @@ func (c *Client) Jobs(ctx context.Context) (all []*pb.Job, err error) {
 	return all, err
 }
 
-// RecentJobs returns the jobs that are not archived, oldest first, and the number of the others.
+// RecentJobs returns the jobs that have not been archived, oldest first, and the number of archived jobs.
 func (c *Client) RecentJobs(ctx context.Context) (recent []*pb.Job, archived int64, err error) {
 	return c.list(ctx, true, false)
 }
 
-// JobSummaries is RecentJobs without the job files, which may be large. If all is set, it includes the archived jobs.
+// JobSummaries is like [Client.RecentJobs], but omits each job's YAML file, which may be large. If all is true, it also
+// returns the archived jobs.
 func (c *Client) JobSummaries(ctx context.Context, all bool) (jobs []*pb.Job, archived int64, err error) {
 	return c.list(ctx, !all, true)
 }
@@ -192,7 +201,7 @@ func (c *Client) Job(ctx context.Context, id string) (job *pb.Job, err error) {
 	return job, err
 }
 
-// Cancel ends a job and returns it.
+// Cancel cancels a job and returns its updated state.
 func (c *Client) Cancel(ctx context.Context, id string) (job *pb.Job, err error) {
 	return c.cancel(ctx, &pb.CancelRequest{JobId: c.known.of(id)})
 }
@@ -206,7 +215,7 @@ func (c *Client) cancel(ctx context.Context, r *pb.CancelRequest) (job *pb.Job, 
 	return job, err
 }
 
-// Delete deletes a job that has ended, with its checkpoints and its model.
+// Delete deletes a job that has ended, along with its checkpoints and its model.
 func (c *Client) Delete(ctx context.Context, id string) error {
 	return c.history(ctx, func(ctx context.Context, history pb.HistoryClient) error {
 		_, err := history.Delete(ctx, &pb.DeleteRequest{JobId: c.known.of(id)})
@@ -214,8 +223,8 @@ func (c *Client) Delete(ctx context.Context, id string) error {
 	})
 }
 
-// Resume queues a cancelled or failed job again and returns it. If the job waits for
-// a checkpoint that only absent workers have, Resume lets it continue without.
+// Resume requeues a cancelled or failed job and returns its updated state. It also unblocks a job that is waiting for a
+// checkpoint which only disconnected workers have: the job then continues without that checkpoint.
 func (c *Client) Resume(ctx context.Context, id string) (job *pb.Job, err error) {
 	err = c.call(ctx, func(ctx context.Context, jobs pb.JobsClient) error {
 		answer, err := jobs.Resume(ctx, &pb.ResumeRequest{JobId: c.known.of(id)})
@@ -234,8 +243,9 @@ func (c *Client) Nodes(ctx context.Context) (nodes *pb.NodesResponse, err error)
 	return nodes, err
 }
 
-// Describe returns the network and the data of a job and, once it has succeeded, how its model
-// behaves on the test data. The first such call may take as long as a twentieth of the training.
+// Describe returns a description of a job's neural network and data. Once the job has succeeded, the response also
+// includes an evaluation of the model on the test data. The first call that includes the evaluation may take up to 5%
+// of the training time.
 func (c *Client) Describe(ctx context.Context, id string) (d *pb.DescribeResponse, err error) {
 	err = c.history(ctx, func(ctx context.Context, history pb.HistoryClient) error {
 		d, err = history.Describe(ctx, &pb.DescribeRequest{JobId: c.known.of(id)})
@@ -244,7 +254,7 @@ func (c *Client) Describe(ctx context.Context, id string) (d *pb.DescribeRespons
 	return d, err
 }
 
-// Trace returns what a worker did in the last steps of a job.
+// Trace returns a timeline of what one worker did during the most recent steps of a job.
 func (c *Client) Trace(ctx context.Context, id, worker string) (t *pb.TraceResponse, err error) {
 	err = c.history(ctx, func(ctx context.Context, history pb.HistoryClient) error {
 		t, err = history.Trace(ctx, &pb.TraceRequest{JobId: c.known.of(id), WorkerId: worker})
@@ -255,18 +265,19 @@ func (c *Client) Trace(ctx context.Context, id, worker string) (t *pb.TraceRespo
 
 // Error is an error that a coordinator returned. Its message is meant for users.
 type Error struct {
-	// Code classifies the error: InvalidArgument for a job with mistakes, NotFound,
-	// FailedPrecondition for what the state of the job does not allow, and so on.
+	// Code classifies the error. For example, it is InvalidArgument for an invalid job, NotFound for an unknown job,
+	// and FailedPrecondition if the job's current state does not allow the call.
 	Code    codes.Code
 	Message string
-	// DataMissing is true if Submit failed because the coordinators do not have the files that
-	// the job names. SendData sends them.
+	// DataMissing is true if Submit failed because the coordinators do not have the job's data files. Use SendData to
+	// upload them.
 	DataMissing bool
 }
 
 func (e *Error) Error() string { return e.Message }
 
-// plain turns gRPC errors into an Error. It returns the caller's own errors unchanged.
+// plain converts a gRPC status error into an *Error. It returns all other errors, including those from the caller's
+// callbacks, unchanged.
 func plain(err error) error {
 	var own callerError
 	if err == nil || errors.As(err, &own) {
@@ -292,22 +303,22 @@ func plain(err error) error {
 	return refusal
 }
 
-// leaderlessError is the Error of a coordinator that has no leader.
+// leaderlessError wraps the *Error that a coordinator returns when the cluster has no leader.
 type leaderlessError struct{ error }
 
 func (e leaderlessError) Unwrap() error { return e.error }
 
-// Leaderless marks the type for other packages.
+// Leaderless is a marker method that lets other packages recognize this error with errors.As.
 func (leaderlessError) Leaderless() {}
 
-// unavailable reports whether the coordinator is down or does not lead, so that
-// another one may answer.
+// unavailable reports whether err means that the coordinator is down or cannot reach a leader. The call may then
+// succeed at another coordinator.
 func unavailable(err error) bool {
 	var own callerError
 	return !errors.As(err, &own) && status.Code(err) == codes.Unavailable
 }
 
-// leaderless reports whether a coordinator waited for the election of a leader in vain.
+// leaderless reports whether err means that the coordinator waited for a leader election, but no leader was elected.
 func leaderless(err error) bool {
 	return slices.ContainsFunc(status.Convert(err).Details(), func(d any) bool {
 		n, ok := d.(*pb.NotLeader)

@@ -13,11 +13,11 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// A Progress function is called while files of this machine are read and then sent. doing is "reading"
-// or "sending", done the number of bytes so far, and all their total.
+// Progress is a callback that reports the progress of an upload. The argument doing is "reading" while local files are
+// read, and "sending" while they are uploaded. The argument done is the number of bytes so far, out of a total of all.
 type Progress func(doing string, done, all int64)
 
-// of returns the function for a part of the call. A nil Progress is told nothing.
+// of returns a callback that reports progress for the given phase. If p is nil, the callback does nothing.
 func (p Progress) of(doing string) func(done, all int64) {
 	return func(done, all int64) {
 		if p != nil {
@@ -26,18 +26,19 @@ func (p Progress) of(doing string) func(done, all int64) {
 	}
 }
 
-// SendData sends the files at some paths of this machine to the cluster, as far as it does not
-// have them, and returns the data root under which a job finds them: set SubmitRequest.DataRoot
-// to it. root is the directory from which the relative paths of the job start here. progress may
-// be nil.
+// SendData uploads the local files at paths to the cluster, skipping any that the cluster already has. It returns a
+// data root, the identifier under which a job finds the files; set SubmitRequest.DataRoot to it. The argument root is
+// the local directory that the job's relative paths start from. The progress callback may be nil.
 //
-// A transfer that breaks off continues at the next coordinator, with the files that are not complete. Files that
-// do not fit are refused before they are sent. The cluster keeps the files at least until the jobs that use them have ended.
+// If the transfer is interrupted, it continues at the next coordinator with the files that are still incomplete. If the
+// cluster lacks the disk space for the files, they are rejected before they are sent. The cluster keeps the files at
+// least until all jobs that use them have ended.
 func (c *Client) SendData(ctx context.Context, root string, paths []string, progress Progress) (dataRoot string, err error) {
 	return c.SendFiles(ctx, root, paths, nil, progress)
 }
 
-// SendFiles is SendData for a job with pretrained models. models are their files, as prepare.ModelFiles returns them.
+// SendFiles is like [Client.SendData], but also uploads the job's pretrained models. The argument models lists their
+// files, as returned by prepare.ModelFiles.
 func (c *Client) SendFiles(ctx context.Context, root string, paths []string, models map[string]string, progress Progress) (dataRoot string, err error) {
 	progress = announcementIn(ctx).alsoTo(progress)
 	for reread := false; ; reread = true {
@@ -54,32 +55,37 @@ func (c *Client) SendFiles(ctx context.Context, root string, paths []string, mod
 		if refusal, ok := errors.AsType[*Error](err); !ok || refusal.Code != codes.Aborted || reread {
 			return p.ID, err
 		}
-		ctx = digest.Reread(ctx) // a file is not what was remembered of it
+		ctx = digest.Reread(ctx) // A file did not match its cached hash, so hash all files again and retry once.
 	}
 }
 
-// MaySubmit returns an error if the cluster would refuse a job of this user, whatever its data are:
-// because of their role or their limits. Ask before you send much. It needs the job file of r.
+// MaySubmit returns an error if the cluster would reject the job in r because of the user's role or quotas, regardless
+// of the job's data. Call it before starting a large upload. The request must include the job file.
 func (c *Client) MaySubmit(ctx context.Context, r *pb.SubmitRequest) error {
 	job := &pb.SubmitRequest{JobYaml: r.JobYaml, FileName: r.FileName, Overrides: r.Overrides, AttachKey: r.AttachKey}
 	_, err := c.announce(ctx, &pb.AnnounceRequest{Job: job})
-	if hasCode(err, codes.Unimplemented) { // release 0.9 checks the limits before it misses the data
+	// Release 0.9 has no Announce RPC. Submit the job without data instead, because the quotas are checked before the
+	// data.
+	if hasCode(err, codes.Unimplemented) {
 		job.DataRoot, job.Feeds = blobstore.Unsent, r.Feeds || r.ValidateOnly
 		_, err = c.Submit(ctx, job)
 	}
-	if hasCode(err, codes.InvalidArgument) { // Submit says more about mistakes
+	if hasCode(err, codes.InvalidArgument) { // Leave an invalid job for Submit to report, because its error has more detail.
 		return nil
 	}
 	return err
 }
 
-// minChecked is the size in bytes below which sending an upload costs no more than asking for room.
+// minChecked is the smallest upload, in bytes, for which the client first asks whether the cluster has enough disk
+// space. Sending a smaller upload costs no more than asking.
 const minChecked = 1 << 20
 
-// minCheckedFiles is the number of files from which their inodes matter, however small they are.
+// minCheckedFiles is the number of files from which the client checks the cluster's disk space even for a small upload,
+// because that many files may exhaust the inodes.
 const minCheckedFiles = 256
 
-// checkRoom returns the cluster's refusal of an upload that does not fit. Its other objections are left to the calls that follow.
+// checkRoom returns an error if the cluster does not have enough disk space for an upload. It ignores other reasons for
+// rejecting the upload, which the later calls will report.
 func (c *Client) checkRoom(ctx context.Context, p *blobstore.Upload) error {
 	if p.Bytes < minChecked && p.Files < minCheckedFiles {
 		return nil
@@ -92,7 +98,9 @@ func (c *Client) checkRoom(ctx context.Context, p *blobstore.Upload) error {
 		request.RequestId, request.AttachKey = r.RequestId, r.AttachKey
 		request.ValidateOnly, request.Detach = r.ValidateOnly, true
 	}
-	if p.Files < blobstore.MaxAnnounced { // for more files, a check that passes deletes what is in their way
+	// Estimating the size of a table's shards requires reading the table, so first ask without the estimate.
+	// Skip that for uploads of very many files, because their check evicts other files as soon as it passes.
+	if p.Files < blobstore.MaxAnnounced {
 		scarce, err := c.askForRoom(ctx, p, request)
 		if !scarce || blobstore.TableBytes(ctx) == 0 {
 			return err
@@ -103,7 +111,9 @@ func (c *Client) checkRoom(ctx context.Context, p *blobstore.Upload) error {
 	return err
 }
 
-// askForRoom reports whether the shards of a table may change the answer, or the room that a refusal names.
+// askForRoom asks the cluster whether it has enough disk space for an upload, and returns an error if it does not. The
+// result scarce is true if space is tight or insufficient. It is then worth asking again with an estimate of the size
+// of the table's shards.
 func (c *Client) askForRoom(ctx context.Context, p *blobstore.Upload, request *pb.SubmitRequest) (scarce bool, err error) {
 	err = c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
 		worked, err := p.SendList(ctx, conn)
@@ -121,7 +131,7 @@ func (c *Client) askForRoom(ctx context.Context, p *blobstore.Upload, request *p
 	return scarce, err
 }
 
-// send sends what the cluster lacks of an upload.
+// send uploads the files of p that the cluster does not have yet.
 func (c *Client) send(ctx context.Context, p *blobstore.Upload, progress Progress) error {
 	if err := c.checkRoom(ctx, p); err != nil {
 		return err
@@ -130,7 +140,8 @@ func (c *Client) send(ctx context.Context, p *blobstore.Upload, progress Progres
 	again := 0
 	return c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
 		worked, err := p.Send(ctx, conn, progress.of("sending"))
-		for ; status.Code(err) == codes.OutOfRange && again < maxResends; again++ { // another transfer began the same file anew
+		// OutOfRange means that a concurrent upload has restarted the same file, so try again.
+		for ; status.Code(err) == codes.OutOfRange && again < maxResends; again++ {
 			worked, err = p.Send(ctx, conn, progress.of("sending"))
 		}
 		if s, answered := status.FromError(err); err != nil && answered {

@@ -11,19 +11,22 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// maxResends is the number of times that data may be missing after they were sent, because a
-// coordinator was lost.
+// maxResends limits how often an upload is repeated because the cluster lost data that it had received, for example
+// because a coordinator failed.
 const maxResends = 3
 
-// AddData sends files of this machine to the cluster, as far as it does not have them, and makes
-// them the newest version of a named dataset. Jobs refer to it by "data: {name: …}". files maps
-// their paths within the dataset, with slashes, to those on this machine. If the newest version
-// has the same files, nothing changes, and the answer says so. progress may be nil.
+// AddData uploads local files and makes them the newest version of a named dataset, which jobs can refer to with "data:
+// {name: …}". Files that the cluster already has are not sent again. If the newest version already consists of the same
+// files, nothing changes, and the response's Added field is false.
+//
+// The keys of files are slash-separated paths within the dataset, and the values are local paths. The progress callback
+// may be nil.
 func (c *Client) AddData(ctx context.Context, name string, files map[string]string, progress Progress) (*pb.AddDataResponse, error) {
 	return c.addData(ctx, name, nil, files, progress)
 }
 
-// AddLabelledData is AddData, and also sets the labels that workers must have to train on any version of the dataset.
+// AddLabelledData is like [Client.AddData], but also sets the labels that a worker must have to train on any version of
+// the dataset.
 func (c *Client) AddLabelledData(ctx context.Context, name string, labels []string, files map[string]string, progress Progress) (*pb.AddDataResponse, error) {
 	return c.addData(ctx, name, new(strings.Join(labels, ",")), files, progress)
 }
@@ -49,8 +52,8 @@ func (c *Client) addData(ctx context.Context, name string, labels *string, files
 	}
 }
 
-// MayAddData returns an error if this user may not add a version to a named dataset. Ask before you
-// send much.
+// MayAddData returns an error if the user is not allowed to add a version to the named dataset. Call it before starting
+// a large upload.
 func (c *Client) MayAddData(ctx context.Context, name string) error {
 	err := c.datasets(ctx, func(ctx context.Context, d pb.DataSetsClient) error {
 		_, err := d.Add(ctx, &pb.AddDataRequest{Name: name, DataRoot: blobstore.Unsent})
@@ -63,7 +66,7 @@ func (c *Client) MayAddData(ctx context.Context, name string) error {
 	return err
 }
 
-// DataSets returns all versions of the named datasets, by name and version.
+// DataSets returns all versions of all named datasets, sorted by name and then by version.
 func (c *Client) DataSets(ctx context.Context) (all []*pb.DataVersion, err error) {
 	err = c.datasets(ctx, func(ctx context.Context, d pb.DataSetsClient) error {
 		answer, err := d.List(ctx, &pb.ListDataRequest{})
@@ -73,8 +76,8 @@ func (c *Client) DataSets(ctx context.Context) (all []*pb.DataVersion, err error
 	return all, err
 }
 
-// RemoveData removes a version of a named dataset, or with version 0 all of them. It returns an
-// Error with the code FailedPrecondition while a job that has not ended uses one.
+// RemoveData removes one version of a named dataset, or all versions if version is 0. It returns an Error with the code
+// FailedPrecondition if an unfinished job uses one of those versions.
 func (c *Client) RemoveData(ctx context.Context, name string, version int) error {
 	return c.datasets(ctx, func(ctx context.Context, d pb.DataSetsClient) error {
 		_, err := d.Remove(ctx, &pb.RemoveDataRequest{Name: name, Version: int32(version)})
@@ -82,7 +85,7 @@ func (c *Client) RemoveData(ctx context.Context, name string, version int) error
 	})
 }
 
-// datasets is call for the DataSets service.
+// datasets calls do with a client for the DataSets service, and fails over to other coordinators as needed.
 func (c *Client) datasets(ctx context.Context, do func(context.Context, pb.DataSetsClient) error) error {
 	return c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
 		return false, do(ctx, pb.NewDataSetsClient(conn))

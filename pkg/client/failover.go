@@ -13,8 +13,9 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/oldtext"
 )
 
-// choose returns the index of the connection for the next call: that of the previous call, unless
-// it failed. cached is true if there are other coordinators, and none of them was probed.
+// choose returns the index of the coordinator connection to use for the next call. It reuses the previous connection
+// unless that has failed, and otherwise probes all coordinators. The result cached is true if choose reused a
+// connection without probing the other coordinators.
 func (c *Client) choose(ctx context.Context, deadline time.Time) (n int, cached bool, err error) {
 	c.mu.Lock()
 	n, cached = c.use, c.probed
@@ -30,7 +31,7 @@ func (c *Client) choose(ctx context.Context, deadline time.Time) (n int, cached 
 	return n, false, err
 }
 
-// next moves on from a connection that failed, unless another call already has.
+// next switches to the coordinator after the one that failed, unless a concurrent call has already switched.
 func (c *Client) next(failed int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -39,9 +40,11 @@ func (c *Client) next(failed int) {
 	}
 }
 
-// probeAll returns the index of a coordinator that reaches a leader. The probes start retryPause
-// apart, beginning with first, and overlap: a coordinator that hangs or is partitioned from the
-// quorum takes seconds to fail, and must not delay the others.
+// probeAll returns the index of a coordinator that can reach a leader. If there is none, it returns the most
+// informative error and the index of the coordinator that gave it.
+//
+// The probes start retryPause apart, beginning at index first, and run concurrently. A coordinator that hangs or is
+// partitioned from the quorum takes seconds to fail, and must not delay the other probes.
 func (c *Client) probeAll(ctx context.Context, first int, deadline time.Time) (failed int, err error) {
 	type result struct {
 		n   int
@@ -70,7 +73,8 @@ func (c *Client) probeAll(ctx context.Context, first int, deadline time.Time) (f
 	return failed, err
 }
 
-// relevance ranks the failures of probes: a missing quorum explains the most, a refused connection the least.
+// relevance ranks the errors of failed probes by how much they explain to the user. A missing quorum ranks highest, and
+// a refused connection lowest.
 func relevance(err error) int {
 	switch {
 	case leaderless(err):
@@ -86,7 +90,9 @@ func otherCluster(err error) bool {
 	return ok
 }
 
-// acceptOtherCluster skips the next probe if only another cluster answers: it refuses probes, but not a restore.
+// acceptOtherCluster prepares for restoring a backup into a different cluster. The coordinators of a different cluster
+// reject the client's probes, but do accept a restore. If that is how the probes fail, acceptOtherCluster selects such
+// a coordinator anyway, so that the next call skips probing.
 func (c *Client) acceptOtherCluster(ctx context.Context) {
 	if n, _, err := c.choose(ctx, time.Now()); otherCluster(err) {
 		c.mu.Lock()
@@ -95,8 +101,8 @@ func (c *Client) acceptOtherCluster(ctx context.Context) {
 	}
 }
 
-// probe waits for delay, then calls a coordinator until it is available or the deadline has passed.
-// It asks for a job that does not exist, which only a leader with a quorum answers.
+// probe checks whether a coordinator can reach a leader. It waits for delay, and then retries until it gets a response
+// or the deadline passes. The request is for a job that does not exist, which only a leader with a quorum can answer.
 func probe(ctx context.Context, jobs pb.JobsClient, delay time.Duration, deadline time.Time) error {
 	for ; ; delay = retryPause {
 		if err := ctxtime.Sleep(ctx, delay); err != nil {

@@ -15,7 +15,9 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// PollFeed returns which batches a job with the field feed takes now. It waits a moment if there are none.
+// PollFeed returns the range of batches that a fed job is ready to accept. A fed job has the feed field, and receives
+// its training batches from a client while it trains. If the job accepts no batches at the moment, PollFeed waits
+// briefly before returning.
 func (c *Client) PollFeed(ctx context.Context, id string) (wanted *pb.PollFeedResponse, err error) {
 	err = c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (_ bool, err error) {
 		wanted, err = pb.NewFeedClient(conn).Poll(ctx, &pb.PollFeedRequest{JobId: c.known.of(id), Lease: c.lease(id)})
@@ -24,8 +26,11 @@ func (c *Client) PollFeed(ctx context.Context, id string) (wanted *pb.PollFeedRe
 	return wanted, err
 }
 
-// AppendFeed offers such a job a shard; only PollFeed tells whether it has taken that. packed is the field of the
-// last poll. sent is called after the last byte of each attempt. AppendFeed is for use within this module.
+// AppendFeed sends a shard of consecutive batches to a job that receives its training data from this client. A nil
+// error does not guarantee that the job accepted the shard; call PollFeed to find out.
+//
+// The argument packed must be the Packed field of the last PollFeed response. The callback sent is called after the
+// last byte of each attempt has been sent. AppendFeed is intended only for use within this module.
 func (c *Client) AppendFeed(ctx context.Context, id string, shard batchfile.Shard, packed bool, sent func()) (err error) {
 	head := &pb.AppendBatchesRequest{
 		JobId: c.known.of(id), Lease: c.lease(id), FirstStep: shard.First, Steps: int64(len(shard.Batches)),
@@ -54,7 +59,8 @@ func (c *Client) AppendFeed(ctx context.Context, id string, shard batchfile.Shar
 			err = stream.Send(messages[i])
 		}
 		sent()
-		if err == nil || errors.Is(err, io.EOF) { // CloseAndRecv has the coordinator's error
+		// If Send returns io.EOF, the coordinator's actual error comes from CloseAndRecv.
+		if err == nil || errors.Is(err, io.EOF) {
 			_, err = stream.CloseAndRecv()
 		}
 		if status.Code(err) == codes.Aborted {
@@ -64,7 +70,8 @@ func (c *Client) AppendFeed(ctx context.Context, id string, shard batchfile.Shar
 	})
 }
 
-// unpacked returns batches as a coordinator of release 0.8 needs them, with the SHA-256 of their shard.
+// unpacked converts batches to the uncompressed format that coordinators of release 0.8 require. It also returns the
+// SHA-256 of the concatenated result.
 func unpacked(batches []batchfile.Batch) (all []batchfile.Batch, sum []byte, err error) {
 	hash := sha256.New()
 	for _, b := range batches {

@@ -9,11 +9,11 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// restorePart is the number of bytes in a message of Restore.
+// restorePart is the number of bytes of a backup that Restore sends in each message.
 const restorePart = 1 << 20
 
-// AddCoordinator makes a coordinator that waits to join (--join) a member of the group. It
-// returns once the new member has the whole state.
+// AddCoordinator adds a coordinator to the Raft group. The coordinator must already be running with --join. The call
+// returns once the new member has received the complete state.
 func (c *Client) AddCoordinator(ctx context.Context, id, address string) error {
 	return c.manage(ctx, func(ctx context.Context, g pb.GroupClient) error {
 		_, err := g.Add(ctx, &pb.AddRequest{Id: id, Address: address})
@@ -21,14 +21,14 @@ func (c *Client) AddCoordinator(ctx context.Context, id, address string) error {
 	})
 }
 
-// RemoveCoordinator ends the membership of a coordinator, which may be lost.
+// RemoveCoordinator removes a coordinator from the Raft group. The coordinator does not have to be running.
 func (c *Client) RemoveCoordinator(ctx context.Context, id string) error {
 	_, err := c.DismissCoordinator(ctx, id)
 	return err
 }
 
-// DismissCoordinator is RemoveCoordinator that also reports whether the coordinator still serves users 15 seconds later,
-// because it has not learned of its removal.
+// DismissCoordinator is like [Client.RemoveCoordinator], but also reports whether the coordinator is still unaware of
+// its removal 15 seconds later, and therefore still serves users.
 func (c *Client) DismissCoordinator(ctx context.Context, id string) (unaware bool, err error) {
 	err = c.manage(ctx, func(ctx context.Context, g pb.GroupClient) error {
 		answer, err := g.Remove(ctx, &pb.RemoveRequest{Id: id})
@@ -38,7 +38,8 @@ func (c *Client) DismissCoordinator(ctx context.Context, id string) (unaware boo
 	return unaware, err
 }
 
-// Backup returns the state of the coordinators, for Restore, and the number of its jobs.
+// Backup returns a snapshot of the coordinators' state, which can be passed to Restore, and the number of jobs in the
+// snapshot.
 func (c *Client) Backup(ctx context.Context) (state []byte, jobs int64, err error) {
 	err = c.manage(ctx, func(ctx context.Context, g pb.GroupClient) error {
 		stream, err := g.Backup(ctx, &pb.BackupRequest{IgnoresUnknownFields: true})
@@ -55,7 +56,8 @@ func (c *Client) Backup(ctx context.Context) (state []byte, jobs int64, err erro
 	return state, jobs, err
 }
 
-// Report says what came back after the cluster went back in time, what was found since, and what is lost.
+// Report describes the outcome of restoring the cluster to an earlier state, for example from a backup. It lists what
+// was restored, what has been recovered since, and what is lost.
 func (c *Client) Report(ctx context.Context) (report *pb.ReportResponse, err error) {
 	err = c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
 		report, err = pb.NewRecoveryClient(conn).Report(ctx, &pb.ReportRequest{})
@@ -64,8 +66,9 @@ func (c *Client) Report(ctx context.Context) (report *pb.ReportResponse, err err
 	return report, err
 }
 
-// Restore adds what the cluster lacks of a state that Backup returned, and returns the number of jobs in
-// that state. A cluster that has jobs or datasets refuses the state of another.
+// Restore merges a snapshot from Backup into the cluster by adding whatever the cluster is missing. It returns the
+// number of jobs in the snapshot. A cluster that already has jobs or datasets rejects a snapshot from a different
+// cluster.
 func (c *Client) Restore(ctx context.Context, state []byte) (jobs int64, err error) {
 	c.acceptOtherCluster(ctx)
 	err = c.manage(ctx, func(ctx context.Context, g pb.GroupClient) error {
@@ -75,7 +78,7 @@ func (c *Client) Restore(ctx context.Context, state []byte) (jobs int64, err err
 		}
 		for part := range slices.Chunk(state, restorePart) {
 			if stream.Send(&pb.RestoreRequest{State: part}) != nil {
-				break // CloseAndRecv returns the reason
+				break // CloseAndRecv below returns the reason for the failure.
 			}
 		}
 		answer, err := stream.CloseAndRecv()
@@ -85,8 +88,8 @@ func (c *Client) Restore(ctx context.Context, state []byte) (jobs int64, err err
 	return jobs, err
 }
 
-// Limit changes what the jobs of one user may take together, unless the request names no change.
-// It returns the limits of all users, and what they have now.
+// Limit sets the quotas that apply to all jobs of one user together. If the request contains no change, Limit only
+// reads. It returns the quotas and the current usage of all users.
 func (c *Client) Limit(ctx context.Context, change *pb.LimitRequest) (users []*pb.UserLimit, err error) {
 	err = c.manage(ctx, func(ctx context.Context, g pb.GroupClient) error {
 		answer, err := g.Limit(ctx, change)
@@ -96,7 +99,8 @@ func (c *Client) Limit(ctx context.Context, change *pb.LimitRequest) (users []*p
 	return users, err
 }
 
-// Drain takes workers out of service: their jobs move elsewhere. Nodes says when they have.
+// Drain takes workers out of service and moves their jobs to other workers. Call Nodes to find out when the jobs have
+// moved.
 func (c *Client) Drain(ctx context.Context, workers ...string) error {
 	return c.drain(ctx, &pb.DrainRequest{WorkerIds: workers})
 }
@@ -113,7 +117,8 @@ func (c *Client) drain(ctx context.Context, r *pb.DrainRequest) error {
 	})
 }
 
-// Survey describes the workers that a job of this user may use. Coordinators of release 0.8 answer Unimplemented.
+// Survey returns the memory, cores and network speed of the workers that this user's job may use. Coordinators of
+// release 0.8 return the code Unimplemented.
 func (c *Client) Survey(ctx context.Context, r *pb.SurveyRequest) (answer *pb.SurveyResponse, err error) {
 	err = c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (_ bool, err error) {
 		answer, err = pb.NewPlanningClient(conn).Survey(ctx, r)
@@ -122,7 +127,7 @@ func (c *Client) Survey(ctx context.Context, r *pb.SurveyRequest) (answer *pb.Su
 	return answer, err
 }
 
-// manage is call for the Group service.
+// manage calls do with a client for the Group service, and fails over to other coordinators as needed.
 func (c *Client) manage(ctx context.Context, do func(context.Context, pb.GroupClient) error) error {
 	return c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
 		return false, do(ctx, pb.NewGroupClient(conn))

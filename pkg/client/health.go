@@ -6,7 +6,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
-// Health returns nil if the coordinator or worker at address serves requests.
+// Health checks the coordinator or worker at address, and returns nil if it is serving requests.
 func Health(ctx context.Context, address string, security Security) error {
 	return plain(secure.CheckHealth(ctx, address, "", security))
 }

@@ -15,31 +15,42 @@ import (
 )
 
 const (
-	// watchTerm is how long one stream of Watch holds a lease.
+	// watchTerm is the deadline of each Watch stream of a client that holds a job's lease. Opening the next stream
+	// shows the cluster that the client is still awake.
 	watchTerm = 25 * time.Second
-	// maxEmptyTerms bounds the streams in a row that expire without a message. Each doubles the term, for slow links.
+	// maxEmptyTerms is the number of consecutive Watch streams that may time out without a message before the client
+	// gives up. The timeout doubles after each, to allow for slow links.
 	maxEmptyTerms = 8
-	// holdPause is the time between two polls of Hold. A lease lapses after five seconds.
+	// holdPause is the time between two polls of Hold. It is well below the five seconds after which another client may
+	// take over the job.
 	holdPause = 500 * time.Millisecond
 )
 
-// ErrReplaced means that another client has attached to a job. The caller can still watch it, and download its model.
+// ErrReplaced means that another client has attached to the job and now controls it. The caller can still watch the job
+// and download its model.
 var ErrReplaced = errors.New("another client has taken the job over")
 
-// ownership describes a job that a client has submitted with an attach key or a lease.
+// ownership records this client's claim on a job that it submitted with SubmitRequest.AttachKey or
+// SubmitRequest.WantsLease.
 type ownership struct {
 	attends bool
-	lease   uint64 // 0 if it has none
-	renews  bool   // Watch must show that the client is awake, because it may never poll
+	lease   uint64 // lease is the token that identifies this client as the one in control of the job, or 0 if there is none.
+	// If renews is true, Watch must reconnect periodically to show that the client is awake, because the client may
+	// make no other calls.
+	renews bool
 }
 
-// inTerms calls watch with a deadline, and again whenever that passes. The leader enforces the deadline too, so
-// the stream of a machine that sleeps ends long before its connection times out.
+// inTerms calls watch with a short deadline, and calls it again each time the deadline expires.
+//
+// An open Watch stream keeps other clients from taking over the job. The leader enforces the deadline too, so if this
+// machine goes to sleep, its stream ends long before the connection would time out.
 func inTerms(ctx context.Context, watch func(context.Context) (worked bool, err error)) (bool, error) {
 	for worked, empty := false, 0; ; {
 		term, cancel := context.WithTimeout(ctx, watchTerm<<empty)
 		received, err := watch(term)
-		code := status.Code(err) // the leader's clock runs while this machine sleeps
+		// Check the status code as well as the local deadline, because the leader's clock keeps running while this
+		// machine sleeps.
+		code := status.Code(err)
 		expired := term.Err() != nil || code == codes.DeadlineExceeded || code == codes.Canceled
 		cancel()
 
@@ -55,8 +66,10 @@ func inTerms(ctx context.Context, watch func(context.Context) (worked bool, err 
 
 func (c *Client) lease(id string) uint64 { return c.owned.get(id).lease }
 
-// Abandon is Cancel for the client that has submitted a job with WantsLease. It returns ErrReplaced, and leaves the
-// job alone, if another client has attached. failure is why the client cannot go on, or nil if its user has interrupted it.
+// Abandon cancels a job on behalf of the client that submitted it with WantsLease. If another client has taken over the
+// job since then, Abandon leaves the job alone and returns ErrReplaced.
+//
+// The argument failure is the error that prevents this client from continuing, or nil if the user interrupted it.
 func (c *Client) Abandon(ctx context.Context, id string, failure error) (*pb.Job, error) {
 	r := &pb.CancelRequest{JobId: c.known.of(id), Lease: c.lease(id), Cause: pb.CancelRequest_CAUSE_INTERRUPTED}
 	if failure != nil {
@@ -65,8 +78,11 @@ func (c *Client) Abandon(ctx context.Context, id string, failure error) (*pb.Job
 	return c.cancel(ctx, r)
 }
 
-// Hold keeps other requests from attaching to a job that has succeeded, as Watch does until then. Run it while you save
-// the result. It returns when ctx ends, or with an error such as ErrReplaced; without a lease, it returns nil at once.
+// Hold prevents other clients from taking over a job that has succeeded, just as Watch does while the job is running.
+// Run it while you save the result.
+//
+// Hold returns when ctx ends, or with an error such as ErrReplaced. If this client has no lease on the job (see
+// SubmitRequest.WantsLease), it returns nil immediately.
 func (c *Client) Hold(ctx context.Context, id string) error {
 	r := &pb.PollEpochRequest{JobId: c.known.of(id), Lease: c.lease(id)}
 	if r.Lease == 0 {
@@ -83,8 +99,9 @@ func (c *Client) Hold(ctx context.Context, id string) error {
 	}
 }
 
-// Collect tells the cluster that the result of a job with WantsLease is saved. Until then, a repeated request with
-// its AttachKey gets that job, and not a new one. Collect deletes the optimizer's state; the model stays.
+// Collect confirms to the cluster that the caller has saved the result of a job that was submitted with WantsLease.
+// Until then, repeating the request with the same AttachKey returns that job instead of queueing a new one. Collect
+// deletes the job's optimizer state, but keeps its model.
 func (c *Client) Collect(ctx context.Context, id string) error {
 	if c.lease(id) == 0 {
 		return nil

@@ -17,27 +17,30 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// idleTimeout bounds the wait for the next part of a model.
+// idleTimeout is how long a download waits for the next message before it retries.
 const idleTimeout = 30 * time.Second
 
-// Download writes the model of a succeeded job, or of the winner of a search, to w and verifies its hash.
-// A transfer that breaks off continues at another coordinator. After an error, discard what w has.
+// Download writes the model of a succeeded job, or of the best trial of a search, to w and verifies its hash. An
+// interrupted transfer resumes at another coordinator. After an error, discard whatever was written to w.
 func (c *Client) Download(ctx context.Context, id string, w io.Writer) error {
 	return c.download(ctx, &pb.DownloadRequest{JobId: id}, w)
 }
 
-// DownloadWithoutBase is Download for a small file that lacks the frozen weights, and names the files that have them
-// by their SHA-256. If the model has no such base, it writes the self-contained file.
+// DownloadWithoutBase is like [Client.Download], but writes a smaller file that omits the frozen weights of the base
+// model, and instead refers to the base model's files by their SHA-256. If the model is not stored with a separate
+// base, it writes the self-contained file.
 func (c *Client) DownloadWithoutBase(ctx context.Context, id string, w io.Writer) error {
 	return c.download(ctx, &pb.DownloadRequest{JobId: id, WithoutBase: true}, w)
 }
 
-// DownloadBase is Download for the file of a model's base that has this hex SHA-256. It is for administrators.
+// DownloadBase downloads one file of the base model that a job's model builds on. The argument sum is the file's
+// SHA-256 in hex. It requires the admin role, and otherwise behaves like [Client.Download].
 func (c *Client) DownloadBase(ctx context.Context, id, sum string, w io.Writer) error {
 	return c.download(ctx, &pb.DownloadRequest{JobId: id, BaseSha256: sum}, w)
 }
 
-// DownloadOptimizer is Download for the optimizer's last state, as safetensors, of a job that has an OptimizerSha256.
+// DownloadOptimizer is like [Client.Download], but writes the optimizer's final state as a safetensors file. It works
+// only for jobs whose OptimizerSha256 is set.
 func (c *Client) DownloadOptimizer(ctx context.Context, id string, w io.Writer) error {
 	return c.download(ctx, &pb.DownloadRequest{JobId: id, Optimizer: true}, w)
 }
@@ -57,7 +60,8 @@ func (c *Client) download(ctx context.Context, r *pb.DownloadRequest, w io.Write
 	return err
 }
 
-// modelHash returns the hex SHA-256 of the model of a job, or of the winner of a search.
+// modelHash returns the hex SHA-256 of a job's model. If id refers to a search, it returns the hash of the best trial's
+// model.
 func (c *Client) modelHash(ctx context.Context, id string) (hash string, err error) {
 	err = c.follow(ctx, id, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
 		job, err := pb.NewJobsClient(conn).Get(ctx, &pb.GetRequest{JobId: c.known.of(id)})
@@ -66,8 +70,9 @@ func (c *Client) modelHash(ctx context.Context, id string) (hash string, err err
 			return false, err
 		}
 
+		// There is no such job, so the ID may belong to a search.
 		search, searchErr := pb.NewSearchesClient(conn).Get(ctx, &pb.GetSearchRequest{SearchId: c.known.of(id)})
-		if search.GetSearch().GetEndedAt() != nil { // until then another trial may win
+		if search.GetSearch().GetEndedAt() != nil { // The best trial is final only once the search has ended.
 			hash = search.Search.GetBest().GetWeightsSha256()
 		}
 		if searchErr == nil || unavailable(searchErr) {
@@ -82,15 +87,16 @@ func (c *Client) modelHash(ctx context.Context, id string) (hash string, err err
 	return hash, err
 }
 
-// download is a model on its way.
+// download holds the state of a model download across retries.
 type download struct {
 	request *pb.DownloadRequest
-	sha256  string // of a file that is not the self-contained model
+	sha256  string // sha256 is the hash announced by the coordinator. It is empty when downloading the self-contained model.
 	to      io.Writer
 	written int64
 }
 
-// attempt receives the model, and writes what earlier attempts have not.
+// attempt makes one attempt to download the file. The stream always starts at the beginning, so attempt skips the bytes
+// that earlier attempts have already written.
 func (d *download) attempt(ctx context.Context, conn *grpc.ClientConn) (worked bool, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -119,8 +125,9 @@ func (d *download) attempt(ctx context.Context, conn *grpc.ClientConn) (worked b
 	return worked, nil
 }
 
-// RestoreModel gives the cluster the model of a succeeded job, as after Restore. open returns the
-// model file, anew for each call. The model is durable when RestoreModel returns.
+// RestoreModel uploads the model of a succeeded job to a cluster that lacks it, for example after Restore. The function
+// open may be called several times, and must return a new reader of the model file each time. The model is stored
+// durably when RestoreModel returns.
 func (c *Client) RestoreModel(ctx context.Context, id string, open func() (io.ReadCloser, error)) error {
 	f, err := blobstore.Content(open).Describe()
 	if err != nil {
@@ -129,8 +136,9 @@ func (c *Client) RestoreModel(ctx context.Context, id string, open func() (io.Re
 	return c.RestoreParts(ctx, id, &pb.CommitRequest{File: f.Part()}, func(string) (io.ReadCloser, error) { return open() })
 }
 
-// RestoreParts is RestoreModel for the files of a model whose hashes are known, as those of a backup are.
-// open returns the file with a hex SHA-256. It is not called for those that the cluster has.
+// RestoreParts is like [Client.RestoreModel], but for a model whose files and hashes are already known, for example
+// from a backup. The function open returns the file with the given hex SHA-256. It is not called for files that the
+// cluster already has.
 func (c *Client) RestoreParts(ctx context.Context, id string, model *pb.CommitRequest, open func(sum string) (io.ReadCloser, error)) error {
 	files := blobstore.FilesOf(model.Parts)
 	if len(files) == 0 {

@@ -13,19 +13,22 @@ import (
 	"google.golang.org/grpc/stats"
 )
 
-// outageAfter is how long calls must fail to count as an outage. Most elections are shorter.
+// outageAfter is how long calls must keep failing before the client reports an outage. Most leader elections take less
+// time than this.
 const outageAfter = 3 * time.Second
 
-// contact knows whether the cluster answers. As a stats.Handler it sees the messages of all calls.
+// contact tracks whether the cluster is responding. It implements gRPC's stats.Handler, so that it sees the responses
+// to all calls.
 type contact struct {
-	reached  atomic.Bool // at any time
+	reached  atomic.Bool // reached is true if the cluster has ever responded.
 	onOutage func(error) // may be nil
 
-	mu   sync.Mutex // guards lost, and orders the calls of onOutage
+	mu   sync.Mutex // mu guards lost and serializes the calls to onOutage.
 	lost bool
 }
 
-// report notes the cause of an outage, or with nil that the cluster answers.
+// report records that an outage has begun, or that it has ended if cause is nil. It calls onOutage only when the state
+// changes.
 func (c *contact) report(cause error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -48,7 +51,8 @@ func (*contact) TagRPC(ctx context.Context, _ *stats.RPCTagInfo) context.Context
 func (*contact) TagConn(ctx context.Context, _ *stats.ConnTagInfo) context.Context { return ctx }
 func (*contact) HandleConn(context.Context, stats.ConnStats)                       {}
 
-// follow is retryConn for a call that follows a job or a search, and so waits for a cluster that has answered before.
+// follow runs a long-lived call, such as a watch or a download, for the job or search id. It fails over like retryConn,
+// but if the cluster has responded before, it retries for Config.ReconnectTimeout instead of Config.Patience.
 func (c *Client) follow(ctx context.Context, id string, do func(context.Context, *grpc.ClientConn) (worked bool, err error)) error {
 	err := c.retryFor(ctx, c.reconnectTimeout, do)
 	if _, own := err.(callerError); !own && errors.Is(err, ErrUnreachable) {
@@ -57,7 +61,7 @@ func (c *Client) follow(ctx context.Context, id string, do func(context.Context,
 	return unmark(err)
 }
 
-// lostError is ErrUnreachable for a call that follows a job or a search.
+// lostError wraps ErrUnreachable with the ID of the job or search that the client was waiting for.
 type lostError struct {
 	id    string
 	cause error
@@ -66,8 +70,9 @@ type lostError struct {
 func (e lostError) Error() string { return fmt.Sprintf("stopped waiting for %s: %v", e.id, e.cause) }
 func (e lostError) Unwrap() error { return e.cause }
 
-// Followed returns the id of the job or search.
+// Followed returns the ID of the job or search that the client was waiting for.
 func (e lostError) Followed() string { return e.id }
 
-// refusesCertificate reports whether a coordinator has ended the TLS handshake, which waiting does not cure.
+// refusesCertificate reports whether a coordinator rejected the TLS handshake. Waiting longer does not fix such an
+// error.
 func refusesCertificate(err error) bool { return strings.Contains(err.Error(), "remote error: tls:") }

@@ -19,14 +19,16 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// withdrawTimeout bounds the attempt to withdraw a job.
+// withdrawTimeout limits how long the client tries to withdraw a job whose submission failed or was interrupted.
 const withdrawTimeout = 3 * time.Second
 
-// ErrDetached is the cause for the context of a program that ends while its job should go on, as at a closed terminal.
+// ErrDetached is a cancellation cause for contexts. It signals that the program is exiting but its job should keep
+// running, for example because the terminal was closed.
 var ErrDetached = fmt.Errorf("the client has ended: %w", context.Canceled)
 
-// PendingJobs returns the jobs that are being uploaded or prepared, or have ended in one of these phases, oldest first.
-// Jobs and Job return a job only once it is queued. A cluster of release 0.9 has none.
+// PendingJobs returns the jobs that are still being uploaded or prepared, or that ended in one of those phases, oldest
+// first. Jobs and Job return a job only once it has been queued. For a cluster of release 0.9, the list is always
+// empty.
 func (c *Client) PendingJobs(ctx context.Context) (all []*pb.PendingJob, err error) {
 	err = c.pending(ctx, func(ctx context.Context, p pb.PendingClient) error {
 		answer, err := p.List(ctx, &pb.ListPendingRequest{})
@@ -39,21 +41,26 @@ func (c *Client) PendingJobs(ctx context.Context) (all []*pb.PendingJob, err err
 	return all, err
 }
 
-// Announce calls submit, which sends the files of r and submits it with the context that it gets. From a second later the
-// cluster lists the job as uploading, and counts it against the user's limits. If these refuse it, or if somebody cancels it,
-// that context ends, and Announce returns the cause.
+// Announce makes a job visible in the cluster while its files are being uploaded. It calls submit, which must upload
+// the files of r and submit r, using the context that it is given.
 //
-// If submit fails, an upload is withdrawn. So is a job that is being prepared, if ctx has ended with another cause than ErrDetached.
-// With that cause, a short rest of the upload is still sent. If the job goes on, Announce returns its id with the error.
+// After one second, the cluster lists the job as uploading and counts it against the user's quotas. If the job exceeds
+// a quota or somebody cancels it, the context of submit is cancelled, and Announce returns the cause.
 //
-// Without an id, r has one until Announce returns. If r.AttachKey finds a result for the same files, SendFiles sends none of them.
+// If submit fails, Announce withdraws a job that is still uploading. It also withdraws a job that is being prepared if
+// ctx has ended, unless the cause is ErrDetached. With r.Detach and that cause, an upload that is nearly complete gets
+// a few seconds to finish. If the job continues despite the error, Announce returns its ID as goesOn.
+//
+// If r.RequestId is empty, Announce sets it for the duration of the call. If r.AttachKey matches a finished job with
+// the same files, SendFiles uploads nothing.
 func (c *Client) Announce(ctx context.Context, r *pb.SubmitRequest, submit func(context.Context) error) (goesOn string, err error) {
 	if r.RequestId == "" {
 		r.RequestId = rand.Text()
 		defer func() { r.RequestId = "" }()
 	}
 
-	side, err := New(Config{Coordinators: c.addresses, Security: c.security, Patience: c.patience}) // whose calls do not queue behind the upload
+	// Use separate connections for the heartbeats, so that they do not queue behind the upload.
+	side, err := New(Config{Coordinators: c.addresses, Security: c.security, Patience: c.patience})
 	if err != nil {
 		return "", err
 	}
@@ -66,6 +73,8 @@ func (c *Client) Announce(ctx context.Context, r *pb.SubmitRequest, submit func(
 	detaches := r.Detach && !r.ValidateOnly
 	var helpers sync.WaitGroup
 	var refusal error
+	// The context of submit does not inherit the cancellation of ctx, so that an upload can outlive ctx briefly. One
+	// goroutine cancels it if the cluster rejects the job, and the other when ctx ends.
 	announced, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	helpers.Go(func() {
 		refusal = side.keepAnnouncing(announced, a, job)
@@ -93,17 +102,19 @@ func (c *Client) Announce(ctx context.Context, r *pb.SubmitRequest, submit func(
 	}
 
 	goesOn, answered := side.withdraw(ctx, r.RequestId)
-	if !answered && detaches && ctx.Err() != nil { // a silent upload is dropped anyway
+	// A job without Detach needs no warning, because the cluster drops it once its heartbeats stop.
+	if !answered && detaches && ctx.Err() != nil {
 		err = fmt.Errorf("%w; the job may go on, because %w", err, ErrUnreachable)
 	}
 	return goesOn, cmp.Or(refusal, err)
 }
 
-// awaitHandover waits until the cluster has all files of a job and prepares it, if that is a matter of seconds.
+// awaitHandover gives a nearly finished upload a few seconds to complete. It returns once the cluster has all files and
+// is preparing the job. It returns immediately if too many bytes remain.
 func (c *Client) awaitHandover(ctx context.Context, a *announcement, requestID string) {
 	const (
 		maxRest = 32 << 20        // bytes
-		maxWait = 7 * time.Second // with withdrawTimeout, what docker grants after SIGTERM
+		maxWait = 7 * time.Second // Together with withdrawTimeout, this fits the 10 s that Docker allows after SIGTERM.
 	)
 	ctx, cancel := context.WithTimeout(ctx, maxWait)
 	defer cancel()
@@ -116,7 +127,9 @@ func (c *Client) awaitHandover(ctx context.Context, a *announcement, requestID s
 	}
 }
 
-// withdraw drops the job of a request as Announce describes, and returns its id if it goes on.
+// withdraw asks the cluster to drop the job that was announced with requestID. A job that is already being prepared is
+// dropped only if ctx has ended with a cause other than ErrDetached. If the job continues, withdraw returns its ID. The
+// result answered is false if the cluster did not respond.
 func (c *Client) withdraw(ctx context.Context, requestID string) (goesOn string, answered bool) {
 	r := &pb.WithdrawRequest{RequestId: requestID, OnlyUpload: ctx.Err() == nil || errors.Is(context.Cause(ctx), ErrDetached)}
 	ctx, done := context.WithTimeout(context.WithoutCancel(ctx), withdrawTimeout)
@@ -132,13 +145,18 @@ func (c *Client) withdraw(ctx context.Context, requestID string) (goesOn string,
 
 type announcementKey struct{}
 
-// announcement is the state of a call of Announce. alsoTo and pause accept nil.
+// announcement holds the state of one Announce call. It travels in the context, so that SendFiles and Submit can find
+// it. The methods alsoTo and pause may be called on a nil announcement.
 type announcement struct {
-	request  *pb.SubmitRequest
-	lookedUp bool // only the first upload may be spared: a second one means that the cluster needs the files
+	request *pb.SubmitRequest
+	// lookedUp is true once hasResult has run. Only the first upload may be skipped, because a second upload means that
+	// the cluster does need the files.
+	lookedUp bool
 
 	progress atomic.Pointer[pb.SubmissionProgressResponse]
-	calling  chan struct{} // has a token during a heartbeat or a Submit, which must not overtake each other
+	// calling is a lock that is held during each heartbeat and each Submit call, so that they reach the cluster in
+	// order.
+	calling chan struct{}
 }
 
 func announcementIn(ctx context.Context) *announcement {
@@ -146,14 +164,14 @@ func announcementIn(ctx context.Context) *announcement {
 	return a
 }
 
-// report keeps what the next heartbeat says.
+// report stores the upload progress that the next heartbeat sends to the cluster.
 func (a *announcement) report(doing string, done, total int64) {
 	if doing != "" {
 		a.progress.Store(&pb.SubmissionProgressResponse{Doing: doing, Done: done, Total: total})
 	}
 }
 
-// alsoTo returns a Progress for the cluster and for show.
+// alsoTo returns a Progress callback that records the progress for the heartbeats and also passes it on to show.
 func (a *announcement) alsoTo(show Progress) Progress {
 	if a == nil {
 		return show
@@ -164,7 +182,7 @@ func (a *announcement) alsoTo(show Progress) Progress {
 	}
 }
 
-// pause stops the heartbeats for a call of Submit.
+// pause suspends the heartbeats until resume is called, so that they do not overlap with a Submit call.
 func (a *announcement) pause() (resume func()) {
 	if a == nil {
 		return func() {}
@@ -173,7 +191,8 @@ func (a *announcement) pause() (resume func()) {
 	return func() { <-a.calling }
 }
 
-// keepAnnouncing sends a heartbeat every second until ctx ends, or returns why the job must not go on.
+// keepAnnouncing sends a heartbeat for an uploading job every second until ctx ends. It returns an error only if the
+// cluster reports that the job was cancelled or exceeds a quota.
 func (c *Client) keepAnnouncing(ctx context.Context, a *announcement, job *pb.SubmitRequest) error {
 	for listed := false; ctxtime.Sleep(ctx, time.Second) == nil; {
 		select {
@@ -193,12 +212,13 @@ func (c *Client) keepAnnouncing(ctx context.Context, a *announcement, job *pb.Su
 		if hasCode(err, codes.FailedPrecondition) || hasCode(err, codes.ResourceExhausted) {
 			return err
 		}
-		listed = answer.GetListed() // after other errors only the listing suffers
+		listed = answer.GetListed() // Ignore other errors. At worst, the job is missing from the list of pending jobs.
 	}
 	return nil
 }
 
-// hasResult reports whether the announced call has a result for the files of a data root.
+// hasResult reports whether the cluster already has a finished job for the announced request and the files of dataRoot,
+// whose result has not been collected. In that case the upload can be skipped.
 func (c *Client) hasResult(ctx context.Context, dataRoot string) bool {
 	a := announcementIn(ctx)
 	if a == nil || a.lookedUp || a.request.AttachKey == "" {
@@ -208,7 +228,8 @@ func (c *Client) hasResult(ctx context.Context, dataRoot string) bool {
 
 	job := proto.CloneOf(a.request)
 	job.RequestId, job.DataRoot = "", dataRoot
-	answer, _ := c.announce(ctx, &pb.AnnounceRequest{Job: job}) // the upload meets the same error
+	// Ignore the error: the upload will run into it too, and report it.
+	answer, _ := c.announce(ctx, &pb.AnnounceRequest{Job: job})
 	return answer.GetHasResult()
 }
 
@@ -220,7 +241,7 @@ func (c *Client) announce(ctx context.Context, r *pb.AnnounceRequest) (answer *p
 	return answer, err
 }
 
-// pending is call for the Pending service.
+// pending calls do with a client for the Pending service, and fails over to other coordinators as needed.
 func (c *Client) pending(ctx context.Context, do func(context.Context, pb.PendingClient) error) error {
 	return c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
 		return false, do(ctx, pb.NewPendingClient(conn))

@@ -5,12 +5,14 @@ import (
 	"sync"
 )
 
-// maxReferences is the number of jobs and searches whose references a client remembers at least.
+// maxReferences is the minimum number of recent jobs and searches that a client remembers. Older entries are dropped to
+// bound its memory.
 const maxReferences = 50_000
 
-// byID remembers a value for the most recent jobs and searches.
+// byID is a map of bounded size that is keyed by job or search ID. It keeps at least the maxReferences most recent
+// entries.
 type byID[V any] struct {
-	mu            sync.Mutex // guards what follows
+	mu            sync.Mutex // mu guards the fields below.
 	latest, older map[string]V
 }
 
@@ -23,7 +25,7 @@ func (m *byID[V]) set(id string, value V) {
 	m.latest[id] = value
 }
 
-// get returns the zero value for an unknown id.
+// get returns the value stored for id, or the zero value if there is none.
 func (m *byID[V]) get(id string) V {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -33,16 +35,17 @@ func (m *byID[V]) get(id string) V {
 	return m.older[id]
 }
 
-// references has the references of the jobs and searches that a client has submitted or watched, by their ids.
-// With them, its calls fail instead of reaching another job if the cluster goes back in time.
+// references maps the IDs of the jobs and searches that a client has submitted or watched to their references. A
+// reference is an identifier that, unlike an ID, is not reused after the cluster is restored to an earlier state. Calls
+// that use it fail instead of reaching a different job with the same ID.
 type references struct{ byID[string] }
 
-// put remembers a reference, unless it is empty, as with the coordinators of release 0.6.
+// put stores the reference for id. It ignores an empty reference, which is what coordinators of release 0.6 send.
 func (r *references) put(id, reference string) {
 	if reference != "" {
 		r.set(id, reference)
 	}
 }
 
-// of returns the reference for an id, or else the id.
+// of returns the stored reference for id, or id itself if there is none.
 func (r *references) of(id string) string { return cmp.Or(r.get(id), id) }

@@ -13,35 +13,39 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 )
 
-// call makes one call, and retries it at the other coordinators while they are unavailable.
+// call calls do with a client for the Jobs service, and fails over to other coordinators as needed.
 func (c *Client) call(ctx context.Context, do func(context.Context, pb.JobsClient) error) error {
 	return c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
 		return false, do(ctx, pb.NewJobsClient(conn))
 	})
 }
 
-// history is call for calls of History.
+// history calls do with a client for the History service, and fails over to other coordinators as needed.
 func (c *Client) history(ctx context.Context, do func(context.Context, pb.HistoryClient) error) error {
 	return c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
 		return false, do(ctx, pb.NewHistoryClient(conn))
 	})
 }
 
-// retryConn calls do until it succeeds, fails for good, or nothing has worked for
-// Config.Patience. do reports whether it received anything before it failed. A call
-// that lasted longer than any attempt to connect also counts as working, because a
-// coordinator must have been busy with it, unless it only waited for a leader.
+// retryConn calls do with a connection to a coordinator, and fails over to the next coordinator whenever the current
+// one is unavailable. It stops when do succeeds, when do fails for another reason, or when no attempt has made progress
+// for Config.Patience.
+//
+// An attempt has made progress if do returns worked = true, which means that it received data before failing. An
+// attempt that lasts longer than any connection attempt could also counts, because a coordinator must have been working
+// on it, unless the coordinator was only waiting for a leader.
 func (c *Client) retryConn(ctx context.Context, do func(context.Context, *grpc.ClientConn) (worked bool, err error)) error {
 	return c.retryFor(ctx, c.patience, do)
 }
 
-// retryFor is retryConn with another limit for a cluster that has answered before.
+// retryFor is like retryConn, but retries for limit instead of Config.Patience if the cluster has responded to this
+// client before.
 func (c *Client) retryFor(ctx context.Context, limit time.Duration, do func(context.Context, *grpc.ClientConn) (worked bool, err error)) error {
 	since, reported := time.Now(), false
 	var err error
 	for {
 		probeFor := c.patienceAfter(err, limit) - time.Since(since)
-		if probeFor > defaultPatience { // a long wait must be reported
+		if probeFor > defaultPatience { // Interrupt a long probe early, so that the outage can be reported.
 			probeFor = outageAfter
 		}
 
@@ -59,12 +63,14 @@ func (c *Client) retryFor(ctx context.Context, limit time.Duration, do func(cont
 			return plain(err)
 		}
 
+		// The coordinator is unavailable. Move on to the next, and restart the clock if this attempt made progress.
 		c.next(n)
 		patience := c.patienceAfter(err, limit)
 		if worked || time.Since(began) > max(patience, 2*connectTimeout) && !leaderless(err) {
 			since, reported = time.Now(), false
 		}
 		switch silence := time.Since(since); {
+		// Do not give up yet, because the other coordinators have not been probed.
 		case cached:
 		case silence > patience:
 			return fmt.Errorf("%w: tried %s for %s: %w", ErrUnreachable, strings.Join(c.addresses, ", "), patience, plain(err))
@@ -79,7 +85,9 @@ func (c *Client) retryFor(ctx context.Context, limit time.Duration, do func(cont
 	}
 }
 
-// patienceAfter returns how long to retry a call that has a limit. failure is nil before the first attempt.
+// patienceAfter returns how long to keep retrying a call whose last error was failure, which is nil before the first
+// attempt. The result is normally limit. It is Config.Patience if the cluster has never responded, and at most
+// Config.Patience if the cluster rejected the TLS handshake.
 func (c *Client) patienceAfter(failure error, limit time.Duration) time.Duration {
 	if !c.contact.reached.Load() {
 		limit = c.patience

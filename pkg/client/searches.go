@@ -10,10 +10,10 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// SubmitSearch starts a hyperparameter search, which the coordinators then run by themselves. Its
-// errors are those of Submit. Download and Delete also take the id of a search.
+// SubmitSearch starts a hyperparameter search, which the coordinators then run without the client. It returns the same
+// errors as [Client.Submit]. The ID of a search can also be passed to Download and Delete.
 func (c *Client) SubmitSearch(ctx context.Context, r *pb.SubmitSearchRequest) (answer *pb.SubmitSearchResponse, err error) {
-	if r.GetJob() != nil && r.Job.RequestId == "" { // so that a retry starts no second search
+	if r.GetJob() != nil && r.Job.RequestId == "" { // Set a request ID, so that a retry does not start a second search.
 		r = proto.CloneOf(r)
 		r.Job.RequestId = rand.Text()
 	}
@@ -25,7 +25,7 @@ func (c *Client) SubmitSearch(ctx context.Context, r *pb.SubmitSearchRequest) (a
 	return answer, err
 }
 
-// Searches returns all searches, oldest first, without their requests and trials.
+// Searches returns all hyperparameter searches, oldest first. Their Request and Trials fields are omitted.
 func (c *Client) Searches(ctx context.Context) (all []*pb.Search, err error) {
 	err = c.searches(ctx, func(ctx context.Context, s pb.SearchesClient) error {
 		answer, err := s.List(ctx, &pb.ListSearchesRequest{})
@@ -45,7 +45,7 @@ func (c *Client) Search(ctx context.Context, id string) (search *pb.Search, err 
 	return search, err
 }
 
-// CancelSearch ends a search with the jobs of its trials, and returns it.
+// CancelSearch cancels a search and the jobs of its trials, and returns the search's updated state.
 func (c *Client) CancelSearch(ctx context.Context, id string) (search *pb.Search, err error) {
 	err = c.searches(ctx, func(ctx context.Context, s pb.SearchesClient) error {
 		answer, err := s.Cancel(ctx, &pb.CancelSearchRequest{SearchId: c.known.of(id)})
@@ -55,8 +55,8 @@ func (c *Client) CancelSearch(ctx context.Context, id string) (search *pb.Search
 	return search, err
 }
 
-// WatchSearch calls f with the search at once and after each change, until it has ended. Then it
-// returns nil. It survives the loss of coordinators. If f returns an error, WatchSearch returns that.
+// WatchSearch calls f with the current state of a search, and again after each change. It returns nil when the search
+// has ended, and fails over if a coordinator is lost. If f returns an error, WatchSearch stops and returns that error.
 func (c *Client) WatchSearch(ctx context.Context, id string, f func(*pb.Search) error) error {
 	return c.follow(ctx, id, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
 		ctx, cancel := context.WithCancel(ctx)
@@ -72,7 +72,7 @@ func (c *Client) WatchSearch(ctx context.Context, id string, f func(*pb.Search) 
 	})
 }
 
-// searches is call for the Searches service.
+// searches calls do with a client for the Searches service, and fails over to other coordinators as needed.
 func (c *Client) searches(ctx context.Context, do func(context.Context, pb.SearchesClient) error) error {
 	return c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
 		return false, do(ctx, pb.NewSearchesClient(conn))

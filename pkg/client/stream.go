@@ -11,8 +11,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// each calls f with every message of a stream until the stream ends or f returns an
-// error. It reports whether there was any message.
+// each calls f with every message of a stream until the stream ends or f returns an error. The result worked is true if
+// at least one message was received.
 func each[M any](stream grpc.ServerStreamingClient[M], f func(*M) error) (worked bool, err error) {
 	for {
 		m, err := stream.Recv()
@@ -43,10 +43,11 @@ func unmark(err error) error {
 	return err
 }
 
-// Watch calls f with the job at once and after each change, and with the measurements
-// of its steps, until the job has ended. Then it returns nil. It survives the loss of
-// coordinators: no step is reported twice unless a rollback voided it, but steps that only a lost leader knew are
-// missing. If f returns an error, Watch returns that.
+// Watch calls f with the current state of a job, and again whenever the job changes or has new step metrics. It returns
+// nil when the job has ended. If f returns an error, Watch stops and returns that error.
+//
+// Watch fails over if a coordinator is lost. It reports no step twice, unless the job was rolled back and repeated the
+// step. Steps that were known only to a lost leader are skipped.
 func (c *Client) Watch(ctx context.Context, id string, f func(*pb.WatchResponse) error) error {
 	var step int64
 	var rollbacks int
@@ -63,6 +64,8 @@ func (c *Client) Watch(ctx context.Context, id string, f func(*pb.WatchResponse)
 				reference = m.Job.Reference
 				c.known.put(id, reference)
 			}
+			// Track the last step received, so that a new stream can resume after it. A rollback moves that position
+			// back.
 			for all := m.GetJob().GetRollbacks(); rollbacks < len(all); rollbacks++ {
 				step = min(step, all[rollbacks])
 			}
@@ -80,11 +83,11 @@ func (c *Client) Watch(ctx context.Context, id string, f func(*pb.WatchResponse)
 	})
 }
 
-// Logs calls f with the stored events of a job, oldest first. If follow is set, it
-// continues with new events until the job has ended. If f returns an error, Logs
-// returns that.
+// Logs calls f with each stored event of a job, oldest first. If follow is true, it continues with new events until the
+// job has ended. If f returns an error, Logs stops and returns that error.
 func (c *Client) Logs(ctx context.Context, id string, follow bool, f func(*pb.Event) error) error {
-	var seen []*pb.Event // events passed to f, in all streams so far
+	// A new stream starts from the beginning, so remember the events already passed to f in order to skip them.
+	var seen []*pb.Event
 	attempt := func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
@@ -113,5 +116,6 @@ func (c *Client) Logs(ctx context.Context, id string, follow bool, f func(*pb.Ev
 	return unmark(c.retryConn(ctx, attempt))
 }
 
-// maxSeen must be at least the number of events that a coordinator keeps per job.
+// maxSeen is the number of events that Logs remembers in order to skip duplicates after a reconnect. It must be at
+// least the number of events that a coordinator keeps per job.
 const maxSeen = 1000

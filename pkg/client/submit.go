@@ -19,25 +19,24 @@ import (
 // generatedID is the prefix of the request ids that Submit generates.
 const generatedID = "lockstep-generated:"
 
-// Submit queues a job and returns its id, with notes for the user. If r.ValidateOnly
-// is set, it only checks the job and the id is empty. If the job has mistakes, Submit
-// returns an Error with the code InvalidArgument.
+// Submit queues a job. The response contains the job's ID and notes for the user. If r.ValidateOnly is set, Submit only
+// checks the job, and the ID is empty. If the job is invalid, Submit returns an Error with the code InvalidArgument.
 //
-// Submit fills in r.RequestId if that is empty, or if Submit generated it for other content.
-// Submitting r again therefore returns the same job, and submitting it after a change queues a new
-// one. The cluster refuses a known request id whose job or data differ, with InvalidArgument.
+// Submit sets r.RequestId if it is empty, or if an earlier Submit generated it and r has changed since. Submitting the
+// same r again therefore returns the same job, while submitting a modified r queues a new job. If you choose the
+// request ID yourself and reuse it with a different job or different data, the cluster returns InvalidArgument.
 //
-// With r.Detach, the job is prepared and queued even if ctx ends first.
+// If r.Detach is set, the cluster prepares and queues the job even if ctx ends first.
 //
-// With r.AttachKey, a program that is started again gets its unfinished job back. Call Watch right after Submit:
-// while that runs, no other request attaches to the job. With r.WantsLease it also gets a job that has succeeded,
-// until it calls Collect.
+// If r.AttachKey is set, a restarted program that repeats the request gets its unfinished job back instead of a new
+// job. Call Watch right after Submit, because no other request can attach to the job while Watch is running. If
+// r.WantsLease is also set, the program even gets back a job that has already succeeded, until it calls Collect.
 func (c *Client) Submit(ctx context.Context, r *pb.SubmitRequest) (answer *pb.SubmitResponse, err error) {
 	return c.SubmitWithProgress(ctx, r, nil)
 }
 
-// SubmitWithProgress is Submit that calls show, unless it is nil, about once per second while the
-// cluster prepares the job. The counts are images, texts or rows, and 0 if they are unknown.
+// SubmitWithProgress is like [Client.Submit], but calls show about once per second while the cluster prepares the job's
+// data. The counts passed to show are images, texts or rows, and are 0 if unknown. The callback may be nil.
 func (c *Client) SubmitWithProgress(ctx context.Context, r *pb.SubmitRequest, show Progress) (answer *pb.SubmitResponse, err error) {
 	content := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q", r.JobYaml, r.FileName, r.DataRoot, r.Overrides))
 	prefix := fmt.Sprintf("%s%x:", generatedID, content[:8])
@@ -63,8 +62,9 @@ func (c *Client) SubmitWithProgress(ctx context.Context, r *pb.SubmitRequest, sh
 	return answer, err
 }
 
-// pollSubmission shows the progress of a request until ctx ends or a call fails, as it does on a
-// cluster of an older release. Submit reports the errors that matter.
+// pollSubmission polls the progress of a Submit request once per second and passes it to show. It stops when ctx ends
+// or a poll fails, which happens on clusters of older releases. It discards the error, because Submit itself reports
+// any error that matters.
 func (c *Client) pollSubmission(ctx context.Context, requestID string, show Progress) {
 	poll := func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
 		p, err := pb.NewSubmissionsClient(conn).Progress(ctx, &pb.SubmissionProgressRequest{RequestId: requestID})

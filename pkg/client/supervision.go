@@ -15,20 +15,26 @@ import (
 )
 
 const (
-	// supervisorHeartbeat is the pause between the polls that keep a job waiting.
+	// supervisorHeartbeat is the interval between the polls that show the cluster that the client is still running its
+	// callback, so that the job keeps waiting.
 	supervisorHeartbeat = 10 * time.Second
-	// maxAborts is the number of transfers of one epoch's weights that may break off.
+	// maxAborts is how often the download of one epoch's weights may be aborted before Supervise gives up.
 	maxAborts = 20
 )
 
-// Supervise calls decide once after each epoch of a job that was submitted as Supervised, while the job waits. The
-// file then has the trained parameters, or with ema their averages, and the buffers, as safetensors. If decide says
-// stop, that epoch is the last: early_stop may still restore a better one, and data.refit follows without calls.
-// With StepCallbacks, decide is also called within epochs, for a Partial result.
-// Supervise returns only after an error, such as ErrReplaced, or when ctx ends, so run it beside Watch.
+// Supervise runs a callback between the epochs of a job that was submitted with Supervised set. After each epoch the
+// job waits while Supervise downloads its weights to file and calls decide. The file is in safetensors format. It
+// contains the buffers and the trained parameters, or their moving averages if the job uses ema.
+//
+// If decide returns stop = true, that epoch is the last. The job's early_stop setting may still restore a better epoch,
+// and data.refit still runs, without further callbacks. If the job was submitted with StepCallbacks, decide is also
+// called within epochs, with a result whose Partial field is true.
+//
+// Supervise returns only when ctx ends or after an error, such as ErrReplaced. Run it concurrently with Watch.
 func (c *Client) Supervise(ctx context.Context, id, file string, decide func(context.Context, *pb.EpochResult) (stop bool, err error)) error {
 	last, aborts := &pb.PollEpochRequest{JobId: c.known.of(id), Lease: c.lease(id)}, 0
 	for {
+		// Each poll delivers the last decision and waits for the next epoch.
 		epoch, err := c.pollEpoch(ctx, last, false)
 		if epoch != nil {
 			end := c.keepWaiting(ctx, last)
@@ -46,7 +52,8 @@ func (c *Client) Supervise(ctx context.Context, id, file string, decide func(con
 			end()
 		}
 		switch refusal, refused := errors.AsType[*Error](err); {
-		case err == nil, errors.Is(err, ErrUnreachable): // Watch gives up if that lasts
+		// Keep polling during an outage. The concurrent Watch call gives up if the outage lasts too long.
+		case err == nil, errors.Is(err, ErrUnreachable):
 		case refused && refusal.Code == codes.Aborted && aborts < maxAborts:
 			aborts++
 		case refused && refusal.Code == codes.Unimplemented:
@@ -67,13 +74,15 @@ func (c *Client) pollEpoch(ctx context.Context, last *pb.PollEpochRequest, busy 
 	return epoch, err
 }
 
-// keepWaiting repeats a poll until end is called.
+// keepWaiting polls the cluster in the background until end is called. The polls show that the client is still busy
+// with its decision, so that the job keeps waiting.
 func (c *Client) keepWaiting(ctx context.Context, r *pb.PollEpochRequest) (end func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var polling sync.WaitGroup
 	polling.Go(func() {
 		for ctxtime.Sleep(ctx, supervisorHeartbeat) == nil {
-			_, _ = c.pollEpoch(ctx, r, true) // the poll with the decision reports an error that lasts
+			// Ignore the error. If it persists, the later poll that delivers the decision reports it.
+			_, _ = c.pollEpoch(ctx, r, true)
 		}
 	})
 	return func() {

@@ -8,7 +8,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// CreateToken makes the cluster accept a token with which workers or a user join. It needs the role admin.
+// CreateToken registers a token with which workers or a user can join the cluster. It requires the admin role.
 func (c *Client) CreateToken(ctx context.Context, r *pb.CreateTokenRequest) (created *pb.CreateTokenResponse, err error) {
 	err = c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
 		created, err = pb.NewTokensClient(conn).Create(ctx, r)
@@ -17,7 +17,7 @@ func (c *Client) CreateToken(ctx context.Context, r *pb.CreateTokenRequest) (cre
 	return created, err
 }
 
-// Tokens lists the tokens, oldest first. It needs the role admin.
+// Tokens lists the cluster's join tokens, oldest first. It requires the admin role.
 func (c *Client) Tokens(ctx context.Context) (all []*pb.Token, err error) {
 	err = c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
 		response, err := pb.NewTokensClient(conn).List(ctx, &pb.ListTokensRequest{})
@@ -27,7 +27,8 @@ func (c *Client) Tokens(ctx context.Context) (all []*pb.Token, err error) {
 	return all, err
 }
 
-// RevokeToken makes the cluster refuse a token; the certificates that it gave stay valid. It needs the role admin.
+// RevokeToken revokes a join token, so that nobody can join with it any more. Certificates that were already issued for
+// the token stay valid. It requires the admin role.
 func (c *Client) RevokeToken(ctx context.Context, id string) error {
 	return c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
 		_, err := pb.NewTokensClient(conn).Revoke(ctx, &pb.RevokeTokenRequest{Id: id})
