@@ -14,18 +14,21 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 )
 
-// The file is the snapshot of a live state: the tensors are free again as soon as the operating system has
-// their bytes, and the seal is computed from the file. A CRC-32C on both sides makes sure that it
-// seals the bytes that were in memory.
+// Training must not change the tensors while they are being saved, so saving should release them as early as possible.
+// The tensors are therefore only written to the file, and the slower SHA-256 checksum is computed by reading the file
+// back. A CRC-32C of the written bytes is compared with a CRC-32C of the bytes read back, to make sure that the
+// checksum covers what was really in memory.
 
-// errReadBack means that the disk or the memory of this machine is faulty.
+// errReadBack means that a checkpoint was corrupted between being written and being read back, so this machine's disk
+// or memory is faulty.
 var errReadBack = errors.New("the file differs from what was just written to it; check this machine's disk and memory")
 
-// sealStep is the number of bytes by which the file grows before the sealer is told.
+// sealStep is the number of bytes by which a checkpoint file must grow before the background goroutine is asked to hash
+// the new part.
 const sealStep = 4 << 20
 
-// snapshot writes what Encode does to w, which appends to the file at path. It calls written once it no
-// longer reads the tensors.
+// snapshot writes the same bytes as Encode to w, which must append to the file at path. It calls written as soon as it
+// has finished reading the tensors, and completes the checksum afterwards.
 func snapshot(w io.Writer, path string, s *State, written func()) (digest string, size int64, err error) {
 	file, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
@@ -44,7 +47,9 @@ func snapshot(w io.Writer, path string, s *State, written func()) (digest string
 	if err := s.writeUnsealed(out); err != nil {
 		return "", 0, err
 	}
-	if _, err := w.Write(make([]byte, sha256.Size)); err != nil { // a full disk is noticed while the state is still there
+	// Reserve space for the checksum now, so that a full disk is detected before the caller is allowed to change the
+	// tensors.
+	if _, err := w.Write(make([]byte, sha256.Size)); err != nil {
 		return "", 0, err
 	}
 	written()
@@ -55,7 +60,7 @@ func snapshot(w io.Writer, path string, s *State, written func()) (digest string
 
 func newCRC() hash.Hash32 { return crc32.New(crc32.MakeTable(crc32.Castagnoli)) }
 
-// writeUnsealed writes all of a checkpoint but its seal.
+// writeUnsealed writes the whole checkpoint except for its seal, the SHA-256 checksum at the end.
 func (s *State) writeUnsealed(w io.Writer) error {
 	header, sorted, err := s.header()
 	if err != nil {
@@ -72,16 +77,17 @@ func (s *State) writeUnsealed(w io.Writer) error {
 	return nil
 }
 
-// sealer hashes a file while it grows.
+// sealer computes the checksum (the seal) of a checkpoint by reading the file back while it is still being written.
 type sealer struct {
 	file *os.File
 	sha  hash.Hash
 	crc  hash.Hash32
-	at   int64 // bytes hashed
+	at   int64 // number of bytes hashed so far
 	err  error
 }
 
-// follow hashes in a goroutine, up to the sizes that grown is told, until stop returns. grown never waits.
+// follow starts a goroutine that hashes the file as it grows. The writer calls grown with the file's current size,
+// which never blocks. The function stop waits for the goroutine to exit.
 func (z *sealer) follow() (grown func(size int64), stop func()) {
 	sizes, told := make(chan int64, 1), int64(0)
 	var hashing sync.WaitGroup
@@ -109,7 +115,8 @@ func (z *sealer) hashTo(size int64) {
 	}
 }
 
-// seal writes the seal after size bytes, which must have this CRC, and returns the hex SHA-256 of the whole file.
+// seal hashes the rest of the file's first size bytes, checks that their CRC equals crc, and writes their SHA-256 after
+// them. It returns the hex SHA-256 of the whole file, including that checksum.
 func (z *sealer) seal(size int64, crc uint32) (digest string, err error) {
 	if z.hashTo(size); z.err != nil {
 		return "", fmt.Errorf("reading it back: %w", z.err)

@@ -18,7 +18,7 @@ import (
 // Tensor is a named array of float32, bfloat16, int32, int64 or bytes.
 type Tensor = safetensors.Tensor
 
-// Cursor is the progress of a job: steps [0, Step) of Epoch are done.
+// Cursor records how far a job has come: all earlier epochs and the first Step steps of Epoch are done.
 type Cursor struct{ Epoch, Step int }
 
 // Before reports whether c is earlier than d.
@@ -26,34 +26,36 @@ func (c Cursor) Before(d Cursor) bool {
 	return c.Epoch < d.Epoch || c.Epoch == d.Epoch && c.Step < d.Step
 }
 
-// String returns a text like "epoch 2, step 17".
+// String formats the cursor as, for example, "epoch 2, step 17".
 func (c Cursor) String() string { return fmt.Sprintf("epoch %d, step %d", c.Epoch, c.Step) }
 
 // State is the training state of a job between two steps.
 type State struct {
 	Cursor Cursor
-	// Job is a digest of the job that the state belongs to. Compare it after loading: the
-	// tensors of another job may have the same shapes.
+	// Job is a digest of the job that the state belongs to. Check it after loading a checkpoint, because the tensors of
+	// a different job may have the same shapes.
 	Job string
 	// Tensors are the parameters and everything else that training changes, in a fixed
 	// order. The name "sha256" is reserved.
 	Tensors []Tensor
-	// Meta is further text to store. Keys must not be empty.
+	// Meta holds additional key-value pairs to store in the checkpoint. Keys must not be empty.
 	Meta map[string]string
-	// Progress, if not nil, is called whenever a piece of the state has been written. It is not stored.
+	// Progress, if not nil, is called each time a piece of the state has been written. It is not part of the
+	// checkpoint.
 	Progress func()
-	// Sealed, if not nil, is called when Save has written and hashed the state, before it waits for the disk.
+	// Sealed, if not nil, is called after Save has written and hashed the state, but before it syncs the file to disk.
 	Sealed func()
 }
 
-// ErrCorrupt means that a checkpoint is damaged or incomplete, or that the file is not a
-// checkpoint. The caller should load an older one, or copy the state from another worker.
+// ErrCorrupt means that a checkpoint is damaged or incomplete, or that the file is not a checkpoint at all. The caller
+// should load an older checkpoint, or copy the state from another worker.
 var ErrCorrupt = errors.New("damaged checkpoint")
 
-// version is the version of the file format. Readers refuse all others.
+// version is the version of the checkpoint file format. Files with any other version are rejected.
 const version = "1"
 
-// These are the keys of the metadata. Those of State.Meta have the prefix metaPrefix.
+// These are the keys in a checkpoint's safetensors metadata. The keys of State.Meta are stored with the prefix
+// metaPrefix.
 const (
 	keyVersion = "lockstep.checkpoint"
 	keyEpoch   = "epoch"
@@ -64,8 +66,8 @@ const (
 
 const sealName = "sha256"
 
-// Encode writes the state as a checkpoint. It returns the hex SHA-256 and the length of
-// what it wrote. It returns errors of w unchanged.
+// Encode writes the state to w in the checkpoint format. It returns the hex SHA-256 and the length of the bytes
+// written. Errors from w are returned unchanged.
 func Encode(w io.Writer, s *State) (digest string, size int64, err error) {
 	out := &hashWriter{w: w, hash: sha256.New(), progress: s.Progress}
 	if err := s.writeUnsealed(out); err != nil {
@@ -87,7 +89,8 @@ func (s *State) Size() (int64, error) {
 	return size, err
 }
 
-// header returns the beginning of the file, and the tensors that follow it. The last is an empty seal.
+// header returns the checkpoint's safetensors header, and its tensors in the order in which they are stored. The last
+// tensor is a placeholder of zeros for the checksum.
 func (s *State) header() ([]byte, []Tensor, error) {
 	tensors := append(slices.Clip(s.Tensors), Tensor{Name: sealName, Shape: []int{sha256.Size}, U8: make([]byte, sha256.Size)})
 	header, sorted, err := safetensors.Header(tensors, s.metadata())
@@ -118,7 +121,7 @@ type hashWriter struct {
 	progress func() // may be nil
 }
 
-// maxWrite bounds the bytes between two reports of progress.
+// maxWrite is the maximum number of bytes written between two calls of the progress callback.
 const maxWrite = 1 << 20
 
 func (h *hashWriter) Write(p []byte) (written int, err error) {
@@ -136,21 +139,23 @@ func (h *hashWriter) Write(p []byte) (written int, err error) {
 	return written, nil
 }
 
-// Decode reads a checkpoint up to the end of r and verifies its seal. The error wraps
-// ErrCorrupt if r is not one complete checkpoint. It returns errors of r unchanged.
+// Decode reads a checkpoint from r until EOF and verifies its checksum. If r does not contain exactly one complete
+// checkpoint, the error wraps ErrCorrupt. Errors from r are returned unchanged.
 func Decode(r io.Reader) (*State, error) { return decode(r, safetensors.Read) }
 
-// A Decoder reads a checkpoint, as Decode does.
+// A Decoder is a function that reads a checkpoint, such as [Decode] or [Verify].
 type Decoder func(io.Reader) (*State, error)
 
-// Verify is Decode without keeping the data: the tensors of the result have no elements.
+// Verify checks a checkpoint like [Decode], but discards the tensor data. The returned tensors have no elements.
 func Verify(r io.Reader) (*State, error) {
 	return decode(r, func(r io.Reader) ([]Tensor, map[string]string, error) { return safetensors.ReadOutline(r, sealName) })
 }
 
-// DecodeInto is Decode into memory of the caller. It first calls buffers with the state without its
-// tensors, before it is verified. Each float32 tensor is then read into the buffer of the same name
-// and shape, if there is one. After an error the buffers must not be used as a state: they may be partly overwritten.
+// DecodeInto is like [Decode], but reads tensors into memory that the caller provides.
+//
+// It first calls buffers with the checkpoint's metadata, as a State without tensors that has not been verified yet.
+// Each float32 tensor is then read into the returned buffer with the same name and shape, if there is one. After an
+// error, the buffers may be partly overwritten and must not be used as a training state.
 func DecodeInto(r io.Reader, buffers func(head *State) ([]Tensor, error)) (*State, error) {
 	return decode(r, func(r io.Reader) ([]Tensor, map[string]string, error) {
 		return safetensors.ReadInto(r, func(metadata map[string]string) ([]Tensor, error) {
@@ -208,11 +213,11 @@ func (s *State) setMetadata(metadata map[string]string) error {
 	return nil
 }
 
-// sealReader hashes everything that it reads except the last 32 bytes.
+// sealReader hashes everything that it reads except for the last 32 bytes, which are the checkpoint's own checksum.
 type sealReader struct {
 	r    io.Reader
 	hash hash.Hash
-	tail []byte // the last bytes read, at most sha256.Size
+	tail []byte // tail holds the last sha256.Size bytes read, at most, which have not been hashed yet.
 }
 
 func (s *sealReader) Read(p []byte) (int, error) {

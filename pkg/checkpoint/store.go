@@ -16,17 +16,17 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 )
 
-// Entry describes the file of a checkpoint or model.
+// Entry describes a checkpoint file or a model file.
 type Entry struct {
 	Path   string
-	Cursor Cursor // zero for a model
+	Cursor Cursor // Cursor is the epoch and step of a checkpoint. It is zero for a model.
 	// SHA256 is the hex digest of the file. List leaves it empty, because it does not
 	// read the files.
 	SHA256 string
 	Bytes  int64
 }
 
-// Skipped names a file that is not a complete checkpoint, and the reason.
+// Skipped describes a checkpoint file that [Latest] could not load, and why.
 type Skipped struct {
 	Path   string
 	Reason error
@@ -34,20 +34,21 @@ type Skipped struct {
 
 const extension = ".safetensors"
 
-// Save writes the state to <dir>/<job>/ and returns when it is safe on disk. It replaces
-// a checkpoint with the same cursor. After an error, such as a full disk, earlier
-// checkpoints are unchanged and nothing of the new one remains.
+// Save writes the state to a checkpoint in <dir>/<job>/ and returns once the file is durable. It replaces any existing
+// checkpoint for the same epoch and step. After an error, such as a full disk, earlier checkpoints are unchanged and no
+// partial file remains.
 func Save(dir, job string, s *State) (Entry, error) {
 	return SaveLive(dir, job, s, func() {})
 }
 
-// SaveLive is Save for a state whose tensors are in use. It calls written when it has read all of them,
-// before it has hashed and synced the file; they may change from then on. If writing fails, it does not call written.
+// SaveLive is like [Save], but lets training resume before the save has finished. It calls written as soon as it has
+// read all tensors, and the caller may modify them from then on. The file is hashed and synced afterwards. If writing
+// fails, written is not called.
 func SaveLive(dir, job string, s *State, written func()) (Entry, error) {
 	return save(dir, job, s, func(w io.Writer) io.Writer { return w }, written)
 }
 
-// save lets tests make writing fail.
+// save implements SaveLive. The function through wraps the file's writer, so that tests can inject write errors.
 func save(dir, job string, s *State, through func(io.Writer) io.Writer, written func()) (Entry, error) {
 	if err := checkJob(job); err != nil {
 		return Entry{}, err
@@ -71,7 +72,7 @@ func save(dir, job string, s *State, through func(io.Writer) io.Writer, written 
 	return e, nil
 }
 
-// makeDir makes the directory home inside dir and syncs its name to disk.
+// makeDir creates the directory home inside dir if it does not exist, and syncs dir so that the new entry is durable.
 func makeDir(dir, home string) error {
 	if _, err := os.Stat(home); err == nil {
 		return nil
@@ -82,8 +83,8 @@ func makeDir(dir, home string) error {
 	return atomicfile.SyncDir(dir)
 }
 
-// removePartial removes the files that a crash left. Those that it cannot remove do no
-// harm, because they are never read.
+// removePartial removes the incomplete checkpoint files that a crash has left behind. It ignores errors, because such
+// files are never read.
 func removePartial(home string) {
 	files, _ := filepath.Glob(filepath.Join(home, "*"+atomicfile.TempSuffix))
 	for _, f := range files {
@@ -91,7 +92,8 @@ func removePartial(home string) {
 	}
 }
 
-// checkJob refuses names that would lead out of the directory.
+// checkJob rejects job names that are not a single path element, because they could escape from the checkpoint
+// directory.
 func checkJob(job string) error {
 	if job == "" || job == "." || job == ".." || strings.ContainsAny(job, `/\:`) || strings.ContainsRune(job, 0) {
 		return fmt.Errorf("checkpoint: %q is not the name of a job", job)
@@ -112,8 +114,8 @@ func parseName(name string) (Cursor, bool) {
 	return c, true
 }
 
-// List returns the checkpoints of a job, newest first. It looks only at the names of
-// files. A job without a directory has no checkpoints.
+// List returns the checkpoints of a job, newest first. It goes by file names alone and does not verify the contents. If
+// the job has no directory, the list is empty.
 func List(dir, job string) ([]Entry, error) {
 	if err := checkJob(job); err != nil {
 		return nil, err
@@ -128,7 +130,7 @@ func List(dir, job string) ([]Entry, error) {
 		c, ok := parseName(f.Name())
 		info, err := f.Info()
 		if !ok || err != nil || !info.Mode().IsRegular() {
-			continue // not a checkpoint, or removed since
+			continue // The file is not a checkpoint, or was removed after the directory was read.
 		}
 		entries = append(entries, Entry{Path: filepath.Join(home, f.Name()), Cursor: c, Bytes: info.Size()})
 	}
@@ -156,16 +158,16 @@ func Jobs(dir string) ([]string, error) {
 	return jobs, nil
 }
 
-// Load reads a checkpoint. The error wraps ErrCorrupt if the file is not a complete one.
+// Load reads a checkpoint file. If the file is damaged or incomplete, the error wraps ErrCorrupt.
 func Load(path string) (*State, error) { return LoadWith(path, Decode) }
 
-// LoadWith is Load with another decoder.
+// LoadWith is like [Load], but reads the file with the given decoder.
 func LoadWith(path string, decode Decoder) (*State, error) {
 	f, err := atomicfile.Open(path)
 	if err != nil {
 		return nil, fmt.Errorf("checkpoint: %w", err)
 	}
-	defer f.Close() // read only: nothing can be lost
+	defer f.Close() // The file is only read, so an error from Close can be ignored.
 	s, err := decode(bufio.NewReaderSize(f, 64<<10))
 	if err != nil {
 		return nil, fmt.Errorf("checkpoint %s: %w", path, err)
@@ -173,8 +175,8 @@ func LoadWith(path string, decode Decoder) (*State, error) {
 	return s, nil
 }
 
-// Adopt moves a checkpoint that was copied from elsewhere to those of a job, after checking that it
-// is complete.
+// Adopt verifies the checkpoint file at path, which was typically copied from another machine, and moves it into the
+// job's checkpoint directory.
 func Adopt(dir, job, path string) (Entry, error) {
 	if err := checkJob(job); err != nil {
 		return Entry{}, err
@@ -196,11 +198,11 @@ func Adopt(dir, job, path string) (Entry, error) {
 	return e, nil
 }
 
-// Latest returns the newest complete checkpoint of a job, and the newer files that it had
-// to skip. The state is nil if there is none.
+// Latest loads the newest intact checkpoint of a job. It also returns the newer files that it had to skip because they
+// could not be loaded. The state is nil if the job has no intact checkpoint.
 func Latest(dir, job string) (*State, Entry, []Skipped, error) { return LatestWith(dir, job, Decode) }
 
-// LatestWith is Latest with another decoder.
+// LatestWith is like [Latest], but reads the files with the given decoder.
 func LatestWith(dir, job string, decode Decoder) (*State, Entry, []Skipped, error) {
 	entries, err := List(dir, job)
 	if err != nil {
@@ -220,8 +222,8 @@ func LatestWith(dir, job string, decode Decoder) (*State, Entry, []Skipped, erro
 	return nil, Entry{}, skipped, nil
 }
 
-// Prune removes all checkpoints of a job except the newest keep, at least one. Call it
-// after Save, when the newest is known to be complete.
+// Prune removes a job's old checkpoints. It keeps the newest keep checkpoints, and always at least one. Call it after a
+// successful Save, when the newest checkpoint is known to be complete.
 func Prune(dir, job string, keep int) error {
 	entries, err := List(dir, job)
 	if err != nil {
