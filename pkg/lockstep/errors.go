@@ -6,8 +6,9 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 )
 
-// withoutFlags rewrites a message of the commands, whose code this package runs, for a Go program: a
-// flag becomes the field that takes its place, or names its command if there is none.
+// withoutFlags adapts a message that was written for command-line users to callers of this package, which shares its
+// code with the commands. Each flag in the message is replaced with the equivalent Go field. A flag without an
+// equivalent is prefixed with the command that it belongs to.
 func withoutFlags(message string) string {
 	return strings.NewReplacer(
 		"--target, --test, --model and the other flags for tables are", "Job.Pretrained or Job.Target is",
@@ -30,7 +31,7 @@ func withoutFlags(message string) string {
 	).Replace(remedy.Go.Spell(message))
 }
 
-// libraryError is an error whose message names no flags.
+// libraryError wraps an error so that its message refers to this package's Go fields instead of command-line flags.
 type libraryError struct{ error }
 
 func (e libraryError) Error() string { return withoutFlags(e.error.Error()) }

@@ -16,14 +16,15 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
 )
 
-// CrossValidation holds the test results of each fold, and their mean and sample standard deviation
-// by "loss" or the name of a metric.
+// CrossValidation holds the test results of each fold. Mean and Std hold their mean and sample standard deviation,
+// keyed by "loss" or by the name of a metric.
 type CrossValidation struct {
 	Folds     []Result
 	Mean, Std map[string]float64
 }
 
-// CrossValidate trains a job once for each of the folds of its training data, at least 2.
+// CrossValidate runs k-fold cross-validation on a job's training data, training the job once per fold. The number of
+// folds must be at least 2.
 func CrossValidate(ctx context.Context, j Job, folds int, o Options) (*CrossValidation, error) {
 	return callJob(ctx, j, o, func(j Job, on runner.Target, observe runner.Observer) (_ *CrossValidation, err error) {
 		v := crossval.CrossValidation{File: j.file(on), On: on, Runs: runlog.None, Count: folds, Observe: observe}
@@ -54,22 +55,22 @@ func CrossValidate(ctx context.Context, j Job, folds int, o Options) (*CrossVali
 
 // Search is the result of a hyperparameter search.
 type Search struct {
-	Metric, Split string  // by which the trials are ranked
-	Trials        []Trial // the first is the baseline: the job as it is
+	Metric, Split string  // The trials are ranked by this metric on this data split.
+	Trials        []Trial // Trials lists all trials. The first is the baseline, which is the unmodified job.
 	Best          Trial
-	Job           Job // of the best trial; training it gives Best.Result
+	Job           Job // Job is the job of the best trial. Training it reproduces Best.Result.
 }
 
-// Trial is one training of a search.
+// Trial is one training run of a hyperparameter search.
 type Trial struct {
-	Set     []string // the fields that it replaces
-	Result  float64  // NaN if it has failed
-	Stopped int      // the epoch after which successive halving stopped it, or 0
+	Set     []string // Set lists the job fields that the trial overrides, each as "path=value".
+	Result  float64  // Result is the value of the search's metric, or NaN if the trial failed.
+	Stopped int      // Stopped is the epoch after which successive halving stopped the trial, or 0 if it was not stopped.
 	Error   string
 }
 
-// Tune runs the hyperparameter search in the search section of a job. On Options.Cluster the coordinators
-// run the search, and Options.Progress is not called.
+// Tune runs the hyperparameter search that the job's search section defines. If Options.Cluster is set, the cluster's
+// coordinators run the search, and Options.Progress is not called.
 func Tune(ctx context.Context, j Job, o Options) (*Search, error) {
 	return callJob(ctx, j, o, func(staged Job, on runner.Target, observe runner.Observer) (*Search, error) {
 		on.Local.Workers = cmp.Or(o.Workers, tuning.DefaultWorkers)
@@ -93,23 +94,27 @@ func Tune(ctx context.Context, j Job, o Options) (*Search, error) {
 	})
 }
 
-// ErrNotVerified means that a model is not what its job and data give. Other errors of Verify leave that open.
+// ErrNotVerified means that retraining from a model's recorded job and data does not reproduce the model. Errors from
+// Verify other than this one are not evidence either way.
 var ErrNotVerified = errors.New("verification failed")
 
-// ErrUndecided means that a model differs from what its job and data give, but a known difference between releases
-// can explain that. The release that trained the model can decide.
+// ErrUndecided means that retraining did not reproduce a model, but that a known difference between lockstep releases
+// could explain the mismatch. To find out, verify the model with the release that trained it.
 var ErrUndecided = errors.New("verification is undecided")
 
-// Verify finds the data of a model below dataRoot by their content, and trains its job again. It returns
-// nil if the two files are identical, or ErrNotVerified or ErrUndecided with the differences. For a model of
-// release 0.6 or older it compares only the tensors.
+// Verify checks that a model is reproducible. It locates the model's training data under dataRoot by content, and
+// retrains the job that is recorded in the model file.
+//
+// It returns nil if the new model file is identical to the original. Otherwise it returns ErrNotVerified or
+// ErrUndecided, along with a description of the differences. For a model from release 0.6 or older, only the tensors
+// are compared.
 func Verify(ctx context.Context, modelFile, dataRoot string, o Options) error {
 	verdict, err := call(ctx, o, func(on runner.Target, observe runner.Observer) (*verify.Verdict, error) {
 		file, record, err := verify.Read(modelFile)
 		if err != nil {
 			return nil, err
 		}
-		defer file.Close() // read only: nothing can be lost
+		defer file.Close() // The file is only read, so an error from Close can be ignored.
 		v := verify.Verification{On: on, Sources: provenance.Sources{Root: dataRoot}, Observe: observe}
 		return v.Run(ctx, file, record)
 	})

@@ -15,31 +15,35 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// Job says what to train. docs/reference/job-spec.md describes job files.
+// Job specifies what to train. The format of job files is documented in docs/reference/job-spec.md.
 type Job struct {
-	// File is a job file, a folder with one subfolder of images per class, or a table. For a table,
-	// Target names the column to predict. The job for images or a table is chosen from the data.
+	// File is the path of a job file, of a table, or of a folder with one subfolder of images per class. For a table,
+	// Target is the column to predict. For a table or an image folder, the model and its hyperparameters are chosen
+	// automatically from the data.
 	File, Target string
-	// Anomalies trains a model that finds unusual rows of a table, without a Target.
+	// Anomalies trains a model that detects unusual rows in a table. It is used instead of Target.
 	Anomalies bool
-	// Pretrained is the model to fine-tune on the texts, images or chats of File, as with --model: hf://owner/name, or a folder.
+	// Pretrained is the pretrained model to fine-tune on the texts, images or chats in File. It is either
+	// hf://owner/name or a folder, like the --model flag.
 	Pretrained string
-	// Text is the content of a job file, such as job.Spec.Canonical returns. If it is set, File is not read.
+	// Text is the contents of a job file, for example from job.Spec.Canonical. If it is set, File is not read.
 	Text string
-	// Model and Loss, if they are set, replace those fields of the job. Model needs a job file or Text.
+	// Model and Loss, if set, override the model and loss fields of the job file. Model can be used only with a job
+	// file or Text.
 	Model []nn.Node
 	Loss  nn.Node
-	// Set replaces further fields, as --set does: "optimizer.adam.lr=0.01".
+	// Set overrides other fields of the job file, like the --set flag. An example is "optimizer.adam.lr=0.01".
 	Set []string
 	// DataRoot is the directory or URL for relative data paths. The default is the directory of a
 	// job file, and otherwise the working directory.
 	DataRoot string
-	// Train and Test, if they are set, are the data in format arrays: a row for each record, and the names that data.inputs
-	// and data.target use. A matrix of one column has one number or class for each record. They replace DataRoot.
+	// Train and Test, if set, supply the data from memory, in the "arrays" data format. Each matrix has one row per
+	// record, and its key is the name that the job's data.inputs or data.target refers to. A matrix with a single
+	// column holds one number or class per record. DataRoot must be empty if they are set.
 	Train, Test map[string]mat.Matrix
 }
 
-// file returns the job as the commands hold it.
+// file converts j to the jobfile.File form that the command-line code works with.
 func (j Job) file(on runner.Target) jobfile.File {
 	f := jobfile.File{Reader: on.Reader, Log: on.Log, Path: j.File, DataRoot: j.DataRoot, Auto: &jobfile.Auto{Target: j.Target, Anomalies: j.Anomalies, Model: j.Pretrained}}
 	if j.Text != "" || j.File == "" {
@@ -57,7 +61,8 @@ func (j Job) file(on runner.Target) jobfile.File {
 
 func override(path string, value any) string { return job.Setting{Path: path, Value: value}.Override() }
 
-// locate makes the error of reading f name the places in the program that have caused it.
+// locate rewrites an error from reading f, so that it points to the Job field or the line of Go code that caused it,
+// instead of to a position in the generated job file.
 func (j Job) locate(f *jobfile.File, err error) error {
 	if err = f.WithoutPlaces(err); err == nil {
 		return nil
@@ -76,19 +81,21 @@ func (j Job) locate(f *jobfile.File, err error) error {
 	return locatedError{message, err}
 }
 
-// isIncomplete reports whether the job that f derives from its data has a problem outside the overrides.
+// isIncomplete reports whether the job that f generates from its data has a problem in a field that no override sets.
 func isIncomplete(f *jobfile.File) bool {
 	_, _, err := f.Decode()
 	problems, _ := errors.AsType[job.Problems](err)
 	return slices.ContainsFunc(problems, func(p job.Problem) bool { return p.Set == "" })
 }
 
-// layerProblem matches a problem of a field or of a layer: where it is, the path, the rest of the message, and the
-// quoted line of the job, if a fold or a trial has written the override into its text.
+// layerProblem matches the error message for one field or layer of a job. The message consists of a location, the
+// field's path (group 1) and the remaining text (group 2). It may be followed by a quoted line of the job file, if
+// cross-validation or a search has written the override into the file's text.
 var layerProblem = regexp.MustCompile(`(?m)^(?:Job\.\w+|.+?:\d+:\d+): ([\w.]+(?:\[\d+\]\.\w+)?)(.*)(?:\n *\d+ \| .*\n +\| [ \t]*\^)?`)
 
-// locateLayers replaces the override that a message quotes by the field of the Job, and the places of
-// layers by their Path, in which package op has put the line of Go.
+// locateLayers rewrites the locations in an error message for Go callers. It replaces the command-line override set
+// with field, the name of the Job field that the override came from. It replaces the location of each layer with the
+// layer's Path, in which package op has recorded the line of Go code that created the layer.
 func locateLayers(message, set, field string, layers []nn.Node) string {
 	message = strings.ReplaceAll(message, "--set "+set+": ", field+": ")
 	return layerProblem.ReplaceAllStringFunc(message, func(problem string) string {
@@ -103,7 +110,7 @@ func locateLayers(message, set, field string, layers []nn.Node) string {
 	})
 }
 
-// locatedError is an error with another message.
+// locatedError wraps an error and replaces its message with one that points to the caller's Go code.
 type locatedError struct {
 	message string
 	cause   error

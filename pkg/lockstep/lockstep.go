@@ -1,17 +1,17 @@
-// Package lockstep trains and uses models from a Go program. Its functions run the code of
-// the commands of the same names, so the same job gives the same model file.
+// Package lockstep trains and uses models from a Go program. Its functions run the same code as the lockstep commands
+// of the same names, so a job produces the same model file either way.
 //
 //	job := lockstep.Job{File: "job.yaml", Set: []string{"epochs=5"}}
 //	result, err := lockstep.Train(ctx, job, "model.safetensors", lockstep.Options{})
 //	…
 //	m, err := lockstep.Open("model.safetensors", lockstep.Options{})
 //
-// Jobs run in this process, on a coordinator and workers that are goroutines and listen on
-// loopback, or on the running cluster that Options.Cluster names.
+// By default, jobs run in this process, on a coordinator and workers that are goroutines and listen on the loopback
+// interface. Set Options.Cluster to use a running cluster instead.
 //
-// Calls may run concurrently. They start no process, handle no signal and print nothing.
-// When the context ends, a call cancels its jobs and returns an error that wraps the
-// context's. It leaves nothing behind but its results, and any downloads in the user's cache.
+// The functions may be called concurrently. They do not start processes, handle signals or print anything. When its
+// context ends, a function cancels its jobs and returns an error that wraps the context's error. It leaves no files
+// behind except for its results and any downloads in the user's cache.
 package lockstep
 
 import (
@@ -31,20 +31,22 @@ import (
 
 // Result describes a trained model.
 type Result struct {
-	Job    string // id on its cluster
+	Job    string // Job is the job's ID on the cluster that trained it.
 	Epochs int
 	Steps  int64
-	// Split names the data of Loss and Metrics: "test" or, if the job has none, "validation" or "training".
+	// Split is the data split on which Loss and Metrics were measured. It is "test" if the job has test data, and
+	// otherwise "validation" or "training".
 	Split   string
 	Loss    float64
 	Metrics map[string]float64
-	SHA256  string // of the model file, hex
-	// RepeatedSteps counts the steps that were computed again because a gradient outgrew the range of its integers.
+	SHA256  string // SHA256 is the hash of the model file, in hex.
+	// RepeatedSteps counts the steps that had to be recomputed because a gradient overflowed the integer range in which
+	// gradients are summed.
 	RepeatedSteps int64
 }
 
-// Train trains a job and writes its model to modelFile, which is replaced atomically. It refuses a modelFile that
-// is an input of the job, except the model that the job continues.
+// Train trains a job and writes the model to modelFile, replacing that file atomically. It returns an error if
+// modelFile is one of the job's inputs, unless it is the model whose training the job continues.
 func Train(ctx context.Context, j Job, modelFile string, o Options) (*Result, error) {
 	if modelFile == "" {
 		return nil, errors.New("lockstep: Train needs the name of a file for the model")
@@ -64,8 +66,8 @@ func Train(ctx context.Context, j Job, modelFile string, o Options) (*Result, er
 	})
 }
 
-// Submit queues a job on Options.Cluster, uploads its data if the cluster lacks them, and returns
-// the job's id without waiting for it. Package client follows a job and downloads its model.
+// Submit queues a job on Options.Cluster and returns the job's ID without waiting for it to finish. It uploads the
+// job's data if the cluster does not have it. Use package client to watch the job and download its model.
 func Submit(ctx context.Context, j Job, o Options) (id string, err error) {
 	if len(o.Cluster.Coordinators) == 0 {
 		return "", errors.New("lockstep: Submit needs Options.Cluster.Coordinators; Train also works without a cluster")
@@ -88,14 +90,17 @@ func Submit(ctx context.Context, j Job, o Options) (id string, err error) {
 	})
 }
 
-// Open loads a model file for predictions, with the Threads and Kinds of o. The caller must close the model.
+// Open loads a model file for inference. It uses only the Threads and Kinds fields of o. The caller must close the
+// model.
 func Open(modelFile string, o Options) (*model.Model, error) {
 	return model.Open(modelFile, model.Options{Threads: o.Threads, Kinds: o.Kinds})
 }
 
-// Main makes a program the lockstep tool with further layers and recipes: it runs the command in os.Args and
-// exits with its code. A kind with the name of a built-in one replaces it. All programs of a cluster
-// must have the same kinds; see docs/guides/go.md.
+// Main runs the lockstep command-line tool, extended with custom layers and recipes. It runs the command in os.Args and
+// then exits the process with the command's exit code.
+//
+// A custom kind replaces a built-in kind of the same name. Every program in a cluster must be built with the same
+// kinds; see docs/guides/go.md.
 func Main(kinds nn.Kinds) { os.Exit(cli.Program{Kinds: kinds}.Main()) }
 
 func resultOf(r runner.Result) Result {

@@ -19,8 +19,9 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 )
 
-// callJob is call for a job. It gives do a job whose matrices are in temporary files. Their names are always
-// the same, and so is the model file.
+// callJob is like call, but also handles a job with in-memory data. It writes j.Train and j.Test to temporary files,
+// and passes do a job that reads those files. The files always have the same names, so that the resulting model file is
+// reproducible.
 func callJob[T any](ctx context.Context, j Job, o Options, do func(Job, runner.Target, runner.Observer) (T, error)) (T, error) {
 	return call(ctx, o, func(on runner.Target, observe runner.Observer) (result T, err error) {
 		switch {
@@ -42,12 +43,14 @@ func callJob[T any](ctx context.Context, j Job, o Options, do func(Job, runner.T
 		if err != nil {
 			return result, err
 		}
-		j.Set, on.Send = append(set, j.Set...), "always" // a cluster must not depend on these files
+		// Always upload the temporary files, because they are deleted when this call returns.
+		j.Set, on.Send = append(set, j.Set...), "always"
 		return do(j, on, observe)
 	})
 }
 
-// writeMatrices writes a safetensors file of float64. It is named after the field of the Job, which errors then mention.
+// writeMatrices writes the matrices to a float64 safetensors file in dir. The file is named after the Job field that
+// they came from, so that error messages about the file mention that field.
 func writeMatrices(ctx context.Context, dir, field string, all map[string]mat.Matrix) (err error) {
 	var entries []safetensors.Entry
 	for _, name := range slices.Sorted(maps.Keys(all)) {

@@ -19,23 +19,27 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// Options say where a call computes, and who hears of it. The zero value uses all cores in this process.
+// Options controls where a job runs and how its progress is reported. The zero value runs the job in this process, on
+// all cores.
 type Options struct {
-	// Cluster is the running cluster to train on, if it has coordinators.
+	// Cluster specifies a running cluster to train on. It is used only if Cluster.Coordinators is not empty.
 	Cluster client.Config
-	// Workers is the number of workers in this process, and Threads that of each one's threads; 0 chooses them.
+	// Workers is the number of workers to run in this process, and Threads is the number of threads per worker. A value
+	// of 0 is chosen automatically.
 	Workers, Threads int
-	// Kinds adds layers and recipes that are written in Go to those that jobs may name.
+	// Kinds registers custom layers and recipes, written in Go, that jobs can use in addition to the built-in ones.
 	Kinds nn.Kinds
-	// Cache is a directory that keeps prepared data for later calls; "" keeps none.
+	// Cache is a directory in which preprocessed data is kept for later calls. If it is empty, nothing is kept.
 	Cache string
-	// Progress, if not nil, receives measurements while jobs run. One call never runs it concurrently.
+	// Progress, if not nil, receives the loss and metrics while jobs run. Within one call to this package, it is never
+	// invoked concurrently.
 	Progress func(Progress)
 	// Log, if not nil, receives warnings and notes as lines of text.
 	Log io.Writer
 }
 
-// call runs do with the target that o describes, and removes what that needed.
+// call does the setup that all of the package's functions share. It converts o into a runner.Target, runs do with that
+// target, and removes any temporary cache afterwards. It also rewrites error messages for Go callers.
 func call[T any](ctx context.Context, o Options, do func(runner.Target, runner.Observer) (T, error)) (result T, err error) {
 	log := &logWriter{out: cmp.Or(o.Log, io.Discard)}
 	on := runner.Target{
@@ -51,7 +55,8 @@ func call[T any](ctx context.Context, o Options, do func(runner.Target, runner.O
 	cache := o.Cache
 	if cache != "" {
 		cache, err = filepath.Abs(cache)
-	} else if !on.Remote { // the coordinator and the workers still prepare the data only once
+	} else if !on.Remote {
+		// Use a temporary cache, so that the coordinator and the workers in this process preprocess the data only once.
 		cache, err = os.MkdirTemp("", "lockstep-cache-")
 		defer os.RemoveAll(cache)
 	}
@@ -69,7 +74,8 @@ func call[T any](ctx context.Context, o Options, do func(runner.Target, runner.O
 	return result, libraryError{err}
 }
 
-// logWriter lets the goroutines of a call share Options.Log.
+// logWriter serializes concurrent writes to Options.Log, and replaces the command-line flags in messages with Go
+// fields.
 type logWriter struct {
 	mu  sync.Mutex // guards out
 	out io.Writer

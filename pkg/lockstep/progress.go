@@ -11,13 +11,13 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Progress is a measurement of a running job: of one step, or of an epoch on one split of the data.
+// Progress holds the loss and metrics of a running job, either for one step or for one epoch on one split of the data.
 // Every epoch is reported. Steps may be skipped if they are very short, or if a worker is lost.
 type Progress struct {
-	Job         string // id; cross-validations and searches have several jobs
-	Epoch       int    // from 1
-	Step, Steps int64  // steps done, and planned
-	Split       string // "" for a step; "training", "validation" or "test" for an epoch
+	Job         string // Job is the job's ID, which distinguishes the jobs of a cross-validation or a search.
+	Epoch       int    // Epoch counts from 1.
+	Step, Steps int64  // Step is the number of steps done, and Steps is the planned total.
+	Split       string // Split is "training", "validation" or "test" for an epoch, and empty for a single step.
 	Loss        float64
 	Metrics     map[string]float64
 }
@@ -26,9 +26,9 @@ type Progress struct {
 type reporter struct {
 	report func(Progress)
 
-	mu     sync.Mutex // guards what follows, and serializes report
+	mu     sync.Mutex // mu guards the fields below and serializes the calls to report.
 	specs  runner.SpecCache
-	epochs map[string]int // by job: the number that were reported
+	epochs map[string]int // epochs maps each job's ID to the number of epochs already reported.
 }
 
 func newObserver(r job.Reader, report func(Progress)) runner.Observer {
@@ -38,7 +38,7 @@ func newObserver(r job.Reader, report func(Progress)) runner.Observer {
 	return (&reporter{specs: runner.SpecCache{Reader: r}, report: report, epochs: map[string]int{}}).update
 }
 
-// update reports the new steps and epochs of a job, in their order.
+// update reports a job's new steps and epochs in chronological order.
 func (r *reporter) update(j *pb.Job, points []*pb.StepPoint) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -47,7 +47,8 @@ func (r *reporter) update(j *pb.Job, points []*pb.StepPoint) {
 		for ; len(points) > 0 && points[0].GetGlobalStep() <= last; points = points[1:] {
 			p := points[0]
 			epoch := int((p.GetGlobalStep()-1)/max(j.GetStepsPerEpoch(), 1)) + 1
-			if runner.RefitSteps(j) > 0 { // the refit belongs to the last epoch
+			// The steps of a refit (the final retraining on all records) count as part of the last epoch.
+			if runner.RefitSteps(j) > 0 {
 				epoch = min(epoch, runs.Epochs(j.GetHistory()))
 			}
 			r.report(Progress{id, epoch, p.GetGlobalStep(), steps, "", p.GetLoss(), maps.Clone(p.GetMetrics())})
