@@ -4,7 +4,7 @@
 // 	protoc        v3.21.12
 // source: lockstep/v1/certificates.proto
 
-// The users and workers that have joined, and the revocation of certificates.
+// This file defines the services that list the users and workers of a cluster and revoke their certificates.
 
 package lockstepv1
 
@@ -24,14 +24,15 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Revocation makes the certificates of one user or machine invalid.
+// Revocation invalidates the certificates of one user or machine.
 type Revocation struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The common name in the certificates.
+	// The common name (CN) in the revoked certificates.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// Certificates that were issued later are valid.
+	// The time of the revocation. Certificates that are issued after this time are valid.
 	At *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=at,proto3" json:"at,omitempty"`
-	// The serial number of a certificate that stays valid, in lower-case hex without leading zeros; may be empty.
+	// The serial number of one certificate that is exempt from the revocation, in lower-case hex without leading zeros.
+	// It may be empty.
 	KeepSerial    string `protobuf:"bytes,3,opt,name=keep_serial,json=keepSerial,proto3" json:"keep_serial,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -88,7 +89,8 @@ func (x *Revocation) GetKeepSerial() string {
 	return ""
 }
 
-// RevokeRequest has the fields of Revocation. It replaces an earlier revocation of the name.
+// RevokeRequest revokes the certificates with the common name in name, except for the certificate with the serial
+// number keep_serial. It replaces any earlier revocation of the same name.
 type RevokeRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -143,7 +145,7 @@ func (x *RevokeRequest) GetKeepSerial() string {
 
 type RevokeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The tokens that the owner of the name has had. They are revoked now.
+	// The IDs of the join tokens that the user or machine has held, which are now revoked too.
 	TokenIds      []string `protobuf:"bytes,1,rep,name=token_ids,json=tokenIds,proto3" json:"token_ids,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -266,21 +268,24 @@ func (x *ListRevocationsResponse) GetRevocations() []*Revocation {
 	return nil
 }
 
-// Identity is a user or worker that has joined. A user with certificates of two roles has two.
+// Identity is a user or worker that has joined the cluster. A user who has certificates for two roles has two
+// identities.
 type Identity struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// worker, view, submit or admin.
+	// The role in the certificate: "worker", "view", "submit" or "admin".
 	Role string `protobuf:"bytes,2,opt,name=role,proto3" json:"role,omitempty"`
-	// Like expires, it is not set for a worker that has joined under release 0.4 and has not been back.
+	// When the user or worker joined. Neither this field nor expires is set for a worker that joined under release 0.4
+	// and has not reconnected since.
 	Joined *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=joined,proto3" json:"joined,omitempty"`
-	// The token with which it has joined; empty if it needed none, or that is not known.
+	// The ID of the token with which the user or worker joined. It is empty if no token was needed, or if the token is
+	// unknown.
 	TokenId string `protobuf:"bytes,4,opt,name=token_id,json=tokenId,proto3" json:"token_id,omitempty"`
-	// Further tokens that a worker has had.
+	// The IDs of any other join tokens that a worker has held.
 	SpareTokenIds []string `protobuf:"bytes,5,rep,name=spare_token_ids,json=spareTokenIds,proto3" json:"spare_token_ids,omitempty"`
-	// The end of its newest certificate.
+	// When the newest certificate of this user or worker expires.
 	Expires *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=expires,proto3" json:"expires,omitempty"`
-	// When it was revoked, if it was.
+	// When the identity was revoked. It is not set if the identity has not been revoked.
 	Revoked       *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=revoked,proto3" json:"revoked,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

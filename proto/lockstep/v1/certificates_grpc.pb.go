@@ -4,7 +4,7 @@
 // - protoc             v3.21.12
 // source: lockstep/v1/certificates.proto
 
-// The users and workers that have joined, and the revocation of certificates.
+// This file defines the services that list the users and workers of a cluster and revoke their certificates.
 
 package lockstepv1
 
@@ -29,12 +29,14 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Certificates is served by every coordinator, to administrators.
+// Certificates lets administrators revoke the TLS certificates of users and machines. Every coordinator serves it.
+//
 // Audience: users.
 type CertificatesClient interface {
-	// Revoke revokes all certificates that have been issued to a name so far, and the tokens that its owner has had.
+	// Revoke revokes all certificates that have been issued to a user or machine so far, along with the join tokens that
+	// it has held.
 	Revoke(ctx context.Context, in *RevokeRequest, opts ...grpc.CallOption) (*RevokeResponse, error)
-	// ListRevocations lists the revocations in the order of their names.
+	// ListRevocations lists all revocations, sorted by name.
 	ListRevocations(ctx context.Context, in *ListRevocationsRequest, opts ...grpc.CallOption) (*ListRevocationsResponse, error)
 }
 
@@ -70,12 +72,14 @@ func (c *certificatesClient) ListRevocations(ctx context.Context, in *ListRevoca
 // All implementations must embed UnimplementedCertificatesServer
 // for forward compatibility.
 //
-// Certificates is served by every coordinator, to administrators.
+// Certificates lets administrators revoke the TLS certificates of users and machines. Every coordinator serves it.
+//
 // Audience: users.
 type CertificatesServer interface {
-	// Revoke revokes all certificates that have been issued to a name so far, and the tokens that its owner has had.
+	// Revoke revokes all certificates that have been issued to a user or machine so far, along with the join tokens that
+	// it has held.
 	Revoke(context.Context, *RevokeRequest) (*RevokeResponse, error)
-	// ListRevocations lists the revocations in the order of their names.
+	// ListRevocations lists all revocations, sorted by name.
 	ListRevocations(context.Context, *ListRevocationsRequest) (*ListRevocationsResponse, error)
 	mustEmbedUnimplementedCertificatesServer()
 }
@@ -179,12 +183,14 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Identities is served by every coordinator, to administrators.
+// Identities lets administrators see who has joined the cluster. Every coordinator serves it.
+//
 // Audience: users.
 type IdentitiesClient interface {
-	// ListIdentities lists the users and workers that have joined, in the order of their names.
+	// ListIdentities lists the users and workers that have joined the cluster, sorted by name.
 	ListIdentities(ctx context.Context, in *ListIdentitiesRequest, opts ...grpc.CallOption) (*ListIdentitiesResponse, error)
-	// RecordIdentity tells the leader of a certificate that a follower has seen. It is only for coordinators.
+	// RecordIdentity lets a follower report a certificate that it has seen to the leader. Only coordinators may call it.
+	//
 	// Audience: internal.
 	RecordIdentity(ctx context.Context, in *RecordIdentityRequest, opts ...grpc.CallOption) (*RecordIdentityResponse, error)
 }
@@ -221,12 +227,14 @@ func (c *identitiesClient) RecordIdentity(ctx context.Context, in *RecordIdentit
 // All implementations must embed UnimplementedIdentitiesServer
 // for forward compatibility.
 //
-// Identities is served by every coordinator, to administrators.
+// Identities lets administrators see who has joined the cluster. Every coordinator serves it.
+//
 // Audience: users.
 type IdentitiesServer interface {
-	// ListIdentities lists the users and workers that have joined, in the order of their names.
+	// ListIdentities lists the users and workers that have joined the cluster, sorted by name.
 	ListIdentities(context.Context, *ListIdentitiesRequest) (*ListIdentitiesResponse, error)
-	// RecordIdentity tells the leader of a certificate that a follower has seen. It is only for coordinators.
+	// RecordIdentity lets a follower report a certificate that it has seen to the leader. Only coordinators may call it.
+	//
 	// Audience: internal.
 	RecordIdentity(context.Context, *RecordIdentityRequest) (*RecordIdentityResponse, error)
 	mustEmbedUnimplementedIdentitiesServer()

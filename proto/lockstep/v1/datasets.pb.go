@@ -4,7 +4,7 @@
 // 	protoc        v3.21.12
 // source: lockstep/v1/datasets.proto
 
-// The interface for named datasets.
+// This file defines the service that manages named datasets.
 
 package lockstepv1
 
@@ -26,13 +26,14 @@ const (
 
 type AddDataRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// 1 to 63 characters of a-z, 0-9, '-', '_' and '.', starting with a letter or digit.
+	// The name of the dataset. It has 1 to 63 characters from a-z, 0-9, '-', '_' and '.', and starts with a letter or
+	// digit.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// The id of a list of files that pkg/client has sent. Other clients set upload instead.
+	// The ID of a file list that the Go client (pkg/client) has uploaded. Other clients set upload instead.
 	DataRoot string `protobuf:"bytes,2,opt,name=data_root,json=dataRoot,proto3" json:"data_root,omitempty"`
-	// The files, by their paths within the dataset.
+	// The uploaded files, with their paths within the dataset.
 	Upload *Upload `protobuf:"bytes,3,opt,name=upload,proto3" json:"upload,omitempty"`
-	// If set, the labels that workers must have to train on any version, separated by commas.
+	// If set, a comma-separated list of the labels that a worker must have to train on any version of the dataset.
 	Labels        *string `protobuf:"bytes,4,opt,name=labels,proto3,oneof" json:"labels,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -99,7 +100,7 @@ func (x *AddDataRequest) GetLabels() string {
 type AddDataResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Version *DataVersion           `protobuf:"bytes,1,opt,name=version,proto3" json:"version,omitempty"`
-	// False if the newest version had these files already.
+	// True if a new version was created, and false if the newest version already had the same files.
 	Added         bool `protobuf:"varint,2,opt,name=added,proto3" json:"added,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -187,7 +188,7 @@ func (*ListDataRequest) Descriptor() ([]byte, []int) {
 
 type ListDataResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// By name, then by version.
+	// The versions of all datasets, sorted by name and then by version.
 	Versions      []*DataVersion `protobuf:"bytes,1,rep,name=versions,proto3" json:"versions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -233,7 +234,7 @@ func (x *ListDataResponse) GetVersions() []*DataVersion {
 type RemoveDataRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// 0 removes all versions.
+	// The version to remove, or 0 to remove all versions.
 	Version       int32 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -323,16 +324,16 @@ func (*RemoveDataResponse) Descriptor() ([]byte, []int) {
 type DataVersion struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// Counts from 1. Numbers are not used again.
+	// The version number, which counts from 1. Numbers are never reused.
 	Version int32                  `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
 	Files   int64                  `protobuf:"varint,3,opt,name=files,proto3" json:"files,omitempty"`
 	Bytes   int64                  `protobuf:"varint,4,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	AddedAt *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=added_at,json=addedAt,proto3" json:"added_at,omitempty"`
-	// The user who added it; empty if unknown.
+	// The user who added this version, or empty if that is unknown.
 	AddedBy string `protobuf:"bytes,6,opt,name=added_by,json=addedBy,proto3" json:"added_by,omitempty"`
-	// The ids of the jobs that use it and have not ended, oldest first.
+	// The IDs of the unfinished jobs that use this version, oldest first.
 	Jobs []string `protobuf:"bytes,7,rep,name=jobs,proto3" json:"jobs,omitempty"`
-	// The labels that workers must have to train on it.
+	// The labels that a worker must have to train on this dataset.
 	Labels        []string `protobuf:"bytes,8,rep,name=labels,proto3" json:"labels,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -4,7 +4,7 @@
 // - protoc             v3.21.12
 // source: lockstep/v1/datasets.proto
 
-// The interface for named datasets.
+// This file defines the service that manages named datasets.
 
 package lockstepv1
 
@@ -30,19 +30,22 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// DataSets manages named datasets, which jobs refer to by "data: {name: …}". Any coordinator
-// answers: followers forward calls to the leader.
+// DataSets manages named, versioned datasets, which jobs refer to with "data: {name: …}". Any coordinator can be
+// called, because followers forward calls to the leader.
+//
 // Audience: users.
 type DataSetsClient interface {
-	// Add makes files that were sent with Files.Send the newest version of a dataset. If they are
-	// the newest version already, nothing changes. The status detail DataMissing says that the
-	// coordinators do not have all of them. With the data root "sha256:" it is the answer if the
-	// user may add files that are not sent yet.
+	// Add makes files that were uploaded with Files.Send the newest version of a dataset. If the newest version already
+	// consists of the same files, nothing changes. If the coordinators do not have all of the files, the error has the
+	// status detail DataMissing.
+	//
+	// To check your permission before uploading, set data_root to "sha256:". An error with DataMissing then means that
+	// you may add the version.
 	Add(ctx context.Context, in *AddDataRequest, opts ...grpc.CallOption) (*AddDataResponse, error)
-	// List returns all datasets, by name.
+	// List returns all versions of all datasets, sorted by name.
 	List(ctx context.Context, in *ListDataRequest, opts ...grpc.CallOption) (*ListDataResponse, error)
-	// Remove forgets versions of a dataset. It returns FAILED_PRECONDITION if a job that has not
-	// ended uses one.
+	// Remove removes one or all versions of a dataset. It returns FAILED_PRECONDITION if an unfinished job uses one of
+	// those versions.
 	Remove(ctx context.Context, in *RemoveDataRequest, opts ...grpc.CallOption) (*RemoveDataResponse, error)
 }
 
@@ -88,19 +91,22 @@ func (c *dataSetsClient) Remove(ctx context.Context, in *RemoveDataRequest, opts
 // All implementations must embed UnimplementedDataSetsServer
 // for forward compatibility.
 //
-// DataSets manages named datasets, which jobs refer to by "data: {name: …}". Any coordinator
-// answers: followers forward calls to the leader.
+// DataSets manages named, versioned datasets, which jobs refer to with "data: {name: …}". Any coordinator can be
+// called, because followers forward calls to the leader.
+//
 // Audience: users.
 type DataSetsServer interface {
-	// Add makes files that were sent with Files.Send the newest version of a dataset. If they are
-	// the newest version already, nothing changes. The status detail DataMissing says that the
-	// coordinators do not have all of them. With the data root "sha256:" it is the answer if the
-	// user may add files that are not sent yet.
+	// Add makes files that were uploaded with Files.Send the newest version of a dataset. If the newest version already
+	// consists of the same files, nothing changes. If the coordinators do not have all of the files, the error has the
+	// status detail DataMissing.
+	//
+	// To check your permission before uploading, set data_root to "sha256:". An error with DataMissing then means that
+	// you may add the version.
 	Add(context.Context, *AddDataRequest) (*AddDataResponse, error)
-	// List returns all datasets, by name.
+	// List returns all versions of all datasets, sorted by name.
 	List(context.Context, *ListDataRequest) (*ListDataResponse, error)
-	// Remove forgets versions of a dataset. It returns FAILED_PRECONDITION if a job that has not
-	// ended uses one.
+	// Remove removes one or all versions of a dataset. It returns FAILED_PRECONDITION if an unfinished job uses one of
+	// those versions.
 	Remove(context.Context, *RemoveDataRequest) (*RemoveDataResponse, error)
 	mustEmbedUnimplementedDataSetsServer()
 }

@@ -4,7 +4,7 @@
 // 	protoc        v3.21.12
 // source: lockstep/v1/encoding.proto
 
-// How free workers help the leader to prepare a dataset.
+// This file defines the service with which idle workers help the leader to preprocess a dataset.
 
 package lockstepv1
 
@@ -23,12 +23,12 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// EncodeRequest is a task of internal/input/offload.
+// EncodeRequest is one preprocessing task. The Go package internal/input/offload defines the format of its bytes.
 type EncodeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Positive, and unique within the call.
+	// The ID of the task, which must be positive and unique within the call.
 	Id int64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	// The tokenizers for all tasks of the call; only in the first request.
+	// The tokenizers that all tasks of the call use. It is set only in the first request.
 	Setup         []byte `protobuf:"bytes,2,opt,name=setup,proto3" json:"setup,omitempty"`
 	Input         []byte `protobuf:"bytes,3,opt,name=input,proto3" json:"input,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -89,7 +89,8 @@ func (x *EncodeRequest) GetInput() []byte {
 type EncodeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    int64                  `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	// Empty if the task failed. The leader then runs it itself, and reports the error.
+	// The result of the task, or empty if the task failed. The leader then reruns the task itself, in order to report the
+	// error.
 	Output        []byte `protobuf:"bytes,2,opt,name=output,proto3" json:"output,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

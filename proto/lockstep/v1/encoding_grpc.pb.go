@@ -4,7 +4,7 @@
 // - protoc             v3.21.12
 // source: lockstep/v1/encoding.proto
 
-// How free workers help the leader to prepare a dataset.
+// This file defines the service with which idle workers help the leader to preprocess a dataset.
 
 package lockstepv1
 
@@ -28,11 +28,12 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Encoding is served by every worker.
+// Encoding lets the leader offload the preprocessing of a dataset to idle workers. Every worker serves it.
+//
 // Audience: internal.
 type EncodingClient interface {
-	// Encode decodes images and tokenizes texts in a child process, which lasts as long as the call.
-	// Every request gets one response, in any order.
+	// Encode decodes images and tokenizes texts in a child process, which runs for the duration of the call. Every
+	// request gets exactly one response, but the responses may arrive in any order.
 	Encode(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[EncodeRequest, EncodeResponse], error)
 }
 
@@ -61,11 +62,12 @@ type Encoding_EncodeClient = grpc.BidiStreamingClient[EncodeRequest, EncodeRespo
 // All implementations must embed UnimplementedEncodingServer
 // for forward compatibility.
 //
-// Encoding is served by every worker.
+// Encoding lets the leader offload the preprocessing of a dataset to idle workers. Every worker serves it.
+//
 // Audience: internal.
 type EncodingServer interface {
-	// Encode decodes images and tokenizes texts in a child process, which lasts as long as the call.
-	// Every request gets one response, in any order.
+	// Encode decodes images and tokenizes texts in a child process, which runs for the duration of the call. Every
+	// request gets exactly one response, but the responses may arrive in any order.
 	Encode(grpc.BidiStreamingServer[EncodeRequest, EncodeResponse]) error
 	mustEmbedUnimplementedEncodingServer()
 }

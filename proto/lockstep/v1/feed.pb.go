@@ -24,7 +24,7 @@ const (
 type PollFeedRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	JobId string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
-	// As in SubmitResponse.
+	// The lease from SubmitResponse, a token that identifies the caller as the client that controls the job.
 	Lease         uint64 `protobuf:"varint,2,opt,name=lease,proto3" json:"lease,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -76,16 +76,19 @@ func (x *PollFeedRequest) GetLease() uint64 {
 
 type PollFeedResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The job takes the batches of the steps from next to until - 1. next goes back if the job does.
+	// The job accepts the batches for the steps from next to until - 1. The value of next decreases if the job returns to
+	// an earlier step.
 	Next  int64 `protobuf:"varint,1,opt,name=next,proto3" json:"next,omitempty"`
 	Until int64 `protobuf:"varint,2,opt,name=until,proto3" json:"until,omitempty"`
-	// The hex digest of the batch before next; empty at step 0.
+	// The hex digest of the batch for step next - 1. It is empty if next is 0.
 	LastSha256 string `protobuf:"bytes,3,opt,name=last_sha256,json=lastSha256,proto3" json:"last_sha256,omitempty"`
-	// The hex hash chain of all batches before next; empty at step 0, or if it is unknown.
+	// The hex hash chain over all batches before step next. It is empty if next is 0, or if the chain is unknown.
 	BatchesSha256 string `protobuf:"bytes,4,opt,name=batches_sha256,json=batchesSha256,proto3" json:"batches_sha256,omitempty"`
-	// While fewer bytes are in flight, the next shard may begin before the earlier ones are answered. 0 from release 0.8.
+	// The free space in the job's batch buffer. While fewer bytes than this are in flight, the client may start another
+	// Append without waiting for the earlier calls to return. Coordinators of release 0.8 send 0.
 	FreeBytes int64 `protobuf:"varint,5,opt,name=free_bytes,json=freeBytes,proto3" json:"free_bytes,omitempty"`
-	// All coordinators take packed batches, and crc32c in place of a shard's SHA-256.
+	// True if all coordinators accept packed (losslessly compressed) batches, and accept crc32c instead of a shard's
+	// SHA-256.
 	Packed        bool `protobuf:"varint,6,opt,name=packed,proto3" json:"packed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -163,21 +166,23 @@ func (x *PollFeedResponse) GetPacked() bool {
 	return false
 }
 
-// The first message describes the shard, and the others have its data.
+// AppendBatchesRequest is one message of a Feed.Append stream. The first message describes the shard of batches, and
+// the following messages carry its bytes in data.
 type AppendBatchesRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	JobId     string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	FirstStep int64                  `protobuf:"varint,2,opt,name=first_step,json=firstStep,proto3" json:"first_step,omitempty"`
 	Steps     int64                  `protobuf:"varint,3,opt,name=steps,proto3" json:"steps,omitempty"`
 	File      *FilePart              `protobuf:"bytes,4,opt,name=file,proto3" json:"file,omitempty"`
-	// The hex digest of its last batch.
+	// The hex digest of the last batch in the shard.
 	LastSha256 string `protobuf:"bytes,5,opt,name=last_sha256,json=lastSha256,proto3" json:"last_sha256,omitempty"`
 	Data       []byte `protobuf:"bytes,6,opt,name=data,proto3" json:"data,omitempty"`
-	// As in SubmitResponse.
+	// The lease from SubmitResponse, a token that identifies the caller as the client that controls the job.
 	Lease uint64 `protobuf:"varint,7,opt,name=lease,proto3" json:"lease,omitempty"`
-	// The hex hash chain up to its last batch; empty if it is unknown.
+	// The hex hash chain over all batches up to and including the shard's last batch. It is empty if the chain is
+	// unknown.
 	BatchesSha256 string `protobuf:"bytes,8,opt,name=batches_sha256,json=batchesSha256,proto3" json:"batches_sha256,omitempty"`
-	// The CRC-32C of the shard, if file has no sha256.
+	// The CRC-32C of the shard. It is used if file.sha256 is empty.
 	Crc32C        uint32 `protobuf:"fixed32,9,opt,name=crc32c,proto3" json:"crc32c,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -316,14 +321,15 @@ type AwaitBatchesRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	JobKey     string                 `protobuf:"bytes,1,opt,name=job_key,json=jobKey,proto3" json:"job_key,omitempty"`
 	Generation uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
-	// The step that the ring takes next, and the hex digest of the batch before it.
-	Step       int64  `protobuf:"varint,3,opt,name=step,proto3" json:"step,omitempty"`
+	// The step that the workers will run next.
+	Step int64 `protobuf:"varint,3,opt,name=step,proto3" json:"step,omitempty"`
+	// The hex digest of the batch for the previous step.
 	LastSha256 string `protobuf:"bytes,4,opt,name=last_sha256,json=lastSha256,proto3" json:"last_sha256,omitempty"`
-	// A checkpoint is being saved or uploaded.
+	// True while a checkpoint is being saved or uploaded.
 	Saving bool `protobuf:"varint,5,opt,name=saving,proto3" json:"saving,omitempty"`
-	// How long this rank has waited for Read since its last call.
+	// How many milliseconds the calling worker has spent waiting for Feed.Read since its last call.
 	ReadWaitMs int64 `protobuf:"varint,6,opt,name=read_wait_ms,json=readWaitMs,proto3" json:"read_wait_ms,omitempty"`
-	// The hex hash chain of all batches before step.
+	// The hex hash chain over all batches before step.
 	BatchesSha256 string `protobuf:"bytes,7,opt,name=batches_sha256,json=batchesSha256,proto3" json:"batches_sha256,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -410,11 +416,11 @@ func (x *AwaitBatchesRequest) GetBatchesSha256() string {
 
 type AwaitBatchesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The steps before this one can be read.
+	// The batches of all steps before this step are stored and can be read.
 	Stored int64 `protobuf:"varint,1,opt,name=stored,proto3" json:"stored,omitempty"`
-	// The step before which to call again; at most stored.
+	// The workers must call Await again before they run this step. It is at most stored.
 	Until int64 `protobuf:"varint,2,opt,name=until,proto3" json:"until,omitempty"`
-	// A durable checkpoint is needed, to make room for more batches.
+	// True if the workers must save a durable checkpoint, so that used batches can be deleted to free space for new ones.
 	Checkpoint    bool `protobuf:"varint,3,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -475,9 +481,10 @@ type ReadBatchRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	JobKey string                 `protobuf:"bytes,1,opt,name=job_key,json=jobKey,proto3" json:"job_key,omitempty"`
 	Step   int64                  `protobuf:"varint,2,opt,name=step,proto3" json:"step,omitempty"`
-	// The first record of each lane. With V lanes in the job, a lane has every V-th record from there.
+	// The index of the first record of each requested lane (slice of the batch). If the job has V lanes, a lane consists
+	// of every V-th record from that index on.
 	FirstRecords []uint32 `protobuf:"varint,3,rep,packed,name=first_records,json=firstRecords,proto3" json:"first_records,omitempty"`
-	// The worker reads packed batches. Otherwise the leader unpacks them.
+	// True if the worker can read packed (losslessly compressed) batches. Otherwise the leader unpacks them first.
 	Packed        bool `protobuf:"varint,4,opt,name=packed,proto3" json:"packed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -29,20 +29,31 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Feed carries the batches of a job with the field feed from its owner to its workers. The leader
-// answers. Steps count from 0, across epochs. internal/storage/batchfile describes the bytes.
+// Feed streams training batches from a client to the workers of a job while the job trains. It applies to fed jobs,
+// which are jobs whose job file has the feed field. The leader handles all calls.
+//
+// Steps are numbered from 0, across all epochs. Batches are sent in shards, which are files of consecutive batches. The
+// Go package internal/storage/batchfile defines their format.
+//
 // Audience: users.
 type FeedClient interface {
-	// Poll tells the owner which batches to send. It waits a moment if there are none. Repeat it at
-	// least every ten seconds, or the owner counts as not connected.
+	// Poll returns the range of batches that the client should send next. If the job accepts no batches at the moment, it
+	// waits briefly before returning. Call it at least every ten seconds, or the client is considered disconnected.
 	Poll(ctx context.Context, in *PollFeedRequest, opts ...grpc.CallOption) (*PollFeedResponse, error)
-	// Append stores a shard of consecutive batches on a quorum. After ABORTED, poll again. That is also the
-	// answer while the blob stores are full; Job.wait then says so. Shards are committed in the order of their steps.
+	// Append stores a shard of consecutive batches on a quorum of the coordinators. Shards are committed in the order of
+	// their steps.
+	//
+	// If it returns ABORTED, call Poll again. It also returns ABORTED while the coordinators' blob stores are full, which
+	// Job.wait then shows.
 	Append(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[AppendBatchesRequest, AppendBatchesResponse], error)
-	// Await tells rank 0 how far the ring may train. It waits a moment if the next batch is missing.
+	// Await returns the step up to which the workers may train. The worker of rank 0 calls it. If the next batch has not
+	// arrived yet, it waits briefly before returning.
+	//
 	// Audience: internal.
 	Await(ctx context.Context, in *AwaitBatchesRequest, opts ...grpc.CallOption) (*AwaitBatchesResponse, error)
-	// Read sends a worker the header of a batch, and the records of some lanes.
+	// Read sends a worker the header of a batch and the records of the requested lanes. A lane is one of the fixed slices
+	// into which every batch is divided.
+	//
 	// Audience: internal.
 	Read(ctx context.Context, in *ReadBatchRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReadBatchResponse], error)
 }
@@ -111,20 +122,31 @@ type Feed_ReadClient = grpc.ServerStreamingClient[ReadBatchResponse]
 // All implementations must embed UnimplementedFeedServer
 // for forward compatibility.
 //
-// Feed carries the batches of a job with the field feed from its owner to its workers. The leader
-// answers. Steps count from 0, across epochs. internal/storage/batchfile describes the bytes.
+// Feed streams training batches from a client to the workers of a job while the job trains. It applies to fed jobs,
+// which are jobs whose job file has the feed field. The leader handles all calls.
+//
+// Steps are numbered from 0, across all epochs. Batches are sent in shards, which are files of consecutive batches. The
+// Go package internal/storage/batchfile defines their format.
+//
 // Audience: users.
 type FeedServer interface {
-	// Poll tells the owner which batches to send. It waits a moment if there are none. Repeat it at
-	// least every ten seconds, or the owner counts as not connected.
+	// Poll returns the range of batches that the client should send next. If the job accepts no batches at the moment, it
+	// waits briefly before returning. Call it at least every ten seconds, or the client is considered disconnected.
 	Poll(context.Context, *PollFeedRequest) (*PollFeedResponse, error)
-	// Append stores a shard of consecutive batches on a quorum. After ABORTED, poll again. That is also the
-	// answer while the blob stores are full; Job.wait then says so. Shards are committed in the order of their steps.
+	// Append stores a shard of consecutive batches on a quorum of the coordinators. Shards are committed in the order of
+	// their steps.
+	//
+	// If it returns ABORTED, call Poll again. It also returns ABORTED while the coordinators' blob stores are full, which
+	// Job.wait then shows.
 	Append(grpc.ClientStreamingServer[AppendBatchesRequest, AppendBatchesResponse]) error
-	// Await tells rank 0 how far the ring may train. It waits a moment if the next batch is missing.
+	// Await returns the step up to which the workers may train. The worker of rank 0 calls it. If the next batch has not
+	// arrived yet, it waits briefly before returning.
+	//
 	// Audience: internal.
 	Await(context.Context, *AwaitBatchesRequest) (*AwaitBatchesResponse, error)
-	// Read sends a worker the header of a batch, and the records of some lanes.
+	// Read sends a worker the header of a batch and the records of the requested lanes. A lane is one of the fixed slices
+	// into which every batch is divided.
+	//
 	// Audience: internal.
 	Read(*ReadBatchRequest, grpc.ServerStreamingServer[ReadBatchResponse]) error
 	mustEmbedUnimplementedFeedServer()

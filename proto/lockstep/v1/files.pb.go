@@ -4,7 +4,7 @@
 // 	protoc        v3.21.12
 // source: lockstep/v1/files.proto
 
-// The interface through which data files reach the machines that need them.
+// This file defines the service that transfers data files to the machines that need them.
 
 package lockstepv1
 
@@ -23,14 +23,14 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// FilePart is a file, or the beginning of one.
+// FilePart identifies a file by its hash and size, and records how much of the file has been transferred.
 type FilePart struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// 32 bytes.
+	// The SHA-256 of the whole file, as 32 raw bytes.
 	Sha256 []byte `protobuf:"bytes,1,opt,name=sha256,proto3" json:"sha256,omitempty"`
 	// The length of the whole file in bytes.
 	Size int64 `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"`
-	// The number of bytes, from the beginning, that have arrived.
+	// The number of bytes at the start of the file that have already been received.
 	Have          int64 `protobuf:"varint,3,opt,name=have,proto3" json:"have,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -87,10 +87,10 @@ func (x *FilePart) GetHave() int64 {
 	return 0
 }
 
-// FileChunk is a part of a file. The chunks of a file are sent in order.
+// FileChunk is a piece of a file. The chunks of a file must be sent in order.
 type FileChunk struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// 32 bytes.
+	// The SHA-256 of the whole file, as 32 raw bytes.
 	Sha256 []byte `protobuf:"bytes,1,opt,name=sha256,proto3" json:"sha256,omitempty"`
 	// The length of the whole file in bytes.
 	Size          int64  `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"`
@@ -161,10 +161,11 @@ func (x *FileChunk) GetData() []byte {
 type MissingRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Files []*FilePart            `protobuf:"bytes,1,rep,name=files,proto3" json:"files,omitempty"`
-	// True for checkpoints and models, which a coordinator accepts even if it refuses uploads.
+	// True if the files are checkpoints or models. A coordinator accepts these even if it does not accept uploads of
+	// data.
 	Output bool `protobuf:"varint,2,opt,name=output,proto3" json:"output,omitempty"`
-	// True if the caller sends the upload again after a refusal with DataMissing. The coordinator then verifies
-	// the files that it has when it uses them, and not now.
+	// True if the caller will repeat the upload should a later call fail with DataMissing. The coordinator can then
+	// postpone verifying the files that it already has until it uses them.
 	Resends       bool `protobuf:"varint,3,opt,name=resends,proto3" json:"resends,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -303,7 +304,8 @@ func (*SendResponse) Descriptor() ([]byte, []int) {
 
 type CheckRoomResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The shards of a table of this size will hardly lack room, so the client need not read it for table_bytes.
+	// True if there is so much free disk space that the preprocessed shards of a table of this size will almost certainly
+	// fit. The client then need not read the table to estimate SubmitRequest.table_bytes.
 	Ample         bool `protobuf:"varint,1,opt,name=ample,proto3" json:"ample,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -348,10 +350,11 @@ func (x *CheckRoomResponse) GetAmple() bool {
 
 type FetchRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The files to send, each from its byte number have on.
+	// The files to download. Each file is sent starting at the byte offset in its have field.
 	Files []*FilePart `protobuf:"bytes,1,rep,name=files,proto3" json:"files,omitempty"`
-	// Also send files that are still arriving, and wait for their bytes. The receiver must verify them. ABORTED
-	// means that the bytes so far were wrong, and that the file arrives again.
+	// If true, the server also sends files that it is still receiving, and waits for their remaining bytes. The caller
+	// must verify such files itself. ABORTED means that the bytes sent so far were wrong, and that the server is
+	// receiving the file again.
 	Follow        bool `protobuf:"varint,2,opt,name=follow,proto3" json:"follow,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -401,18 +404,17 @@ func (x *FetchRequest) GetFollow() bool {
 	return false
 }
 
-// Upload lists the files of a job or a dataset. Their content is sent first, to any coordinator,
-// with Files.Missing and Files.Send.
+// Upload lists the files of a job or a dataset. Before you use it in a request, upload the files' contents to any
+// coordinator with Files.Missing and Files.Send.
 type Upload struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// In any order.
+	// The uploaded files, in any order.
 	Files []*UploadFile `protobuf:"bytes,1,rep,name=files,proto3" json:"files,omitempty"`
-	// The absolute directory from which relative paths start, both those of files and those in the
-	// job file; by default "/". It matters only if paths are absolute or begin with "..". It must
-	// be empty for a dataset.
+	// The absolute directory that relative paths start from, both in files and in the job file. The default is "/". It
+	// matters only if some paths are absolute or begin with "..". It must be empty for a dataset.
 	Root string `protobuf:"bytes,2,opt,name=root,proto3" json:"root,omitempty"`
-	// Instead of files, if those are too many for a message: a file that was sent, with a JSON array
-	// of objects that have the fields of UploadFile, with sha256 in hex.
+	// An alternative to files for a list that is too large for one message. It identifies an uploaded file that contains
+	// a JSON array. Each element has the fields of UploadFile, with sha256 in hex.
 	List          *FilePart `protobuf:"bytes,3,opt,name=list,proto3" json:"list,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -469,19 +471,18 @@ func (x *Upload) GetList() *FilePart {
 	return nil
 }
 
-// UploadFile gives a path to the content of a file.
+// UploadFile assigns a path to the content of an uploaded file.
 type UploadFile struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// As the job names it, such as "train.csv" or "photos/cat/1.jpg". The files of a model from the
-	// Hugging Face Hub are "hf://owner/name@COMMIT/config.json" and so on; the job is pinned to that
-	// commit.
+	// The path by which the job refers to the file, such as "train.csv" or "photos/cat/1.jpg". Files of a model from the
+	// Hugging Face Hub have paths like "hf://owner/name@COMMIT/config.json", which pins the job to that commit.
 	Path string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
-	// 32 bytes.
+	// The SHA-256 of the file, as 32 raw bytes.
 	Sha256 []byte `protobuf:"bytes,2,opt,name=sha256,proto3" json:"sha256,omitempty"`
 	// The length in bytes.
 	Size int64 `protobuf:"varint,3,opt,name=size,proto3" json:"size,omitempty"`
-	// The columns of a table that were categorical where it came from, as in a DataFrame. In the
-	// training table of a job they get the type category, unless the job implies another.
+	// For a table, the columns that were categorical in the source that it was exported from, such as a DataFrame. If
+	// this is the job's training table, these columns get the type "category", unless the job implies another type.
 	Categories    []string `protobuf:"bytes,4,rep,name=categories,proto3" json:"categories,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -545,13 +546,12 @@ func (x *UploadFile) GetCategories() []string {
 	return nil
 }
 
-// DataMissing is a status detail of Jobs.Submit and DataSets.Add: the coordinators do not have the
-// files. Send them with Files.Missing and Files.Send, and repeat the call with an Upload that lists
-// them.
+// DataMissing is an error detail of Jobs.Submit and DataSets.Add. It means that the coordinators do not have the
+// required files. Upload them with Files.Missing and Files.Send, and repeat the call with an Upload that lists them.
 type DataMissing struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Set if a job was submitted with an Upload without files: the files, folders, glob patterns and
-	// hf:// models that the job names, as it gives them.
+	// The files, folders, glob patterns and hf:// models that the job refers to, exactly as the job file spells them. It
+	// is set only if the job was submitted with an Upload that lists no files.
 	Paths         []string `protobuf:"bytes,1,rep,name=paths,proto3" json:"paths,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -4,7 +4,7 @@
 // - protoc             v3.21.12
 // source: lockstep/v1/files.proto
 
-// The interface through which data files reach the machines that need them.
+// This file defines the service that transfers data files to the machines that need them.
 
 package lockstepv1
 
@@ -30,20 +30,21 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Files exchanges uploads, checkpoints and models. Files are named by the SHA-256
-// of their content. Coordinators and workers serve it from their own disks; calls are not
-// forwarded to the leader.
+// Files transfers uploaded data, checkpoints and models. A file is identified by the SHA-256 of its content.
+// Coordinators and workers serve it from their own disks, so calls are not forwarded to the leader.
+//
 // Audience: users.
 type FilesClient interface {
-	// Missing makes room for files and returns those that are not here yet. It returns
-	// RESOURCE_EXHAUSTED if they do not fit. With the role submit, a file that only others have sent
-	// is missing too. Workers do not implement it.
+	// Missing reserves disk space for the given files, and returns the files that this coordinator does not have yet. It
+	// returns RESOURCE_EXHAUSTED if they do not fit. For a caller with the submit role, a file that only other users have
+	// uploaded also counts as missing. Workers do not implement this method.
 	Missing(ctx context.Context, in *MissingRequest, opts ...grpc.CallOption) (*MissingResponse, error)
-	// Send stores files that Missing has returned. After a broken stream or OUT_OF_RANGE, Missing
-	// says how much of each has arrived. It returns ABORTED if a file does not have its hash.
-	// Workers do not implement it.
+	// Send uploads the files that Missing has returned. After a broken stream or OUT_OF_RANGE, call Missing again to
+	// learn how much of each file has arrived. Send returns ABORTED if a file's content does not match its hash. Workers
+	// do not implement this method.
 	Send(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[FileChunk, SendResponse], error)
-	// Fetch sends those of the requested files that are here.
+	// Fetch downloads the requested files. It skips any file that this machine does not have.
+	//
 	// Audience: internal.
 	Fetch(ctx context.Context, in *FetchRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[FileChunk], error)
 }
@@ -102,20 +103,21 @@ type Files_FetchClient = grpc.ServerStreamingClient[FileChunk]
 // All implementations must embed UnimplementedFilesServer
 // for forward compatibility.
 //
-// Files exchanges uploads, checkpoints and models. Files are named by the SHA-256
-// of their content. Coordinators and workers serve it from their own disks; calls are not
-// forwarded to the leader.
+// Files transfers uploaded data, checkpoints and models. A file is identified by the SHA-256 of its content.
+// Coordinators and workers serve it from their own disks, so calls are not forwarded to the leader.
+//
 // Audience: users.
 type FilesServer interface {
-	// Missing makes room for files and returns those that are not here yet. It returns
-	// RESOURCE_EXHAUSTED if they do not fit. With the role submit, a file that only others have sent
-	// is missing too. Workers do not implement it.
+	// Missing reserves disk space for the given files, and returns the files that this coordinator does not have yet. It
+	// returns RESOURCE_EXHAUSTED if they do not fit. For a caller with the submit role, a file that only other users have
+	// uploaded also counts as missing. Workers do not implement this method.
 	Missing(context.Context, *MissingRequest) (*MissingResponse, error)
-	// Send stores files that Missing has returned. After a broken stream or OUT_OF_RANGE, Missing
-	// says how much of each has arrived. It returns ABORTED if a file does not have its hash.
-	// Workers do not implement it.
+	// Send uploads the files that Missing has returned. After a broken stream or OUT_OF_RANGE, call Missing again to
+	// learn how much of each file has arrived. Send returns ABORTED if a file's content does not match its hash. Workers
+	// do not implement this method.
 	Send(grpc.ClientStreamingServer[FileChunk, SendResponse]) error
-	// Fetch sends those of the requested files that are here.
+	// Fetch downloads the requested files. It skips any file that this machine does not have.
+	//
 	// Audience: internal.
 	Fetch(*FetchRequest, grpc.ServerStreamingServer[FileChunk]) error
 	mustEmbedUnimplementedFilesServer()

@@ -4,7 +4,7 @@
 // 	protoc        v3.21.12
 // source: lockstep/v1/group.proto
 
-// The interface for administrators of the coordinators.
+// This file defines the services with which administrators manage the coordinators and workers.
 
 package lockstepv1
 
@@ -27,7 +27,7 @@ const (
 type DrainRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	WorkerIds []string               `protobuf:"bytes,1,rep,name=worker_ids,json=workerIds,proto3" json:"worker_ids,omitempty"`
-	// Return the workers to service instead.
+	// If true, the workers are returned to service instead of being drained.
 	Undo          bool `protobuf:"varint,2,opt,name=undo,proto3" json:"undo,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -116,7 +116,7 @@ func (*DrainResponse) Descriptor() ([]byte, []int) {
 type AddRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// The address at which others reach it, host:port.
+	// The host:port at which other machines can reach the new coordinator.
 	Address       string `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -248,7 +248,7 @@ func (x *RemoveRequest) GetId() string {
 
 type RemoveResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// True if the coordinator still counted itself as a member 15 seconds after its removal.
+	// True if the removed coordinator still considered itself a member 15 seconds after its removal.
 	Unaware       bool `protobuf:"varint,1,opt,name=unaware,proto3" json:"unaware,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -293,8 +293,9 @@ func (x *RemoveResponse) GetUnaware() bool {
 
 type BackupRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The caller ignores fields of the state that it does not know. Otherwise gzip unpacks only an
-	// index of the jobs, and the state is in its headers. Restore accepts both forms.
+	// True if the caller ignores unknown fields when it parses the backup. If false, the backup uses a form that strict
+	// parsers of earlier releases can read: the gzip content is only an index of the jobs, and the full state is stored
+	// in the gzip headers. Restore accepts both forms.
 	IgnoresUnknownFields bool `protobuf:"varint,1,opt,name=ignores_unknown_fields,json=ignoresUnknownFields,proto3" json:"ignores_unknown_fields,omitempty"`
 	unknownFields        protoimpl.UnknownFields
 	sizeCache            protoimpl.SizeCache
@@ -339,9 +340,9 @@ func (x *BackupRequest) GetIgnoresUnknownFields() bool {
 
 type BackupResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The next part of the state, which is compressed by gzip.
+	// The next piece of the gzip-compressed backup.
 	State []byte `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
-	// The number of jobs; set only in the first message.
+	// The number of jobs in the backup. It is set only in the first message.
 	Jobs          int64 `protobuf:"varint,2,opt,name=jobs,proto3" json:"jobs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -393,9 +394,9 @@ func (x *BackupResponse) GetJobs() int64 {
 
 type RestoreRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The next part of what Backup sent.
+	// The next piece of the bytes that Backup returned.
 	State []byte `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
-	// The id of the caller, if that is a coordinator that --forget-others has left out.
+	// The caller's ID, if the caller is a former coordinator that was excluded from the group by --forget-others.
 	FormerCoordinator string `protobuf:"bytes,2,opt,name=former_coordinator,json=formerCoordinator,proto3" json:"former_coordinator,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
@@ -491,17 +492,19 @@ func (x *RestoreResponse) GetJobs() int64 {
 
 type LimitRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Whose limits to change; empty for all who have none of their own.
+	// The user whose quotas to change. If it is empty, the request changes the default quotas for all users who have none
+	// of their own.
 	User string `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
-	// The number of workers that may train the user's jobs at once. Not set leaves the limit
-	// as it is, and -1 lifts it.
+	// The maximum number of workers that may train the user's jobs at the same time. Omit the field to keep the current
+	// limit, or set it to -1 to remove the limit.
 	Workers *int32 `protobuf:"varint,2,opt,name=workers,proto3,oneof" json:"workers,omitempty"`
-	// The number of the user's jobs that wait or run. Not set leaves the limit as it is, and
-	// -1 lifts it.
+	// The maximum number of jobs that the user may have waiting or running. Omit the field to keep the current limit, or
+	// set it to -1 to remove the limit.
 	Jobs *int32 `protobuf:"varint,3,opt,name=jobs,proto3,oneof" json:"jobs,omitempty"`
-	// Forget the limits of the user instead.
+	// If true, the user's own quotas are deleted instead of changed.
 	Remove bool `protobuf:"varint,4,opt,name=remove,proto3" json:"remove,omitempty"`
-	// The highest priority of the user's jobs. Not set leaves the limit as it is, and -1 lifts it.
+	// The highest priority that the user's jobs may have. Omit the field to keep the current limit, or set it to -1 to
+	// remove the limit.
 	Priority      *int32 `protobuf:"varint,5,opt,name=priority,proto3,oneof" json:"priority,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -574,8 +577,8 @@ func (x *LimitRequest) GetPriority() int32 {
 
 type LimitResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Users with limits or with jobs that wait or run, by name. The first may have no name: it
-	// has the limits of all who have none of their own.
+	// The users who have quotas, or who have waiting or running jobs, sorted by name. The first entry may have an empty
+	// name, in which case it holds the default quotas for users who have none of their own.
 	Users         []*UserLimit `protobuf:"bytes,1,rep,name=users,proto3" json:"users,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -618,11 +621,11 @@ func (x *LimitResponse) GetUsers() []*UserLimit {
 	return nil
 }
 
-// UserLimit says what the jobs of a user may take, and what they take now.
+// UserLimit holds a user's quotas and current usage.
 type UserLimit struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	User  string                 `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
-	// Not set without a limit of the user's own.
+	// The maximum number of workers for the user's jobs. It is not set if the user has no such limit of their own.
 	Workers       *int32 `protobuf:"varint,2,opt,name=workers,proto3,oneof" json:"workers,omitempty"`
 	Jobs          *int32 `protobuf:"varint,3,opt,name=jobs,proto3,oneof" json:"jobs,omitempty"`
 	WorkersNow    int32  `protobuf:"varint,4,opt,name=workers_now,json=workersNow,proto3" json:"workers_now,omitempty"`
@@ -706,7 +709,7 @@ func (x *UserLimit) GetPriority() int32 {
 
 type StateRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Return sha256. It costs the time of a backup.
+	// If true, the response includes sha256, the hash of the replicated state. Computing it takes as long as a backup.
 	Digest        bool `protobuf:"varint,1,opt,name=digest,proto3" json:"digest,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -752,33 +755,35 @@ func (x *StateRequest) GetDigest() bool {
 type StateResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// As in Hello.
+	// The coordinator's protocol version, in the same form as Hello.edition.
 	Edition uint32 `protobuf:"varint,2,opt,name=edition,proto3" json:"edition,omitempty"`
-	// The last entry of the replicated log that it has applied.
+	// The index of the last Raft log entry that the coordinator has applied.
 	Applied uint64 `protobuf:"varint,3,opt,name=applied,proto3" json:"applied,omitempty"`
-	// The ids of the coordinators of its group; empty if it waits to join one.
+	// The IDs of the coordinators in this coordinator's group. It is empty while the coordinator is waiting to join a
+	// group.
 	Members []string `protobuf:"bytes,4,rep,name=members,proto3" json:"members,omitempty"`
-	// When its certificate ends; not set if it has none.
+	// When the coordinator's certificate expires. It is not set if there is no certificate.
 	CertificateEnds *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=certificate_ends,json=certificateEnds,proto3" json:"certificate_ends,omitempty"`
-	// The hash of the replicated state. Coordinators that have applied the same entries have the same.
+	// The hash of the replicated state. Coordinators that have applied the same log entries have the same hash.
 	Sha256  string `protobuf:"bytes,6,opt,name=sha256,proto3" json:"sha256,omitempty"`
 	Version string `protobuf:"bytes,7,opt,name=version,proto3" json:"version,omitempty"`
-	// Why it cannot write its log; empty if it can.
+	// The reason why the coordinator cannot write its Raft log, or empty if it can.
 	Failure string `protobuf:"bytes,8,opt,name=failure,proto3" json:"failure,omitempty"`
-	// The addresses of the members, by id.
+	// The addresses of the group's members, keyed by ID.
 	Addresses map[string]string `protobuf:"bytes,9,rep,name=addresses,proto3" json:"addresses,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Disk      *Disk             `protobuf:"bytes,10,opt,name=disk,proto3" json:"disk,omitempty"`
-	// The bytes that still fit into its blob store, after eviction.
+	// The number of bytes that would still fit into the coordinator's blob store if it evicted everything that it can.
 	StoreAvailableBytes int64 `protobuf:"varint,11,opt,name=store_available_bytes,json=storeAvailableBytes,proto3" json:"store_available_bytes,omitempty"`
-	// The log version of its cluster, as far as it knows; 0 stands for 1.
+	// The version of the Raft log format that the cluster writes, as far as this coordinator knows. A value of 0 means 1.
 	LogVersion uint32 `protobuf:"varint,12,opt,name=log_version,json=logVersion,proto3" json:"log_version,omitempty"`
-	// What its blob store lacks; not set if it has everything.
+	// The files that this coordinator still has to copy from the others. It is not set if none are missing.
 	Backlog *Backlog `protobuf:"bytes,13,opt,name=backlog,proto3" json:"backlog,omitempty"`
-	// The id of its cluster; empty until it has learned that.
+	// The ID of the coordinator's cluster. It is empty until the coordinator has learned the ID.
 	ClusterId string `protobuf:"bytes,14,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	// The newest log version that it reads; 0 stands for log_version.
+	// The newest version of the Raft log format that this coordinator can read. A value of 0 means the same as
+	// log_version.
 	NewestLogVersion uint32 `protobuf:"varint,15,opt,name=newest_log_version,json=newestLogVersion,proto3" json:"newest_log_version,omitempty"`
-	// True if failure is about a loop that stands still, and not about the log.
+	// True if failure describes a stalled loop in the coordinator, rather than a problem with writing the log.
 	Stalled       bool `protobuf:"varint,16,opt,name=stalled,proto3" json:"stalled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

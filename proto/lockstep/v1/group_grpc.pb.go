@@ -4,7 +4,7 @@
 // - protoc             v3.21.12
 // source: lockstep/v1/group.proto
 
-// The interface for administrators of the coordinators.
+// This file defines the services with which administrators manage the coordinators and workers.
 
 package lockstepv1
 
@@ -33,23 +33,27 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Group changes the coordinators of a running cluster and saves their state. Any coordinator
-// answers: followers forward calls to the leader, except State.
+// Group manages the Raft group of coordinators: it adds and removes members, backs up their state, and sets user
+// quotas. Any coordinator can be called, because followers forward all calls except State to the leader.
+//
 // Audience: users.
 type GroupClient interface {
-	// Add makes a coordinator a member. It must run and wait to join (--join). The call returns
-	// once the new member has the whole state.
+	// Add adds a coordinator to the group. The coordinator must already be running with --join. The call returns once the
+	// new member has received the complete state.
 	Add(ctx context.Context, in *AddRequest, opts ...grpc.CallOption) (*AddResponse, error)
-	// Remove ends the membership of a coordinator, which may be lost.
+	// Remove removes a coordinator from the group. The coordinator does not have to be running.
 	Remove(ctx context.Context, in *RemoveRequest, opts ...grpc.CallOption) (*RemoveResponse, error)
-	// Backup sends the state: all jobs with their results, but no data and no models.
+	// Backup streams a snapshot of the cluster's state. It includes all jobs and their results, but no training data and
+	// no models.
 	Backup(ctx context.Context, in *BackupRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[BackupResponse], error)
-	// Restore adds what a backup has and the cluster has forgotten. It may be repeated. A cluster that
-	// has jobs or datasets refuses the backup of another.
+	// Restore merges a backup into the cluster by adding whatever the cluster is missing. It is safe to repeat. A cluster
+	// that already has jobs or datasets rejects a backup from a different cluster.
 	Restore(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[RestoreRequest, RestoreResponse], error)
-	// Limit returns what the jobs of each user may take together. Administrators may change it.
+	// Limit returns each user's quotas, which apply to all of that user's jobs together. Administrators can also use it
+	// to change a quota.
 	Limit(ctx context.Context, in *LimitRequest, opts ...grpc.CallOption) (*LimitResponse, error)
-	// State describes the coordinator that is called.
+	// State returns the status of the coordinator that receives the call.
+	//
 	// Audience: internal.
 	State(ctx context.Context, in *StateRequest, opts ...grpc.CallOption) (*StateResponse, error)
 }
@@ -138,23 +142,27 @@ func (c *groupClient) State(ctx context.Context, in *StateRequest, opts ...grpc.
 // All implementations must embed UnimplementedGroupServer
 // for forward compatibility.
 //
-// Group changes the coordinators of a running cluster and saves their state. Any coordinator
-// answers: followers forward calls to the leader, except State.
+// Group manages the Raft group of coordinators: it adds and removes members, backs up their state, and sets user
+// quotas. Any coordinator can be called, because followers forward all calls except State to the leader.
+//
 // Audience: users.
 type GroupServer interface {
-	// Add makes a coordinator a member. It must run and wait to join (--join). The call returns
-	// once the new member has the whole state.
+	// Add adds a coordinator to the group. The coordinator must already be running with --join. The call returns once the
+	// new member has received the complete state.
 	Add(context.Context, *AddRequest) (*AddResponse, error)
-	// Remove ends the membership of a coordinator, which may be lost.
+	// Remove removes a coordinator from the group. The coordinator does not have to be running.
 	Remove(context.Context, *RemoveRequest) (*RemoveResponse, error)
-	// Backup sends the state: all jobs with their results, but no data and no models.
+	// Backup streams a snapshot of the cluster's state. It includes all jobs and their results, but no training data and
+	// no models.
 	Backup(*BackupRequest, grpc.ServerStreamingServer[BackupResponse]) error
-	// Restore adds what a backup has and the cluster has forgotten. It may be repeated. A cluster that
-	// has jobs or datasets refuses the backup of another.
+	// Restore merges a backup into the cluster by adding whatever the cluster is missing. It is safe to repeat. A cluster
+	// that already has jobs or datasets rejects a backup from a different cluster.
 	Restore(grpc.ClientStreamingServer[RestoreRequest, RestoreResponse]) error
-	// Limit returns what the jobs of each user may take together. Administrators may change it.
+	// Limit returns each user's quotas, which apply to all of that user's jobs together. Administrators can also use it
+	// to change a quota.
 	Limit(context.Context, *LimitRequest) (*LimitResponse, error)
-	// State describes the coordinator that is called.
+	// State returns the status of the coordinator that receives the call.
+	//
 	// Audience: internal.
 	State(context.Context, *StateRequest) (*StateResponse, error)
 	mustEmbedUnimplementedGroupServer()
@@ -343,11 +351,12 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Maintenance takes workers out of service. Any coordinator answers.
+// Maintenance takes workers out of service. Any coordinator can be called.
+//
 // Audience: users.
 type MaintenanceClient interface {
-	// Drain moves the jobs of workers elsewhere, and gives them no others until they are returned.
-	// Jobs.Nodes says when they are empty.
+	// Drain moves all jobs off the given workers, and assigns them no new jobs until they are returned to service. Call
+	// Jobs.Nodes to find out when the jobs have moved.
 	Drain(ctx context.Context, in *DrainRequest, opts ...grpc.CallOption) (*DrainResponse, error)
 }
 
@@ -373,11 +382,12 @@ func (c *maintenanceClient) Drain(ctx context.Context, in *DrainRequest, opts ..
 // All implementations must embed UnimplementedMaintenanceServer
 // for forward compatibility.
 //
-// Maintenance takes workers out of service. Any coordinator answers.
+// Maintenance takes workers out of service. Any coordinator can be called.
+//
 // Audience: users.
 type MaintenanceServer interface {
-	// Drain moves the jobs of workers elsewhere, and gives them no others until they are returned.
-	// Jobs.Nodes says when they are empty.
+	// Drain moves all jobs off the given workers, and assigns them no new jobs until they are returned to service. Call
+	// Jobs.Nodes to find out when the jobs have moved.
 	Drain(context.Context, *DrainRequest) (*DrainResponse, error)
 	mustEmbedUnimplementedMaintenanceServer()
 }

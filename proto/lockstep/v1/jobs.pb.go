@@ -4,8 +4,8 @@
 // 	protoc        v3.21.12
 // source: lockstep/v1/jobs.proto
 
-// The interface between users and coordinators. Any coordinator answers: followers
-// forward calls to the leader.
+// This file defines the services with which users submit and manage jobs. Any coordinator can be called, because
+// followers forward calls to the leader.
 
 package lockstepv1
 
@@ -28,11 +28,11 @@ const (
 type CancelRequest_Cause int32
 
 const (
-	// A user's command, which needs no lease.
+	// The cancellation is an explicit command from a user, which does not require a lease.
 	CancelRequest_CAUSE_UNSPECIFIED CancelRequest_Cause = 0
-	// The user has interrupted the job's client.
+	// The user interrupted the client program that runs the job.
 	CancelRequest_CAUSE_INTERRUPTED CancelRequest_Cause = 1
-	// The job's client cannot go on, as after an error in its loader or callback.
+	// The client program that runs the job cannot continue, for example after an error in its data loader or callback.
 	CancelRequest_CAUSE_CLIENT_FAILED CancelRequest_Cause = 2
 )
 
@@ -81,13 +81,13 @@ type Wait_Kind int32
 
 const (
 	Wait_KIND_UNSPECIFIED Wait_Kind = 0
-	// The decision of its client: see the service Supervision.
+	// The job is waiting for its client to decide whether training continues. See the Supervision service.
 	Wait_KIND_CALLBACK Wait_Kind = 1
-	// A batch of its client: see the service Feed.
+	// The job is waiting for its client to send a batch. See the Feed service.
 	Wait_KIND_BATCH Wait_Kind = 2
-	// Room for that batch in the coordinators' blob stores.
+	// The job is waiting for free space for the next batch in the coordinators' blob stores.
 	Wait_KIND_STORE Wait_Kind = 3
-	// Workers with enough memory. The other fields are not set.
+	// The job is waiting for workers with enough memory. The other fields of Wait are not set.
 	Wait_KIND_MEMORY Wait_Kind = 4
 )
 
@@ -216,22 +216,23 @@ func (x *ListPendingResponse) GetJobs() []*PendingJob {
 	return nil
 }
 
-// PendingJob is a job that is not queued yet. It keeps its id when it is. The check of a search, or of a request with
-// validate_only, is listed too, under an id that no job gets.
+// PendingJob is a job that is not queued yet. The job keeps its ID when it is queued. A search or a validate_only
+// request whose data is being checked is listed too, under an ID that no job will get.
 type PendingJob struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Id       string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Name     string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	Owner    string                 `protobuf:"bytes,3,opt,name=owner,proto3" json:"owner,omitempty"`
 	Priority int32                  `protobuf:"varint,4,opt,name=priority,proto3" json:"priority,omitempty"`
-	// "uploading", "preparing", "cancelled", or "failed" if it was refused after its client had gone.
+	// One of "uploading", "preparing", "cancelled" and "failed". A job is "failed" if it was rejected after its client
+	// had disconnected.
 	Phase       string                 `protobuf:"bytes,5,opt,name=phase,proto3" json:"phase,omitempty"`
 	SubmittedAt *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=submitted_at,json=submittedAt,proto3" json:"submitted_at,omitempty"`
-	// While it is uploading, the items are bytes.
+	// The progress of the current phase. While the job is uploading, the counts are in bytes.
 	Progress *SubmissionProgressResponse `protobuf:"bytes,7,opt,name=progress,proto3" json:"progress,omitempty"`
-	// Why it has ended.
+	// The reason why the job was cancelled or failed.
 	Error string `protobuf:"bytes,8,opt,name=error,proto3" json:"error,omitempty"`
-	// The overrides of its request.
+	// The overrides from the job's SubmitRequest, each as "path=value".
 	Settings      []string `protobuf:"bytes,9,rep,name=settings,proto3" json:"settings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -332,9 +333,10 @@ func (x *PendingJob) GetSettings() []string {
 
 type AnnounceRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The request of the later Jobs.Submit. Without a request_id, the job is only checked against the limits, and looked up.
+	// The request that will later be passed to Jobs.Submit. If it has no request_id, the job is not listed. The call then
+	// only checks the quotas and looks for an existing result (see AnnounceResponse.has_result).
 	Job *SubmitRequest `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
-	// The items are bytes.
+	// The progress of the upload, counted in bytes.
 	Progress      *SubmissionProgressResponse `protobuf:"bytes,2,opt,name=progress,proto3" json:"progress,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -386,11 +388,12 @@ func (x *AnnounceRequest) GetProgress() *SubmissionProgressResponse {
 
 type AnnounceResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// True if the job is listed. The next call then needs only its request_id.
+	// True if the job is now in the list of pending jobs. Later Announce calls then need to set only job.request_id.
 	Listed bool `protobuf:"varint,1,opt,name=listed,proto3" json:"listed,omitempty"`
-	// True if the same call, on the same files, has a result that was not collected: submit without sending them.
+	// True if an earlier submission of the same request with the same files has a result that was not collected yet. In
+	// that case, skip the upload and call Jobs.Submit directly.
 	HasResult bool `protobuf:"varint,2,opt,name=has_result,json=hasResult,proto3" json:"has_result,omitempty"`
-	// True if its files have arrived, and Jobs.Submit has handed it over.
+	// True if the job's files have arrived and the cluster has started to prepare the job that Jobs.Submit sent.
 	Preparing     bool `protobuf:"varint,3,opt,name=preparing,proto3" json:"preparing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -451,7 +454,7 @@ type WithdrawRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The request_id of the SubmitRequest.
 	RequestId string `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
-	// If true, a job with detach whose files have arrived goes on.
+	// If true, a job that was submitted with detach is not withdrawn once all of its files have arrived.
 	OnlyUpload    bool `protobuf:"varint,2,opt,name=only_upload,json=onlyUpload,proto3" json:"only_upload,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -503,7 +506,7 @@ func (x *WithdrawRequest) GetOnlyUpload() bool {
 
 type WithdrawResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The id of the job if it goes on, or is queued already.
+	// The ID of the job, if it was not withdrawn because it is still being prepared or is already queued.
 	JobId         string `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -549,7 +552,7 @@ func (x *WithdrawResponse) GetJobId() string {
 type CollectRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	JobId string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
-	// As in SubmitResponse.
+	// The lease from SubmitResponse, a token that identifies the caller as the client that controls the job.
 	Lease         uint64 `protobuf:"varint,2,opt,name=lease,proto3" json:"lease,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -635,8 +638,8 @@ func (*CollectResponse) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{8}
 }
 
-// Replaced is a status detail of FAILED_PRECONDITION: another client has attached to the job. The caller may still
-// watch the job, and download its result.
+// Replaced is an error detail of FAILED_PRECONDITION. It means that another client has attached to the job and now
+// controls it. The caller can still watch the job and download its result.
 type Replaced struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -724,7 +727,7 @@ type SubmissionProgressResponse struct {
 	Doing string `protobuf:"bytes,1,opt,name=doing,proto3" json:"doing,omitempty"`
 	// The number of items that are done.
 	Done int64 `protobuf:"varint,2,opt,name=done,proto3" json:"done,omitempty"`
-	// The number of all items; 0 if it is unknown.
+	// The total number of items, or 0 if it is unknown.
 	Total         int64 `protobuf:"varint,3,opt,name=total,proto3" json:"total,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -783,63 +786,80 @@ func (x *SubmissionProgressResponse) GetTotal() int64 {
 
 type SubmitRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The job file, YAML.
+	// The contents of the job file, in YAML.
 	JobYaml []byte `protobuf:"bytes,1,opt,name=job_yaml,json=jobYaml,proto3" json:"job_yaml,omitempty"`
-	// The name of the file for error messages.
+	// The name of the job file, for use in error messages.
 	FileName string `protobuf:"bytes,2,opt,name=file_name,json=fileName,proto3" json:"file_name,omitempty"`
-	// The directory for relative data paths, as coordinators and workers see it. It must be empty if
-	// upload is set.
+	// The directory that relative data paths start from, on the file system of the coordinators and workers. It must be
+	// empty if upload is set.
 	DataRoot string `protobuf:"bytes,3,opt,name=data_root,json=dataRoot,proto3" json:"data_root,omitempty"`
-	// Values that replace fields of the file, each "path=value", for example
-	// "optimizer.adam.lr=0.01".
+	// Overrides for fields of the job file, each as "path=value", for example "optimizer.adam.lr=0.01".
 	Overrides []string `protobuf:"bytes,4,rep,name=overrides,proto3" json:"overrides,omitempty"`
 	// If true, the job is only checked and not queued.
 	ValidateOnly bool `protobuf:"varint,5,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
-	// An id that the caller chooses. A request that is sent again with the same id queues
-	// no second job. May be empty if the caller does not repeat the request. A known id with
-	// another job or other data is refused.
+	// An idempotency key that the caller chooses. Repeating a request with the same ID does not queue a second job.
+	// Reusing an ID with a different job or different data is an error. It may be empty if the caller never retries.
 	RequestId string `protobuf:"bytes,6,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
-	// Digests of the job's files on the caller's machine, from Digests of pkg/prepare. If the files
-	// of the coordinator differ, the request is refused with DataMissing. Ignored for uploads.
+	// The digests of the job's files on the caller's machine, as computed by Digests in the Go package pkg/prepare. If
+	// the coordinator's copies of the files differ, the request fails with DataMissing. This field is ignored for
+	// uploads.
 	FileDigests map[string]string `protobuf:"bytes,7,rep,name=file_digests,json=fileDigests,proto3" json:"file_digests,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// If set, the job reads these files instead of the coordinators' own. An Upload without files
-	// asks which ones the job needs: if there are any, the request is refused with DataMissing.
+	// If set, the job reads these uploaded files instead of files on the coordinators' own file system. To find out which
+	// files a job needs, send an Upload that lists no files. If the job needs any, the request fails with a DataMissing
+	// detail that lists them.
 	Upload *Upload `protobuf:"bytes,8,opt,name=upload,proto3" json:"upload,omitempty"`
-	// For Uploads.CheckRoom: the number of images in the archives or Parquet files of the job; 0 if it is unknown.
+	// The number of images in the job's archives or Parquet files, or 0 if it is unknown. Uploads.CheckRoom uses it to
+	// estimate the disk space that the job needs.
 	PackedImages int64 `protobuf:"varint,60,opt,name=packed_images,json=packedImages,proto3" json:"packed_images,omitempty"`
-	// For Uploads.CheckRoom: a low estimate of the size of the shards of the job's table; 0 if it is unknown.
+	// A low estimate of the size of the job's table after preprocessing, or 0 if it is unknown. Uploads.CheckRoom uses it
+	// to estimate the disk space that the job needs.
 	TableBytes int64 `protobuf:"varint,61,opt,name=table_bytes,json=tableBytes,proto3" json:"table_bytes,omitempty"`
-	// If true, the job is prepared and queued even if this call ends first. For Uploads.CheckRoom it means that the client calls
-	// Pending.Announce, which then keeps the room. Coordinators of release 0.9 ignore it.
+	// If true, the cluster prepares and queues the job even if this call ends first. In a request to Uploads.CheckRoom,
+	// it means that the client calls Pending.Announce, which then keeps the disk space reserved. Coordinators of release
+	// 0.9 ignore this field.
 	Detach bool `protobuf:"varint,62,opt,name=detach,proto3" json:"detach,omitempty"`
-	// If true, the job waits after each epoch for its owner: see the service Supervision.
+	// If true, the job pauses after each epoch until its owner decides whether to continue. See the Supervision service.
 	Supervised    bool           `protobuf:"varint,30,opt,name=supervised,proto3" json:"supervised,omitempty"`
 	StepCallbacks *StepCallbacks `protobuf:"bytes,37,opt,name=step_callbacks,json=stepCallbacks,proto3" json:"step_callbacks,omitempty"`
-	// If not empty, the request attaches to an unfinished job instead of queueing another, if that has the same owner,
-	// attach_key, resolved job, data and value of supervised, and has lost its client: see WatchRequest.attends.
-	// The jobs may differ in workers.min, workers.max and workers.prefer. A job is passed over once a later one of the same call
-	// was collected, or has another plan or value of supervised.
+	// A key that lets a restarted client get its job back. If it is set, the request attaches to a matching unfinished
+	// job instead of queueing a new one.
+	//
+	// A job matches if it has the same owner, attach_key, data and value of supervised, and the same job file after
+	// overrides and defaults have been applied. Only workers.min, workers.max and workers.prefer may differ. The job must
+	// also have lost its client; see WatchRequest.attends.
+	//
+	// A job no longer matches once there is a later job for the same request that has been collected, or that has a
+	// different scaling plan or a different value of supervised.
 	AttachKey string `protobuf:"bytes,31,opt,name=attach_key,json=attachKey,proto3" json:"attach_key,omitempty"`
-	// With attach_key: if the newest such job was cancelled, it continues from its checkpoint, supervised as this request says.
+	// If true, and the newest job that matches attach_key was cancelled, that job is resumed from its checkpoint. The
+	// resumed job uses this request's value of supervised.
 	ResumeCancelled bool `protobuf:"varint,32,opt,name=resume_cancelled,json=resumeCancelled,proto3" json:"resume_cancelled,omitempty"`
-	// If true, Supervision.Weights includes the optimizer's state. A job that is not supervised offers only that state,
-	// after its last epoch, and ends once the owner has decided or has not polled for 30 seconds. With a lease it
-	// does not wait, unless a worker runs release 0.8: see Job.optimizer_sha256.
+	// If true, the client can fetch the optimizer's state, and Supervision.Weights includes it.
+	//
+	// A job that is not supervised then waits after its last epoch and offers only the optimizer's state. It ends once
+	// the owner has sent a decision or has not polled for 30 seconds. If the client has a lease, the job stores the state
+	// instead of waiting (see Job.optimizer_sha256), unless one of its workers runs release 0.8.
 	WithOptimizer bool `protobuf:"varint,40,opt,name=with_optimizer,json=withOptimizer,proto3" json:"with_optimizer,omitempty"`
-	// The caller sends batches with the service Feed. A job with the field feed is refused otherwise.
+	// True if the caller will stream the training batches through the Feed service. A job file with the feed field is
+	// rejected unless this is set.
 	Feeds bool `protobuf:"varint,33,opt,name=feeds,proto3" json:"feeds,omitempty"`
-	// If true, the notes do not compare the job with the cluster's workers. It is for temporary clusters.
+	// If true, the response omits the notes that compare the job with the cluster's workers. It is meant for temporary
+	// clusters.
 	OmitClusterNotes bool `protobuf:"varint,41,opt,name=omit_cluster_notes,json=omitClusterNotes,proto3" json:"omit_cluster_notes,omitempty"`
-	// If set, only the first steps of the job run. Coordinators of release 0.8 ignore it, and omit SubmitResponse.benchmark.
+	// If set, the job runs only its first few steps, to measure its speed. Coordinators of release 0.8 ignore this field
+	// and do not set SubmitResponse.benchmark.
 	Benchmark *Benchmark `protobuf:"bytes,50,opt,name=benchmark,proto3" json:"benchmark,omitempty"`
-	// The caller will send SubmitResponse.lease, and call Calls.Collect. With attach_key, the request then also
-	// attaches to a job that has succeeded, if its result was not collected.
+	// If true, the response includes a lease. The caller must send that lease with later requests for the job, and call
+	// Calls.Collect once it has saved the result. With attach_key, the request can then also attach to a job that has
+	// succeeded but has not been collected.
 	WantsLease bool `protobuf:"varint,34,opt,name=wants_lease,json=wantsLease,proto3" json:"wants_lease,omitempty"`
-	// With attach_key, if the caller has replaced "machines: all" itself: a digest of the job before that, and the
-	// override that has replaced it. See SurveyRequest.call_digest.
-	CallDigest    string `protobuf:"bytes,35,opt,name=call_digest,json=callDigest,proto3" json:"call_digest,omitempty"`
+	// A digest of the job as it was before the caller replaced "machines: all" with a concrete number of machines. Set it
+	// together with attach_key, so that a repeated request can find this job even if the cluster has changed. See
+	// SurveyRequest.call_digest.
+	CallDigest string `protobuf:"bytes,35,opt,name=call_digest,json=callDigest,proto3" json:"call_digest,omitempty"`
+	// The override with which the caller replaced "machines: all". It is set together with call_digest.
 	ScaleOverride string `protobuf:"bytes,36,opt,name=scale_override,json=scaleOverride,proto3" json:"scale_override,omitempty"`
-	// Set if the job continues the training of another.
+	// If set, this job continues the training of an earlier job.
 	Follows       *Follows `protobuf:"bytes,38,opt,name=follows,proto3" json:"follows,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1036,16 +1056,21 @@ func (x *SubmitRequest) GetFollows() *Follows {
 	return nil
 }
 
-// Follows names the job that another continues. It must have the same owner and name, a callback or a loader, and no
-// other successor; otherwise a note says so, and the new job stands alone. The earlier job is cancelled unless it has
-// ended, and its result counts as collected. The new one extends its run. It also gets its place in the queue and the
-// rest of its turn, unless the earlier one has ended more than an hour ago.
+// Follows identifies the earlier job whose training a new job continues.
+//
+// The earlier job must have the same owner and name, must be supervised or fed by its client, and must not already have
+// a successor. Otherwise the new job runs independently, and a note explains why.
+//
+// The earlier job is cancelled if it has not ended, and its result counts as collected. The new job extends the earlier
+// job's recorded run. It also inherits that job's place in the queue and the rest of its time slice, unless that job
+// ended more than an hour ago.
 type Follows struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// See Job.reference.
+	// The earlier job's Job.reference.
 	Reference string `protobuf:"bytes,1,opt,name=reference,proto3" json:"reference,omitempty"`
-	// The whole epochs and all steps of the training before the new job.
-	Epochs        int32 `protobuf:"varint,2,opt,name=epochs,proto3" json:"epochs,omitempty"`
+	// The number of complete epochs that were trained before the new job.
+	Epochs int32 `protobuf:"varint,2,opt,name=epochs,proto3" json:"epochs,omitempty"`
+	// The total number of steps that were trained before the new job.
 	Steps         int64 `protobuf:"varint,3,opt,name=steps,proto3" json:"steps,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1102,13 +1127,15 @@ func (x *Follows) GetSteps() int64 {
 	return 0
 }
 
-// Benchmark shortens a job after it has been resolved. It then has no evaluation, no verification, no checkpoint
-// before its end, and no run in the web UI.
+// Benchmark cuts a job short in order to measure its speed. It is applied after all of the job's other settings have
+// been resolved. The job then skips evaluation and verification, saves no checkpoint before its end, and does not
+// appear as a run in the web UI.
 type Benchmark struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The job ends after this many steps. With local_steps it takes whole rounds, and at least four.
+	// The number of steps after which the job ends. A job with local_steps runs whole synchronization rounds, and at
+	// least four of them.
 	Steps int32 `protobuf:"varint,1,opt,name=steps,proto3" json:"steps,omitempty"`
-	// The exact number of its workers; 0 keeps the job's own bounds.
+	// The exact number of workers to run on. If it is 0, the job's own minimum and maximum apply.
 	Workers       int32 `protobuf:"varint,2,opt,name=workers,proto3" json:"workers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1158,10 +1185,11 @@ func (x *Benchmark) GetWorkers() int32 {
 	return 0
 }
 
-// BenchmarkEstimate is what the scheduler expects of a Benchmark.
+// BenchmarkEstimate is the scheduler's prediction of the speed of a benchmark job.
 type BenchmarkEstimate struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The seconds of a step on 1, 2, 3 … workers, up to all that the job may use; 0 if so many cannot hold it.
+	// The predicted seconds per step on 1, 2, 3 … workers, up to the number of workers that the job may use. An entry is
+	// 0 if the job does not fit on that many workers.
 	StepSeconds []float64 `protobuf:"fixed64,1,rep,packed,name=step_seconds,json=stepSeconds,proto3" json:"step_seconds,omitempty"`
 	// The number of steps per all-reduce.
 	RoundSteps    int32 `protobuf:"varint,2,opt,name=round_steps,json=roundSteps,proto3" json:"round_steps,omitempty"`
@@ -1215,23 +1243,24 @@ func (x *BenchmarkEstimate) GetRoundSteps() int32 {
 
 type SubmitResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Empty if validate_only was set.
+	// The ID of the job. It is empty if validate_only was set.
 	JobId string `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
-	// Notes for the user about the checked job, such as warnings about the data and which
-	// tensors start from a file.
+	// Notes for the user about the job, such as warnings about its data, or which tensors are initialized from a file.
 	Notes []string `protobuf:"bytes,2,rep,name=notes,proto3" json:"notes,omitempty"`
-	// See Job.reference.
+	// An identifier for the job that is never reused, and that requests accept instead of the ID. See Job.reference.
 	Reference string `protobuf:"bytes,3,opt,name=reference,proto3" json:"reference,omitempty"`
-	// True if the job was queued by an earlier request: see SubmitRequest.attach_key.
+	// True if the request attached to a job that an earlier request had queued. See SubmitRequest.attach_key.
 	Attached bool `protobuf:"varint,4,opt,name=attached,proto3" json:"attached,omitempty"`
-	// Set if the request has a benchmark.
+	// The predicted speed of the job. It is set only if SubmitRequest.benchmark was set.
 	Benchmark *BenchmarkEstimate `protobuf:"bytes,50,opt,name=benchmark,proto3" json:"benchmark,omitempty"`
-	// With wants_lease: identifies the caller as the client of the job. Once another client has attached, requests
-	// with this lease that change the job fail with Replaced. It is 0 until all coordinators run release 0.9.
+	// A token that identifies the caller as the client that controls the job. It is set if the request had wants_lease.
+	// Once another client has attached, any request that tries to change the job with this lease fails with the error
+	// detail Replaced. The lease is 0 until all coordinators run release 0.9 or newer.
 	Lease uint64 `protobuf:"varint,5,opt,name=lease,proto3" json:"lease,omitempty"`
 	// True if the request has attached to a job that has already succeeded.
 	Finished bool `protobuf:"varint,6,opt,name=finished,proto3" json:"finished,omitempty"`
-	// True if the cluster has read SubmitRequest.follows and StepCallbacks.scaled, which need release 0.10 on all coordinators.
+	// True if the cluster has honored SubmitRequest.follows and StepCallbacks.scaled. These fields require all
+	// coordinators to run release 0.10 or newer.
 	KnowsFollows  bool `protobuf:"varint,7,opt,name=knows_follows,json=knowsFollows,proto3" json:"knows_follows,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1325,14 +1354,14 @@ func (x *SubmitResponse) GetKnowsFollows() bool {
 
 type ListRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// If true, the answer may lack the newest jobs, so that it does not become too large. The
-	// jobs of clusters with long histories do not fit into one.
+	// If true, the response may hold only the oldest jobs, and next points to the following page. Use this for clusters
+	// with a long history, whose jobs do not fit into one message.
 	Paged bool `protobuf:"varint,1,opt,name=paged,proto3" json:"paged,omitempty"`
-	// The value of next in the last answer; 0 starts with the oldest job.
+	// The value of next from the previous response, or 0 to start with the oldest job.
 	After uint64 `protobuf:"varint,2,opt,name=after,proto3" json:"after,omitempty"`
 	// If true, archived jobs are left out.
 	Recent bool `protobuf:"varint,3,opt,name=recent,proto3" json:"recent,omitempty"`
-	// If true, Job.spec_yaml is left out. A generated job file may have megabytes.
+	// If true, Job.spec_yaml is omitted. A generated job file can be several megabytes long.
 	WithoutSpec   bool `protobuf:"varint,4,opt,name=without_spec,json=withoutSpec,proto3" json:"without_spec,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1399,7 +1428,7 @@ func (x *ListRequest) GetWithoutSpec() bool {
 type ListResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Jobs  []*Job                 `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"`
-	// Not 0 if there are more jobs.
+	// The value to pass as after in order to get the next page, or 0 if there are no more jobs.
 	Next uint64 `protobuf:"varint,2,opt,name=next,proto3" json:"next,omitempty"`
 	// The number of archived jobs in the cluster.
 	Archived      int64 `protobuf:"varint,3,opt,name=archived,proto3" json:"archived,omitempty"`
@@ -1550,9 +1579,9 @@ type CancelRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	JobId string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	Cause CancelRequest_Cause    `protobuf:"varint,2,opt,name=cause,proto3,enum=lockstep.v1.CancelRequest_Cause" json:"cause,omitempty"`
-	// What has failed, for Job.reason.
+	// A description of the client's failure, which is shown in Job.reason.
 	Detail string `protobuf:"bytes,3,opt,name=detail,proto3" json:"detail,omitempty"`
-	// As in SubmitResponse.
+	// The lease from SubmitResponse, a token that identifies the caller as the client that controls the job.
 	Lease         uint64 `protobuf:"varint,4,opt,name=lease,proto3" json:"lease,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1831,15 +1860,17 @@ func (*DeleteResponse) Descriptor() ([]byte, []int) {
 type WatchRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	JobId string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
-	// Send only points whose global step is greater than this; 0 sends all that are kept.
+	// Only the metrics of steps after this global step are sent. If it is 0, all stored steps are sent.
 	AfterStep int64 `protobuf:"varint,2,opt,name=after_step,json=afterStep,proto3" json:"after_step,omitempty"`
-	// The number of Job.rollbacks that after_step takes into account.
+	// The number of entries of Job.rollbacks that the caller had already seen when it computed after_step.
 	Rollbacks int32 `protobuf:"varint,3,opt,name=rollbacks,proto3" json:"rollbacks,omitempty"`
 	// If true, Job.spec_yaml is left out.
 	WithoutSpec bool `protobuf:"varint,4,opt,name=without_spec,json=withoutSpec,proto3" json:"without_spec,omitempty"`
-	// True if the caller has submitted the job. No request attaches to it until 5 seconds after this stream has ended.
+	// True if the caller is the client that submitted the job. No other request can attach to the job while this stream
+	// is open, or for 5 seconds after it has ended.
 	Attends bool `protobuf:"varint,31,opt,name=attends,proto3" json:"attends,omitempty"`
-	// With attends: as in SubmitResponse.
+	// The lease from SubmitResponse, a token that identifies the caller as the client that controls the job. It is used
+	// only if attends is true.
 	Lease         uint64 `protobuf:"varint,32,opt,name=lease,proto3" json:"lease,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1919,7 +1950,7 @@ func (x *WatchRequest) GetLease() uint64 {
 
 type WatchResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The current job; set in the first message and after each change.
+	// The job's current state. It is set in the first message and after each change.
 	Job *Job `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
 	// Measurements of the steps since the last message, oldest first.
 	Points        []*StepPoint `protobuf:"bytes,2,rep,name=points,proto3" json:"points,omitempty"`
@@ -2108,11 +2139,12 @@ type NodesResponse struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
 	Coordinators []*Coordinator         `protobuf:"bytes,1,rep,name=coordinators,proto3" json:"coordinators,omitempty"`
 	Workers      []*Worker              `protobuf:"bytes,2,rep,name=workers,proto3" json:"workers,omitempty"`
-	// The id of the cluster, which does not depend on names or addresses.
+	// The unique ID of the cluster, which does not depend on any names or addresses.
 	ClusterId string `protobuf:"bytes,3,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	// The ids of the succeeded jobs of whose model no coordinator has an intact copy, as far as that is known.
+	// The IDs of the succeeded jobs whose model is known to be missing or damaged on every coordinator.
 	JobsWithoutModel []string `protobuf:"bytes,4,rep,name=jobs_without_model,json=jobsWithoutModel,proto3" json:"jobs_without_model,omitempty"`
-	// True while the cluster writes an older log version than the leader could, because not all coordinators are known to read that.
+	// True while the cluster writes an older version of the Raft log format than the leader supports, because some
+	// coordinators are not yet known to read the newer version.
 	LogUpgradePending bool `protobuf:"varint,5,opt,name=log_upgrade_pending,json=logUpgradePending,proto3" json:"log_upgrade_pending,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
@@ -2186,11 +2218,13 @@ func (x *NodesResponse) GetLogUpgradePending() bool {
 type DownloadRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	JobId string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
-	// Send the model without the frozen weights that are in its base, if it is stored so.
+	// If true, the download omits the frozen weights that the model shares with its pretrained base model. This works
+	// only if the model is stored separately from its base.
 	WithoutBase bool `protobuf:"varint,2,opt,name=without_base,json=withoutBase,proto3" json:"without_base,omitempty"`
-	// Send instead the file of the model's base that has this hex SHA-256. Only for administrators.
+	// If set, the download is not the model but the file of its pretrained base model that has this hex SHA-256. Only
+	// administrators may set it.
 	BaseSha256 string `protobuf:"bytes,3,opt,name=base_sha256,json=baseSha256,proto3" json:"base_sha256,omitempty"`
-	// Send instead the optimizer's state: see Job.optimizer_sha256.
+	// If true, the download is not the model but the optimizer's final state. See Job.optimizer_sha256.
 	Optimizer     bool `protobuf:"varint,4,opt,name=optimizer,proto3" json:"optimizer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2256,13 +2290,14 @@ func (x *DownloadRequest) GetOptimizer() bool {
 
 type DownloadResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The next part of the file. From release 0.10 on, the length of each part but the last is a multiple of 3, so that
-	// their base64 texts in JSON can be joined.
+	// The next piece of the file. Since release 0.10, every piece but the last has a length that is a multiple of 3, so
+	// that JSON clients can concatenate the base64 strings.
 	Data []byte `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
-	// The length of the whole file in bytes; set only in the first message with data. Empty
-	// messages may precede it while the model is verified.
+	// The length of the whole file in bytes. It is set only in the first message that has data. Empty messages may
+	// precede that message while the coordinator verifies the model.
 	TotalBytes int64 `protobuf:"varint,2,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"`
-	// The hex SHA-256 of the file, unless it is the self-contained model; set with total_bytes.
+	// The hex SHA-256 of the file, sent together with total_bytes. It is empty for the complete, self-contained model,
+	// whose hash is Job.weights_sha256.
 	Sha256        string `protobuf:"bytes,3,opt,name=sha256,proto3" json:"sha256,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2365,11 +2400,13 @@ func (x *DescribeRequest) GetJobId() string {
 
 type DescribeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// prepare.About as JSON; empty if the job was submitted to an earlier release.
+	// A description of the job's network and data, as the JSON form of the Go type prepare.About. It is empty if the job
+	// was submitted to an earlier release.
 	About []byte `protobuf:"bytes,1,opt,name=about,proto3" json:"about,omitempty"`
-	// model.Examination as JSON; empty unless the job has succeeded.
+	// An evaluation of the model on the test data, as the JSON form of the Go type model.Examination. It is empty unless
+	// the job has succeeded.
 	Examination []byte `protobuf:"bytes,2,opt,name=examination,proto3" json:"examination,omitempty"`
-	// Why there is no examination although the job has succeeded.
+	// The reason why examination is empty even though the job has succeeded.
 	Problem       string `protobuf:"bytes,3,opt,name=problem,proto3" json:"problem,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2426,18 +2463,18 @@ func (x *DescribeResponse) GetProblem() string {
 	return ""
 }
 
-// Wait says what a job waits for.
+// Wait describes what a job is waiting for.
 type Wait struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Kind  Wait_Kind              `protobuf:"varint,1,opt,name=kind,proto3,enum=lockstep.v1.Wait_Kind" json:"kind,omitempty"`
-	// The epoch of a callback, from 0.
+	// The epoch whose callback the job is waiting for, counted from 0.
 	Epoch int32 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// The step of a batch, or the step within an epoch after which a callback runs, from 1 and across epochs.
-	// It is 0 for a callback after an epoch.
+	// The step whose batch the job is waiting for, or the step after which a mid-epoch callback runs. Steps are counted
+	// from 1, across all epochs. It is 0 for a callback at the end of an epoch.
 	Step int64 `protobuf:"varint,3,opt,name=step,proto3" json:"step,omitempty"`
-	// True if its client is not connected.
+	// True if the job's client is not connected.
 	ClientLost bool `protobuf:"varint,4,opt,name=client_lost,json=clientLost,proto3" json:"client_lost,omitempty"`
-	// True if the job has given up its workers.
+	// True if the job has released its workers while it waits.
 	Suspended     bool `protobuf:"varint,5,opt,name=suspended,proto3" json:"suspended,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2523,74 +2560,90 @@ type Job struct {
 	EndedAt     *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
 	// The job file with its overrides applied.
 	SpecYaml []byte `protobuf:"bytes,9,opt,name=spec_yaml,json=specYaml,proto3" json:"spec_yaml,omitempty"`
-	// Where the job is. It goes back when the job continues from a checkpoint.
+	// The epoch and step that the job has reached. It moves back when the job resumes from a checkpoint.
 	Cursor        *Cursor `protobuf:"bytes,10,opt,name=cursor,proto3" json:"cursor,omitempty"`
 	Epochs        int32   `protobuf:"varint,11,opt,name=epochs,proto3" json:"epochs,omitempty"`
 	StepsPerEpoch int64   `protobuf:"varint,12,opt,name=steps_per_epoch,json=stepsPerEpoch,proto3" json:"steps_per_epoch,omitempty"`
 	// The number of records per epoch.
 	Records int64 `protobuf:"varint,13,opt,name=records,proto3" json:"records,omitempty"`
 	// The number of parameters of the model.
-	Parameters int64     `protobuf:"varint,14,opt,name=parameters,proto3" json:"parameters,omitempty"`
-	Generation uint64    `protobuf:"varint,15,opt,name=generation,proto3" json:"generation,omitempty"`
-	Members    []*Member `protobuf:"bytes,16,rep,name=members,proto3" json:"members,omitempty"`
-	// One entry per finished epoch; of more than 2000 epochs, evenly spread ones.
+	Parameters int64 `protobuf:"varint,14,opt,name=parameters,proto3" json:"parameters,omitempty"`
+	// The number of the job's current generation. A new generation begins whenever the job's workers or their shares of
+	// the batch change.
+	Generation uint64 `protobuf:"varint,15,opt,name=generation,proto3" json:"generation,omitempty"`
+	// The workers of the current generation, in order of rank.
+	Members []*Member `protobuf:"bytes,16,rep,name=members,proto3" json:"members,omitempty"`
+	// The results of the finished epochs, one entry each. If there are more than 2000 epochs, it holds an evenly spaced
+	// sample.
 	History     []*EpochResult `protobuf:"bytes,17,rep,name=history,proto3" json:"history,omitempty"`
 	Checkpoints []*Checkpoint  `protobuf:"bytes,18,rep,name=checkpoints,proto3" json:"checkpoints,omitempty"`
-	// Hex SHA-256 of the model file; set once the job has succeeded.
+	// The hex SHA-256 of the model file. It is set once the job has succeeded.
 	WeightsSha256 string `protobuf:"bytes,19,opt,name=weights_sha256,json=weightsSha256,proto3" json:"weights_sha256,omitempty"`
-	// What failed, where, and what to do; set if the job has failed.
+	// If the job has failed, a message that explains what failed, where, and what to do about it.
 	Error string `protobuf:"bytes,20,opt,name=error,proto3" json:"error,omitempty"`
-	// Records per second, smoothed over the last steps; 0 if the job is not running.
+	// The throughput in records per second, smoothed over the most recent steps. It is 0 if the job is not running.
 	RecordsPerSecond float64 `protobuf:"fixed64,21,opt,name=records_per_second,json=recordsPerSecond,proto3" json:"records_per_second,omitempty"`
-	Lanes            int32   `protobuf:"varint,22,opt,name=lanes,proto3" json:"lanes,omitempty"`
-	WorkersMin       int32   `protobuf:"varint,23,opt,name=workers_min,json=workersMin,proto3" json:"workers_min,omitempty"`
-	WorkersMax       int32   `protobuf:"varint,24,opt,name=workers_max,json=workersMax,proto3" json:"workers_max,omitempty"`
-	// For time series: metrics of the naive forecast, which repeats the last known value of the
-	// target, in the units of the data. They are measured on the test records or, if there are
-	// none, on the validation or training records.
+	// The number of lanes. A lane is one of the fixed slices of every global batch, and the lanes are divided among the
+	// workers.
+	Lanes      int32 `protobuf:"varint,22,opt,name=lanes,proto3" json:"lanes,omitempty"`
+	WorkersMin int32 `protobuf:"varint,23,opt,name=workers_min,json=workersMin,proto3" json:"workers_min,omitempty"`
+	WorkersMax int32 `protobuf:"varint,24,opt,name=workers_max,json=workersMax,proto3" json:"workers_max,omitempty"`
+	// For a time series, the metrics of the naive forecast, which repeats the last known value of the target. They are in
+	// the units of the data, and are measured on the test records or, if there are none, on the validation or training
+	// records.
 	Naive map[string]float64 `protobuf:"bytes,25,rep,name=naive,proto3" json:"naive,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
-	// Fields of the job file that were replaced at submission, each "path=value".
+	// The overrides that were applied to the job file at submission, each as "path=value".
 	Settings []string `protobuf:"bytes,26,rep,name=settings,proto3" json:"settings,omitempty"`
-	// The name in the certificate of the user who submitted it; empty without TLS.
+	// The user who submitted the job, as named in their certificate. It is empty if the cluster does not use TLS.
 	Owner string `protobuf:"bytes,27,opt,name=owner,proto3" json:"owner,omitempty"`
 	// Problems that need attention although the job has not failed, such as a full disk.
 	Warnings []string `protobuf:"bytes,28,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	// The global step to which the job returned each time a worker computed wrongly. Points
-	// and epochs after it that were sent before are void.
+	// One entry for each time that the job was rolled back because a worker computed a wrong result. The entry is the
+	// global step to which the job returned. Discard any step metrics and epoch results after that step that you received
+	// before the rollback.
 	Rollbacks []int64 `protobuf:"varint,29,rep,packed,name=rollbacks,proto3" json:"rollbacks,omitempty"`
-	// How much of the step at the cursor is computed, from 0 to 1; 0 unless steps take seconds.
+	// The fraction of the current step that has been computed, from 0 to 1. It is 0 unless a step takes seconds.
 	StepFraction float64 `protobuf:"fixed64,30,opt,name=step_fraction,json=stepFraction,proto3" json:"step_fraction,omitempty"`
-	// The workers that prepare the job in order to join it.
+	// The workers that are loading the job's data and weights in order to join it.
 	Invited []string `protobuf:"bytes,31,rep,name=invited,proto3" json:"invited,omitempty"`
-	// Why a running job does not use the workers that are free; empty if none are. Only Get sets it.
+	// The reason why a running job does not use the workers that are idle. It is empty if no worker is idle. Only
+	// Jobs.Get sets this field.
 	UnusedWorkers string `protobuf:"bytes,32,opt,name=unused_workers,json=unusedWorkers,proto3" json:"unused_workers,omitempty"`
-	// The repeated_steps of the last finished epoch, which count from the start of the job.
+	// The number of steps that were recomputed because a gradient overflowed, from the start of the job to the end of the
+	// last finished epoch. See EpochResult.repeated_steps.
 	RepeatedSteps int64 `protobuf:"varint,33,opt,name=repeated_steps,json=repeatedSteps,proto3" json:"repeated_steps,omitempty"`
-	// Metrics of a trivial prediction, such as the most frequent class, on the test or else the
-	// validation records. A time series has naive instead.
+	// The metrics of a trivial predictor, such as always choosing the most frequent class. They are measured on the test
+	// records or, if there are none, on the validation records. For a time series, see naive instead.
 	Baseline map[string]float64 `protobuf:"bytes,34,rep,name=baseline,proto3" json:"baseline,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
-	// The labels that its workers must have: its own, and those of its named dataset.
+	// The labels that a worker must have to train this job. They include the labels that its named dataset requires.
 	Labels []string `protobuf:"bytes,35,rep,name=labels,proto3" json:"labels,omitempty"`
-	// True if it succeeded long ago, so that history has only the epochs that describe its model.
+	// True if the job succeeded long ago and has been archived. Its history then has only the epochs that describe its
+	// model.
 	Archived bool `protobuf:"varint,36,opt,name=archived,proto3" json:"archived,omitempty"`
-	// Requests may have this in place of the id. They then fail with NOT_FOUND, and never reach another
-	// job, if the cluster has gone back to a state from before this one.
+	// An identifier that requests accept instead of the job's ID. An ID may be reused if the cluster is restored to a
+	// state from before this job was submitted. A request with the reference then fails with NOT_FOUND instead of
+	// reaching a different job.
 	Reference string `protobuf:"bytes,37,opt,name=reference,proto3" json:"reference,omitempty"`
-	// What slows a running job with the field feed, such as "waits 40% of the time for the loader".
+	// For a running job whose client streams its batches, a description of the bottleneck, such as "waits 40% of the time
+	// for the loader".
 	FeedLimit string `protobuf:"bytes,38,opt,name=feed_limit,json=feedLimit,proto3" json:"feed_limit,omitempty"`
-	// Set if it waits for one of these things. Coordinators of release 0.8 give only the reason.
+	// What the job is waiting for, if it is one of the kinds in Wait.Kind. Coordinators of release 0.8 set only reason.
 	Wait *Wait `protobuf:"bytes,39,opt,name=wait,proto3" json:"wait,omitempty"`
-	// True if another client has replaced the caller. Only Watch with attends sets it.
+	// True if another client has taken over the job from the caller. It is set only by Jobs.Watch, and only if the
+	// request has attends.
 	Replaced bool `protobuf:"varint,40,opt,name=replaced,proto3" json:"replaced,omitempty"`
-	// Hex SHA-256 of the optimizer's last state (safetensors), if the job has succeeded and the coordinators keep that.
-	// It needs SubmitRequest.with_optimizer and a lease.
+	// The hex SHA-256 of the optimizer's final state, a safetensors file. It is set if the job has succeeded and the
+	// coordinators store that state, which requires SubmitRequest.with_optimizer and SubmitRequest.wants_lease.
 	OptimizerSha256 string `protobuf:"bytes,41,opt,name=optimizer_sha256,json=optimizerSha256,proto3" json:"optimizer_sha256,omitempty"`
-	// The workers that have reported the first warnings, one for each.
+	// The workers that reported the warnings: entry i is the worker that reported warnings[i]. Warnings past the end of
+	// this list do not come from a worker.
 	WarningWorkers []string `protobuf:"bytes,42,rep,name=warning_workers,json=warningWorkers,proto3" json:"warning_workers,omitempty"`
-	// The losses and metrics of the model, once the job has succeeded: those of the last epoch, or of the best if the job
-	// restores that. Its epoch is -1 if the model has the start parameters. Before, it is the epoch that would give the
-	// model if the job ended now, and it is not set until one has finished. Unlike an entry of history, it always has the
-	// job's refit_steps. Leaders of release 0.9 or older do not set it.
+	// The losses and metrics of the trained model. For a succeeded job, they are those of the last epoch, or of the best
+	// epoch if the job restores the best weights. The epoch is -1 if the model kept its initial weights.
+	//
+	// Until the job has succeeded, this is the epoch that would provide the model if the job ended now, and it is not set
+	// before the first epoch has finished. Unlike the entries of history, it always includes the job's refit_steps.
+	// Leaders of release 0.9 or older do not set this field.
 	Result *EpochResult `protobuf:"bytes,43,opt,name=result,proto3" json:"result,omitempty"`
 	// True if the client that submitted the job has confirmed that it has saved the result, or if another job continues
 	// the training. A plain download does not set it. Leaders of release 0.10 or older do not set it either.
@@ -2943,18 +2996,19 @@ type Coordinator struct {
 	Id      string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Address string                 `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
 	Leader  bool                   `protobuf:"varint,3,opt,name=leader,proto3" json:"leader,omitempty"`
-	// False if it did not answer the leader.
+	// False if the coordinator did not respond to the leader.
 	Alive bool `protobuf:"varint,4,opt,name=alive,proto3" json:"alive,omitempty"`
-	// When its certificate ends; not set if it has none.
+	// When the coordinator's certificate expires. It is not set if there is no certificate.
 	CertificateEnds *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=certificate_ends,json=certificateEnds,proto3" json:"certificate_ends,omitempty"`
-	// Why it takes no part in the decisions of the group although it answers; empty if it does.
+	// The reason why the coordinator responds but does not take part in the Raft group's decisions. It is empty if the
+	// coordinator is healthy.
 	Trouble string `protobuf:"bytes,6,opt,name=trouble,proto3" json:"trouble,omitempty"`
-	// The version of its program; empty if it did not answer.
+	// The lockstep version that the coordinator runs. It is empty if the coordinator did not respond.
 	Version string `protobuf:"bytes,7,opt,name=version,proto3" json:"version,omitempty"`
 	Disk    *Disk  `protobuf:"bytes,8,opt,name=disk,proto3" json:"disk,omitempty"`
-	// The bytes that still fit into its blob store, after eviction.
+	// The number of bytes that would still fit into the coordinator's blob store if it evicted everything that it can.
 	StoreAvailableBytes int64 `protobuf:"varint,9,opt,name=store_available_bytes,json=storeAvailableBytes,proto3" json:"store_available_bytes,omitempty"`
-	// What its blob store lacks; not set if it has everything.
+	// The files that this coordinator still has to copy from the others. It is not set if none are missing.
 	Backlog       *Backlog `protobuf:"bytes,10,opt,name=backlog,proto3" json:"backlog,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3060,41 +3114,44 @@ func (x *Coordinator) GetBacklog() *Backlog {
 	return nil
 }
 
-// Worker is a worker that is connected, or was recently.
+// Worker describes a worker that is connected to the cluster, or was connected recently.
 type Worker struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Id      string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Address string                 `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
 	Alive   bool                   `protobuf:"varint,3,opt,name=alive,proto3" json:"alive,omitempty"`
-	// The job that it works on; empty if it is free.
+	// The ID of the job that the worker is running, or empty if the worker is idle.
 	JobId string `protobuf:"bytes,4,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
-	// Kernels in use: "avx512", "avx2" or "portable".
+	// The instruction set of the worker's compute kernels: "avx512", "avx2" or "portable".
 	Isa      string                 `protobuf:"bytes,5,opt,name=isa,proto3" json:"isa,omitempty"`
 	Threads  int32                  `protobuf:"varint,6,opt,name=threads,proto3" json:"threads,omitempty"`
 	Version  string                 `protobuf:"bytes,7,opt,name=version,proto3" json:"version,omitempty"`
 	LastSeen *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=last_seen,json=lastSeen,proto3" json:"last_seen,omitempty"`
-	// The lanes that it trains, if it has a job.
+	// The lanes (fixed slices of every batch) that the worker trains, if it is running a job.
 	Lanes []int32 `protobuf:"varint,9,rep,packed,name=lanes,proto3" json:"lanes,omitempty"`
-	// What it reported last; missing if it is not alive.
+	// The worker's most recent report of its throughput and resource usage. It is not set if the worker is not alive.
 	Load *Load `protobuf:"bytes,10,opt,name=load,proto3" json:"load,omitempty"`
-	// The memory that it may use; 0 if unknown.
+	// The amount of memory that the worker may use, or 0 if it is unknown.
 	MemoryLimitBytes int64 `protobuf:"varint,11,opt,name=memory_limit_bytes,json=memoryLimitBytes,proto3" json:"memory_limit_bytes,omitempty"`
-	// When its certificate ends; not set if it has none.
+	// When the worker's certificate expires. It is not set if there is no certificate.
 	CertificateEnds *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=certificate_ends,json=certificateEnds,proto3" json:"certificate_ends,omitempty"`
-	// True if it has computed wrongly. It gets no jobs until it restarts.
+	// True if the worker has computed a wrong result. It gets no jobs until it restarts.
 	Faulty bool `protobuf:"varint,13,opt,name=faulty,proto3" json:"faulty,omitempty"`
-	// Why it cannot be reached at its address; empty if it can. It then trains over outbound connections.
+	// The reason why the worker cannot be reached at its address, or empty if it can. An unreachable worker still trains,
+	// over connections that it opens itself.
 	Unreachable string   `protobuf:"bytes,14,opt,name=unreachable,proto3" json:"unreachable,omitempty"`
 	Labels      []string `protobuf:"bytes,15,rep,name=labels,proto3" json:"labels,omitempty"`
-	// True if an administrator has taken it out of service. It is listed even if it was lost long ago.
+	// True if an administrator has taken the worker out of service. A drained worker stays in the list even if it
+	// disconnected long ago.
 	Drained bool `protobuf:"varint,16,opt,name=drained,proto3" json:"drained,omitempty"`
-	// True if it is drained, and still has a job or the only copy of a checkpoint.
+	// True if the worker has been drained, but still runs a job or holds the only copy of a checkpoint.
 	Draining bool `protobuf:"varint,17,opt,name=draining,proto3" json:"draining,omitempty"`
-	// True if its certificate was revoked.
+	// True if the worker's certificate has been revoked.
 	Revoked bool `protobuf:"varint,18,opt,name=revoked,proto3" json:"revoked,omitempty"`
-	// Why the leader refuses its version; empty if it does not. Such a worker is not alive.
+	// The reason why the leader rejects the worker's version, or empty if the version is accepted. A rejected worker does
+	// not count as alive.
 	Incompatible string `protobuf:"bytes,19,opt,name=incompatible,proto3" json:"incompatible,omitempty"`
-	// True if it is not alive because it was told to stop.
+	// True if the worker is not alive because it was shut down on purpose.
 	Stopped       bool `protobuf:"varint,20,opt,name=stopped,proto3" json:"stopped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

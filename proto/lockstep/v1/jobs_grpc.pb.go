@@ -4,8 +4,8 @@
 // - protoc             v3.21.12
 // source: lockstep/v1/jobs.proto
 
-// The interface between users and coordinators. Any coordinator answers: followers
-// forward calls to the leader.
+// This file defines the services with which users submit and manage jobs. Any coordinator can be called, because
+// followers forward calls to the leader.
 
 package lockstepv1
 
@@ -40,27 +40,25 @@ const (
 // Jobs submits, watches and controls training jobs.
 // Audience: users.
 type JobsClient interface {
-	// Submit checks a job file and its data, and queues the job if they are valid.
-	// Otherwise it returns INVALID_ARGUMENT with a message that lists every problem with
-	// file, line and column.
+	// Submit validates a job file and its data, and queues the job. If the job is invalid, it returns INVALID_ARGUMENT
+	// with a message that lists every problem with its file, line and column.
 	Submit(ctx context.Context, in *SubmitRequest, opts ...grpc.CallOption) (*SubmitResponse, error)
 	// List returns all jobs, oldest first.
 	List(ctx context.Context, in *ListRequest, opts ...grpc.CallOption) (*ListResponse, error)
 	// Get returns one job, or NOT_FOUND.
 	Get(ctx context.Context, in *GetRequest, opts ...grpc.CallOption) (*GetResponse, error)
-	// Cancel ends a job that is queued, waiting or running. Its last checkpoint is kept.
+	// Cancel cancels a job that is queued, waiting or running. The job's last checkpoint is kept.
 	Cancel(ctx context.Context, in *CancelRequest, opts ...grpc.CallOption) (*CancelResponse, error)
-	// Resume queues a cancelled or failed job again. It continues from its last checkpoint.
+	// Resume requeues a cancelled or failed job. The job continues from its last checkpoint.
 	Resume(ctx context.Context, in *ResumeRequest, opts ...grpc.CallOption) (*ResumeResponse, error)
-	// Watch sends the job at once and after each change, and the measurements of its steps,
-	// until the job has ended. If the stream breaks, call Watch again with after_step to
-	// receive only newer steps.
+	// Watch streams a job's current state, then every change to it and the metrics of its steps, until the job has ended.
+	// If the stream breaks, call Watch again with after_step set, to receive only the newer steps.
 	Watch(ctx context.Context, in *WatchRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchResponse], error)
-	// Logs sends the events of a job: decisions with their reasons, faults and checkpoints.
+	// Logs streams the events of a job, such as scheduling decisions with their reasons, failures and checkpoints.
 	Logs(ctx context.Context, in *LogsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[LogsResponse], error)
 	// Nodes lists the coordinators and workers of the cluster.
 	Nodes(ctx context.Context, in *NodesRequest, opts ...grpc.CallOption) (*NodesResponse, error)
-	// Download sends the model file (safetensors) of a job that has succeeded.
+	// Download streams the model of a succeeded job, as a safetensors file.
 	Download(ctx context.Context, in *DownloadRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[DownloadResponse], error)
 }
 
@@ -196,27 +194,25 @@ type Jobs_DownloadClient = grpc.ServerStreamingClient[DownloadResponse]
 // Jobs submits, watches and controls training jobs.
 // Audience: users.
 type JobsServer interface {
-	// Submit checks a job file and its data, and queues the job if they are valid.
-	// Otherwise it returns INVALID_ARGUMENT with a message that lists every problem with
-	// file, line and column.
+	// Submit validates a job file and its data, and queues the job. If the job is invalid, it returns INVALID_ARGUMENT
+	// with a message that lists every problem with its file, line and column.
 	Submit(context.Context, *SubmitRequest) (*SubmitResponse, error)
 	// List returns all jobs, oldest first.
 	List(context.Context, *ListRequest) (*ListResponse, error)
 	// Get returns one job, or NOT_FOUND.
 	Get(context.Context, *GetRequest) (*GetResponse, error)
-	// Cancel ends a job that is queued, waiting or running. Its last checkpoint is kept.
+	// Cancel cancels a job that is queued, waiting or running. The job's last checkpoint is kept.
 	Cancel(context.Context, *CancelRequest) (*CancelResponse, error)
-	// Resume queues a cancelled or failed job again. It continues from its last checkpoint.
+	// Resume requeues a cancelled or failed job. The job continues from its last checkpoint.
 	Resume(context.Context, *ResumeRequest) (*ResumeResponse, error)
-	// Watch sends the job at once and after each change, and the measurements of its steps,
-	// until the job has ended. If the stream breaks, call Watch again with after_step to
-	// receive only newer steps.
+	// Watch streams a job's current state, then every change to it and the metrics of its steps, until the job has ended.
+	// If the stream breaks, call Watch again with after_step set, to receive only the newer steps.
 	Watch(*WatchRequest, grpc.ServerStreamingServer[WatchResponse]) error
-	// Logs sends the events of a job: decisions with their reasons, faults and checkpoints.
+	// Logs streams the events of a job, such as scheduling decisions with their reasons, failures and checkpoints.
 	Logs(*LogsRequest, grpc.ServerStreamingServer[LogsResponse]) error
 	// Nodes lists the coordinators and workers of the cluster.
 	Nodes(context.Context, *NodesRequest) (*NodesResponse, error)
-	// Download sends the model file (safetensors) of a job that has succeeded.
+	// Download streams the model of a succeeded job, as a safetensors file.
 	Download(*DownloadRequest, grpc.ServerStreamingServer[DownloadResponse]) error
 	mustEmbedUnimplementedJobsServer()
 }
@@ -479,18 +475,18 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// History is about what jobs did, and about what they have left. Any coordinator answers.
+// History inspects and deletes the results of jobs. Any coordinator can be called.
+//
 // Audience: users.
 type HistoryClient interface {
-	// Describe returns the network and the data of a job and, once it has succeeded, how its
-	// model behaves on the test data. The first such call takes a few seconds, and at most a
-	// twentieth of the time that the training took.
+	// Describe returns a description of a job's neural network and data. Once the job has succeeded, the response also
+	// includes an evaluation of the model on the test data. The first call that includes the evaluation takes a few
+	// seconds, and at most 5% of the training time.
 	Describe(ctx context.Context, in *DescribeRequest, opts ...grpc.CallOption) (*DescribeResponse, error)
-	// Trace returns what one worker did in the last steps of a job, also if the job has ended
-	// and the worker has not trained another one since.
+	// Trace returns a timeline of what one worker did during the most recent steps of a job. It also works after the job
+	// has ended, as long as the worker has not trained another job since.
 	Trace(ctx context.Context, in *TraceRequest, opts ...grpc.CallOption) (*TraceResponse, error)
-	// Delete forgets a job that has ended, and deletes its checkpoints and its model on all
-	// workers.
+	// Delete deletes a job that has ended, along with its checkpoints and its model on all workers.
 	Delete(ctx context.Context, in *DeleteRequest, opts ...grpc.CallOption) (*DeleteResponse, error)
 }
 
@@ -536,18 +532,18 @@ func (c *historyClient) Delete(ctx context.Context, in *DeleteRequest, opts ...g
 // All implementations must embed UnimplementedHistoryServer
 // for forward compatibility.
 //
-// History is about what jobs did, and about what they have left. Any coordinator answers.
+// History inspects and deletes the results of jobs. Any coordinator can be called.
+//
 // Audience: users.
 type HistoryServer interface {
-	// Describe returns the network and the data of a job and, once it has succeeded, how its
-	// model behaves on the test data. The first such call takes a few seconds, and at most a
-	// twentieth of the time that the training took.
+	// Describe returns a description of a job's neural network and data. Once the job has succeeded, the response also
+	// includes an evaluation of the model on the test data. The first call that includes the evaluation takes a few
+	// seconds, and at most 5% of the training time.
 	Describe(context.Context, *DescribeRequest) (*DescribeResponse, error)
-	// Trace returns what one worker did in the last steps of a job, also if the job has ended
-	// and the worker has not trained another one since.
+	// Trace returns a timeline of what one worker did during the most recent steps of a job. It also works after the job
+	// has ended, as long as the worker has not trained another job since.
 	Trace(context.Context, *TraceRequest) (*TraceResponse, error)
-	// Delete forgets a job that has ended, and deletes its checkpoints and its model on all
-	// workers.
+	// Delete deletes a job that has ended, along with its checkpoints and its model on all workers.
 	Delete(context.Context, *DeleteRequest) (*DeleteResponse, error)
 	mustEmbedUnimplementedHistoryServer()
 }
@@ -675,11 +671,12 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Submissions is about calls of Jobs.Submit that have not returned yet. Any coordinator answers.
+// Submissions reports the progress of Jobs.Submit calls that have not returned yet. Any coordinator can be called.
+//
 // Audience: users.
 type SubmissionsClient interface {
-	// Progress returns how far the check of a job's data has come. The response is empty if the
-	// caller has no such request, or if there is no count to show.
+	// Progress returns how much of a job's data the running Submit call has checked. The response is empty if the caller
+	// has no such call, or if there is no progress to report.
 	Progress(ctx context.Context, in *SubmissionProgressRequest, opts ...grpc.CallOption) (*SubmissionProgressResponse, error)
 }
 
@@ -705,11 +702,12 @@ func (c *submissionsClient) Progress(ctx context.Context, in *SubmissionProgress
 // All implementations must embed UnimplementedSubmissionsServer
 // for forward compatibility.
 //
-// Submissions is about calls of Jobs.Submit that have not returned yet. Any coordinator answers.
+// Submissions reports the progress of Jobs.Submit calls that have not returned yet. Any coordinator can be called.
+//
 // Audience: users.
 type SubmissionsServer interface {
-	// Progress returns how far the check of a job's data has come. The response is empty if the
-	// caller has no such request, or if there is no count to show.
+	// Progress returns how much of a job's data the running Submit call has checked. The response is empty if the caller
+	// has no such call, or if there is no progress to report.
 	Progress(context.Context, *SubmissionProgressRequest) (*SubmissionProgressResponse, error)
 	mustEmbedUnimplementedSubmissionsServer()
 }
@@ -789,17 +787,20 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Pending is about the jobs that are not queued yet, because their files are being sent or prepared. Jobs.List and Jobs.Get
-// leave them out. Jobs.Cancel and History.Delete take their ids, and Jobs.Watch waits until they are queued.
-// Any coordinator answers, from release 0.10 on.
+// Pending manages the jobs that are not queued yet, because their files are still being uploaded or preprocessed.
+// Jobs.List and Jobs.Get do not return these jobs. Jobs.Cancel and History.Delete accept their IDs, and Jobs.Watch
+// waits until they are queued. Any coordinator of release 0.10 or newer can be called.
+//
 // Audience: users.
 type PendingClient interface {
-	// List returns them, oldest first.
+	// List returns the pending jobs, oldest first.
 	List(ctx context.Context, in *ListPendingRequest, opts ...grpc.CallOption) (*ListPendingResponse, error)
-	// Announce lists a job as uploading. Call it every second until Jobs.Submit: the job is dropped after 30 seconds without.
-	// It returns RESOURCE_EXHAUSTED if the caller's limits keep the job out, and FAILED_PRECONDITION if the job was cancelled.
+	// Announce makes a job appear in the list as "uploading". Call it every second until you call Jobs.Submit, because
+	// the job is dropped after 30 seconds without a call. It returns RESOURCE_EXHAUSTED if the job would exceed the
+	// caller's quotas, and FAILED_PRECONDITION if the job has been cancelled.
 	Announce(ctx context.Context, in *AnnounceRequest, opts ...grpc.CallOption) (*AnnounceResponse, error)
-	// Withdraw drops one of the caller's jobs that is not queued yet, if there is one, and releases the room of its upload.
+	// Withdraw drops one of the caller's jobs that is not queued yet, and releases the disk space that was reserved for
+	// its upload. It does nothing if there is no such job.
 	Withdraw(ctx context.Context, in *WithdrawRequest, opts ...grpc.CallOption) (*WithdrawResponse, error)
 }
 
@@ -845,17 +846,20 @@ func (c *pendingClient) Withdraw(ctx context.Context, in *WithdrawRequest, opts 
 // All implementations must embed UnimplementedPendingServer
 // for forward compatibility.
 //
-// Pending is about the jobs that are not queued yet, because their files are being sent or prepared. Jobs.List and Jobs.Get
-// leave them out. Jobs.Cancel and History.Delete take their ids, and Jobs.Watch waits until they are queued.
-// Any coordinator answers, from release 0.10 on.
+// Pending manages the jobs that are not queued yet, because their files are still being uploaded or preprocessed.
+// Jobs.List and Jobs.Get do not return these jobs. Jobs.Cancel and History.Delete accept their IDs, and Jobs.Watch
+// waits until they are queued. Any coordinator of release 0.10 or newer can be called.
+//
 // Audience: users.
 type PendingServer interface {
-	// List returns them, oldest first.
+	// List returns the pending jobs, oldest first.
 	List(context.Context, *ListPendingRequest) (*ListPendingResponse, error)
-	// Announce lists a job as uploading. Call it every second until Jobs.Submit: the job is dropped after 30 seconds without.
-	// It returns RESOURCE_EXHAUSTED if the caller's limits keep the job out, and FAILED_PRECONDITION if the job was cancelled.
+	// Announce makes a job appear in the list as "uploading". Call it every second until you call Jobs.Submit, because
+	// the job is dropped after 30 seconds without a call. It returns RESOURCE_EXHAUSTED if the job would exceed the
+	// caller's quotas, and FAILED_PRECONDITION if the job has been cancelled.
 	Announce(context.Context, *AnnounceRequest) (*AnnounceResponse, error)
-	// Withdraw drops one of the caller's jobs that is not queued yet, if there is one, and releases the room of its upload.
+	// Withdraw drops one of the caller's jobs that is not queued yet, and releases the disk space that was reserved for
+	// its upload. It does nothing if there is no such job.
 	Withdraw(context.Context, *WithdrawRequest) (*WithdrawResponse, error)
 	mustEmbedUnimplementedPendingServer()
 }
@@ -983,11 +987,13 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Calls is about the programs that wait for their jobs. Any coordinator answers, from release 0.9 on.
+// Calls lets a program confirm that it has received the result of the job that it was waiting for. Any coordinator of
+// release 0.9 or newer can be called.
+//
 // Audience: users.
 type CallsClient interface {
-	// Collect says that the caller has saved the result of a job that has succeeded, so that a repeated request
-	// queues a new job. It deletes the optimizer's state.
+	// Collect confirms that the caller has saved the result of a succeeded job. From then on, repeating the SubmitRequest
+	// queues a new job instead of attaching to this one. Collect also deletes the job's optimizer state.
 	Collect(ctx context.Context, in *CollectRequest, opts ...grpc.CallOption) (*CollectResponse, error)
 }
 
@@ -1013,11 +1019,13 @@ func (c *callsClient) Collect(ctx context.Context, in *CollectRequest, opts ...g
 // All implementations must embed UnimplementedCallsServer
 // for forward compatibility.
 //
-// Calls is about the programs that wait for their jobs. Any coordinator answers, from release 0.9 on.
+// Calls lets a program confirm that it has received the result of the job that it was waiting for. Any coordinator of
+// release 0.9 or newer can be called.
+//
 // Audience: users.
 type CallsServer interface {
-	// Collect says that the caller has saved the result of a job that has succeeded, so that a repeated request
-	// queues a new job. It deletes the optimizer's state.
+	// Collect confirms that the caller has saved the result of a succeeded job. From then on, repeating the SubmitRequest
+	// queues a new job instead of attaching to this one. Collect also deletes the job's optimizer state.
 	Collect(context.Context, *CollectRequest) (*CollectResponse, error)
 	mustEmbedUnimplementedCallsServer()
 }

@@ -4,7 +4,7 @@
 // 	protoc        v3.21.12
 // source: lockstep/v1/links.proto
 
-// What workers measure of the network between them.
+// This file defines how workers measure the network links between them.
 
 package lockstepv1
 
@@ -103,20 +103,21 @@ func (*ProbeResponse) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_links_proto_rawDescGZIP(), []int{1}
 }
 
-// Network is sent every few seconds by every rank of a generation. It covers the last 10 to 15
-// seconds of training; evaluations and checkpoints do not count.
+// Network is a worker's report of how much time it spends waiting for the network. Every worker that trains a job sends
+// one every few seconds. It covers the last 10 to 15 seconds of training, excluding evaluations and checkpoints.
 type Network struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	JobId      string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	Generation uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
 	Steps      int64                  `protobuf:"varint,3,opt,name=steps,proto3" json:"steps,omitempty"`
 	Seconds    float64                `protobuf:"fixed64,4,opt,name=seconds,proto3" json:"seconds,omitempty"`
-	// The part of the seconds in which the rank only waited for the sum of the gradients.
+	// How many of the reported seconds the worker spent only waiting for the all-reduce of the gradients.
 	WaitingSeconds float64 `protobuf:"fixed64,5,opt,name=waiting_seconds,json=waitingSeconds,proto3" json:"waiting_seconds,omitempty"`
-	// How long it takes to connect with other members and to send them 256 KiB, in seconds, by
-	// worker id: the second shortest of the last five times. Workers on the same machine are missing.
+	// The time in seconds that it takes to connect to each other worker of the job and send it 256 KiB, keyed by worker
+	// ID. Each value is the second shortest of the last five measurements. Workers on the same machine are omitted.
 	Probes map[string]float64 `protobuf:"bytes,6,rep,name=probes,proto3" json:"probes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
-	// Some of the steps were the first of the generation, in which the ring tries ways to all-reduce.
+	// True if the report includes the first steps of a new ring, during which the workers try out different all-reduce
+	// algorithms.
 	Tuning        bool `protobuf:"varint,7,opt,name=tuning,proto3" json:"tuning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -4,7 +4,7 @@
 // - protoc             v3.21.12
 // source: lockstep/v1/links.proto
 
-// What workers measure of the network between them.
+// This file defines how workers measure the network links between them.
 
 package lockstepv1
 
@@ -28,10 +28,11 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Links is served by every worker.
+// Links lets a worker measure the speed of its network link to another worker. Every worker serves it.
+//
 // Audience: internal.
 type LinksClient interface {
-	// Probe answers once the whole request has arrived.
+	// Probe returns as soon as the whole request has arrived, so the duration of the call measures the link.
 	Probe(ctx context.Context, in *ProbeRequest, opts ...grpc.CallOption) (*ProbeResponse, error)
 }
 
@@ -57,10 +58,11 @@ func (c *linksClient) Probe(ctx context.Context, in *ProbeRequest, opts ...grpc.
 // All implementations must embed UnimplementedLinksServer
 // for forward compatibility.
 //
-// Links is served by every worker.
+// Links lets a worker measure the speed of its network link to another worker. Every worker serves it.
+//
 // Audience: internal.
 type LinksServer interface {
-	// Probe answers once the whole request has arrived.
+	// Probe returns as soon as the whole request has arrived, so the duration of the call measures the link.
 	Probe(context.Context, *ProbeRequest) (*ProbeResponse, error)
 	mustEmbedUnimplementedLinksServer()
 }

@@ -4,7 +4,7 @@
 // 	protoc        v3.21.12
 // source: lockstep/v1/peer.proto
 
-// The interface between workers.
+// This file defines the services that workers provide to each other and to the coordinators.
 
 package lockstepv1
 
@@ -23,8 +23,8 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Frame stands for a raw frame with gradients. pkg/allreduce encodes frames itself, not as
-// protobuf messages.
+// Frame is a placeholder for a raw binary message with gradients. The Go package pkg/allreduce encodes these messages
+// itself, without protobuf.
 type Frame struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -124,9 +124,9 @@ func (x *FetchStateRequest) GetCursor() *Cursor {
 type FetchModelRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	JobId string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
-	// Send the copy in S3 instead of the file on the worker's disk.
+	// If true, the worker sends the copy of the model in S3 instead of the file on its own disk.
 	Copy bool `protobuf:"varint,2,opt,name=copy,proto3" json:"copy,omitempty"`
-	// Send this part of the model instead: see CommitRequest.parts.
+	// If set, the worker sends only this file of a model that is stored in several files. See CommitRequest.parts.
 	Part          *FilePart `protobuf:"bytes,3,opt,name=part,proto3" json:"part,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -185,14 +185,16 @@ func (x *FetchModelRequest) GetPart() *FilePart {
 
 type ExamineRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The job with its data; generation and members may be missing.
+	// The job and its data. The fields generation and members may be unset.
 	Job *Assignment `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
-	// The time to spend, besides opening the data, in milliseconds.
+	// The time limit for the evaluation in milliseconds, not counting the time to open the data.
 	BudgetMs int64 `protobuf:"varint,2,opt,name=budget_ms,json=budgetMs,proto3" json:"budget_ms,omitempty"`
-	// Hex SHA-256 and length of the model file; the length is 0 if the coordinators lack it.
+	// The hex SHA-256 of the model file.
 	ModelSha256 string `protobuf:"bytes,3,opt,name=model_sha256,json=modelSha256,proto3" json:"model_sha256,omitempty"`
-	ModelBytes  int64  `protobuf:"varint,4,opt,name=model_bytes,json=modelBytes,proto3" json:"model_bytes,omitempty"`
-	// The file that the coordinators have instead, if they store the model without its base.
+	// The length of the model file in bytes, or 0 if the coordinators do not have the file.
+	ModelBytes int64 `protobuf:"varint,4,opt,name=model_bytes,json=modelBytes,proto3" json:"model_bytes,omitempty"`
+	// If the coordinators store the model without the frozen weights of its base model, the smaller file that they have
+	// instead.
 	Delta         *FilePart `protobuf:"bytes,5,opt,name=delta,proto3" json:"delta,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -265,7 +267,7 @@ func (x *ExamineRequest) GetDelta() *FilePart {
 
 type ExamineResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// model.Examination as JSON.
+	// The result of the evaluation, as the JSON form of the Go type model.Examination.
 	Examination   []byte `protobuf:"bytes,1,opt,name=examination,proto3" json:"examination,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -4,7 +4,7 @@
 // - protoc             v3.21.12
 // source: lockstep/v1/peer.proto
 
-// The interface between workers.
+// This file defines the services that workers provide to each other and to the coordinators.
 
 package lockstepv1
 
@@ -30,16 +30,18 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Peer is served by every worker.
+// Peer transfers gradients, training state and models from and between workers. Every worker serves it.
+//
 // Audience: internal.
 type PeerClient interface {
-	// Ring connects two neighbours of a ring while a generation lasts. The left neighbour
-	// calls the right one, with the metadata lockstep-job, lockstep-generation and
-	// lockstep-rank (its own). The right one waits until it has joined that generation, and
-	// returns FAILED_PRECONDITION if it has joined a later one or waits too long. Frames use
-	// the content-subtype "lockstep-raw".
+	// Ring is the stream over which a worker sends all-reduce data to the next worker in the ring, its right neighbour.
+	// The stream lasts for one generation, that is, for as long as the ring's members stay the same.
+	//
+	// The caller sets the metadata lockstep-job, lockstep-generation and lockstep-rank (its own rank). The receiver waits
+	// until it has joined that generation itself. It returns FAILED_PRECONDITION if it has already joined a later
+	// generation, or if the wait times out. Frames use the content-subtype "lockstep-raw".
 	Ring(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[Frame, Frame], error)
-	// FetchState sends the training state of a job at exactly this cursor.
+	// FetchState streams the training state of a job at exactly the requested epoch and step.
 	FetchState(ctx context.Context, in *FetchStateRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[StateChunk], error)
 	// FetchModel sends the model file of a finished job.
 	FetchModel(ctx context.Context, in *FetchModelRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[StateChunk], error)
@@ -108,16 +110,18 @@ type Peer_FetchModelClient = grpc.ServerStreamingClient[StateChunk]
 // All implementations must embed UnimplementedPeerServer
 // for forward compatibility.
 //
-// Peer is served by every worker.
+// Peer transfers gradients, training state and models from and between workers. Every worker serves it.
+//
 // Audience: internal.
 type PeerServer interface {
-	// Ring connects two neighbours of a ring while a generation lasts. The left neighbour
-	// calls the right one, with the metadata lockstep-job, lockstep-generation and
-	// lockstep-rank (its own). The right one waits until it has joined that generation, and
-	// returns FAILED_PRECONDITION if it has joined a later one or waits too long. Frames use
-	// the content-subtype "lockstep-raw".
+	// Ring is the stream over which a worker sends all-reduce data to the next worker in the ring, its right neighbour.
+	// The stream lasts for one generation, that is, for as long as the ring's members stay the same.
+	//
+	// The caller sets the metadata lockstep-job, lockstep-generation and lockstep-rank (its own rank). The receiver waits
+	// until it has joined that generation itself. It returns FAILED_PRECONDITION if it has already joined a later
+	// generation, or if the wait times out. Frames use the content-subtype "lockstep-raw".
 	Ring(grpc.BidiStreamingServer[Frame, Frame]) error
-	// FetchState sends the training state of a job at exactly this cursor.
+	// FetchState streams the training state of a job at exactly the requested epoch and step.
 	FetchState(*FetchStateRequest, grpc.ServerStreamingServer[StateChunk]) error
 	// FetchModel sends the model file of a finished job.
 	FetchModel(*FetchModelRequest, grpc.ServerStreamingServer[StateChunk]) error
@@ -227,12 +231,13 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Inspection tells the coordinators about the models and the time of a worker.
+// Inspection lets the coordinators evaluate a model on a worker, and see how the worker spends its time.
+//
 // Audience: internal.
 type InspectionClient interface {
-	// Examine applies the model of a finished job to its test data.
+	// Examine evaluates the model of a finished job on the job's test data.
 	Examine(ctx context.Context, in *ExamineRequest, opts ...grpc.CallOption) (*ExamineResponse, error)
-	// Trace returns what this worker did in the last steps of a job.
+	// Trace returns a timeline of what this worker did during the most recent steps of a job.
 	Trace(ctx context.Context, in *TraceRequest, opts ...grpc.CallOption) (*TraceResponse, error)
 }
 
@@ -268,12 +273,13 @@ func (c *inspectionClient) Trace(ctx context.Context, in *TraceRequest, opts ...
 // All implementations must embed UnimplementedInspectionServer
 // for forward compatibility.
 //
-// Inspection tells the coordinators about the models and the time of a worker.
+// Inspection lets the coordinators evaluate a model on a worker, and see how the worker spends its time.
+//
 // Audience: internal.
 type InspectionServer interface {
-	// Examine applies the model of a finished job to its test data.
+	// Examine evaluates the model of a finished job on the job's test data.
 	Examine(context.Context, *ExamineRequest) (*ExamineResponse, error)
-	// Trace returns what this worker did in the last steps of a job.
+	// Trace returns a timeline of what this worker did during the most recent steps of a job.
 	Trace(context.Context, *TraceRequest) (*TraceResponse, error)
 	mustEmbedUnimplementedInspectionServer()
 }

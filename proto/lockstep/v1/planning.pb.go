@@ -24,12 +24,15 @@ const (
 type SurveyResponse_Source int32
 
 const (
+	// Nothing is known about the network, so the bandwidth is a default.
 	SurveyResponse_SOURCE_ASSUMED SurveyResponse_Source = 0
-	// All workers are on one machine, so a high rate is assumed.
+	// All workers are on one machine, so a high bandwidth is assumed.
 	SurveyResponse_SOURCE_ONE_MACHINE SurveyResponse_Source = 1
-	SurveyResponse_SOURCE_JOBS        SurveyResponse_Source = 2
-	SurveyResponse_SOURCE_PROBED      SurveyResponse_Source = 3
-	// Some links could not be probed, and are assumed to be no slower.
+	// Earlier jobs measured the bandwidth while they trained.
+	SurveyResponse_SOURCE_JOBS SurveyResponse_Source = 2
+	// Every machine has measured its link to the next machine.
+	SurveyResponse_SOURCE_PROBED SurveyResponse_Source = 3
+	// Some links could not be measured. They are assumed to be no slower than the measured links.
 	SurveyResponse_SOURCE_PARTLY_PROBED SurveyResponse_Source = 4
 )
 
@@ -82,11 +85,13 @@ type SurveyRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The job's workers.labels, separated by commas.
 	Labels string `protobuf:"bytes,1,opt,name=labels,proto3" json:"labels,omitempty"`
-	// The job's data.name, which may require further labels.
+	// The name of the job's dataset (data.name), which may require workers to have additional labels.
 	Dataset string `protobuf:"bytes,2,opt,name=dataset,proto3" json:"dataset,omitempty"`
-	// If true, links are probed unless that was done within the last hour. It takes up to 15 seconds.
+	// If true, the speed of the network links is measured, unless that was done within the last hour. Measuring takes up
+	// to 15 seconds.
 	Probe bool `protobuf:"varint,3,opt,name=probe,proto3" json:"probe,omitempty"`
-	// As in the SubmitRequest that will follow. If that may attach to a job with the same call_digest, the response names it.
+	// Set attach_key, call_digest and resume_cancelled to the values of the SubmitRequest that will follow. If that
+	// request could attach to an existing job with the same call_digest, the response returns that job in earlier_job_id.
 	AttachKey       string `protobuf:"bytes,4,opt,name=attach_key,json=attachKey,proto3" json:"attach_key,omitempty"`
 	CallDigest      string `protobuf:"bytes,5,opt,name=call_digest,json=callDigest,proto3" json:"call_digest,omitempty"`
 	ResumeCancelled bool   `protobuf:"varint,6,opt,name=resume_cancelled,json=resumeCancelled,proto3" json:"resume_cancelled,omitempty"`
@@ -166,25 +171,29 @@ func (x *SurveyRequest) GetResumeCancelled() bool {
 	return false
 }
 
-// Cores, rate and latency are rounded to usual values.
+// SurveyResponse describes the workers that a job may use. The number of cores, the bandwidth and the latency are
+// rounded to common values.
 type SurveyResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The memory of each worker; 0 if unknown.
+	// The memory of each worker, or 0 where it is unknown.
 	MemoryBytes []int64 `protobuf:"varint,1,rep,packed,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
-	// The median of the threads of those that are not slow.
+	// The median number of threads per worker, not counting the workers listed in slow.
 	Cores int32 `protobuf:"varint,2,opt,name=cores,proto3" json:"cores,omitempty"`
-	// The rate of the slowest link, and where it comes from.
-	BitsPerSecond int64                 `protobuf:"varint,3,opt,name=bits_per_second,json=bitsPerSecond,proto3" json:"bits_per_second,omitempty"`
-	Source        SurveyResponse_Source `protobuf:"varint,4,opt,name=source,proto3,enum=lockstep.v1.SurveyResponse_Source" json:"source,omitempty"`
-	// The longest one-way delay; 0 if unknown.
+	// The bandwidth of the slowest link between the workers.
+	BitsPerSecond int64 `protobuf:"varint,3,opt,name=bits_per_second,json=bitsPerSecond,proto3" json:"bits_per_second,omitempty"`
+	// How bits_per_second was determined.
+	Source SurveyResponse_Source `protobuf:"varint,4,opt,name=source,proto3,enum=lockstep.v1.SurveyResponse_Source" json:"source,omitempty"`
+	// The longest one-way latency between the workers, or 0 if it is unknown.
 	LatencyNanos int64 `protobuf:"varint,5,opt,name=latency_nanos,json=latencyNanos,proto3" json:"latency_nanos,omitempty"`
-	// The workers that compute much slower than the others, the fastest first.
+	// The workers that compute much more slowly than the others, fastest first.
 	Slow []*SurveyResponse_SlowWorker `protobuf:"bytes,6,rep,name=slow,proto3" json:"slow,omitempty"`
-	// The job of an earlier call, and its SubmitRequest.scale_override. Use that again to attach to it. The other fields
-	// are not set then.
-	EarlierJobId  string `protobuf:"bytes,7,opt,name=earlier_job_id,json=earlierJobId,proto3" json:"earlier_job_id,omitempty"`
+	// The ID of an existing job that the caller's request could attach to. If it is set, only scale_override is set
+	// besides it.
+	EarlierJobId string `protobuf:"bytes,7,opt,name=earlier_job_id,json=earlierJobId,proto3" json:"earlier_job_id,omitempty"`
+	// The SubmitRequest.scale_override of the job in earlier_job_id. Submit with the same override to attach to that job.
 	ScaleOverride string `protobuf:"bytes,8,opt,name=scale_override,json=scaleOverride,proto3" json:"scale_override,omitempty"`
-	// The speed of each worker, the fastest first: the operations per second of a core, if the worker had as many as cores says.
+	// The speed of each worker in operations per second and core, fastest first. The values are normalized as if every
+	// worker had the number of cores given in cores.
 	Speeds        []float64 `protobuf:"fixed64,9,rep,packed,name=speeds,proto3" json:"speeds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -286,7 +295,7 @@ func (x *SurveyResponse) GetSpeeds() []float64 {
 type MeasureLinkRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	To    *Member                `protobuf:"bytes,1,opt,name=to,proto3" json:"to,omitempty"`
-	// If false, only the latency is measured.
+	// If true, the bandwidth is measured too. If false, only the latency is measured.
 	Rate          bool `protobuf:"varint,2,opt,name=rate,proto3" json:"rate,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -339,7 +348,7 @@ func (x *MeasureLinkRequest) GetRate() bool {
 type MeasureLinkResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	BitsPerSecond float64                `protobuf:"fixed64,1,opt,name=bits_per_second,json=bitsPerSecond,proto3" json:"bits_per_second,omitempty"`
-	// One way.
+	// The one-way latency of the link.
 	LatencyNanos  int64 `protobuf:"varint,2,opt,name=latency_nanos,json=latencyNanos,proto3" json:"latency_nanos,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -392,7 +401,7 @@ func (x *MeasureLinkResponse) GetLatencyNanos() int64 {
 type SurveyResponse_SlowWorker struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// A fraction of the median worker's speed.
+	// The worker's speed, as a fraction of the median worker's speed.
 	Speed         float64 `protobuf:"fixed64,2,opt,name=speed,proto3" json:"speed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -26,11 +26,13 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Planning describes a cluster for the field scale. The leader answers, from release 0.9 on.
+// Planning reports the capacity of a cluster, so that a client can fill in the scale field of a job. It requires a
+// leader of release 0.9 or newer.
+//
 // Audience: users.
 type PlanningClient interface {
-	// Survey describes the workers that a job of the caller may use, busy or not. It fails with
-	// FAILED_PRECONDITION if there are none.
+	// Survey returns the memory, cores and network speed of the workers that the caller's job may use, whether or not
+	// they are busy. It returns FAILED_PRECONDITION if there are no such workers.
 	Survey(ctx context.Context, in *SurveyRequest, opts ...grpc.CallOption) (*SurveyResponse, error)
 }
 
@@ -56,11 +58,13 @@ func (c *planningClient) Survey(ctx context.Context, in *SurveyRequest, opts ...
 // All implementations must embed UnimplementedPlanningServer
 // for forward compatibility.
 //
-// Planning describes a cluster for the field scale. The leader answers, from release 0.9 on.
+// Planning reports the capacity of a cluster, so that a client can fill in the scale field of a job. It requires a
+// leader of release 0.9 or newer.
+//
 // Audience: users.
 type PlanningServer interface {
-	// Survey describes the workers that a job of the caller may use, busy or not. It fails with
-	// FAILED_PRECONDITION if there are none.
+	// Survey returns the memory, cores and network speed of the workers that the caller's job may use, whether or not
+	// they are busy. It returns FAILED_PRECONDITION if there are no such workers.
 	Survey(context.Context, *SurveyRequest) (*SurveyResponse, error)
 	mustEmbedUnimplementedPlanningServer()
 }
@@ -138,10 +142,12 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// LinkMeter is served by workers, from release 0.9 on.
+// LinkMeter lets the leader ask a worker to measure its network link to another worker. Workers of release 0.9 or newer
+// serve it.
+//
 // Audience: internal.
 type LinkMeterClient interface {
-	// Measure times calls of Links.Probe to another worker.
+	// Measure measures the link to another worker by timing calls to that worker's Links.Probe.
 	Measure(ctx context.Context, in *MeasureLinkRequest, opts ...grpc.CallOption) (*MeasureLinkResponse, error)
 }
 
@@ -167,10 +173,12 @@ func (c *linkMeterClient) Measure(ctx context.Context, in *MeasureLinkRequest, o
 // All implementations must embed UnimplementedLinkMeterServer
 // for forward compatibility.
 //
-// LinkMeter is served by workers, from release 0.9 on.
+// LinkMeter lets the leader ask a worker to measure its network link to another worker. Workers of release 0.9 or newer
+// serve it.
+//
 // Audience: internal.
 type LinkMeterServer interface {
-	// Measure times calls of Links.Probe to another worker.
+	// Measure measures the link to another worker by timing calls to that worker's Links.Probe.
 	Measure(context.Context, *MeasureLinkRequest) (*MeasureLinkResponse, error)
 	mustEmbedUnimplementedLinkMeterServer()
 }

@@ -4,7 +4,7 @@
 // 	protoc        v3.21.12
 // source: lockstep/v1/recovery.proto
 
-// The interface for administrators of a cluster that has gone back in time.
+// This file defines the service with which administrators inspect a cluster that has been restored to an earlier state.
 
 package lockstepv1
 
@@ -62,25 +62,26 @@ func (*ReportRequest) Descriptor() ([]byte, []int) {
 
 type ReportResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The states to which the cluster went back, oldest first.
+	// The earlier states to which the cluster was restored, oldest first.
 	CameBack []*Finding `protobuf:"bytes,1,rep,name=came_back,json=cameBack,proto3" json:"came_back,omitempty"`
-	// What workers and former coordinators have added.
+	// The records that have since been recovered from workers and former coordinators.
 	Found []*Finding `protobuf:"bytes,2,rep,name=found,proto3" json:"found,omitempty"`
-	// Jobs, searches and versions of datasets of which only the name is left.
+	// The jobs, searches and dataset versions that are lost, and of which only the name is known.
 	Lost []*LostJob `protobuf:"bytes,3,rep,name=lost,proto3" json:"lost,omitempty"`
-	// The hex SHA-256 of the models that the leader lacks, by the ids of their jobs.
+	// The hex SHA-256 of each model that the leader does not have, keyed by job ID.
 	MissingModels map[string]string `protobuf:"bytes,4,rep,name=missing_models,json=missingModels,proto3" json:"missing_models,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// The datasets of which the leader lacks files.
+	// The datasets for which the leader is missing some files.
 	MissingDatasets []string `protobuf:"bytes,5,rep,name=missing_datasets,json=missingDatasets,proto3" json:"missing_datasets,omitempty"`
-	// Models on workers whose jobs the cluster does not know.
+	// The models that workers hold for jobs that are unknown to the cluster.
 	Orphans []*OrphanedModel `protobuf:"bytes,6,rep,name=orphans,proto3" json:"orphans,omitempty"`
-	// Workers that have joined with a token, and have not reported to this leader. They may remember more.
+	// The workers that joined with a token but have not reported to this leader yet. More records may be recovered when
+	// they reconnect.
 	AbsentWorkers []string `protobuf:"bytes,7,rep,name=absent_workers,json=absentWorkers,proto3" json:"absent_workers,omitempty"`
-	// Workers of release 0.6, which do not say what they have.
+	// The workers that run release 0.6, which cannot report the records that they hold.
 	OldWorkers []string `protobuf:"bytes,8,rep,name=old_workers,json=oldWorkers,proto3" json:"old_workers,omitempty"`
-	// Jobs and searches that have not ended, and whose uploaded data the leader lacks.
+	// The unfinished jobs and searches whose uploaded data the leader does not have.
 	MissingUploads []string `protobuf:"bytes,9,rep,name=missing_uploads,json=missingUploads,proto3" json:"missing_uploads,omitempty"`
-	// Jobs that have not ended, and whose checkpoints only workers may still have.
+	// The unfinished jobs whose checkpoints, if they still exist, are only on workers.
 	MissingCheckpoints []string `protobuf:"bytes,10,rep,name=missing_checkpoints,json=missingCheckpoints,proto3" json:"missing_checkpoints,omitempty"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
@@ -186,17 +187,19 @@ func (x *ReportResponse) GetMissingCheckpoints() []string {
 	return nil
 }
 
-// Finding is what one source has added to the state.
+// Finding lists the records that the cluster recovered from one source, such as a backup or a worker.
 type Finding struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	At    *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=at,proto3" json:"at,omitempty"`
-	// Such as "a backup" or "worker w1".
+	// Where the records came from, such as "a backup" or "worker w1".
 	Source string `protobuf:"bytes,2,opt,name=source,proto3" json:"source,omitempty"`
-	// The number of jobs and searches, and the ids of the last ones: "OLD as NEW" if another job had the number.
-	Jobs     int64    `protobuf:"varint,3,opt,name=jobs,proto3" json:"jobs,omitempty"`
+	// The number of recovered jobs and searches.
+	Jobs int64 `protobuf:"varint,3,opt,name=jobs,proto3" json:"jobs,omitempty"`
+	// The IDs of the last recovered jobs and searches. An entry has the form "OLD as NEW" if the job got a new ID because
+	// another job had taken its number.
 	JobIds   []string `protobuf:"bytes,4,rep,name=job_ids,json=jobIds,proto3" json:"job_ids,omitempty"`
 	Datasets []string `protobuf:"bytes,5,rep,name=datasets,proto3" json:"datasets,omitempty"`
-	// Users, machines and tokens.
+	// The users, machines and tokens whose revocations were recovered.
 	Revoked       []string `protobuf:"bytes,6,rep,name=revoked,proto3" json:"revoked,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -337,7 +340,7 @@ func (x *LostJob) GetSubmittedAt() *timestamppb.Timestamp {
 type OrphanedModel struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	WorkerId string                 `protobuf:"bytes,1,opt,name=worker_id,json=workerId,proto3" json:"worker_id,omitempty"`
-	// On that worker's machine.
+	// The path of the model file on the worker's machine.
 	Path          string `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -4,7 +4,7 @@
 // - protoc             v3.21.12
 // source: lockstep/v1/recovery.proto
 
-// The interface for administrators of a cluster that has gone back in time.
+// This file defines the service with which administrators inspect a cluster that has been restored to an earlier state.
 
 package lockstepv1
 
@@ -28,11 +28,12 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Recovery describes a cluster after a restore, a start from a copy of its data, or --forget-others.
-// Any coordinator answers.
+// Recovery reports on a cluster that has returned to an earlier state. That happens when a backup is restored, when the
+// cluster starts from a copy of its data, or after --forget-others. Any coordinator can be called.
+//
 // Audience: users.
 type RecoveryClient interface {
-	// Report says what came back, what was found since, and what is lost.
+	// Report lists what was restored, what has been recovered since, and what is lost.
 	Report(ctx context.Context, in *ReportRequest, opts ...grpc.CallOption) (*ReportResponse, error)
 }
 
@@ -58,11 +59,12 @@ func (c *recoveryClient) Report(ctx context.Context, in *ReportRequest, opts ...
 // All implementations must embed UnimplementedRecoveryServer
 // for forward compatibility.
 //
-// Recovery describes a cluster after a restore, a start from a copy of its data, or --forget-others.
-// Any coordinator answers.
+// Recovery reports on a cluster that has returned to an earlier state. That happens when a backup is restored, when the
+// cluster starts from a copy of its data, or after --forget-others. Any coordinator can be called.
+//
 // Audience: users.
 type RecoveryServer interface {
-	// Report says what came back, what was found since, and what is lost.
+	// Report lists what was restored, what has been recovered since, and what is lost.
 	Report(context.Context, *ReportRequest) (*ReportResponse, error)
 	mustEmbedUnimplementedRecoveryServer()
 }

@@ -4,7 +4,7 @@
 // 	protoc        v3.21.12
 // source: lockstep/v1/searches.proto
 
-// The interface for hyperparameter searches.
+// This file defines the service for hyperparameter searches.
 
 package lockstepv1
 
@@ -26,16 +26,17 @@ const (
 
 type SubmitSearchRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The job that the trials vary. Its request_id and validate_only apply to the search.
+	// The base job, whose hyperparameters the trials vary. Its request_id and validate_only apply to the search as a
+	// whole.
 	Job *SubmitRequest `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
-	// YAML with the search section; empty if the job file has it.
+	// A YAML document with the search section. Leave it empty if the job file contains that section.
 	SearchYaml []byte `protobuf:"bytes,2,opt,name=search_yaml,json=searchYaml,proto3" json:"search_yaml,omitempty"`
-	// Replaces search.trials unless it is 0.
+	// The number of trials. If it is not 0, it overrides search.trials.
 	Trials int32 `protobuf:"varint,3,opt,name=trials,proto3" json:"trials,omitempty"`
-	// Replaces search.method unless it is empty.
+	// The search method. If it is not empty, it overrides search.method.
 	Method string `protobuf:"bytes,4,opt,name=method,proto3" json:"method,omitempty"`
-	// The maximum number of trials at a time. The trials of Bayesian search depend on it.
-	// 0 means 4 for Bayesian search, and one trial per worker for the other methods.
+	// The maximum number of trials that run at the same time. In a Bayesian search, it also affects which hyperparameters
+	// are tried. If it is 0, a Bayesian search runs 4 trials at a time, and the other methods run one trial per worker.
 	Parallel      int32 `protobuf:"varint,5,opt,name=parallel,proto3" json:"parallel,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -108,11 +109,11 @@ func (x *SubmitSearchRequest) GetParallel() int32 {
 
 type SubmitSearchResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Empty if validate_only was set.
+	// The ID of the search. It is empty if validate_only was set.
 	SearchId string `protobuf:"bytes,1,opt,name=search_id,json=searchId,proto3" json:"search_id,omitempty"`
 	// Warnings about fields that may make the trials incomparable.
 	Warnings []string `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	// See Job.reference.
+	// An identifier for the search that is never reused, and that requests accept instead of the ID. See Job.reference.
 	Reference     string `protobuf:"bytes,3,opt,name=reference,proto3" json:"reference,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -519,27 +520,29 @@ type Search struct {
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// The name of the job.
 	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	// Running, succeeded, failed or cancelled.
+	// The state of the search: running, succeeded, failed or cancelled.
 	State JobState `protobuf:"varint,3,opt,name=state,proto3,enum=lockstep.v1.JobState" json:"state,omitempty"`
-	// Why the search failed, or what its trials wait for.
+	// Why the search failed, or what its trials are waiting for.
 	Reason string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
-	// The name in the certificate of the user who submitted it; empty without TLS.
+	// The user who submitted the search, as named in their certificate. It is empty if the cluster does not use TLS.
 	Owner       string                 `protobuf:"bytes,5,opt,name=owner,proto3" json:"owner,omitempty"`
 	SubmittedAt *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=submitted_at,json=submittedAt,proto3" json:"submitted_at,omitempty"`
 	EndedAt     *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
 	Request     *SubmitSearchRequest   `protobuf:"bytes,8,opt,name=request,proto3" json:"request,omitempty"`
-	// Trials are ranked by this metric on this split: validation, test or training.
-	Metric   string `protobuf:"bytes,9,opt,name=metric,proto3" json:"metric,omitempty"`
+	// The metric by which the trials are ranked.
+	Metric string `protobuf:"bytes,9,opt,name=metric,proto3" json:"metric,omitempty"`
+	// The data split on which the metric is measured: "validation", "test" or "training".
 	Split    string `protobuf:"bytes,10,opt,name=split,proto3" json:"split,omitempty"`
 	Maximize bool   `protobuf:"varint,11,opt,name=maximize,proto3" json:"maximize,omitempty"`
-	// The number of trials that were asked for, and of those that are done, without the baseline.
+	// The number of trials that were requested, not counting the baseline.
 	Planned int32 `protobuf:"varint,12,opt,name=planned,proto3" json:"planned,omitempty"`
-	Done    int32 `protobuf:"varint,13,opt,name=done,proto3" json:"done,omitempty"`
-	// The trials that have begun, by number: the first is the baseline.
+	// The number of trials that have finished, not counting the baseline.
+	Done int32 `protobuf:"varint,13,opt,name=done,proto3" json:"done,omitempty"`
+	// The trials that have started, in order of their numbers. The first is the baseline, which runs the unmodified job.
 	Trials []*SearchTrial `protobuf:"bytes,14,rep,name=trials,proto3" json:"trials,omitempty"`
-	// The best trial so far; absent if none has delivered a model.
+	// The best trial so far. It is not set until a trial has produced a model.
 	Best *SearchTrial `protobuf:"bytes,15,opt,name=best,proto3" json:"best,omitempty"`
-	// See Job.reference.
+	// An identifier for the search that is never reused, and that requests accept instead of the ID. See Job.reference.
 	Reference     string `protobuf:"bytes,16,opt,name=reference,proto3" json:"reference,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -687,30 +690,32 @@ func (x *Search) GetReference() string {
 	return ""
 }
 
-// SearchTrial is one training of a search.
+// SearchTrial is one training run of a hyperparameter search.
 type SearchTrial struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Counts from 1; 0 is the baseline, the job as it is.
+	// The number of the trial, counted from 1. Number 0 is the baseline, which runs the unmodified job.
 	Number int32 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
-	// The values of the hyperparameters, each "path=value".
+	// The trial's hyperparameter values, each as "path=value".
 	Settings []string `protobuf:"bytes,2,rep,name=settings,proto3" json:"settings,omitempty"`
-	// The position of each value in the range of its field, from 0 to 1.
+	// For each entry of settings, the position of its value within the search range, from 0 to 1.
 	Places []float64 `protobuf:"fixed64,3,rep,packed,name=places,proto3" json:"places,omitempty"`
-	// Empty before the job is queued, and if it was refused.
+	// The ID of the trial's job. It is empty before the job is queued, and if the job was rejected.
 	JobId string `protobuf:"bytes,4,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
-	// True for the baseline, and for a trial that has the same job and shares its training.
+	// True for the baseline, which runs the unmodified job. It is also true for a trial whose job turns out to be
+	// identical to the baseline, and which therefore shares its training run.
 	Baseline bool `protobuf:"varint,5,opt,name=baseline,proto3" json:"baseline,omitempty"`
-	// The fields below are set once the trial is done.
+	// True once the trial has finished. The fields below are set only then.
 	Done bool `protobuf:"varint,6,opt,name=done,proto3" json:"done,omitempty"`
-	// The metric after each epoch; NaN where it is undefined.
+	// The value of the search's metric after each epoch, or NaN where it is undefined.
 	Results []float64 `protobuf:"fixed64,7,rep,packed,name=results,proto3" json:"results,omitempty"`
-	// The metric of the model or, if the trial was stopped, of the epoch after which it was.
+	// The value of the search's metric for the trial's model. If the trial was stopped early, it is the value after the
+	// last epoch that ran.
 	Result float64 `protobuf:"fixed64,8,opt,name=result,proto3" json:"result,omitempty"`
-	// The epoch after which successive halving stopped the trial; 0 if it did not.
+	// The epoch after which successive halving stopped the trial, or 0 if the trial was not stopped.
 	Stopped       int32  `protobuf:"varint,9,opt,name=stopped,proto3" json:"stopped,omitempty"`
 	Error         string `protobuf:"bytes,10,opt,name=error,proto3" json:"error,omitempty"`
 	WeightsSha256 string `protobuf:"bytes,11,opt,name=weights_sha256,json=weightsSha256,proto3" json:"weights_sha256,omitempty"`
-	// The edition of the leader that began the trial.
+	// The edition (the version of lockstep's numerics) of the leader that started the trial.
 	Edition       uint32 `protobuf:"varint,12,opt,name=edition,proto3" json:"edition,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

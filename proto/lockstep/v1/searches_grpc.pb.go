@@ -4,7 +4,7 @@
 // - protoc             v3.21.12
 // source: lockstep/v1/searches.proto
 
-// The interface for hyperparameter searches.
+// This file defines the service for hyperparameter searches.
 
 package lockstepv1
 
@@ -32,20 +32,23 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Searches runs hyperparameter searches, whose trials are ordinary jobs. Any coordinator answers:
-// followers forward calls to the leader. Jobs.Download and History.Delete also take the id of a
-// search: they download the model of its winner, and delete it with its trials.
+// Searches runs hyperparameter searches, whose trials are ordinary jobs. Any coordinator can be called, because
+// followers forward calls to the leader.
+//
+// Two other methods also accept the ID of a search. Jobs.Download downloads the model of the best trial, and
+// History.Delete deletes the search with all of its trials.
+//
 // Audience: users.
 type SearchesClient interface {
-	// Submit checks a job and its search section as Jobs.Submit checks a job, and starts the search.
+	// Submit validates a job and its search section in the same way as Jobs.Submit, and then starts the search.
 	Submit(ctx context.Context, in *SubmitSearchRequest, opts ...grpc.CallOption) (*SubmitSearchResponse, error)
-	// List returns all searches, oldest first, without request and trials.
+	// List returns all searches, oldest first. Their request and trials fields are omitted.
 	List(ctx context.Context, in *ListSearchesRequest, opts ...grpc.CallOption) (*ListSearchesResponse, error)
 	// Get returns one search, or NOT_FOUND.
 	Get(ctx context.Context, in *GetSearchRequest, opts ...grpc.CallOption) (*GetSearchResponse, error)
-	// Watch sends the search at once and after each change, until it has ended.
+	// Watch streams the current state of a search and then every change to it, until the search has ended.
 	Watch(ctx context.Context, in *WatchSearchRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchSearchResponse], error)
-	// Cancel ends a search and cancels the jobs of its trials.
+	// Cancel cancels a search and the jobs of its trials.
 	Cancel(ctx context.Context, in *CancelSearchRequest, opts ...grpc.CallOption) (*CancelSearchResponse, error)
 }
 
@@ -120,20 +123,23 @@ func (c *searchesClient) Cancel(ctx context.Context, in *CancelSearchRequest, op
 // All implementations must embed UnimplementedSearchesServer
 // for forward compatibility.
 //
-// Searches runs hyperparameter searches, whose trials are ordinary jobs. Any coordinator answers:
-// followers forward calls to the leader. Jobs.Download and History.Delete also take the id of a
-// search: they download the model of its winner, and delete it with its trials.
+// Searches runs hyperparameter searches, whose trials are ordinary jobs. Any coordinator can be called, because
+// followers forward calls to the leader.
+//
+// Two other methods also accept the ID of a search. Jobs.Download downloads the model of the best trial, and
+// History.Delete deletes the search with all of its trials.
+//
 // Audience: users.
 type SearchesServer interface {
-	// Submit checks a job and its search section as Jobs.Submit checks a job, and starts the search.
+	// Submit validates a job and its search section in the same way as Jobs.Submit, and then starts the search.
 	Submit(context.Context, *SubmitSearchRequest) (*SubmitSearchResponse, error)
-	// List returns all searches, oldest first, without request and trials.
+	// List returns all searches, oldest first. Their request and trials fields are omitted.
 	List(context.Context, *ListSearchesRequest) (*ListSearchesResponse, error)
 	// Get returns one search, or NOT_FOUND.
 	Get(context.Context, *GetSearchRequest) (*GetSearchResponse, error)
-	// Watch sends the search at once and after each change, until it has ended.
+	// Watch streams the current state of a search and then every change to it, until the search has ended.
 	Watch(*WatchSearchRequest, grpc.ServerStreamingServer[WatchSearchResponse]) error
-	// Cancel ends a search and cancels the jobs of its trials.
+	// Cancel cancels a search and the jobs of its trials.
 	Cancel(context.Context, *CancelSearchRequest) (*CancelSearchResponse, error)
 	mustEmbedUnimplementedSearchesServer()
 }

@@ -4,8 +4,14 @@
 // 	protoc        v3.21.12
 // source: lockstep/v1/session.proto
 
-// The interface between workers and the leading coordinator. No step waits for it, so
-// training continues while the coordinators elect a leader.
+// This file defines the protocol between the workers and the leading coordinator. No training step waits for this
+// protocol, so training continues while the coordinators elect a new leader.
+//
+// In all messages between coordinators and workers, job_id holds the job's key. The key begins with the ID that users
+// see, but unlike that ID it is unique across clusters.
+//
+// A generation is one fixed set of workers that train a job together in a ring. A worker's rank is its position in that
+// ring. A cursor is the epoch and step that a job has reached.
 
 package lockstepv1
 
@@ -25,10 +31,10 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// NotLeader is a status detail that names the leader.
+// NotLeader is an error detail that redirects the caller to the leading coordinator.
 type NotLeader struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// host:port of the leader; empty if there is none.
+	// The host:port of the leader, or empty if there is no leader.
 	LeaderAddress string `protobuf:"bytes,1,opt,name=leader_address,json=leaderAddress,proto3" json:"leader_address,omitempty"`
 	// True if the coordinator waited for a leader, and none was elected.
 	None          bool `protobuf:"varint,2,opt,name=none,proto3" json:"none,omitempty"`
@@ -370,8 +376,8 @@ func (*ConnectRequest_Vacated) isConnectRequest_Message() {}
 
 func (*ConnectRequest_Recalled) isConnectRequest_Message() {}
 
-// Leaving says that the worker stops. It gets no more orders, and its jobs go on without it. The session
-// stays open for its last reports.
+// Leaving announces that the worker is shutting down. The worker gets no more instructions, and its jobs continue
+// without it. The session stays open so that the worker can send its final reports.
 type Leaving struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -408,8 +414,9 @@ func (*Leaving) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{2}
 }
 
-// Ready answers an invitation (see Assignment): the worker has the job's data and frozen weights, and
-// lacks only the trainable state. It is repeated in every session until the worker joins or is released.
+// Ready is a worker's response to an invitation to join a running job (see Assignment.invited). It means that the
+// worker has loaded the job's data and frozen weights, and needs only the trainable state. The worker repeats it in
+// every new session until it joins the job or is released.
 type Ready struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
@@ -454,7 +461,8 @@ func (x *Ready) GetJobId() string {
 	return ""
 }
 
-// Vacated answers a Release with save: the worker has left the job, and has reported what it saved.
+// Vacated is a worker's response to a Release that has save set. It means that the worker has left the job and has
+// reported the checkpoint that it saved.
 type Vacated struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
@@ -507,49 +515,59 @@ func (x *Vacated) GetGeneration() uint64 {
 	return 0
 }
 
-// Hello introduces a worker.
+// Hello is the first message of a session, in which a worker describes itself to the leader.
 type Hello struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	WorkerId string                 `protobuf:"bytes,1,opt,name=worker_id,json=workerId,proto3" json:"worker_id,omitempty"`
-	// host:port at which other workers reach its peer service.
+	// The host:port at which other workers can reach this worker's Peer service.
 	Address string `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
-	// Identifies the worker's process. It changes with each restart.
+	// A unique ID for the worker's process, which changes with each restart.
 	Incarnation string `protobuf:"bytes,3,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	Isa         string `protobuf:"bytes,4,opt,name=isa,proto3" json:"isa,omitempty"`
-	// The threads that compute at the same time.
+	// The number of threads that the worker computes with in parallel.
 	Threads int32  `protobuf:"varint,5,opt,name=threads,proto3" json:"threads,omitempty"`
 	Version string `protobuf:"bytes,6,opt,name=version,proto3" json:"version,omitempty"`
-	// The jobs whose state it has. One that is in memory follows the checkpoint of the same job.
+	// The jobs for which the worker has a training state. If it has both a checkpoint and an in-memory state for a job,
+	// the in-memory state is listed after the checkpoint.
 	Held []*Held `protobuf:"bytes,7,rep,name=held,proto3" json:"held,omitempty"`
-	// The version of its ring and session messages (buildinfo.Protocol), which up to release 0.7 was also
-	// its edition. Coordinators refuse workers of another. The first builds send 0.
+	// The worker's protocol version for ring and session messages (buildinfo.Protocol). Coordinators reject workers with
+	// a different version. Up to release 0.7, this number was also the version of the numerics, hence the name of the
+	// field. The earliest builds send 0.
 	Edition uint32 `protobuf:"varint,8,opt,name=edition,proto3" json:"edition,omitempty"`
-	// The memory that the worker may use; 0 if unknown.
+	// The amount of memory that the worker may use, or 0 if it is unknown.
 	MemoryBytes int64 `protobuf:"varint,9,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
-	// Floating-point operations per second of each thread, in a large matrix product; 0 if unknown.
+	// The floating-point operations per second of each thread in a large matrix multiplication, or 0 if unknown.
 	Speed float64 `protobuf:"fixed64,10,opt,name=speed,proto3" json:"speed,omitempty"`
-	// True if it serves Tunnels and obeys Callback. Otherwise it counts as reachable without a check.
+	// True if the worker serves Tunnels and handles Callback messages. If false, the leader assumes that the worker is
+	// reachable, without checking.
 	Tunnels bool `protobuf:"varint,11,opt,name=tunnels,proto3" json:"tunnels,omitempty"`
-	// The last result that this process was sent, if any. It holds until the leader has checked again.
+	// The last result of a reachability check that this process received, if any. It applies until the leader has checked
+	// again.
 	Reachability *Reachability `protobuf:"bytes,12,opt,name=reachability,proto3" json:"reachability,omitempty"`
-	// Its labels in ascending order, separated by commas.
+	// The worker's labels, sorted and separated by commas.
 	Labels string `protobuf:"bytes,13,opt,name=labels,proto3" json:"labels,omitempty"`
-	// The speeds of products with frozen int8 weights and in mixed precision, over speed; 0 if unknown.
-	Int8Speedup  float64 `protobuf:"fixed64,15,opt,name=int8_speedup,json=int8Speedup,proto3" json:"int8_speedup,omitempty"`
+	// How many times faster than speed the worker multiplies matrices with frozen int8 weights, or 0 if unknown.
+	Int8Speedup float64 `protobuf:"fixed64,15,opt,name=int8_speedup,json=int8Speedup,proto3" json:"int8_speedup,omitempty"`
+	// How many times faster than speed the worker multiplies matrices in mixed precision, or 0 if unknown.
 	MixedSpeedup float64 `protobuf:"fixed64,16,opt,name=mixed_speedup,json=mixedSpeedup,proto3" json:"mixed_speedup,omitempty"`
-	// Likewise for products with frozen int8 weights that train in mixed precision.
+	// How many times faster than speed the worker multiplies matrices with frozen int8 weights in mixed-precision
+	// training, or 0 if unknown.
 	Int8MixedSpeedup float64 `protobuf:"fixed64,17,opt,name=int8_mixed_speedup,json=int8MixedSpeedup,proto3" json:"int8_mixed_speedup,omitempty"`
-	// The threads that encode data for the leader; 0 means threads.
+	// The number of threads with which the worker preprocesses data for the leader. If it is 0, the value of threads
+	// applies.
 	EncodingThreads int32 `protobuf:"varint,18,opt,name=encoding_threads,json=encodingThreads,proto3" json:"encoding_threads,omitempty"`
-	// The last memo of each cluster that it has worked for lately.
+	// The latest recovery data (see Memo) from each cluster that the worker has recently worked for.
 	Memos []*Memo `protobuf:"bytes,19,rep,name=memos,proto3" json:"memos,omitempty"`
-	// True if it keeps memos and receipts, and names its models in held.
+	// True if the worker helps a restored cluster to recover. Such a worker stores each Memo and each Release.receipt,
+	// and lists its finished models in held.
 	Remembers bool `protobuf:"varint,20,opt,name=remembers,proto3" json:"remembers,omitempty"`
-	// The newest edition of jobs that it computes; 0 stands for 9.
+	// The newest edition (version of lockstep's numerics) that the worker can compute. A value of 0 means 9.
 	NewestEdition uint32 `protobuf:"varint,21,opt,name=newest_edition,json=newestEdition,proto3" json:"newest_edition,omitempty"`
-	// As in Load, until the first heartbeat.
+	// The memory that the process holds or could allocate now, like Load.available_memory_bytes. It applies until the
+	// first heartbeat.
 	AvailableMemoryBytes int64 `protobuf:"varint,22,opt,name=available_memory_bytes,json=availableMemoryBytes,proto3" json:"available_memory_bytes,omitempty"`
-	// The fraction of the time in which a CPU quota stops its threads. speed includes that.
+	// The fraction of time for which a CPU quota throttles the worker's threads. The value of speed already accounts for
+	// it.
 	Throttled     float64 `protobuf:"fixed64,23,opt,name=throttled,proto3" json:"throttled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -739,11 +757,12 @@ func (x *Hello) GetThrottled() float64 {
 	return 0
 }
 
-// Memo is what a worker remembers for a cluster, in case that goes back in time.
+// Memo is recovery data that a worker stores on behalf of a cluster. If the cluster is restored to an earlier state, it
+// uses the memo to recover what happened since.
 type Memo struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	// Revocations and the ids of the latest jobs, which only coordinators can read and write.
+	// The cluster's revocations and the IDs of its latest jobs, sealed so that only coordinators can read or modify them.
 	Sealed        []byte `protobuf:"bytes,2,opt,name=sealed,proto3" json:"sealed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -793,11 +812,13 @@ func (x *Memo) GetSealed() []byte {
 	return nil
 }
 
-// Recall asks a worker about models whose jobs the cluster may have forgotten. The answer is Recalled.
+// Recall asks a worker about the models that it holds for jobs that the cluster may have lost in a restore. The worker
+// responds with Recalled.
 type Recall struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	JobIds []string               `protobuf:"bytes,1,rep,name=job_ids,json=jobIds,proto3" json:"job_ids,omitempty"`
-	// These may be the only copies: do not evict them until the coordinators confirm that they have them.
+	// If true, the worker may hold the only copies of these models. It must not evict them until the coordinators confirm
+	// that they have them.
 	Keep          bool `protobuf:"varint,2,opt,name=keep,proto3" json:"keep,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -847,7 +868,8 @@ func (x *Recall) GetKeep() bool {
 	return false
 }
 
-// Recalled has the receipts of the jobs of a Recall, as far as the worker has them.
+// Recalled is a worker's response to Recall. It contains the stored job records (see Release.receipt) that the worker
+// has for the requested jobs.
 type Recalled struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Receipts      [][]byte               `protobuf:"bytes,1,rep,name=receipts,proto3" json:"receipts,omitempty"`
@@ -892,16 +914,16 @@ func (x *Recalled) GetReceipts() [][]byte {
 	return nil
 }
 
-// Held is a state from which a worker can continue a job.
+// Held describes a training state that a worker has, and from which the job can be resumed.
 type Held struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	JobId  string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	Cursor *Cursor                `protobuf:"bytes,2,opt,name=cursor,proto3" json:"cursor,omitempty"`
-	// The last generation that this worker was in, if the state is in memory.
+	// For an in-memory state, the last generation (set of ring members) that this worker belonged to.
 	Generation uint64 `protobuf:"varint,3,opt,name=generation,proto3" json:"generation,omitempty"`
-	// Where the worker has the job's finished model; empty if it has none.
+	// The path of the job's finished model on the worker, or empty if the worker does not have it.
 	ModelPath string `protobuf:"bytes,4,opt,name=model_path,json=modelPath,proto3" json:"model_path,omitempty"`
-	// True if it has a receipt for that model; see Release.
+	// True if the worker stores the job's record next to that model. See Release.receipt.
 	Receipt       bool `protobuf:"varint,5,opt,name=receipt,proto3" json:"receipt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -976,7 +998,7 @@ func (x *Held) GetReceipt() bool {
 type Heartbeat struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Load  *Load                  `protobuf:"bytes,1,opt,name=load,proto3" json:"load,omitempty"`
-	// When the worker's certificate ends; not set if it has none.
+	// When the worker's certificate expires. It is not set if there is no certificate.
 	CertificateEnds *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=certificate_ends,json=certificateEnds,proto3" json:"certificate_ends,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -1026,23 +1048,24 @@ func (x *Heartbeat) GetCertificateEnds() *timestamppb.Timestamp {
 	return nil
 }
 
-// Progress is sent about twice per second: by one rank while a generation trains, and without a
-// cursor by every other rank whose work has advanced during a long step, transfer or preparation.
+// Progress reports the progress of training, about twice per second. One worker of the job sends the full report.
+// During a long step, transfer or preparation, the other workers also send it, without a cursor, to show that they are
+// still making progress.
 type Progress struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	JobId      string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	Generation uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
-	// The progress of the job. Without it, the message only shows that the worker's work advances, or
-	// is the last one of a generation.
+	// The epoch and step that the job has reached. It is not set if the message only shows that the worker is making
+	// progress, or if it is the last message before the job's ring changes.
 	Cursor *Cursor `protobuf:"bytes,3,opt,name=cursor,proto3" json:"cursor,omitempty"`
-	// Points since the last Progress, oldest first; in the first of a session or generation, also
-	// the last ones before.
+	// The metrics of the steps since the last Progress message, oldest first. The first message of a new session or a new
+	// ring also repeats the most recent earlier steps.
 	Points []*StepPoint `protobuf:"bytes,4,rep,name=points,proto3" json:"points,omitempty"`
-	// The epochs finished since the last Progress; in the first of a session or generation, all
-	// so far. Of very long jobs only some epochs are sent.
+	// The results of the epochs that have finished since the last Progress message. The first message of a new session or
+	// a new ring includes all epochs so far. For very long jobs, only a sample of the epochs is sent.
 	History          []*EpochResult `protobuf:"bytes,5,rep,name=history,proto3" json:"history,omitempty"`
 	RecordsPerSecond float64        `protobuf:"fixed64,6,opt,name=records_per_second,json=recordsPerSecond,proto3" json:"records_per_second,omitempty"`
-	// How much of the step at the cursor is computed, from 0 to 1; 0 unless steps take seconds.
+	// The fraction of the current step that has been computed, from 0 to 1. It is 0 unless a step takes seconds.
 	StepFraction  float64 `protobuf:"fixed64,7,opt,name=step_fraction,json=stepFraction,proto3" json:"step_fraction,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1127,14 +1150,14 @@ func (x *Progress) GetStepFraction() float64 {
 	return 0
 }
 
-// CheckpointSaved is sent by every rank when it has written a checkpoint to its disk.
+// CheckpointSaved is sent by each worker of a job when it has written a checkpoint to its disk.
 type CheckpointSaved struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	JobId  string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	Cursor *Cursor                `protobuf:"bytes,2,opt,name=cursor,proto3" json:"cursor,omitempty"`
 	Sha256 string                 `protobuf:"bytes,3,opt,name=sha256,proto3" json:"sha256,omitempty"`
 	Bytes  int64                  `protobuf:"varint,4,opt,name=bytes,proto3" json:"bytes,omitempty"`
-	// True if there is also a copy that outlives the worker's disk.
+	// True if there is also a copy of the checkpoint that survives the loss of the worker's disk.
 	Copied        bool `protobuf:"varint,5,opt,name=copied,proto3" json:"copied,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1205,16 +1228,17 @@ func (x *CheckpointSaved) GetCopied() bool {
 	return false
 }
 
-// RingBroken is sent by a rank when a ring operation fails. The rank keeps its state and
-// waits for the next generation.
+// RingBroken is sent by a worker when an operation on its all-reduce ring fails. The worker keeps its training state
+// and waits for the leader to form a new ring.
 type RingBroken struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	JobId      string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	Generation uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
-	// The neighbour that caused the failure; empty if unknown.
+	// The neighbour in the ring that appears to have caused the failure, or empty if that is unknown.
 	SuspectWorkerId string `protobuf:"bytes,3,opt,name=suspect_worker_id,json=suspectWorkerId,proto3" json:"suspect_worker_id,omitempty"`
 	Error           string `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
-	// The state that this worker still has in memory; missing if it has none.
+	// The epoch and step of the training state that this worker still has in memory. It is not set if there is no such
+	// state.
 	Held          *Cursor `protobuf:"bytes,5,opt,name=held,proto3" json:"held,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1285,7 +1309,7 @@ func (x *RingBroken) GetHeld() *Cursor {
 	return nil
 }
 
-// JobDone is sent by one rank when training has ended.
+// JobDone is sent by one of a job's workers when training has finished.
 type JobDone struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	JobId      string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
@@ -1293,7 +1317,7 @@ type JobDone struct {
 	// Hex SHA-256 of the model file.
 	WeightsSha256 string         `protobuf:"bytes,3,opt,name=weights_sha256,json=weightsSha256,proto3" json:"weights_sha256,omitempty"`
 	History       []*EpochResult `protobuf:"bytes,4,rep,name=history,proto3" json:"history,omitempty"`
-	// Why the job stopped before its last epoch; empty if it did not.
+	// The reason why the job stopped before its last epoch, or empty if it ran all epochs.
 	Stopped       string `protobuf:"bytes,5,opt,name=stopped,proto3" json:"stopped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1364,8 +1388,8 @@ func (x *JobDone) GetStopped() string {
 	return ""
 }
 
-// JobFailed reports that a job cannot succeed on any worker, for example because the loss is
-// not finite, or with worker_only that it cannot succeed on this one.
+// JobFailed reports that a job cannot succeed on any worker, for example because the loss is not finite. If worker_only
+// is set, the job has failed only on the sending worker.
 type JobFailed struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	JobId      string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
@@ -1445,13 +1469,14 @@ func (x *JobFailed) GetHistory() []*EpochResult {
 	return nil
 }
 
-// Pace is sent every few seconds by every rank of a generation with several ranks. The
-// coordinator uses it to give slow workers fewer lanes.
+// Pace reports a worker's compute throughput. Each worker of a job with several workers sends it every few seconds. The
+// leader uses it to give slow workers a smaller part of each batch.
 type Pace struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	JobId      string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	Generation uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
-	// Records of this rank's lanes per second of computing time, without waiting for others.
+	// The number of records that this worker processes per second of compute time, excluding the time spent waiting for
+	// other workers.
 	RecordsPerSecond float64 `protobuf:"fixed64,3,opt,name=records_per_second,json=recordsPerSecond,proto3" json:"records_per_second,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
@@ -1513,8 +1538,8 @@ type Note struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	JobId   string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	Message string                 `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
-	// If set, the message is a warning that the job shows until the worker sends another note
-	// with this topic. An empty message withdraws it.
+	// If set, the message is a warning. The job shows it until the worker sends another note with the same topic. A note
+	// with an empty message clears the warning.
 	Topic         string `protobuf:"bytes,3,opt,name=topic,proto3" json:"topic,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1571,13 +1596,15 @@ func (x *Note) GetTopic() string {
 	return ""
 }
 
-// Mismatch is sent by every rank that has seen two results differ that must be bit-identical.
+// Mismatch reports that two results that must be bit-identical differ, which indicates a faulty worker. Every worker
+// that detects the difference sends it.
 type Mismatch struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	JobId string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
-	// The workers that may have computed wrongly.
+	// The workers that may have computed a wrong result.
 	SuspectWorkerIds []string `protobuf:"bytes,2,rep,name=suspect_worker_ids,json=suspectWorkerIds,proto3" json:"suspect_worker_ids,omitempty"`
-	// True if the suspects were outvoted; false if it is unknown which of them is faulty.
+	// True if a majority of the workers disagrees with the suspects. False if it is unknown which of the suspects is
+	// faulty.
 	Outvoted      bool   `protobuf:"varint,3,opt,name=outvoted,proto3" json:"outvoted,omitempty"`
 	Error         string `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1642,8 +1669,8 @@ func (x *Mismatch) GetError() string {
 	return ""
 }
 
-// ConnectResponse is an order. An empty one, sent at every heartbeat interval, shows that the
-// coordinator is alive.
+// ConnectResponse is an instruction from the leader to a worker. The leader also sends a message without an instruction
+// at every heartbeat interval, to show that it is alive.
 type ConnectResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Message:
@@ -1655,14 +1682,18 @@ type ConnectResponse struct {
 	//	*ConnectResponse_Callback
 	//	*ConnectResponse_Recall
 	Message isConnectResponse_Message `protobuf_oneof:"message"`
-	// All revocations, if they have changed since the last message of this session.
+	// The complete list of certificate revocations. It is set only if the list has changed since the last message of this
+	// session.
 	Revocations []*Revocation `protobuf:"bytes,4,rep,name=revocations,proto3" json:"revocations,omitempty"`
-	// host:port of all coordinators, if they have changed; only for workers that joined with a token.
+	// The host:port of every coordinator. It is set only if the list has changed, and only for workers that joined with a
+	// token.
 	Coordinators []string `protobuf:"bytes,9,rep,name=coordinators,proto3" json:"coordinators,omitempty"`
-	// Only in heartbeats: if this leader is lost, wait for a random part of this time before looking for the
-	// next one, in milliseconds. It grows with the number of workers.
+	// If this leader is lost, the worker waits for a random time of up to this many milliseconds before it looks for the
+	// next leader. The value grows with the number of workers, to spread out their reconnects. It is set only in
+	// heartbeats.
 	ReconnectSpreadMs int64 `protobuf:"varint,10,opt,name=reconnect_spread_ms,json=reconnectSpreadMs,proto3" json:"reconnect_spread_ms,omitempty"`
-	// Only in heartbeats: the memo, if it has changed since the last one of this session.
+	// The recovery data that the worker should store for the cluster. It is set only in heartbeats, and only if it has
+	// changed since it was last sent in this session.
 	Memo          *Memo `protobuf:"bytes,11,opt,name=memo,proto3" json:"memo,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1827,14 +1858,14 @@ func (*ConnectResponse_Callback) isConnectResponse_Message() {}
 
 func (*ConnectResponse_Recall) isConnectResponse_Message() {}
 
-// Welcome accepts the session.
+// Welcome is the leader's response to Hello. It accepts the worker's session.
 type Welcome struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	CoordinatorId string                 `protobuf:"bytes,1,opt,name=coordinator_id,json=coordinatorId,proto3" json:"coordinator_id,omitempty"`
 	// The interval between heartbeats, in milliseconds.
 	HeartbeatMs int64 `protobuf:"varint,2,opt,name=heartbeat_ms,json=heartbeatMs,proto3" json:"heartbeat_ms,omitempty"`
-	// How long a worker may be silent before it counts as lost, in milliseconds. No timeout of the worker
-	// ends its session or its ring much sooner.
+	// How many milliseconds a worker may be silent before the leader considers it lost. The worker's own timeouts do not
+	// end its session or its ring much sooner than this.
 	WorkerTtlMs   int64 `protobuf:"varint,3,opt,name=worker_ttl_ms,json=workerTtlMs,proto3" json:"worker_ttl_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1891,50 +1922,56 @@ func (x *Welcome) GetWorkerTtlMs() int64 {
 	return 0
 }
 
-// Assignment makes the worker a member of a generation. It replaces assignments with lower
-// generations of the same job. One with the same generation is a repetition.
+// Assignment instructs a worker to train a job together with the given members. Each set of members has its own
+// generation number. An assignment replaces those with a lower generation for the same job, and an assignment with the
+// same generation is a duplicate.
 type Assignment struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	JobId      string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	Generation uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
-	// All members in rank order, including the receiver.
+	// All workers of the ring in order of rank, including the receiver.
 	Members []*Member `protobuf:"bytes,3,rep,name=members,proto3" json:"members,omitempty"`
-	// The job file with its overrides applied, YAML.
+	// The job file in YAML, with its overrides applied.
 	SpecYaml []byte `protobuf:"bytes,4,opt,name=spec_yaml,json=specYaml,proto3" json:"spec_yaml,omitempty"`
 	DataRoot string `protobuf:"bytes,5,opt,name=data_root,json=dataRoot,proto3" json:"data_root,omitempty"`
-	// Manifests of pkg/shard, as JSON.
+	// The manifest that lists the shards of the training data, as JSON. The Go package pkg/shard defines the format.
 	TrainManifest []byte `protobuf:"bytes,6,opt,name=train_manifest,json=trainManifest,proto3" json:"train_manifest,omitempty"`
-	// Empty if the job has no test data.
+	// The manifest of the test data, or empty if the job has no test data.
 	TestManifest []byte `protobuf:"bytes,7,opt,name=test_manifest,json=testManifest,proto3" json:"test_manifest,omitempty"`
-	// The newest checkpoint that all members had, if any. A generation must not start from an
-	// earlier state.
+	// The newest checkpoint that all members had saved, if there is one. The workers must not resume from an earlier
+	// state.
 	Checkpoint *Checkpoint `protobuf:"bytes,8,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
-	// Empty if the job has no validation data.
+	// The manifest of the validation data, or empty if the job has no validation data.
 	ValidationManifest []byte `protobuf:"bytes,9,opt,name=validation_manifest,json=validationManifest,proto3" json:"validation_manifest,omitempty"`
-	// No member has a state of the job: the first must fetch the copy of the checkpoint.
+	// True if no member has a training state for the job. The first member must then download the stored copy of the
+	// checkpoint.
 	Restore bool `protobuf:"varint,10,opt,name=restore,proto3" json:"restore,omitempty"`
-	// An invitation: the receiver is not among the members. It prepares the job while they train on, and
-	// answers with Ready or JobFailed. A later generation makes it a member, or a Release frees it.
+	// True if this is only an invitation, and the receiver is not yet among the members. The receiver loads the job while
+	// the members continue training, and responds with Ready or JobFailed. A later Assignment then makes it a member, or
+	// a Release frees it.
 	Invited bool `protobuf:"varint,11,opt,name=invited,proto3" json:"invited,omitempty"`
-	// The previous generation is intact, so its members first finish the step that they compute.
+	// True if the previous ring is still intact. Its members then finish their current step before they switch to the new
+	// ring.
 	Orderly bool `protobuf:"varint,12,opt,name=orderly,proto3" json:"orderly,omitempty"`
-	// The id of the list of the shards that the manifests name, for Files.Fetch. Empty if the
-	// coordinators do not have them: the worker then prepares the dataset from its files.
+	// The ID of the file list that contains the manifests' shards, for use with Files.Fetch. It is empty if the
+	// coordinators do not have the shards. The worker then preprocesses the dataset from the source files itself.
 	Shards string `protobuf:"bytes,13,opt,name=shards,proto3" json:"shards,omitempty"`
-	// The version of the rules by which the data were read (data.rules). It is 0 if their format has
-	// no versions, or if a release before 0.5 queued the job.
+	// The version of the rules by which the data was read (the job field data.rules). It is 0 if the data format has no
+	// versions, or if the job was queued by a release before 0.5.
 	Rules int32 `protobuf:"varint,14,opt,name=rules,proto3" json:"rules,omitempty"`
-	// The coordinators read the base of the model where the worker does, so it is not sent.
+	// True if the coordinators read the pretrained base model from the same location as the worker, so that it does not
+	// need to be transferred.
 	BaseInPlace bool `protobuf:"varint,15,opt,name=base_in_place,json=baseInPlace,proto3" json:"base_in_place,omitempty"`
-	// In an invitation: the invited workers up to the receiver, in the order in which they pass the job's files on.
+	// In an invitation, the invited workers up to the receiver. They relay the job's files to each other in this order.
 	Newcomers []*Member `protobuf:"bytes,16,rep,name=newcomers,proto3" json:"newcomers,omitempty"`
-	// The job waits after each epoch: see the service Supervision.
+	// True if the job pauses after each epoch for its client's decision. See the Supervision service.
 	Supervised bool `protobuf:"varint,30,opt,name=supervised,proto3" json:"supervised,omitempty"`
-	// Absent unless the job is supervised.
+	// The steps within an epoch after which the job also pauses. It is set only if the job is supervised.
 	StepCallbacks *StepCallbacks `protobuf:"bytes,31,opt,name=step_callbacks,json=stepCallbacks,proto3" json:"step_callbacks,omitempty"`
-	// As in SubmitRequest.
+	// True if the client wants the optimizer's state. See SubmitRequest.with_optimizer.
 	WithOptimizer bool `protobuf:"varint,40,opt,name=with_optimizer,json=withOptimizer,proto3" json:"with_optimizer,omitempty"`
-	// The optimizer's last state is stored beside the model, and the job does not wait for its client to fetch it.
+	// True if the optimizer's final state is stored next to the model. The job then does not wait for its client to fetch
+	// that state.
 	StoreOptimizer bool `protobuf:"varint,41,opt,name=store_optimizer,json=storeOptimizer,proto3" json:"store_optimizer,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -2110,26 +2147,28 @@ func (x *Assignment) GetStoreOptimizer() bool {
 	return false
 }
 
-// Release takes the worker out of a job that has ended, was cancelled or continues without
-// it. The worker stops training and drops the job's state from memory.
+// Release removes a worker from a job, because the job has ended, was cancelled or continues without that worker. The
+// worker stops training and drops the job's state from memory.
 type Release struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	JobId      string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	Generation uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
 	Reason     string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
-	// The job was deleted: delete its checkpoints and its model.
+	// True if the job was deleted. The worker must then delete the job's checkpoints and model.
 	Deleted bool `protobuf:"varint,4,opt,name=deleted,proto3" json:"deleted,omitempty"`
-	// The generation is intact: first finish the step that is being computed.
+	// True if the ring is still intact. The worker then finishes the current step before it leaves.
 	Orderly bool `protobuf:"varint,5,opt,name=orderly,proto3" json:"orderly,omitempty"`
-	// The job is suspended: first save its state, and then answer with Vacated.
+	// True if the job is being suspended. The worker must first save a checkpoint, and then respond with Vacated.
 	Save bool `protobuf:"varint,6,opt,name=save,proto3" json:"save,omitempty"`
-	// This is not a release: the job waits, and the worker is to upload its newest checkpoint. If it has none, it
-	// answers with RingBroken.
+	// If true, the message does not release the worker. Instead it asks the worker to upload its newest checkpoint for a
+	// job that is waiting. A worker that has no checkpoint responds with RingBroken.
 	HandOver bool `protobuf:"varint,7,opt,name=hand_over,json=handOver,proto3" json:"hand_over,omitempty"`
-	// The record of a job that has succeeded, sealed like a Memo, to keep beside its model.
+	// The record of a succeeded job, sealed so that only coordinators can read or modify it. The worker stores it next to
+	// the model, so that a restored cluster can recover the job.
 	Receipt []byte `protobuf:"bytes,8,opt,name=receipt,proto3" json:"receipt,omitempty"`
-	// The job has ended or is unknown; it has succeeded. Coordinators of release 0.8 set neither.
-	Ended         bool `protobuf:"varint,9,opt,name=ended,proto3" json:"ended,omitempty"`
+	// True if the job has ended or is unknown to the leader. Coordinators of release 0.8 do not set it.
+	Ended bool `protobuf:"varint,9,opt,name=ended,proto3" json:"ended,omitempty"`
+	// True if the job has succeeded. Coordinators of release 0.8 do not set it.
 	Succeeded     bool `protobuf:"varint,10,opt,name=succeeded,proto3" json:"succeeded,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -4,8 +4,14 @@
 // - protoc             v3.21.12
 // source: lockstep/v1/session.proto
 
-// The interface between workers and the leading coordinator. No step waits for it, so
-// training continues while the coordinators elect a leader.
+// This file defines the protocol between the workers and the leading coordinator. No training step waits for this
+// protocol, so training continues while the coordinators elect a new leader.
+//
+// In all messages between coordinators and workers, job_id holds the job's key. The key begins with the ID that users
+// see, but unlike that ID it is unique across clusters.
+//
+// A generation is one fixed set of workers that train a job together in a ring. A worker's rank is its position in that
+// ring. A cursor is the epoch and step that a job has reached.
 
 package lockstepv1
 
@@ -29,15 +35,16 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Sessions connects every worker with the leader by one stream.
+// Sessions connects each worker to the leader with one long-lived stream.
+//
 // Audience: internal.
 type SessionsClient interface {
-	// Connect opens a worker's session. The worker's first message is Hello, and the
-	// coordinator answers with Welcome and then with orders. The session ends with the
-	// stream. After a reconnect, the worker gets its assignment again.
+	// Connect opens a worker's session, which lasts as long as the stream. The worker's first message must be Hello. The
+	// leader responds with Welcome, and then sends instructions such as assignments. After a reconnect, the leader sends
+	// the worker's assignment again.
 	//
-	// A follower returns FAILED_PRECONDITION with a NotLeader detail. Without that detail, the
-	// code means that this worker cannot join and should not try again.
+	// A follower returns FAILED_PRECONDITION with a NotLeader detail. The same code without that detail means that this
+	// worker cannot join and should not retry.
 	Connect(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ConnectRequest, ConnectResponse], error)
 }
 
@@ -66,15 +73,16 @@ type Sessions_ConnectClient = grpc.BidiStreamingClient[ConnectRequest, ConnectRe
 // All implementations must embed UnimplementedSessionsServer
 // for forward compatibility.
 //
-// Sessions connects every worker with the leader by one stream.
+// Sessions connects each worker to the leader with one long-lived stream.
+//
 // Audience: internal.
 type SessionsServer interface {
-	// Connect opens a worker's session. The worker's first message is Hello, and the
-	// coordinator answers with Welcome and then with orders. The session ends with the
-	// stream. After a reconnect, the worker gets its assignment again.
+	// Connect opens a worker's session, which lasts as long as the stream. The worker's first message must be Hello. The
+	// leader responds with Welcome, and then sends instructions such as assignments. After a reconnect, the leader sends
+	// the worker's assignment again.
 	//
-	// A follower returns FAILED_PRECONDITION with a NotLeader detail. Without that detail, the
-	// code means that this worker cannot join and should not try again.
+	// A follower returns FAILED_PRECONDITION with a NotLeader detail. The same code without that detail means that this
+	// worker cannot join and should not retry.
 	Connect(grpc.BidiStreamingServer[ConnectRequest, ConnectResponse]) error
 	mustEmbedUnimplementedSessionsServer()
 }

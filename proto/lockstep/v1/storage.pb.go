@@ -4,7 +4,7 @@
 // 	protoc        v3.21.12
 // source: lockstep/v1/storage.proto
 
-// The interface through which files become durable.
+// This file defines the services that make files durable by replicating them across the coordinators.
 
 package lockstepv1
 
@@ -25,7 +25,8 @@ const (
 
 type MirrorRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// As in NotSentByRequest; empty for a sender who may use all files.
+	// The user who uploaded the files, as named in their certificate. It is empty if the uploader is allowed to use all
+	// files anyway.
 	User          string      `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
 	Files         []*FilePart `protobuf:"bytes,2,rep,name=files,proto3" json:"files,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -114,14 +115,16 @@ func (*MirrorResponse) Descriptor() ([]byte, []int) {
 
 type CommitRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The key of the job. The model of a job that has succeeded may also name its id.
+	// The job's key, the identifier that coordinators and workers use internally. For the model of a succeeded job, the
+	// ID that users see is accepted too.
 	JobId string    `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	File  *FilePart `protobuf:"bytes,2,opt,name=file,proto3" json:"file,omitempty"`
-	// The cursor of a checkpoint; not set for a model.
+	// For a checkpoint, its epoch and step. It is not set for a model.
 	Cursor *Cursor `protobuf:"bytes,3,opt,name=cursor,proto3" json:"cursor,omitempty"`
-	// The files that were sent instead of a model: its delta, and then its base.
+	// For a model that was uploaded in several files, those files. The first is the delta, which holds the trained
+	// weights. The others are the files of the pretrained base model.
 	Parts []*FilePart `protobuf:"bytes,4,rep,name=parts,proto3" json:"parts,omitempty"`
-	// The file is the optimizer's last state, and not a model.
+	// True if the file is the optimizer's final state rather than a model.
 	Optimizer     bool `protobuf:"varint,5,opt,name=optimizer,proto3" json:"optimizer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -230,15 +233,16 @@ func (*CommitResponse) Descriptor() ([]byte, []int) {
 
 type ReplicateRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The id of an upload; empty for a checkpoint or model.
+	// The ID of the upload whose files to fetch. It is empty when fetching a checkpoint or model.
 	DataRoot string `protobuf:"bytes,1,opt,name=data_root,json=dataRoot,proto3" json:"data_root,omitempty"`
-	// A checkpoint or model, and the id of its job.
-	File  *FilePart `protobuf:"bytes,2,opt,name=file,proto3" json:"file,omitempty"`
-	JobId string    `protobuf:"bytes,3,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
-	// The files to fetch instead, as in CommitRequest.
+	// The checkpoint or model to fetch.
+	File *FilePart `protobuf:"bytes,2,opt,name=file,proto3" json:"file,omitempty"`
+	// The ID of the job that the checkpoint or model belongs to.
+	JobId string `protobuf:"bytes,3,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	// If the model is stored in several files, the files to fetch instead of file. See CommitRequest.parts.
 	Parts []*FilePart `protobuf:"bytes,4,rep,name=parts,proto3" json:"parts,omitempty"`
-	// If positive, fetch nothing, but fail unless so many more bytes fit into the store besides the
-	// files of held_lists.
+	// If positive, the call fetches nothing and only checks disk space. It fails unless this many more bytes fit into the
+	// blob store without evicting the files of held_lists.
 	RoomBytes     int64    `protobuf:"varint,5,opt,name=room_bytes,json=roomBytes,proto3" json:"room_bytes,omitempty"`
 	HeldLists     []string `protobuf:"bytes,6,rep,name=held_lists,json=heldLists,proto3" json:"held_lists,omitempty"`
 	unknownFields protoimpl.UnknownFields

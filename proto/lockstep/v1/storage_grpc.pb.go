@@ -4,7 +4,7 @@
 // - protoc             v3.21.12
 // source: lockstep/v1/storage.proto
 
-// The interface through which files become durable.
+// This file defines the services that make files durable by replicating them across the coordinators.
 
 package lockstepv1
 
@@ -33,17 +33,20 @@ const (
 // Storage replicates files between the blob stores of the coordinators.
 // Audience: internal.
 type StorageClient interface {
-	// Commit makes a checkpoint or model durable after Files.Send has brought it to one
-	// coordinator. It returns when a quorum has synced the file and the job refers to it.
-	// NOT_FOUND and FAILED_PRECONDITION mean that the job does not need the file. Followers
-	// forward the call to the leader. Administrators call it to restore the models of a backup.
+	// Commit makes a checkpoint or model durable after it has been uploaded to one coordinator with Files.Send. It
+	// returns once a quorum of the coordinators has synced the file and the job refers to it. NOT_FOUND and
+	// FAILED_PRECONDITION mean that the job does not need the file.
+	//
+	// Followers forward the call to the leader. Administrators call it to restore the models from a backup.
+	//
 	// Audience: users.
 	Commit(ctx context.Context, in *CommitRequest, opts ...grpc.CallOption) (*CommitResponse, error)
-	// MakeRoom deletes older checkpoints of a job if that lets the file fit: those kept for
-	// rollbacks and, for a model, also the newest. Followers forward the call to the leader.
+	// MakeRoom deletes older checkpoints of a job if that frees enough disk space for the given file. It may delete the
+	// checkpoints that are kept for rollbacks and, if the file is a model, also the newest checkpoint. Followers forward
+	// the call to the leader.
 	MakeRoom(ctx context.Context, in *CommitRequest, opts ...grpc.CallOption) (*CommitResponse, error)
-	// Replicate makes the coordinator that is called fetch files from the others. It returns
-	// when they are verified and synced, or NOT_FOUND if no other coordinator sent them.
+	// Replicate asks the receiving coordinator to fetch files from the other coordinators. It returns once the files are
+	// verified and synced, or returns NOT_FOUND if no other coordinator could provide them.
 	Replicate(ctx context.Context, in *ReplicateRequest, opts ...grpc.CallOption) (*ReplicateResponse, error)
 }
 
@@ -92,17 +95,20 @@ func (c *storageClient) Replicate(ctx context.Context, in *ReplicateRequest, opt
 // Storage replicates files between the blob stores of the coordinators.
 // Audience: internal.
 type StorageServer interface {
-	// Commit makes a checkpoint or model durable after Files.Send has brought it to one
-	// coordinator. It returns when a quorum has synced the file and the job refers to it.
-	// NOT_FOUND and FAILED_PRECONDITION mean that the job does not need the file. Followers
-	// forward the call to the leader. Administrators call it to restore the models of a backup.
+	// Commit makes a checkpoint or model durable after it has been uploaded to one coordinator with Files.Send. It
+	// returns once a quorum of the coordinators has synced the file and the job refers to it. NOT_FOUND and
+	// FAILED_PRECONDITION mean that the job does not need the file.
+	//
+	// Followers forward the call to the leader. Administrators call it to restore the models from a backup.
+	//
 	// Audience: users.
 	Commit(context.Context, *CommitRequest) (*CommitResponse, error)
-	// MakeRoom deletes older checkpoints of a job if that lets the file fit: those kept for
-	// rollbacks and, for a model, also the newest. Followers forward the call to the leader.
+	// MakeRoom deletes older checkpoints of a job if that frees enough disk space for the given file. It may delete the
+	// checkpoints that are kept for rollbacks and, if the file is a model, also the newest checkpoint. Followers forward
+	// the call to the leader.
 	MakeRoom(context.Context, *CommitRequest) (*CommitResponse, error)
-	// Replicate makes the coordinator that is called fetch files from the others. It returns
-	// when they are verified and synced, or NOT_FOUND if no other coordinator sent them.
+	// Replicate asks the receiving coordinator to fetch files from the other coordinators. It returns once the files are
+	// verified and synced, or returns NOT_FOUND if no other coordinator could provide them.
 	Replicate(context.Context, *ReplicateRequest) (*ReplicateResponse, error)
 	mustEmbedUnimplementedStorageServer()
 }
@@ -230,10 +236,12 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// StoredModels serves a leader whose blob store has no room for a model.
+// StoredModels lets the leader read a model from another coordinator when its own blob store has no space for the
+// model.
+//
 // Audience: internal.
 type StoredModelsClient interface {
-	// Download is Jobs.Download from the blob store of the coordinator that is called.
+	// Download is like Jobs.Download, but reads the model from the receiving coordinator's own blob store.
 	Download(ctx context.Context, in *DownloadRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[DownloadResponse], error)
 }
 
@@ -268,10 +276,12 @@ type StoredModels_DownloadClient = grpc.ServerStreamingClient[DownloadResponse]
 // All implementations must embed UnimplementedStoredModelsServer
 // for forward compatibility.
 //
-// StoredModels serves a leader whose blob store has no room for a model.
+// StoredModels lets the leader read a model from another coordinator when its own blob store has no space for the
+// model.
+//
 // Audience: internal.
 type StoredModelsServer interface {
-	// Download is Jobs.Download from the blob store of the coordinator that is called.
+	// Download is like Jobs.Download, but reads the model from the receiving coordinator's own blob store.
 	Download(*DownloadRequest, grpc.ServerStreamingServer[DownloadResponse]) error
 	mustEmbedUnimplementedStoredModelsServer()
 }
@@ -343,10 +353,11 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Senders tells other coordinators who has sent which files.
+// Senders lets a coordinator ask the other coordinators which files a user has uploaded to them.
+//
 // Audience: internal.
 type SendersClient interface {
-	// NotSentBy returns the files that a user has not sent to the coordinator that is called.
+	// NotSentBy returns those of the given files that the user has not uploaded to the receiving coordinator.
 	NotSentBy(ctx context.Context, in *NotSentByRequest, opts ...grpc.CallOption) (*NotSentByResponse, error)
 }
 
@@ -372,10 +383,11 @@ func (c *sendersClient) NotSentBy(ctx context.Context, in *NotSentByRequest, opt
 // All implementations must embed UnimplementedSendersServer
 // for forward compatibility.
 //
-// Senders tells other coordinators who has sent which files.
+// Senders lets a coordinator ask the other coordinators which files a user has uploaded to them.
+//
 // Audience: internal.
 type SendersServer interface {
-	// NotSentBy returns the files that a user has not sent to the coordinator that is called.
+	// NotSentBy returns those of the given files that the user has not uploaded to the receiving coordinator.
 	NotSentBy(context.Context, *NotSentByRequest) (*NotSentByResponse, error)
 	mustEmbedUnimplementedSendersServer()
 }
@@ -453,10 +465,12 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Mirror copies the files of an upload while it arrives.
+// Mirror replicates the files of an upload to other coordinators while the upload is still in progress.
+//
 // Audience: internal.
 type MirrorClient interface {
-	// Copy makes the coordinator that is called fetch files from the others, and note who has sent them.
+	// Copy asks the receiving coordinator to fetch files from the other coordinators, and to record which user uploaded
+	// them.
 	Copy(ctx context.Context, in *MirrorRequest, opts ...grpc.CallOption) (*MirrorResponse, error)
 }
 
@@ -482,10 +496,12 @@ func (c *mirrorClient) Copy(ctx context.Context, in *MirrorRequest, opts ...grpc
 // All implementations must embed UnimplementedMirrorServer
 // for forward compatibility.
 //
-// Mirror copies the files of an upload while it arrives.
+// Mirror replicates the files of an upload to other coordinators while the upload is still in progress.
+//
 // Audience: internal.
 type MirrorServer interface {
-	// Copy makes the coordinator that is called fetch files from the others, and note who has sent them.
+	// Copy asks the receiving coordinator to fetch files from the other coordinators, and to record which user uploaded
+	// them.
 	Copy(context.Context, *MirrorRequest) (*MirrorResponse, error)
 	mustEmbedUnimplementedMirrorServer()
 }

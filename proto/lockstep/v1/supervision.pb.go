@@ -24,16 +24,17 @@ const (
 type PollEpochRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	JobId string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
-	// The number of epochs on which the caller has decided.
+	// The number of epochs for which the caller has made a decision.
 	Decided int32 `protobuf:"varint,2,opt,name=decided,proto3" json:"decided,omitempty"`
-	// The job is to end after the last of them, or after decided_step if that is set.
+	// If true, the job ends after the last decided epoch, or after decided_step if that is set.
 	Stop bool `protobuf:"varint,3,opt,name=stop,proto3" json:"stop,omitempty"`
-	// True while the caller decides on an epoch, false if it wants the next one. If it is not set, as by
-	// release 0.7, a caller that repeats its call at once wants the next one.
+	// True while the caller is still working on a decision, and false if it is ready for the next epoch. Clients of
+	// release 0.7 do not set it. Such a client is considered ready if it repeats its call immediately.
 	Busy *bool `protobuf:"varint,4,opt,name=busy,proto3,oneof" json:"busy,omitempty"`
-	// As in SubmitResponse.
+	// The lease from SubmitResponse, a token that identifies the caller as the client that controls the job.
 	Lease uint64 `protobuf:"varint,5,opt,name=lease,proto3" json:"lease,omitempty"`
-	// If the last decision was on a partial epoch, its global_step; decided then counts the epochs before it. Otherwise 0.
+	// If the last decision was made in the middle of an epoch, the global_step at which it was made, and otherwise 0.
+	// When it is set, decided counts only the complete epochs before that step.
 	DecidedStep   int64 `protobuf:"varint,6,opt,name=decided_step,json=decidedStep,proto3" json:"decided_step,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -113,7 +114,7 @@ func (x *PollEpochRequest) GetDecidedStep() int64 {
 
 type PollEpochResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The epoch that waits for a decision, if any.
+	// The results of the epoch that is waiting for a decision, if there is one.
 	Epoch         *EpochResult `protobuf:"bytes,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -159,11 +160,11 @@ func (x *PollEpochResponse) GetEpoch() *EpochResult {
 type EpochWeightsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	JobId string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
-	// As in EpochResult.
+	// The epoch after which the job is paused, counted from 0, as returned by Poll.
 	Epoch int32 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// As in SubmitResponse.
+	// The lease from SubmitResponse, a token that identifies the caller as the client that controls the job.
 	Lease uint64 `protobuf:"varint,3,opt,name=lease,proto3" json:"lease,omitempty"`
-	// The global_step of a partial epoch; otherwise 0.
+	// If the job is paused in the middle of an epoch, the global_step that Poll returned, and otherwise 0.
 	Step          int64 `protobuf:"varint,4,opt,name=step,proto3" json:"step,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

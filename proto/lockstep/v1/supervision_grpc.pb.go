@@ -27,16 +27,22 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Supervision lets the owner of a job with SubmitRequest.supervised see each epoch, and the steps of its
-// StepCallbacks, and decide whether the job goes on. Any coordinator answers; the leader asks the worker of rank 0.
+// Supervision lets a client run a callback between the epochs of a job that was submitted with
+// SubmitRequest.supervised. After each epoch, and after the steps selected by StepCallbacks, the job pauses. The client
+// can then inspect the results and the weights, and decide whether training continues.
+//
+// Any coordinator can be called. The leader relays the calls to the job's worker of rank 0.
+//
 // Audience: users.
 type SupervisionClient interface {
-	// Poll gives the caller's last decision, and waits a moment for the next epoch. The cluster does not
-	// store decisions, so repeat the call until the job ends, every ten seconds while you decide and
-	// otherwise at once. A job that waits may be suspended; a call that is not busy wakes it.
+	// Poll delivers the caller's latest decision, and waits briefly for the next epoch to finish.
+	//
+	// The cluster does not store decisions, so keep calling Poll until the job ends. Call it every ten seconds while you
+	// are working on a decision, and otherwise call it again as soon as it returns. A job that is waiting may be
+	// suspended. A call with busy = false wakes it up.
 	Poll(ctx context.Context, in *PollEpochRequest, opts ...grpc.CallOption) (*PollEpochResponse, error)
-	// Weights sends the trained parameters and the buffers after the epoch that waits, as safetensors.
-	// After ABORTED, poll again.
+	// Weights streams the trained parameters and the buffers of the paused job as a safetensors file. If it returns
+	// ABORTED, call Poll again.
 	Weights(ctx context.Context, in *EpochWeightsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[StateChunk], error)
 }
 
@@ -81,16 +87,22 @@ type Supervision_WeightsClient = grpc.ServerStreamingClient[StateChunk]
 // All implementations must embed UnimplementedSupervisionServer
 // for forward compatibility.
 //
-// Supervision lets the owner of a job with SubmitRequest.supervised see each epoch, and the steps of its
-// StepCallbacks, and decide whether the job goes on. Any coordinator answers; the leader asks the worker of rank 0.
+// Supervision lets a client run a callback between the epochs of a job that was submitted with
+// SubmitRequest.supervised. After each epoch, and after the steps selected by StepCallbacks, the job pauses. The client
+// can then inspect the results and the weights, and decide whether training continues.
+//
+// Any coordinator can be called. The leader relays the calls to the job's worker of rank 0.
+//
 // Audience: users.
 type SupervisionServer interface {
-	// Poll gives the caller's last decision, and waits a moment for the next epoch. The cluster does not
-	// store decisions, so repeat the call until the job ends, every ten seconds while you decide and
-	// otherwise at once. A job that waits may be suspended; a call that is not busy wakes it.
+	// Poll delivers the caller's latest decision, and waits briefly for the next epoch to finish.
+	//
+	// The cluster does not store decisions, so keep calling Poll until the job ends. Call it every ten seconds while you
+	// are working on a decision, and otherwise call it again as soon as it returns. A job that is waiting may be
+	// suspended. A call with busy = false wakes it up.
 	Poll(context.Context, *PollEpochRequest) (*PollEpochResponse, error)
-	// Weights sends the trained parameters and the buffers after the epoch that waits, as safetensors.
-	// After ABORTED, poll again.
+	// Weights streams the trained parameters and the buffers of the paused job as a safetensors file. If it returns
+	// ABORTED, call Poll again.
 	Weights(*EpochWeightsRequest, grpc.ServerStreamingServer[StateChunk]) error
 	mustEmbedUnimplementedSupervisionServer()
 }

@@ -4,7 +4,7 @@
 // 	protoc        v3.21.12
 // source: lockstep/v1/tokens.proto
 
-// Joining a cluster with a token, and renewing the certificate that it gave.
+// This file defines the services for joining a cluster with a token, and for renewing the resulting certificate.
 
 package lockstepv1
 
@@ -28,13 +28,14 @@ type JoinRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	TokenId string                 `protobuf:"bytes,1,opt,name=token_id,json=tokenId,proto3" json:"token_id,omitempty"`
 	Secret  string                 `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"`
-	// Whether the caller joins as a worker, or as a user.
+	// True if the caller joins as a worker, and false if it joins as a user.
 	Worker bool `protobuf:"varint,3,opt,name=worker,proto3" json:"worker,omitempty"`
-	// The name that a worker would like. The name of a user is part of the token's record.
+	// The name that a joining worker requests. Users cannot choose a name, because their name is set when the token is
+	// created.
 	Name string `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
-	// An ECDSA key on P-256, as a SubjectPublicKeyInfo in DER.
+	// The caller's public key. It must be an ECDSA key on the curve P-256, encoded as a DER SubjectPublicKeyInfo.
 	PublicKey []byte `protobuf:"bytes,5,opt,name=public_key,json=publicKey,proto3" json:"public_key,omitempty"`
-	// The caller's IP address. The coordinator that is called sets it.
+	// The caller's IP address. The coordinator that receives the call fills it in.
 	From          string `protobuf:"bytes,6,opt,name=from,proto3" json:"from,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -112,12 +113,13 @@ func (x *JoinRequest) GetFrom() string {
 	return ""
 }
 
-// RenewRequest names the tokens that the caller has, so that revoking the caller revokes them too.
+// RenewRequest lists the join tokens that the caller holds, so that revoking the caller also revokes those tokens.
 type RenewRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The token with which the caller has joined. It counts only if the cluster has no record of that.
+	// The ID of the token with which the caller joined. It is used only if the cluster has no record of that token being
+	// used by the caller.
 	TokenId string `protobuf:"bytes,1,opt,name=token_id,json=tokenId,proto3" json:"token_id,omitempty"`
-	// The token in a worker's present settings.
+	// The ID of the token in a worker's current configuration.
 	SpareTokenId  string `protobuf:"bytes,2,opt,name=spare_token_id,json=spareTokenId,proto3" json:"spare_token_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -167,14 +169,14 @@ func (x *RenewRequest) GetSpareTokenId() string {
 	return ""
 }
 
-// Credentials has what a worker or user needs to reach the cluster.
+// Credentials holds what a worker or user needs in order to connect to the cluster.
 type Credentials struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// In PEM; empty if Renew had nothing to renew.
+	// The caller's new certificate, in PEM format. It is empty if Renew found that no renewal was due.
 	Certificate []byte `protobuf:"bytes,1,opt,name=certificate,proto3" json:"certificate,omitempty"`
-	// The certificates of the authorities to trust, in PEM.
+	// The certificates of the certificate authorities to trust, in PEM format.
 	Authorities []byte `protobuf:"bytes,2,opt,name=authorities,proto3" json:"authorities,omitempty"`
-	// host:port of all coordinators.
+	// The host:port of every coordinator.
 	Coordinators  []string `protobuf:"bytes,3,rep,name=coordinators,proto3" json:"coordinators,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -231,19 +233,19 @@ func (x *Credentials) GetCoordinators() []string {
 	return nil
 }
 
-// Token is what the cluster knows of a token, without the hash of its secret.
+// Token describes a join token. It includes neither the token's secret nor the hash of the secret.
 type Token struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// worker, view, submit or admin.
+	// The role that the token grants: "worker", "view", "submit" or "admin".
 	Role string `protobuf:"bytes,2,opt,name=role,proto3" json:"role,omitempty"`
-	// The name of the user; empty for workers.
+	// The name of the user whom the token is for. It is empty for a worker token.
 	User      string `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`
 	CreatedBy string `protobuf:"bytes,4,opt,name=created_by,json=createdBy,proto3" json:"created_by,omitempty"`
-	// Not set for the token that the coordinators were started with.
+	// When the token expires. It is not set for the initial token that the coordinators were started with.
 	Expires *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=expires,proto3" json:"expires,omitempty"`
 	Revoked bool                   `protobuf:"varint,6,opt,name=revoked,proto3" json:"revoked,omitempty"`
-	// The number of certificates that it gave.
+	// The number of certificates that have been issued for this token.
 	Uses          int64 `protobuf:"varint,7,opt,name=uses,proto3" json:"uses,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -333,7 +335,7 @@ type CreateTokenRequest struct {
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// The SHA-256 of the secret, in lower-case hex.
 	SecretSha256 string `protobuf:"bytes,2,opt,name=secret_sha256,json=secretSha256,proto3" json:"secret_sha256,omitempty"`
-	// As in Token.
+	// The role that the token grants: "worker", "view", "submit" or "admin".
 	Role          string `protobuf:"bytes,3,opt,name=role,proto3" json:"role,omitempty"`
 	User          string `protobuf:"bytes,4,opt,name=user,proto3" json:"user,omitempty"`
 	ValidSeconds  int64  `protobuf:"varint,5,opt,name=valid_seconds,json=validSeconds,proto3" json:"valid_seconds,omitempty"`
@@ -409,9 +411,9 @@ func (x *CreateTokenRequest) GetValidSeconds() int64 {
 type CreateTokenResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Token *Token                 `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
-	// The fingerprint of the authority, which is part of the token's text.
+	// The fingerprint of the cluster's certificate authority, which becomes part of the token string.
 	Authority string `protobuf:"bytes,2,opt,name=authority,proto3" json:"authority,omitempty"`
-	// host:port of all coordinators.
+	// The host:port of every coordinator.
 	Coordinators  []string `protobuf:"bytes,3,rep,name=coordinators,proto3" json:"coordinators,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

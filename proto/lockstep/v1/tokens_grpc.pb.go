@@ -4,7 +4,7 @@
 // - protoc             v3.21.12
 // source: lockstep/v1/tokens.proto
 
-// Joining a cluster with a token, and renewing the certificate that it gave.
+// This file defines the services for joining a cluster with a token, and for renewing the resulting certificate.
 
 package lockstepv1
 
@@ -28,12 +28,16 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Admission is the only service for callers without a certificate. They offer the protocol
-// "lockstep-join" besides "h2" in the TLS handshake, and the coordinator then shows the certificate of its
-// authority after its own. Followers forward the call to the leader.
+// Admission lets a new worker or user join the cluster. It is the only service that callers without a certificate may
+// use. Followers forward the call to the leader.
+//
+// In the TLS handshake, such a caller offers the protocol "lockstep-join" in addition to "h2". The coordinator then
+// presents its certificate authority's certificate after its own.
+//
 // Audience: users.
 type AdmissionClient interface {
-	// Join exchanges a token for a certificate. Repeating it with the same key gives the same name.
+	// Join exchanges a token for a certificate. Repeating the call with the same public key returns a certificate for the
+	// same name.
 	Join(ctx context.Context, in *JoinRequest, opts ...grpc.CallOption) (*Credentials, error)
 }
 
@@ -59,12 +63,16 @@ func (c *admissionClient) Join(ctx context.Context, in *JoinRequest, opts ...grp
 // All implementations must embed UnimplementedAdmissionServer
 // for forward compatibility.
 //
-// Admission is the only service for callers without a certificate. They offer the protocol
-// "lockstep-join" besides "h2" in the TLS handshake, and the coordinator then shows the certificate of its
-// authority after its own. Followers forward the call to the leader.
+// Admission lets a new worker or user join the cluster. It is the only service that callers without a certificate may
+// use. Followers forward the call to the leader.
+//
+// In the TLS handshake, such a caller offers the protocol "lockstep-join" in addition to "h2". The coordinator then
+// presents its certificate authority's certificate after its own.
+//
 // Audience: users.
 type AdmissionServer interface {
-	// Join exchanges a token for a certificate. Repeating it with the same key gives the same name.
+	// Join exchanges a token for a certificate. Repeating the call with the same public key returns a certificate for the
+	// same name.
 	Join(context.Context, *JoinRequest) (*Credentials, error)
 	mustEmbedUnimplementedAdmissionServer()
 }
@@ -142,10 +150,12 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Renewal is served by every coordinator, to those who have joined.
+// Renewal lets workers and users who have joined the cluster renew their certificates. Every coordinator serves it.
+//
 // Audience: users.
 type RenewalClient interface {
-	// Renew names the coordinators, and renews the caller's certificate if that is due.
+	// Renew returns the current addresses of the coordinators, and a new certificate if the caller's certificate is due
+	// for renewal.
 	Renew(ctx context.Context, in *RenewRequest, opts ...grpc.CallOption) (*Credentials, error)
 }
 
@@ -171,10 +181,12 @@ func (c *renewalClient) Renew(ctx context.Context, in *RenewRequest, opts ...grp
 // All implementations must embed UnimplementedRenewalServer
 // for forward compatibility.
 //
-// Renewal is served by every coordinator, to those who have joined.
+// Renewal lets workers and users who have joined the cluster renew their certificates. Every coordinator serves it.
+//
 // Audience: users.
 type RenewalServer interface {
-	// Renew names the coordinators, and renews the caller's certificate if that is due.
+	// Renew returns the current addresses of the coordinators, and a new certificate if the caller's certificate is due
+	// for renewal.
 	Renew(context.Context, *RenewRequest) (*Credentials, error)
 	mustEmbedUnimplementedRenewalServer()
 }
@@ -254,14 +266,17 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Tokens is served by every coordinator, to administrators.
+// Tokens lets administrators manage the tokens with which workers and users join the cluster. Every coordinator serves
+// it.
+//
 // Audience: users.
 type TokensClient interface {
-	// Create makes the cluster accept a token. The caller chooses its id and its secret.
+	// Create registers a new join token. The caller chooses the token's ID and its secret.
 	Create(ctx context.Context, in *CreateTokenRequest, opts ...grpc.CallOption) (*CreateTokenResponse, error)
-	// List lists the tokens, oldest first. Those that expired a month ago are forgotten.
+	// List lists the tokens, oldest first. A token is dropped from the list one month after it expires.
 	List(ctx context.Context, in *ListTokensRequest, opts ...grpc.CallOption) (*ListTokensResponse, error)
-	// Revoke makes the cluster refuse a token. The certificates that it gave stay valid.
+	// Revoke revokes a token, so that nobody can join with it any more. Certificates that were already issued for the
+	// token stay valid.
 	Revoke(ctx context.Context, in *RevokeTokenRequest, opts ...grpc.CallOption) (*RevokeTokenResponse, error)
 }
 
@@ -307,14 +322,17 @@ func (c *tokensClient) Revoke(ctx context.Context, in *RevokeTokenRequest, opts 
 // All implementations must embed UnimplementedTokensServer
 // for forward compatibility.
 //
-// Tokens is served by every coordinator, to administrators.
+// Tokens lets administrators manage the tokens with which workers and users join the cluster. Every coordinator serves
+// it.
+//
 // Audience: users.
 type TokensServer interface {
-	// Create makes the cluster accept a token. The caller chooses its id and its secret.
+	// Create registers a new join token. The caller chooses the token's ID and its secret.
 	Create(context.Context, *CreateTokenRequest) (*CreateTokenResponse, error)
-	// List lists the tokens, oldest first. Those that expired a month ago are forgotten.
+	// List lists the tokens, oldest first. A token is dropped from the list one month after it expires.
 	List(context.Context, *ListTokensRequest) (*ListTokensResponse, error)
-	// Revoke makes the cluster refuse a token. The certificates that it gave stay valid.
+	// Revoke revokes a token, so that nobody can join with it any more. Certificates that were already issued for the
+	// token stay valid.
 	Revoke(context.Context, *RevokeTokenRequest) (*RevokeTokenResponse, error)
 	mustEmbedUnimplementedTokensServer()
 }

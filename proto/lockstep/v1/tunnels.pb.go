@@ -4,7 +4,8 @@
 // 	protoc        v3.21.12
 // source: lockstep/v1/tunnels.proto
 
-// Connections to workers that accept none, as behind NAT or a firewall.
+// This file defines tunnels to workers that cannot accept incoming connections, for example because of NAT or a
+// firewall.
 
 package lockstepv1
 
@@ -26,7 +27,7 @@ const (
 type IdentifyRequest struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	WorkerId string                 `protobuf:"bytes,1,opt,name=worker_id,json=workerId,proto3" json:"worker_id,omitempty"`
-	// Empty for any process of that worker.
+	// The ID of the worker's process, as in Hello.incarnation. If it is empty, any process of that worker matches.
 	Incarnation   string `protobuf:"bytes,2,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -112,7 +113,7 @@ func (*IdentifyResponse) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_tunnels_proto_rawDescGZIP(), []int{1}
 }
 
-// TunnelData holds the next bytes of a connection. An empty one is a keepalive.
+// TunnelData holds the next bytes of a tunneled connection. A message without data is a keepalive.
 type TunnelData struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Data          []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
@@ -157,11 +158,12 @@ func (x *TunnelData) GetData() []byte {
 	return nil
 }
 
-// Callback asks a worker to call Tunnels.Answer: at the caller if it can, otherwise at the leader.
+// Callback asks a worker that cannot accept connections to open a tunnel by calling Tunnels.Answer. The worker calls
+// the caller directly if it can, and otherwise calls the leader.
 type Callback struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Ticket string                 `protobuf:"bytes,1,opt,name=ticket,proto3" json:"ticket,omitempty"`
-	// Missing if the leader itself calls.
+	// The worker that wants to connect. It is not set if the leader itself wants to connect.
 	Caller        *Member `protobuf:"bytes,2,opt,name=caller,proto3" json:"caller,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

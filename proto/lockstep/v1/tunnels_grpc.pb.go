@@ -4,7 +4,8 @@
 // - protoc             v3.21.12
 // source: lockstep/v1/tunnels.proto
 
-// Connections to workers that accept none, as behind NAT or a firewall.
+// This file defines tunnels to workers that cannot accept incoming connections, for example because of NAT or a
+// firewall.
 
 package lockstepv1
 
@@ -30,18 +31,24 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Tunnels carries the bytes of a connection to a worker, TLS included, in streams that the worker opens itself.
-// In Open and Answer, the server's first message is empty, and says that the tunnel is connected.
+// Tunnels makes it possible to connect to a worker that cannot accept incoming connections. The worker opens a stream
+// itself, and that stream carries the raw bytes of the connection, including TLS. In Open and Answer, the server's
+// first message is empty and signals that the tunnel is connected.
+//
 // Audience: internal.
 type TunnelsClient interface {
-	// Identify succeeds only on the worker that the request names. Workers serve it.
+	// Identify checks that an address leads to the expected worker. Workers serve it, and it succeeds only on the worker
+	// that the request specifies.
 	Identify(ctx context.Context, in *IdentifyRequest, opts ...grpc.CallOption) (*IdentifyResponse, error)
-	// Open makes the leader send a Callback to a worker. If that answers at the leader, the leader relays between
-	// both streams. The metadata are lockstep-ticket, which is random, lockstep-callee-bin and lockstep-caller-bin,
-	// which are worker ids, and lockstep-incarnation, the caller's.
+	// Open asks the leader for a tunnel to a worker. The leader sends that worker a Callback. If the worker responds by
+	// calling Answer on the leader, the leader relays data between the two streams.
+	//
+	// The caller sets this metadata: lockstep-ticket is a random value that identifies the tunnel, lockstep-callee-bin
+	// and lockstep-caller-bin are the two worker IDs, and lockstep-incarnation identifies the caller's process.
 	Open(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[TunnelData, TunnelData], error)
-	// Answer connects a worker that got a Callback with the worker or coordinator that waits for the
-	// metadata lockstep-ticket. Any other one returns NOT_FOUND.
+	// Answer is called by a worker that has received a Callback. It connects that worker to the worker or coordinator
+	// that is waiting for the ticket in the metadata lockstep-ticket. A server that is not waiting for that ticket
+	// returns NOT_FOUND.
 	Answer(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[TunnelData, TunnelData], error)
 }
 
@@ -93,18 +100,24 @@ type Tunnels_AnswerClient = grpc.BidiStreamingClient[TunnelData, TunnelData]
 // All implementations must embed UnimplementedTunnelsServer
 // for forward compatibility.
 //
-// Tunnels carries the bytes of a connection to a worker, TLS included, in streams that the worker opens itself.
-// In Open and Answer, the server's first message is empty, and says that the tunnel is connected.
+// Tunnels makes it possible to connect to a worker that cannot accept incoming connections. The worker opens a stream
+// itself, and that stream carries the raw bytes of the connection, including TLS. In Open and Answer, the server's
+// first message is empty and signals that the tunnel is connected.
+//
 // Audience: internal.
 type TunnelsServer interface {
-	// Identify succeeds only on the worker that the request names. Workers serve it.
+	// Identify checks that an address leads to the expected worker. Workers serve it, and it succeeds only on the worker
+	// that the request specifies.
 	Identify(context.Context, *IdentifyRequest) (*IdentifyResponse, error)
-	// Open makes the leader send a Callback to a worker. If that answers at the leader, the leader relays between
-	// both streams. The metadata are lockstep-ticket, which is random, lockstep-callee-bin and lockstep-caller-bin,
-	// which are worker ids, and lockstep-incarnation, the caller's.
+	// Open asks the leader for a tunnel to a worker. The leader sends that worker a Callback. If the worker responds by
+	// calling Answer on the leader, the leader relays data between the two streams.
+	//
+	// The caller sets this metadata: lockstep-ticket is a random value that identifies the tunnel, lockstep-callee-bin
+	// and lockstep-caller-bin are the two worker IDs, and lockstep-incarnation identifies the caller's process.
 	Open(grpc.BidiStreamingServer[TunnelData, TunnelData]) error
-	// Answer connects a worker that got a Callback with the worker or coordinator that waits for the
-	// metadata lockstep-ticket. Any other one returns NOT_FOUND.
+	// Answer is called by a worker that has received a Callback. It connects that worker to the worker or coordinator
+	// that is waiting for the ticket in the metadata lockstep-ticket. A server that is not waiting for that ticket
+	// returns NOT_FOUND.
 	Answer(grpc.BidiStreamingServer[TunnelData, TunnelData]) error
 	mustEmbedUnimplementedTunnelsServer()
 }

@@ -4,7 +4,7 @@
 // 	protoc        v3.21.12
 // source: lockstep/v1/types.proto
 
-// Types that are used both between users and coordinators and within the cluster.
+// This file defines the types that are shared by the user-facing services and the cluster's internal services.
 
 package lockstepv1
 
@@ -28,11 +28,11 @@ type JobState int32
 
 const (
 	JobState_JOB_STATE_UNSPECIFIED JobState = 0
-	// Accepted but not yet started.
+	// The job has been accepted, but has not started yet.
 	JobState_JOB_STATE_QUEUED JobState = 1
-	// A generation of workers trains it.
+	// Workers are training the job.
 	JobState_JOB_STATE_RUNNING JobState = 2
-	// Started, but now has too few workers, or waits for its client. The reason says which.
+	// The job has started, but now has too few workers or is waiting for its client. Job.reason explains which.
 	JobState_JOB_STATE_WAITING   JobState = 3
 	JobState_JOB_STATE_SUCCEEDED JobState = 4
 	JobState_JOB_STATE_FAILED    JobState = 5
@@ -88,9 +88,9 @@ func (JobState) EnumDescriptor() ([]byte, []int) {
 	return file_lockstep_v1_types_proto_rawDescGZIP(), []int{0}
 }
 
-// Cursor is the progress of a job: steps [0, step) of epoch are done. When step equals
-// the number of steps per epoch, only the evaluation of the epoch is missing. A job is
-// done at (epochs, 0).
+// Cursor records how far a job has come: all earlier epochs and the first step steps of epoch are done. If step equals
+// the number of steps per epoch, only the epoch's evaluation remains. A finished job has the cursor (number of epochs,
+// 0).
 type Cursor struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Epoch         int32                  `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
@@ -143,15 +143,17 @@ func (x *Cursor) GetStep() int64 {
 	return 0
 }
 
-// Member is one worker of a generation.
+// Member is one of the workers that currently train a job. Lists of members are in order of rank, the position in the
+// all-reduce ring.
 type Member struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	WorkerId string                 `protobuf:"bytes,1,opt,name=worker_id,json=workerId,proto3" json:"worker_id,omitempty"`
-	// host:port of its peer service.
+	// The host:port of the worker's Peer service.
 	Address string `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
-	// The lanes that it owns, ascending. Members are listed in rank order.
+	// The lanes that this worker computes, in ascending order. A lane is one of the fixed slices of every global batch.
 	Lanes []int32 `protobuf:"varint,3,rep,packed,name=lanes,proto3" json:"lanes,omitempty"`
-	// If it is unreachable at its address, the IP address from which it connects to the leader; otherwise empty.
+	// If the worker cannot be reached at its address, the IP address from which it connects to the leader. Otherwise it
+	// is empty.
 	Origin        string `protobuf:"bytes,4,opt,name=origin,proto3" json:"origin,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -313,51 +315,54 @@ func (x *StepPoint) GetGradientNorm() float64 {
 	return 0
 }
 
-// EpochResult holds the measurements of one finished epoch. Except for seconds, they
-// depend only on the job and its data.
+// EpochResult holds the measurements of one finished epoch. All fields except seconds are deterministic: they depend
+// only on the job and its data.
 type EpochResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Counts from 0.
+	// The index of the epoch, counted from 0.
 	Epoch int32 `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// Over all training records, measured during the epoch. An undefined value is NaN.
+	// The loss over all training records, measured while the epoch was running. An undefined value is NaN.
 	TrainLoss    float64            `protobuf:"fixed64,2,opt,name=train_loss,json=trainLoss,proto3" json:"train_loss,omitempty"`
 	TrainMetrics map[string]float64 `protobuf:"bytes,3,rep,name=train_metrics,json=trainMetrics,proto3" json:"train_metrics,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
-	// Means over the test records after the epoch; absent if the job has none. If the job
-	// also has validation records, the test records are evaluated only once, with the
-	// finished model. The result belongs to the epoch whose parameters became the model.
+	// The mean loss on the test records after the epoch. It is not set if the job has no test records. If the job also
+	// has validation records, the test records are evaluated only once, with the finished model. That result is then
+	// reported in the epoch whose parameters became the model.
 	TestLoss    *float64           `protobuf:"fixed64,4,opt,name=test_loss,json=testLoss,proto3,oneof" json:"test_loss,omitempty"`
 	TestMetrics map[string]float64 `protobuf:"bytes,5,rep,name=test_metrics,json=testMetrics,proto3" json:"test_metrics,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
 	// Wall time of the epoch on the cluster, in seconds.
 	Seconds float64 `protobuf:"fixed64,6,opt,name=seconds,proto3" json:"seconds,omitempty"`
 	// The number of steps since the job began.
 	GlobalStep int64 `protobuf:"varint,7,opt,name=global_step,json=globalStep,proto3" json:"global_step,omitempty"`
-	// True if the parameters after this epoch were the best so far, and the job restores
-	// the best. The last epoch with this flag gives the model its parameters.
+	// True if the job restores its best parameters at the end, and this epoch's parameters were the best so far. The
+	// model gets its parameters from the last epoch that has this flag.
 	Kept bool `protobuf:"varint,8,opt,name=kept,proto3" json:"kept,omitempty"`
-	// Means over the validation records after the epoch; absent if the job has none.
+	// The mean loss on the validation records after the epoch. It is not set if the job has no validation records.
 	ValidationLoss    *float64           `protobuf:"fixed64,9,opt,name=validation_loss,json=validationLoss,proto3,oneof" json:"validation_loss,omitempty"`
 	ValidationMetrics map[string]float64 `protobuf:"bytes,10,rep,name=validation_metrics,json=validationMetrics,proto3" json:"validation_metrics,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
-	// The evaluation of the job's start weights before the first step, with epoch -1 and without
-	// results of training. It comes with the first epoch, and with the last of a job that has
-	// succeeded. If it is kept and no epoch is, the model has the start parameters.
+	// The evaluation of the job's initial weights before the first step. It has epoch -1 and no training results. It is
+	// included in the first epoch, and in the last epoch of a succeeded job. If it has kept set and no epoch does, the
+	// model has the initial weights.
 	Start *EpochResult `protobuf:"bytes,11,opt,name=start,proto3" json:"start,omitempty"`
-	// Set in a start whose weights may have been trained on the evaluated records. Its results
-	// cannot be compared with those of the epochs.
+	// True if this is the evaluation of initial weights (see start) that may already have been trained on the evaluated
+	// records. Its results then cannot be compared with those of the epochs.
 	Seen bool `protobuf:"varint,12,opt,name=seen,proto3" json:"seen,omitempty"`
-	// How often a step was computed again since the job began, because a gradient outgrew the
-	// range of its integers. With local steps, each round counts the lane that repeated most.
-	// Steps that are lost to failures do not count.
+	// The number of times since the job began that a step was recomputed because a gradient overflowed the integer range
+	// in which gradients are summed. With local_steps, each synchronization round counts the repeats of the lane (batch
+	// slice) that had the most. Steps that are repeated because of failures do not count.
 	RepeatedSteps int64 `protobuf:"varint,13,opt,name=repeated_steps,json=repeatedSteps,proto3" json:"repeated_steps,omitempty"`
-	// Set in the last epoch of a job with data.refit: the number of steps in which the model is then
-	// trained anew, on all records. The cursor stays in this epoch, and its step counts on. The
-	// results of all epochs, those on the test records too, are of the first training.
+	// For a job with data.refit, the number of steps in which the model is retrained from the start on all records. It is
+	// set only in the last epoch. During the refit, the job's cursor stays in this epoch and its step keeps increasing.
+	// The results of all epochs, including the test results, describe the training before the refit.
 	RefitSteps int64 `protobuf:"varint,14,opt,name=refit_steps,json=refitSteps,proto3" json:"refit_steps,omitempty"`
-	// Set once a job has calibrated a classifier, in the epoch whose parameters became the model. The test
-	// and validation results above are then those of the calibrated model; these were measured after the epoch.
+	// The results as they were measured right after the epoch, before the classifier was calibrated. It is set only if
+	// the job has calibrated its model, and only in the epoch whose parameters became the model. The test and validation
+	// results in the enclosing message then describe the calibrated model.
 	Uncalibrated *EpochResult `protobuf:"bytes,15,opt,name=uncalibrated,proto3" json:"uncalibrated,omitempty"`
-	// Set only by the service Supervision, for a callback within the epoch. The results cover its steps so far.
+	// True if the epoch is not finished, and the results cover only its steps so far. Only the Supervision service sets
+	// it, for a callback in the middle of an epoch.
 	Partial bool `protobuf:"varint,16,opt,name=partial,proto3" json:"partial,omitempty"`
-	// Set only by the service Supervision, with StepCallbacks.with_losses: the latest steps since the last callback.
+	// The metrics of the latest steps since the previous callback. Only the Supervision service sets it, and only if
+	// StepCallbacks.with_losses is true.
 	Points        []*StepPoint `protobuf:"bytes,17,rep,name=points,proto3" json:"points,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -512,21 +517,25 @@ func (x *EpochResult) GetPoints() []*StepPoint {
 	return nil
 }
 
-// StepCallbacks says what a client needs of single steps. It changes no bit of the model. A cluster with a
-// coordinator of release 0.8 ignores it, and so does a ring with such a worker.
+// StepCallbacks requests callbacks and metrics for individual steps, in addition to those for epochs. It has no effect
+// on the trained model. It is ignored if any coordinator of the cluster, or any worker of the job, runs release 0.8.
 type StepCallbacks struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// A supervised job also waits after each step whose number, plus offset, is a multiple of one of these. With
-	// local_steps it waits at the end of that round. There may be eight.
+	// Up to eight callback intervals, in steps. A supervised job also pauses after each step whose number plus offset is
+	// a multiple of one of the intervals. A job with local_steps pauses at the end of the synchronization round that
+	// contains the step.
 	Every  []int64 `protobuf:"varint,1,rep,packed,name=every,proto3" json:"every,omitempty"`
 	Offset int64   `protobuf:"varint,2,opt,name=offset,proto3" json:"offset,omitempty"`
-	// If true, Watch sends the point of every step to a caller that keeps up, also in a long job.
+	// If true, Jobs.Watch sends the metrics of every step, even for a long job, as long as the caller keeps up with the
+	// stream.
 	WithLosses bool `protobuf:"varint,3,opt,name=with_losses,json=withLosses,proto3" json:"with_losses,omitempty"`
-	// If true, the weights within an epoch include the int32 tensor lockstep.remaining_records, unless the job is fed.
-	// It has the training records of the epoch's further steps, by their places in the files.
+	// If true, the weights sent for a mid-epoch callback include the int32 tensor lockstep.remaining_records. It lists
+	// the training records of the epoch's remaining steps, by their positions in the data files. It is not available for
+	// jobs whose client streams the batches.
 	WithOrder bool `protobuf:"varint,4,opt,name=with_order,json=withOrder,proto3" json:"with_order,omitempty"`
-	// Further intervals, of a training of scaled_from steps. The coordinator multiplies each by the job's steps over that
-	// number, rounds up, and adds it to every. So they keep their fraction of a job whose plan chooses its length.
+	// Additional callback intervals that scale with the length of the job, for jobs whose scaling plan chooses the number
+	// of steps. They are given for a job of scaled_from steps. The coordinator multiplies each interval by the job's
+	// actual steps divided by scaled_from, rounds up, and appends the result to every.
 	Scaled        []int64 `protobuf:"varint,5,rep,packed,name=scaled,proto3" json:"scaled,omitempty"`
 	ScaledFrom    int64   `protobuf:"varint,6,opt,name=scaled_from,json=scaledFrom,proto3" json:"scaled_from,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -605,18 +614,18 @@ func (x *StepCallbacks) GetScaledFrom() int64 {
 	return 0
 }
 
-// Checkpoint is a saved state of a job.
+// Checkpoint describes a saved training state of a job.
 type Checkpoint struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Cursor *Cursor                `protobuf:"bytes,1,opt,name=cursor,proto3" json:"cursor,omitempty"`
-	// Hex SHA-256 of the checkpoint file, the same on every worker.
+	// The hex SHA-256 of the checkpoint file, which is the same on every worker.
 	Sha256 string `protobuf:"bytes,2,opt,name=sha256,proto3" json:"sha256,omitempty"`
 	Bytes  int64  `protobuf:"varint,3,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	// The workers that have the file on disk.
 	WorkerIds []string `protobuf:"bytes,4,rep,name=worker_ids,json=workerIds,proto3" json:"worker_ids,omitempty"`
-	// There is a copy in S3, which outlives the workers.
+	// True if there is a copy in S3, which survives the loss of the workers.
 	Copied bool `protobuf:"varint,5,opt,name=copied,proto3" json:"copied,omitempty"`
-	// A quorum of the coordinators has the file.
+	// True if a quorum of the coordinators has the file.
 	Stored        bool `protobuf:"varint,6,opt,name=stored,proto3" json:"stored,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -694,22 +703,22 @@ func (x *Checkpoint) GetStored() bool {
 	return false
 }
 
-// Load says what a worker does. Times and rates are means over its last steps, and 0 if it does
-// not train.
+// Load describes a worker's throughput and resource usage. Times and rates are averaged over the worker's most recent
+// steps, and are 0 if it is not training.
 type Load struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Records of the worker's lanes.
+	// The number of records per second that this worker processes itself.
 	RecordsPerSecond float64 `protobuf:"fixed64,1,opt,name=records_per_second,json=recordsPerSecond,proto3" json:"records_per_second,omitempty"`
 	// Resident memory of the process.
 	MemoryBytes int64 `protobuf:"varint,2,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
-	// What a step spends its time on: data, forward, backward, waiting, update, evaluation,
-	// checkpoint, verification. These add up to the time of a step. ring is the time in which gradients went
-	// round the ring; what exceeds waiting was hidden behind computing.
+	// The seconds that a step spends in each phase. The phases "data", "forward", "backward", "waiting", "update",
+	// "evaluation", "checkpoint" and "verification" add up to the duration of a step. The extra key "ring" is the
+	// duration of the all-reduce. The part of "ring" that exceeds "waiting" overlapped with computation.
 	StepSeconds map[string]float64 `protobuf:"bytes,3,rep,name=step_seconds,json=stepSeconds,proto3" json:"step_seconds,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
-	// What the worker sends to its right neighbour while gradients go round the ring.
+	// The rate at which the worker sends data to the next worker in the ring during an all-reduce.
 	RingBytesPerSecond float64 `protobuf:"fixed64,4,opt,name=ring_bytes_per_second,json=ringBytesPerSecond,proto3" json:"ring_bytes_per_second,omitempty"`
 	Disk               *Disk   `protobuf:"bytes,5,opt,name=disk,proto3" json:"disk,omitempty"`
-	// The memory that the process holds or could get now, beside other programs; 0 if unknown.
+	// The memory that the process holds or could allocate now, given what other programs use. It is 0 if unknown.
 	AvailableMemoryBytes int64 `protobuf:"varint,6,opt,name=available_memory_bytes,json=availableMemoryBytes,proto3" json:"available_memory_bytes,omitempty"`
 	unknownFields        protoimpl.UnknownFields
 	sizeCache            protoimpl.SizeCache
@@ -840,18 +849,19 @@ func (x *Disk) GetTotalBytes() int64 {
 	return 0
 }
 
-// Backlog is what a coordinator has yet to copy from the others: models, checkpoints, uploads and
-// named datasets. It leaves out what no coordinator has.
+// Backlog describes the files that a coordinator still has to copy from the other coordinators: models, checkpoints,
+// uploads and named datasets. It does not count files that no coordinator has.
 type Backlog struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Files int64                  `protobuf:"varint,1,opt,name=files,proto3" json:"files,omitempty"`
-	// An incomplete dataset counts with all its files, and an upload as one file without a size.
+	// The total size of the missing files. An incomplete dataset is counted with all of its files, and an upload is
+	// counted as a single file of size 0.
 	Bytes int64 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
-	// The first few of the jobs and datasets that need the files.
+	// The names of the first few jobs and datasets that need the missing files.
 	Names []string `protobuf:"bytes,3,rep,name=names,proto3" json:"names,omitempty"`
-	// Why the last attempt to copy one of them failed; empty if none has.
+	// The reason why the last attempt to copy a file failed, or empty if no attempt has failed.
 	Problem string `protobuf:"bytes,4,opt,name=problem,proto3" json:"problem,omitempty"`
-	// Grows while files arrive.
+	// A counter that increases while files are arriving.
 	Progress      int64 `protobuf:"varint,5,opt,name=progress,proto3" json:"progress,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -925,7 +935,7 @@ func (x *Backlog) GetProgress() int64 {
 type TraceRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	JobId string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
-	// Workers ignore it.
+	// The worker whose timeline to return. A worker that receives this request directly ignores the field.
 	WorkerId      string `protobuf:"bytes,2,opt,name=worker_id,json=workerId,proto3" json:"worker_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -977,9 +987,10 @@ func (x *TraceRequest) GetWorkerId() string {
 
 type TraceResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// When the worker's clock, to which the spans refer, was 0.
+	// The wall-clock time that the spans' begin_nanos are relative to.
 	ClockStart *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=clock_start,json=clockStart,proto3" json:"clock_start,omitempty"`
-	// Those of the training loop follow each other, as do those of the ring.
+	// The spans of the timeline. The spans of the training loop do not overlap each other, and neither do the spans of
+	// the all-reduce.
 	Spans         []*Span `protobuf:"bytes,2,rep,name=spans,proto3" json:"spans,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1029,16 +1040,17 @@ func (x *TraceResponse) GetSpans() []*Span {
 	return nil
 }
 
-// Span is a stretch of time in which a worker did one thing.
+// Span is an interval of time that a worker spent in one phase of a step.
 type Span struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// A key of Load.step_seconds.
+	// The name of the phase, such as "forward". It is one of the keys of Load.step_seconds.
 	Phase string `protobuf:"bytes,1,opt,name=phase,proto3" json:"phase,omitempty"`
-	// The global step that it belongs to.
+	// The global step that the span belongs to.
 	Step       int64 `protobuf:"varint,2,opt,name=step,proto3" json:"step,omitempty"`
 	BeginNanos int64 `protobuf:"varint,3,opt,name=begin_nanos,json=beginNanos,proto3" json:"begin_nanos,omitempty"`
 	Nanos      int64 `protobuf:"varint,4,opt,name=nanos,proto3" json:"nanos,omitempty"`
-	// The size of the batch whose forward pass begins with this span, in records of mean length. Always 0 before release 0.9.
+	// If a forward pass begins with this span, the size of its batch, in units of a record of average length. It is
+	// always 0 before release 0.9.
 	Work          float64 `protobuf:"fixed64,5,opt,name=work,proto3" json:"work,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1113,7 +1125,7 @@ func (x *Span) GetWork() float64 {
 type Event struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	At    *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=at,proto3" json:"at,omitempty"`
-	// The id of the coordinator or worker that reported it.
+	// The ID of the coordinator or worker that reported the event.
 	Node    string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
 	Message string `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
 	// True for frequent events, such as checkpoints.

@@ -4,7 +4,7 @@
 // 	protoc        v3.21.12
 // source: lockstep/v1/uploads.proto
 
-// Questions about an upload before its job is submitted.
+// This file defines the service that examines an upload before its job is submitted.
 
 package lockstepv1
 
@@ -25,20 +25,23 @@ const (
 
 type DescribeUploadRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// A file, a folder, or several of them, which count as one folder. Its root must be empty.
+	// The uploaded files. They may be one file, one folder, or several of either, which are then treated as one folder.
+	// Upload.root must be empty.
 	Upload *Upload `protobuf:"bytes,1,opt,name=upload,proto3" json:"upload,omitempty"`
-	// The column of a table to predict, or several with commas. If the task needs one, the default is the last.
+	// For a table, the column to predict, or several columns separated by commas. If the task needs a target and none is
+	// given, the last column is used.
 	Target string `protobuf:"bytes,2,opt,name=target,proto3" json:"target,omitempty"`
-	// The file, folder or glob pattern of the upload that has the data; by default all of it. The field test needs it.
-	// Leaders of release 0.9 ignore this field and the following ones.
+	// The file, folder or glob pattern within the upload that contains the data. The default is the whole upload. It is
+	// required if test is set. Leaders of release 0.9 ignore this field and all fields below it.
 	Path string `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
-	// The other fields are the flags of the command that have these names: see docs/reference/commands.md.
+	// This field and all fields below it correspond to the `lockstep submit` flags of the same names, which
+	// docs/reference/commands.md describes.
 	Test       string    `protobuf:"bytes,4,opt,name=test,proto3" json:"test,omitempty"`
 	SplitGroup string    `protobuf:"bytes,5,opt,name=split_group,json=splitGroup,proto3" json:"split_group,omitempty"`
 	SplitTime  string    `protobuf:"bytes,6,opt,name=split_time,json=splitTime,proto3" json:"split_time,omitempty"`
 	Quantiles  []float64 `protobuf:"fixed64,7,rep,packed,name=quantiles,proto3" json:"quantiles,omitempty"`
 	Anomalies  bool      `protobuf:"varint,8,opt,name=anomalies,proto3" json:"anomalies,omitempty"`
-	// Forecasts. time also orders the rows of a recommender.
+	// The following fields configure time-series forecasts. For a recommender, time also sets the order of the rows.
 	Time    string `protobuf:"bytes,9,opt,name=time,proto3" json:"time,omitempty"`
 	By      string `protobuf:"bytes,10,opt,name=by,proto3" json:"by,omitempty"`
 	Known   string `protobuf:"bytes,11,opt,name=known,proto3" json:"known,omitempty"`
@@ -46,11 +49,12 @@ type DescribeUploadRequest struct {
 	Period  string `protobuf:"bytes,13,opt,name=period,proto3" json:"period,omitempty"`
 	Combine string `protobuf:"bytes,14,opt,name=combine,proto3" json:"combine,omitempty"`
 	Gaps    string `protobuf:"bytes,15,opt,name=gaps,proto3" json:"gaps,omitempty"`
-	// Recommenders.
+	// The following fields configure recommenders.
 	User   string `protobuf:"bytes,16,opt,name=user,proto3" json:"user,omitempty"`
 	Item   string `protobuf:"bytes,17,opt,name=item,proto3" json:"item,omitempty"`
 	Rating string `protobuf:"bytes,18,opt,name=rating,proto3" json:"rating,omitempty"`
-	// Pretrained models. Only the upload of Jobs.Submit needs their files.
+	// The following fields configure pretrained models. The models' files are needed only in the upload for Jobs.Submit,
+	// and not for this call.
 	Model         string `protobuf:"bytes,19,opt,name=model,proto3" json:"model,omitempty"`
 	TextEncoder   string `protobuf:"bytes,20,opt,name=text_encoder,json=textEncoder,proto3" json:"text_encoder,omitempty"`
 	ImageEncoder  string `protobuf:"bytes,21,opt,name=image_encoder,json=imageEncoder,proto3" json:"image_encoder,omitempty"`
@@ -253,13 +257,15 @@ func (x *DescribeUploadRequest) GetAnswerColumn() string {
 
 type DescribeUploadResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The automatic job for the files. With them it trains the model of the command, bit for bit.
+	// The generated job file. Submitting it with the same files trains a model that is bit-identical to the one from
+	// `lockstep submit`.
 	JobYaml string `protobuf:"bytes,1,opt,name=job_yaml,json=jobYaml,proto3" json:"job_yaml,omitempty"`
-	// The columns of the training table, and the one that the job predicts; empty for other data.
-	Columns []string       `protobuf:"bytes,2,rep,name=columns,proto3" json:"columns,omitempty"`
-	Target  string         `protobuf:"bytes,3,opt,name=target,proto3" json:"target,omitempty"`
-	Splits  []*UploadSplit `protobuf:"bytes,4,rep,name=splits,proto3" json:"splits,omitempty"`
-	// Warnings, such as files that are left out.
+	// The columns of the training table. It is empty if the data is not a table.
+	Columns []string `protobuf:"bytes,2,rep,name=columns,proto3" json:"columns,omitempty"`
+	// The column that the job predicts. It is empty if the data is not a table.
+	Target string         `protobuf:"bytes,3,opt,name=target,proto3" json:"target,omitempty"`
+	Splits []*UploadSplit `protobuf:"bytes,4,rep,name=splits,proto3" json:"splits,omitempty"`
+	// Warnings for the user, for example about files that the job does not use.
 	Notes         []string `protobuf:"bytes,5,rep,name=notes,proto3" json:"notes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -330,14 +336,15 @@ func (x *DescribeUploadResponse) GetNotes() []string {
 	return nil
 }
 
-// UploadSplit is a split that has files of its own.
+// UploadSplit describes a data split that has its own files in the upload.
 type UploadSplit struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// "train", "validation" or "test".
+	// The name of the split: "train", "validation" or "test".
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// A file, folder or glob pattern.
+	// The file, folder or glob pattern that contains the split.
 	Path string `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
-	// The number of rows or images, before any are held out or skipped; 0 for tagged words and the data of a language model.
+	// The number of rows or images, before any are held out or skipped. It is 0 for word-tagging data and for the data of
+	// a language model.
 	Records       int64 `protobuf:"varint,3,opt,name=records,proto3" json:"records,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

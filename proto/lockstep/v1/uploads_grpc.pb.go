@@ -4,7 +4,7 @@
 // - protoc             v3.21.12
 // source: lockstep/v1/uploads.proto
 
-// Questions about an upload before its job is submitted.
+// This file defines the service that examines an upload before its job is submitted.
 
 package lockstepv1
 
@@ -29,13 +29,17 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Uploads examines uploads. Any coordinator answers; releases before 0.9 return UNIMPLEMENTED.
+// Uploads examines the files of a job before the job is submitted. Any coordinator can be called. Releases before 0.9
+// return UNIMPLEMENTED.
+//
 // Audience: users.
 type UploadsClient interface {
-	// CheckRoom returns RESOURCE_EXHAUSTED, with the room that is needed, unless the files of a request and the
-	// shards of its job fit on a quorum. The files need not have been sent, and job_yaml may be empty.
+	// CheckRoom checks that a quorum of the coordinators has enough disk space for the files of a request and for the
+	// shards that preprocessing will create. If not, it returns RESOURCE_EXHAUSTED with the amount of space that is
+	// needed. The files do not have to be uploaded yet, and job_yaml may be empty.
 	CheckRoom(ctx context.Context, in *SubmitRequest, opts ...grpc.CallOption) (*CheckRoomResponse, error)
-	// Describe finds the splits among files that were sent, and writes the job of `lockstep submit PATH FLAGS` for them.
+	// Describe detects the training, validation and test splits among uploaded files, and generates a job file for them.
+	// It is the same job that `lockstep submit PATH FLAGS` would generate.
 	Describe(ctx context.Context, in *DescribeUploadRequest, opts ...grpc.CallOption) (*DescribeUploadResponse, error)
 }
 
@@ -71,13 +75,17 @@ func (c *uploadsClient) Describe(ctx context.Context, in *DescribeUploadRequest,
 // All implementations must embed UnimplementedUploadsServer
 // for forward compatibility.
 //
-// Uploads examines uploads. Any coordinator answers; releases before 0.9 return UNIMPLEMENTED.
+// Uploads examines the files of a job before the job is submitted. Any coordinator can be called. Releases before 0.9
+// return UNIMPLEMENTED.
+//
 // Audience: users.
 type UploadsServer interface {
-	// CheckRoom returns RESOURCE_EXHAUSTED, with the room that is needed, unless the files of a request and the
-	// shards of its job fit on a quorum. The files need not have been sent, and job_yaml may be empty.
+	// CheckRoom checks that a quorum of the coordinators has enough disk space for the files of a request and for the
+	// shards that preprocessing will create. If not, it returns RESOURCE_EXHAUSTED with the amount of space that is
+	// needed. The files do not have to be uploaded yet, and job_yaml may be empty.
 	CheckRoom(context.Context, *SubmitRequest) (*CheckRoomResponse, error)
-	// Describe finds the splits among files that were sent, and writes the job of `lockstep submit PATH FLAGS` for them.
+	// Describe detects the training, validation and test splits among uploaded files, and generates a job file for them.
+	// It is the same job that `lockstep submit PATH FLAGS` would generate.
 	Describe(context.Context, *DescribeUploadRequest) (*DescribeUploadResponse, error)
 	mustEmbedUnimplementedUploadsServer()
 }
