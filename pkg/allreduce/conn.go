@@ -58,13 +58,13 @@ type Conn struct {
 
 	sendTimer, recvTimer *time.Timer
 
-	mu        sync.Mutex // mu guards the fields below.
-	cause     error      // cause is the first error that broke the connection, or nil.
-	closed    bool
-	seated    bool         // leftAttached is true once a left neighbour has been admitted.
-	auxiliary []*Conn      // auxiliary holds the extra connections that break and close together with this Conn.
-	notified  chan<- error // notified, if not nil, receives the error that breaks the connection.
-	under     send         // activeSend describes the Send call in progress, if there is one.
+	mu           sync.Mutex // mu guards the fields below.
+	cause        error      // cause is the first error that broke the connection, or nil.
+	closed       bool
+	leftAttached bool         // leftAttached is true once a left neighbour has been admitted.
+	auxiliary    []*Conn      // auxiliary holds the extra connections that break and close together with this Conn.
+	notified     chan<- error // notified, if not nil, receives the error that breaks the connection.
+	activeSend   send         // activeSend describes the Send call in progress, if there is one.
 }
 
 // send holds the context and the deadline of a Send call in progress. The zero value means that no Send is running.
@@ -132,11 +132,11 @@ func (c *Conn) Send(ctx context.Context, wait time.Duration, h Header, payload [
 		return ErrClosed
 	}
 	// The stream's send takes no deadline, so a timer breaks the connection if the send blocks for too long.
-	c.bound(send{ctx, wait, time.Now().Add(wait)})
+	c.setActiveSend(send{ctx, wait, time.Now().Add(wait)})
 	c.sendTimer.Reset(min(wait, sendCheckInterval))
 	err := c.right.send(h, payload)
 	c.sendTimer.Stop()
-	c.bound(send{})
+	c.setActiveSend(send{})
 	<-c.sending
 	if err != nil {
 		return c.sendFailed(err)
@@ -148,17 +148,17 @@ func (c *Conn) Send(ctx context.Context, wait time.Duration, h Header, payload [
 // sendCheckInterval is how often a blocked Send checks whether it has timed out or been cancelled.
 const sendCheckInterval = 20 * time.Millisecond
 
-func (c *Conn) bound(s send) {
+func (c *Conn) setActiveSend(s send) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.under = s
+	c.activeSend = s
 }
 
 // checkSendDeadline runs on a timer while a Send is in progress. If the Send has timed out or its context is cancelled,
 // checkSendDeadline breaks the connection, which unblocks the Send.
 func (c *Conn) checkSendDeadline() {
 	c.mu.Lock()
-	s := c.under
+	s := c.activeSend
 	c.mu.Unlock()
 	switch {
 	case s.ctx == nil:

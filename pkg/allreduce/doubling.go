@@ -16,7 +16,7 @@ const maxDoublingLen = 2048
 // size of the ring is not a power of two, the rank also keeps a second vector, the remainder, which holds the sum over
 // the last (size mod distance) ranks. The remainder that a rank receives covers the ranks just before those in its own
 // vector, so in the last round it completes the sum.
-type leap struct {
+type doublingRound struct {
 	distance          int
 	vector, remainder bool // These flags select whether the vector and the remainder are exchanged in this round.
 	extends           bool // If extends is true, the new remainder is the vector from before this round plus the received remainder.
@@ -24,16 +24,16 @@ type leap struct {
 
 // doublingRoundAt returns the round of recursive doubling for the given distance, which must be a power of two below
 // size.
-func leapAt(distance, size int) leap {
+func doublingRoundAt(distance, size int) doublingRound {
 	last, bit := 2*distance > size, size&distance != 0
-	return leap{distance: distance, vector: !last, remainder: bit && size%distance > 0, extends: bit && !last}
+	return doublingRound{distance: distance, vector: !last, remainder: bit && size%distance > 0, extends: bit && !last}
 }
 
 // doubling returns the number of bytes that a rank sends in each round when size ranks sum n numbers by recursive
 // doubling.
 func doubling(size, n int) (sent []int) {
 	for d := 1; d < size; d *= 2 {
-		if l := leapAt(d, size); l.vector && l.remainder {
+		if l := doublingRoundAt(d, size); l.vector && l.remainder {
 			sent = append(sent, 8*n)
 		} else {
 			sent = append(sent, 4*n)
@@ -48,7 +48,7 @@ func (s *route) double(ctx context.Context, r *Ring, v []int32) error {
 		s.remainder = make([]int32, maxDoublingLen)
 	}
 	for d := 1; d < r.size; d *= 2 {
-		if err := s.leap(ctx, r, v, leapAt(d, r.size)); err != nil {
+		if err := s.exchangeWhole(ctx, r, v, doublingRoundAt(d, r.size)); err != nil {
 			return err
 		}
 	}
@@ -57,7 +57,7 @@ func (s *route) double(ctx context.Context, r *Ring, v []int32) error {
 
 // exchangeWhole runs one round of recursive doubling. It sends the vector as segment 0 and the remainder as segment 1,
 // if the round calls for them, and then adds the segments that it receives.
-func (s *route) leap(ctx context.Context, r *Ring, v []int32, l leap) error {
+func (s *route) exchangeWhole(ctx context.Context, r *Ring, v []int32, l doublingRound) error {
 	round := bits.TrailingZeros(uint(l.distance))
 	h := Header{Generation: r.opts.Generation, Operation: r.done, Elements: uint64(len(v)), Kind: Int32, Round: uint32(round), Bytes: uint32(4 * len(v))}
 	link, parts, travels := s.links[round], [2][]int32{v, s.remainder[:len(v)]}, [2]bool{l.vector, l.remainder}

@@ -10,7 +10,7 @@ func TestLeapsSum(t *testing.T) {
 	for size := 2; size <= 1000; size++ {
 		vector, remainder := 1, 0
 		for d := 1; d < size; d *= 2 {
-			l, comes := leapAt(d, size), 0
+			l, comes := doublingRoundAt(d, size), 0
 			if vector != d || l.remainder && remainder == 0 {
 				t.Fatalf("size %d: %+v with a vector of %d ranks and a remainder of %d", size, l, vector, remainder)
 			}

@@ -33,7 +33,7 @@ func (r *Ring) PackInStripes(n int) {
 	r.PackByRing(n)
 	r.AllowPackedStripes()
 	s := r.selector.striping
-	s.probes, s.fast = rateProbes, true
+	s.probes, s.cpuBound = rateProbes, true
 	s.trials[n] = &trial{over: true, algorithm: byAlternative}
 }
 

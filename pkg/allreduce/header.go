@@ -103,24 +103,24 @@ func match(got, want Header) error {
 	if got == want {
 		return nil
 	}
-	say := func(what string, got, want any) error {
+	mismatch := func(what string, got, want any) error {
 		return fmt.Errorf("%w: %s %v, want %v", ErrFrame, what, got, want)
 	}
 	switch {
 	case got.Generation != want.Generation:
-		return say("generation", got.Generation, want.Generation)
+		return mismatch("generation", got.Generation, want.Generation)
 	case got.Operation != want.Operation:
-		return say("operation", got.Operation, want.Operation)
+		return mismatch("operation", got.Operation, want.Operation)
 	case got.Kind != want.Kind:
-		return say("a sum of", got.Kind, want.Kind)
+		return mismatch("a sum of", got.Kind, want.Kind)
 	case got.Elements != want.Elements:
-		return say("vector length", got.Elements, want.Elements)
+		return mismatch("vector length", got.Elements, want.Elements)
 	case got.Block != want.Block:
-		return say("block", got.Block, want.Block)
+		return mismatch("block", got.Block, want.Block)
 	case got.Round != want.Round:
-		return say("round", got.Round, want.Round)
+		return mismatch("round", got.Round, want.Round)
 	case got.Segment != want.Segment:
-		return say("segment", got.Segment, want.Segment)
+		return mismatch("segment", got.Segment, want.Segment)
 	}
-	return say("payload bytes", got.Bytes, want.Bytes)
+	return mismatch("payload bytes", got.Bytes, want.Bytes)
 }

@@ -161,7 +161,7 @@ func (r *Ring) startPacked(ctx context.Context, by *route, o operands) error {
 		header: Header{Generation: r.opts.Generation, Operation: r.done, Elements: uint64(o.len()), Kind: Packed}}
 	for i := range w.cut(r.size, r.opts.Window) {
 		w.header.Block = uint32(i)
-		if err := r.follow(ctx, w); err != nil {
+		if err := r.overlapWaves(ctx, w); err != nil {
 			return err
 		}
 		if r.opts.Window == 1 { // Waves cannot overlap if only one segment may be in flight.
@@ -179,13 +179,13 @@ func (r *Ring) finishPacked(ctx context.Context) error {
 	if err := r.finishStriped(ctx); err != nil {
 		return err
 	}
-	return r.follow(ctx, wave{})
+	return r.overlapWaves(ctx, wave{})
 }
 
 // overlapWaves runs the all-gather of the previous wave and the reduce-scatter of the next wave, alternating between
 // their rounds. This cannot deadlock, because all ranks receive in the order in which they send, and no rank is more
 // than one window of segments ahead.
-func (r *Ring) follow(ctx context.Context, next wave) (err error) {
+func (r *Ring) overlapWaves(ctx context.Context, next wave) (err error) {
 	last, half := r.gathering, len(next.folds)/2
 	r.gathering = wave{}
 	for segment := 0; segment < next.segments && err == nil; segment++ {

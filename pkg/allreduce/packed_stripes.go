@@ -28,8 +28,8 @@ type striping struct {
 	probes int // probes counts the sums that have been timed so far, up to rateProbes.
 	// cpuBound is true if the CPU may be this rank's bottleneck. After the last probe, it is true if that holds for any
 	// rank.
-	fast   bool
-	trials map[int]*trial // trials holds the timings with and without stripes, keyed by vector length.
+	cpuBound bool
+	trials   map[int]*trial // trials holds the timings with and without stripes, keyed by vector length.
 }
 
 // AllowPackedStripes lets the ring split long packed sums over several connections and goroutines, if measurements show
@@ -51,7 +51,7 @@ func (w *selector) startPacked(ctx context.Context, r *Ring, o operands) error {
 		return w.startUnstriped(ctx, r, o)
 	case s.probes < rateProbes:
 		return w.probeRate(ctx, r, o)
-	case !s.fast || w.stripes == nil:
+	case !s.cpuBound || w.stripes == nil:
 		return w.startUnstriped(ctx, r, o)
 	}
 
@@ -78,7 +78,7 @@ func (w *selector) probeRate(ctx context.Context, r *Ring, o operands) error {
 	}
 
 	s := w.striping
-	s.fast = s.fast || coreMayLimit(r.sent-before, r.packing-packed, time.Since(began))
+	s.cpuBound = s.cpuBound || coreMayLimit(r.sent-before, r.packing-packed, time.Since(began))
 	s.probes++
 	if s.probes < rateProbes {
 		return nil
@@ -86,8 +86,8 @@ func (w *selector) probeRate(ctx context.Context, r *Ring, o operands) error {
 
 	// One vote is enough, because only the slowest rank measures its true speed. The times of the other ranks include
 	// waiting for it.
-	s.fast, r.broken = r.anyRank(ctx, s.fast)
-	if r.broken == nil && s.fast && !w.long.asked {
+	s.cpuBound, r.broken = r.anyRank(ctx, s.cpuBound)
+	if r.broken == nil && s.cpuBound && !w.long.asked {
 		w.long.asked = true
 		r.broken = w.connectStripes(ctx, r, 0)
 	}
@@ -103,7 +103,7 @@ func coreMayLimit(sent int64, packing, took time.Duration) bool {
 // startPacked starts a packed sum that is split across the stripes. Each stripe overlaps its part of this sum with its
 // part of the previous sum.
 func (s *stripes) startPacked(ctx context.Context, r *Ring, o operands) error {
-	if err := r.follow(ctx, wave{}); err != nil {
+	if err := r.overlapWaves(ctx, wave{}); err != nil {
 		return err
 	}
 	r.striped = nil

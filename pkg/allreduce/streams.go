@@ -100,10 +100,10 @@ func (c *Conn) takeLeft() error {
 	switch {
 	case c.closed, c.cause != nil:
 		return status.Errorf(codes.FailedPrecondition, "ring of job %s: generation %d has ended here", c.m.Job, c.m.Generation)
-	case c.seated:
+	case c.leftAttached:
 		return status.Errorf(codes.AlreadyExists, "ring of job %s: generation %d has its left neighbour already", c.m.Job, c.m.Generation)
 	}
-	c.seated = true
+	c.leftAttached = true
 	c.work.Add(1)
 	return nil
 }

@@ -276,9 +276,9 @@ type Error struct {
 
 func (e *Error) Error() string { return e.Message }
 
-// plain converts a gRPC status error into an *Error. It returns all other errors, including those from the caller's
-// callbacks, unchanged.
-func plain(err error) error {
+// fromStatus converts a gRPC status error into an *Error. It returns all other errors, including those from the
+// caller's callbacks, unchanged.
+func fromStatus(err error) error {
 	var own callerError
 	if err == nil || errors.As(err, &own) {
 		return err

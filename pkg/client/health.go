@@ -8,5 +8,5 @@ import (
 
 // Health checks the coordinator or worker at address, and returns nil if it is serving requests.
 func Health(ctx context.Context, address string, security Security) error {
-	return plain(secure.CheckHealth(ctx, address, "", security))
+	return fromStatus(secure.CheckHealth(ctx, address, "", security))
 }

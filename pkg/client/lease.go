@@ -15,12 +15,12 @@ import (
 )
 
 const (
-	// watchTerm is the deadline of each Watch stream of a client that holds a job's lease. Opening the next stream
+	// watchDeadline is the deadline of each Watch stream of a client that holds a job's lease. Opening the next stream
 	// shows the cluster that the client is still awake.
-	watchTerm = 25 * time.Second
-	// maxEmptyTerms is the number of consecutive Watch streams that may time out without a message before the client
+	watchDeadline = 25 * time.Second
+	// maxEmptyStreams is the number of consecutive Watch streams that may time out without a message before the client
 	// gives up. The timeout doubles after each, to allow for slow links.
-	maxEmptyTerms = 8
+	maxEmptyStreams = 8
 	// holdPause is the time between two polls of Hold. It is well below the five seconds after which another client may
 	// take over the job.
 	holdPause = 500 * time.Millisecond
@@ -40,25 +40,25 @@ type ownership struct {
 	renews bool
 }
 
-// inTerms calls watch with a short deadline, and calls it again each time the deadline expires.
+// watchWithDeadlines calls watch with a short deadline, and calls it again each time the deadline expires.
 //
 // An open Watch stream keeps other clients from taking over the job. The leader enforces the deadline too, so if this
 // machine goes to sleep, its stream ends long before the connection would time out.
-func inTerms(ctx context.Context, watch func(context.Context) (worked bool, err error)) (bool, error) {
+func watchWithDeadlines(ctx context.Context, watch func(context.Context) (worked bool, err error)) (bool, error) {
 	for worked, empty := false, 0; ; {
-		term, cancel := context.WithTimeout(ctx, watchTerm<<empty)
-		received, err := watch(term)
+		attempt, cancel := context.WithTimeout(ctx, watchDeadline<<empty)
+		received, err := watch(attempt)
 		// Check the status code as well as the local deadline, because the leader's clock keeps running while this
 		// machine sleeps.
 		code := status.Code(err)
-		expired := term.Err() != nil || code == codes.DeadlineExceeded || code == codes.Canceled
+		expired := attempt.Err() != nil || code == codes.DeadlineExceeded || code == codes.Canceled
 		cancel()
 
 		empty++
 		if received {
 			worked, empty = true, 0
 		}
-		if _, own := err.(callerError); own || err == nil || !expired || ctx.Err() != nil || empty == maxEmptyTerms {
+		if _, own := err.(callerError); own || err == nil || !expired || ctx.Err() != nil || empty == maxEmptyStreams {
 			return worked, err
 		}
 	}

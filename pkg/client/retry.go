@@ -60,7 +60,7 @@ func (c *Client) retryFor(ctx context.Context, limit time.Duration, do func(cont
 		case ctx.Err() != nil && err != nil:
 			return ctx.Err()
 		case err == nil || !unavailable(err):
-			return plain(err)
+			return fromStatus(err)
 		}
 
 		// The coordinator is unavailable. Move on to the next, and restart the clock if this attempt made progress.
@@ -73,9 +73,9 @@ func (c *Client) retryFor(ctx context.Context, limit time.Duration, do func(cont
 		// Do not give up yet, because the other coordinators have not been probed.
 		case cached:
 		case silence > patience:
-			return fmt.Errorf("%w: tried %s for %s: %w", ErrUnreachable, strings.Join(c.addresses, ", "), patience, plain(err))
+			return fmt.Errorf("%w: tried %s for %s: %w", ErrUnreachable, strings.Join(c.addresses, ", "), patience, fromStatus(err))
 		case silence >= outageAfter && !reported:
-			c.contact.report(plain(err))
+			c.contact.report(fromStatus(err))
 			reported = true
 		}
 

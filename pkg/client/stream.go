@@ -79,7 +79,7 @@ func (c *Client) Watch(ctx context.Context, id string, f func(*pb.WatchResponse)
 		return c.follow(ctx, id, watch)
 	}
 	return c.follow(ctx, id, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
-		return inTerms(ctx, func(ctx context.Context) (bool, error) { return watch(ctx, conn) })
+		return watchWithDeadlines(ctx, func(ctx context.Context) (bool, error) { return watch(ctx, conn) })
 	})
 }
 
