@@ -62,7 +62,8 @@ func (s *route) exchangeWhole(ctx context.Context, r *Ring, v []int32, l doublin
 	h := Header{Generation: r.opts.Generation, Operation: r.done, Elements: uint64(len(v)), Kind: Int32, Round: uint32(round), Bytes: uint32(4 * len(v))}
 	link, parts, travels := s.links[round], [2][]int32{v, s.remainder[:len(v)]}, [2]bool{l.vector, l.remainder}
 	for i, part := range parts {
-		if h.Segment = uint32(i); !travels[i] {
+		h.Segment = uint32(i)
+		if !travels[i] {
 			continue
 		}
 		if err := link.Send(ctx, r.opts.StepTimeout, h, bytesOf(part)); err != nil {
@@ -78,7 +79,8 @@ func (s *route) exchangeWhole(ctx context.Context, r *Ring, v []int32, l doublin
 		parts[1] = v
 	}
 	for i, part := range parts {
-		if h.Segment = uint32(i); !travels[i] {
+		h.Segment = uint32(i)
+		if !travels[i] {
 			continue
 		}
 		if err := r.merge(ctx, link, h, part, true); err != nil {

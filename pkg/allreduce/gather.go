@@ -68,7 +68,8 @@ func (g *gather) run(ctx context.Context, by *route) (err error) {
 			err = g.send(ctx, t+g.segments, leg)
 		}
 	}
-	if g.broken = err; err == nil {
+	g.broken = err
+	if err == nil {
 		g.done++
 	}
 	return err

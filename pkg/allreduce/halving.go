@@ -77,7 +77,8 @@ func (s *route) exchange(ctx context.Context, r *Ring, v []int32, round int, f f
 	link := s.links[bits.TrailingZeros(uint(f.distance))]
 	h := Header{Generation: r.opts.Generation, Operation: r.done, Elements: uint64(len(v)), Kind: Int32, Round: uint32(round)}
 	for i, run := range runs(v, r.size, f.send, f.chunks) {
-		if h.Segment, h.Bytes = uint32(i), uint32(4*len(run)); len(run) == 0 {
+		h.Segment, h.Bytes = uint32(i), uint32(4*len(run))
+		if len(run) == 0 {
 			continue
 		}
 		if err := link.Send(ctx, r.opts.StepTimeout, h, bytesOf(run)); err != nil {
@@ -86,7 +87,8 @@ func (s *route) exchange(ctx context.Context, r *Ring, v []int32, round int, f f
 		r.sent += int64(h.Bytes)
 	}
 	for i, run := range runs(v, r.size, f.recv, f.chunks) {
-		if h.Segment, h.Bytes = uint32(i), uint32(4*len(run)); len(run) == 0 {
+		h.Segment, h.Bytes = uint32(i), uint32(4*len(run))
+		if len(run) == 0 {
 			continue
 		}
 		if err := r.merge(ctx, link, h, run, f.reduce); err != nil {

@@ -33,7 +33,8 @@ func (s *route) leg(f fold, i int) (Link, fold) {
 	if f.distance != everyRank {
 		return s.links[bits.TrailingZeros(uint(f.distance))], f
 	}
-	if f.distance = i + 1; f.reduce {
+	f.distance = i + 1
+	if f.reduce {
 		f.send += f.distance
 	} else {
 		f.recv -= f.distance

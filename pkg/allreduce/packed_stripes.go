@@ -107,7 +107,8 @@ func (s *stripes) startPacked(ctx context.Context, r *Ring, o operands) error {
 		return err
 	}
 	r.striped = nil
-	if r.broken = s.run(ctx, r, o, startPart); r.broken == nil {
+	r.broken = s.run(ctx, r, o, startPart)
+	if r.broken == nil {
 		r.striped = s
 		r.done++
 	}

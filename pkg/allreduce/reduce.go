@@ -55,7 +55,8 @@ func add[T number](e *tensor.Engine, dst []T, pieces [][]byte) {
 		if held > 0 {
 			n := copy(split[held:], p)
 			p = p[n:]
-			if held += n; held < len(split) {
+			held += n
+			if held < len(split) {
 				continue
 			}
 			addUnaligned(dst[:1], split[:])

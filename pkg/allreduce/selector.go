@@ -82,13 +82,15 @@ func (w *selector) sum(ctx context.Context, r *Ring, v []int32) error {
 func (w *selector) startUnstriped(ctx context.Context, r *Ring, o operands) error {
 	if !w.short.asked {
 		w.short.asked = true
-		if r.broken = w.connectShortcuts(ctx, r); r.broken != nil {
+		r.broken = w.connectShortcuts(ctx, r)
+		if r.broken != nil {
 			return r.broken
 		}
 	}
 	if !w.meshAsked {
 		w.meshAsked = true
-		if r.broken = w.connectMesh(ctx, r); r.broken != nil {
+		r.broken = w.connectMesh(ctx, r)
+		if r.broken != nil {
 			return r.broken
 		}
 	}
@@ -158,7 +160,8 @@ func (a *alternative) by(ctx context.Context, r *Ring, v []int32, algorithm int)
 	if algorithm == byRing {
 		return sum(ctx, r, v, Int32)
 	}
-	if r.broken = a.sum(ctx, r, v); r.broken == nil {
+	r.broken = a.sum(ctx, r, v)
+	if r.broken == nil {
 		r.done++
 	}
 	return r.broken

@@ -66,7 +66,8 @@ func (w *selector) connectStripes(ctx context.Context, r *Ring, perSegment time.
 	}
 	s := &stripes{conn: w.conn, ended: make(chan error, stripeCount), broken: make(chan error, stripeCount)}
 	for i, c := range conns {
-		if s.rings[i], err = New(r.rank, r.size, c, r.opts); err != nil {
+		s.rings[i], err = New(r.rank, r.size, c, r.opts)
+		if err != nil {
 			return err
 		}
 		s.parts[i] = func() { s.ended <- s.runPart(i) }

@@ -114,7 +114,8 @@ type wireRight struct {
 
 // call starts the Peer.Ring RPC on conn and waits for the response metadata.
 func (r *wireRight) call(conn net.Conn, md metadata.MD, patience time.Duration) (answer metadata.MD, err error) {
-	if r.Call, err = rawgrpc.Start(conn, lockstepv1.Peer_Ring_FullMethodName, md); err != nil {
+	r.Call, err = rawgrpc.Start(conn, lockstepv1.Peer_Ring_FullMethodName, md)
+	if err != nil {
 		return nil, unavailable(err)
 	}
 	r.SetPatience(patience)
@@ -199,7 +200,8 @@ func (l *wireLeft) recv(into *inPlace) (*Segment, error) {
 	s := l.segment()
 	s.Header, s.Payload = h, nil
 	// Try to read the payload directly into the vector, and otherwise buffer it.
-	if s.inPlace, err = into.receive(h, l.request); s.inPlace {
+	s.inPlace, err = into.receive(h, l.request)
+	if s.inPlace {
 		return &s.Segment, err
 	}
 	return &s.Segment, l.request.Read(s.own(int(h.Bytes)))

@@ -59,7 +59,8 @@ func loadModel(path string, read func(io.Reader, int64) ([]Tensor, map[string]st
 	h := &hashWriter{w: io.Discard, hash: sha256.New()}
 	tensors, metadata, err := read(io.TeeReader(bufio.NewReaderSize(f, 64<<10), h), f.Size())
 	sum := hex.EncodeToString(h.hash.Sum(nil))
-	if err = cmp.Or(err, f.Verify(sum)); err != nil {
+	err = cmp.Or(err, f.Verify(sum))
+	if err != nil {
 		return nil, nil, Entry{}, fmt.Errorf("model %s: %w", path, err)
 	}
 	return tensors, metadata, Entry{Path: path, SHA256: sum, Bytes: h.size}, nil

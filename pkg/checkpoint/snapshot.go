@@ -40,7 +40,8 @@ func snapshot(w io.Writer, path string, s *State, written func()) (digest string
 	defer stop()
 	out := &hashWriter{w: w, hash: newCRC()}
 	out.progress = func() {
-		if grown(out.size); s.Progress != nil {
+		grown(out.size)
+		if s.Progress != nil {
 			s.Progress()
 		}
 	}
@@ -118,7 +119,8 @@ func (z *sealer) hashTo(size int64) {
 // seal hashes the rest of the file's first size bytes, checks that their CRC equals crc, and writes their SHA-256 after
 // them. It returns the hex SHA-256 of the whole file, including that checksum.
 func (z *sealer) seal(size int64, crc uint32) (digest string, err error) {
-	if z.hashTo(size); z.err != nil {
+	z.hashTo(size)
+	if z.err != nil {
 		return "", fmt.Errorf("reading it back: %w", z.err)
 	}
 	if z.crc.Sum32() != crc {

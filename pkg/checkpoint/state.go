@@ -129,7 +129,8 @@ func (h *hashWriter) Write(p []byte) (written int, err error) {
 		n, err := h.w.Write(piece)
 		h.hash.Write(piece[:n])
 		h.size += int64(n)
-		if written += n; err != nil {
+		written += n
+		if err != nil {
 			return written, err
 		}
 		if h.progress != nil {

@@ -61,7 +61,8 @@ func save(dir, job string, s *State, through func(io.Writer) io.Writer, written 
 	e := Entry{Path: filepath.Join(home, fileName(s.Cursor)), Cursor: s.Cursor}
 	err := atomicfile.Write(e.Path, func(w io.Writer) error {
 		var err error
-		if e.SHA256, e.Bytes, err = snapshot(through(w), e.Path+atomicfile.TempSuffix, s, written); err == nil && s.Sealed != nil {
+		e.SHA256, e.Bytes, err = snapshot(through(w), e.Path+atomicfile.TempSuffix, s, written)
+		if err == nil && s.Sealed != nil {
 			s.Sealed()
 		}
 		return err
@@ -187,7 +188,8 @@ func Adopt(dir, job, path string) (Entry, error) {
 	}
 	h := &hashWriter{w: io.Discard, hash: sha256.New()}
 	s, err := Verify(io.TeeReader(bufio.NewReaderSize(f, 64<<10), h))
-	if err = errors.Join(err, f.Close()); err != nil {
+	err = errors.Join(err, f.Close())
+	if err != nil {
 		return Entry{}, fmt.Errorf("checkpoint %s: %w", path, err)
 	}
 	home := filepath.Join(dir, job)

@@ -183,7 +183,8 @@ func (c *Client) list(ctx context.Context, recent, withoutSpec bool) (all []*pb.
 		for after := uint64(0); ; {
 			answer, err := jobs.List(ctx, &pb.ListRequest{Paged: true, After: after, Recent: recent, WithoutSpec: withoutSpec})
 			all, archived = append(all, answer.GetJobs()...), answer.GetArchived()
-			if after = answer.GetNext(); err != nil || after == 0 {
+			after = answer.GetNext()
+			if err != nil || after == 0 {
 				return err
 			}
 		}

@@ -23,7 +23,8 @@ func (c *Client) choose(ctx context.Context, deadline time.Time) (n int, cached 
 	if cached || len(c.conns) == 1 {
 		return n, cached, nil
 	}
-	if n, err = c.probeAll(ctx, n, deadline); err == nil {
+	n, err = c.probeAll(ctx, n, deadline)
+	if err == nil {
 		c.mu.Lock()
 		c.use, c.probed = n, true
 		c.mu.Unlock()

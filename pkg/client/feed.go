@@ -38,8 +38,11 @@ func (c *Client) AppendFeed(ctx context.Context, id string, shard batchfile.Shar
 	}
 	if packed {
 		head.Crc32C = shard.Checksum()
-	} else if shard.Batches, head.File.Sha256, err = unpacked(shard.Batches); err != nil {
-		return err
+	} else {
+		shard.Batches, head.File.Sha256, err = unpacked(shard.Batches)
+		if err != nil {
+			return err
+		}
 	}
 	head.File.Size = shard.Bytes()
 

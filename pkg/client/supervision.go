@@ -42,9 +42,11 @@ func (c *Client) Supervise(ctx context.Context, id, file string, decide func(con
 			if epoch.Partial {
 				next.Decided, next.DecidedStep = epoch.Epoch, epoch.GlobalStep
 			}
-			if err = c.epochWeights(ctx, &pb.EpochWeightsRequest{JobId: last.JobId, Lease: last.Lease, Epoch: epoch.Epoch, Step: next.DecidedStep}, file); err == nil {
+			err = c.epochWeights(ctx, &pb.EpochWeightsRequest{JobId: last.JobId, Lease: last.Lease, Epoch: epoch.Epoch, Step: next.DecidedStep}, file)
+			if err == nil {
 				last, aborts = next, 0
-				if last.Stop, err = decide(ctx, epoch); err != nil {
+				last.Stop, err = decide(ctx, epoch)
+				if err != nil {
 					end()
 					return err
 				}

@@ -64,7 +64,8 @@ func override(path string, value any) string { return job.Setting{Path: path, Va
 // locate rewrites an error from reading f, so that it points to the Job field or the line of Go code that caused it,
 // instead of to a position in the generated job file.
 func (j Job) locate(f *jobfile.File, err error) error {
-	if err = f.WithoutPlaces(err); err == nil {
+	err = f.WithoutPlaces(err)
+	if err == nil {
 		return nil
 	}
 	message := err.Error()

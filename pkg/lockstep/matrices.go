@@ -32,12 +32,14 @@ func callJob[T any](ctx context.Context, j Job, o Options, do func(Job, runner.T
 		case j.DataRoot != "":
 			return result, errors.New("Job.Train replaces Job.DataRoot; remove that, and name other files by absolute paths")
 		}
-		if j.DataRoot, err = os.MkdirTemp("", "lockstep-matrices-"); err != nil {
+		j.DataRoot, err = os.MkdirTemp("", "lockstep-matrices-")
+		if err != nil {
 			return result, fmt.Errorf("directory for the matrices: %w", err)
 		}
 		defer os.RemoveAll(j.DataRoot)
 		set := []string{"data.format=arrays", "data.train=Job.Train"}
-		if err = writeMatrices(ctx, j.DataRoot, "Job.Train", j.Train); err == nil && j.Test != nil {
+		err = writeMatrices(ctx, j.DataRoot, "Job.Train", j.Train)
+		if err == nil && j.Test != nil {
 			set, err = append(set, "data.test=Job.Test"), writeMatrices(ctx, j.DataRoot, "Job.Test", j.Test)
 		}
 		if err != nil {

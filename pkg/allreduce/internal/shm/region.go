@@ -101,7 +101,8 @@ func (r *Region) Receive() (h Header, slot uint32, ok bool, err error) {
 	if r.closed {
 		return Header{}, 0, false, nil
 	}
-	if h, slot, ok, err = r.queue.pop(); ok && slot != NoSlot {
+	h, slot, ok, err = r.queue.pop()
+	if ok && slot != NoSlot {
 		r.borrowed++
 	}
 	return h, slot, ok, err
