@@ -206,7 +206,7 @@ func TestTextAfterASettledTokenStandsAlone(t *testing.T) {
 			at := tok.restartOffset(start)
 			got := slices.Concat(ids(tok.tokenize(start), at), ids(tok.tokenize(text[at:]), len(text)))
 			if want := ids(tok.tokenize(text), len(text)); !slices.Equal(got, want) {
-				t.Fatalf("%v: %q is not restartOffset at %d after %d bytes", flags, text, at, len(start))
+				t.Fatalf("%v: %q is not settled at %d after %d bytes", flags, text, at, len(start))
 			}
 		}
 	}
