@@ -1,7 +1,6 @@
 package remote
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,16 +10,18 @@ import (
 	"strings"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/minio/minio-go/v7/pkg/s3utils"
 )
 
 // awsKeys returns the credentials for S3. Keys in the environment or the profile come first, then the role of
 // a web identity, which Kubernetes gives to the service account of a pod. Without either, requests are anonymous.
 //
 // It does not use credentials.IAM, which falls back to the metadata address of a cloud instance.
-func awsKeys(ctx context.Context, region string) (*credentials.Credentials, error) {
+func awsKeys(ctx context.Context, s3 *url.URL, region string) (*credentials.Credentials, error) {
 	keys := credentials.NewChainCredentials([]credentials.Provider{&credentials.EnvAWS{}, &credentials.FileAWSCredentials{}})
 	tokenFile := os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE")
-	if tokenFile == "" {
+	sts := stsEndpoint(s3, region)
+	if tokenFile == "" || sts == "" {
 		return keys, nil
 	}
 	request := &credentials.CredContext{Context: ctx, Client: &http.Client{Timeout: idleTimeout}}
@@ -30,7 +31,7 @@ func awsKeys(ctx context.Context, region string) (*credentials.Credentials, erro
 
 	// The provider renews the keys before they expire, and reads the file each time, since Kubernetes rotates the token.
 	// It is not part of the chain, which would hide its errors and send anonymous requests instead.
-	role := &credentials.STSWebIdentity{Client: request.Client, STSEndpoint: stsEndpoint(region), RoleARN: os.Getenv("AWS_ROLE_ARN")}
+	role := &credentials.STSWebIdentity{Client: request.Client, STSEndpoint: sts, RoleARN: os.Getenv("AWS_ROLE_ARN")}
 	credentials.WithWebIdentityTokenFile(tokenFile)(role)
 	keys = credentials.New(role)
 
@@ -48,7 +49,17 @@ func awsKeys(ctx context.Context, region string) (*credentials.Credentials, erro
 }
 
 // stsEndpoint returns the URL of the service that exchanges a token for temporary keys.
-func stsEndpoint(region string) string {
+//
+// It returns "" if the S3 endpoint belongs to another provider and the user has not named such a service.
+// The token is a secret that the provider must not see, and keys from AWS would not be valid there.
+func stsEndpoint(s3 *url.URL, region string) string {
+	if explicit := os.Getenv("AWS_ENDPOINT_URL_STS"); explicit != "" {
+		return explicit
+	}
+	if !s3utils.IsAmazonEndpoint(*s3) {
+		return ""
+	}
+
 	host := "sts.amazonaws.com"
 	if region != "" {
 		host = "sts." + region + ".amazonaws.com"
@@ -56,5 +67,5 @@ func stsEndpoint(region string) string {
 	if strings.HasPrefix(region, "cn-") {
 		host += ".cn"
 	}
-	return cmp.Or(os.Getenv("AWS_ENDPOINT_URL_STS"), os.Getenv("AWS_ENDPOINT_URL"), "https://"+host)
+	return "https://" + host
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -97,7 +98,7 @@ func TestRoleThatCannotBeAssumed(t *testing.T) {
 func TestExpiredKeysAreRenewedWithTheCurrentToken(t *testing.T) {
 	setToken := serveRole(t, time.Now().Add(-time.Hour))
 	setToken("valid-first")
-	keys, err := awsKeys(t.Context(), "us-east-1")
+	keys, err := awsKeys(t.Context(), &url.URL{Host: "minio.test"}, "us-east-1")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -108,16 +109,40 @@ func TestExpiredKeysAreRenewedWithTheCurrentToken(t *testing.T) {
 	}
 }
 
-func TestSTSEndpoint(t *testing.T) {
+func TestAnotherProviderIsReadAnonymously(t *testing.T) {
+	setToken := serveRole(t, time.Now().Add(time.Hour))
+	setToken("valid-pod")
+	public := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.FormValue("WebIdentityToken") != "" || r.Header.Get("Authorization") != "" {
+			t.Errorf("%s %s has credentials", r.Method, r.URL)
+		}
+		http.ServeContent(w, r, "file", time.Unix(1e9, 0), strings.NewReader("public"))
+	}))
+	t.Cleanup(public.Close)
+	t.Setenv("AWS_ENDPOINT_URL", public.URL)
 	t.Setenv("AWS_ENDPOINT_URL_STS", "")
-	for _, c := range []struct{ region, variable, want string }{
-		{"", "", "https://sts.amazonaws.com"},
-		{"eu-west-1", "", "https://sts.eu-west-1.amazonaws.com"},
-		{"cn-north-1", "", "https://sts.cn-north-1.amazonaws.com.cn"},
-		{"eu-west-1", "https://minio.test", "https://minio.test"},
+
+	// Stop before the download if it would contact anything but the mock.
+	if sts := stsEndpoint(&url.URL{Host: public.Listener.Addr().String()}, "us-east-1"); sts != "" {
+		t.Fatalf("the token would go to %s", sts)
+	}
+	if text, err := download(t, "s3://open/file"); err != nil || text != "public" {
+		t.Errorf("got %q, %v", text, err)
+	}
+}
+
+func TestSTSEndpoint(t *testing.T) {
+	for _, c := range []struct{ s3, region, variable, want string }{
+		{"s3.amazonaws.com", "", "", "https://sts.amazonaws.com"},
+		{"s3.amazonaws.com", "eu-west-1", "", "https://sts.eu-west-1.amazonaws.com"},
+		{"s3.cn-north-1.amazonaws.com.cn", "cn-north-1", "", "https://sts.cn-north-1.amazonaws.com.cn"},
+		{"bucket.vpce-1a2b-3c4d.s3.eu-west-1.vpce.amazonaws.com", "eu-west-1", "", "https://sts.eu-west-1.amazonaws.com"},
+		{"s3.amazonaws.com", "eu-west-1", "https://sts.test", "https://sts.test"},
+		{"minio.test", "eu-west-1", "https://sts.test", "https://sts.test"},
+		{"minio.test", "eu-west-1", "", ""},
 	} {
-		t.Setenv("AWS_ENDPOINT_URL", c.variable)
-		if got := stsEndpoint(c.region); got != c.want {
+		t.Setenv("AWS_ENDPOINT_URL_STS", c.variable)
+		if got := stsEndpoint(&url.URL{Scheme: "https", Host: c.s3}, c.region); got != c.want {
 			t.Errorf("%+v: got %s", c, got)
 		}
 	}
