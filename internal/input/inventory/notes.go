@@ -1,10 +1,11 @@
 package inventory
 
 import (
-	"bufio"
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/csv"
+	"io"
 	"io/fs"
 	"os"
 	"path"
@@ -43,10 +44,10 @@ func (f *Folder) besideTable(ctx context.Context, folder string) string {
 
 	extension := func(name string) string { return path.Ext(filekind.Uncompressed(name)) }
 	head := FileIn(root, table).Head()
-	columns := headerOf(root, table)
+	rows := firstRows(root, table)
 	others := filter(files, func(name string) bool {
 		if isSure(name) || extension(name) == extension(table) {
-			return len(columns) > 0 && lacksAny(headerOf(root, name), columns)
+			return isOtherTable(firstRows(root, name), rows)
 		}
 		return !bytes.Equal(FileIn(root, name).Head(), head)
 	})
@@ -59,9 +60,34 @@ func (f *Folder) besideTable(ctx context.Context, folder string) string {
 		remedy.ShellPath(Within(folder, cmp.Or(patternOf(tables, files), table)))
 }
 
-// headerOf returns the names in the first line of an uncompressed CSV file. It returns nil for other files,
-// and if that line may be a title or a record instead.
-func headerOf(root fs.FS, name string) []string {
+// isOtherTable reports whether a file has a header that lacks a column of the table. Both are given by their first rows.
+func isOtherTable(file, table [][]string) bool {
+	if len(file) == 0 || len(table) == 0 || !mayBeHeader(file[0]) || !mayBeHeader(table[0]) {
+		return false
+	}
+
+	// If a table has no numbers, a record looks like a header. A file of the same width may then be a part without a header.
+	if len(file[0]) == len(table[0]) && !slices.ContainsFunc(table, hasNumber) {
+		return false
+	}
+	return slices.ContainsFunc(table[0], func(column string) bool { return column != "" && !slices.Contains(file[0], column) })
+}
+
+// mayBeHeader reports whether a row is neither a title, which fills only one field, nor a record with numbers.
+func mayBeHeader(row []string) bool {
+	return len(filter(row, func(field string) bool { return field != "" })) > 1 && !hasNumber(row)
+}
+
+func hasNumber(row []string) bool {
+	return slices.ContainsFunc(row, func(field string) bool {
+		_, err := strconv.ParseFloat(field, 64)
+		return err == nil
+	})
+}
+
+// firstRows returns the first few rows of an uncompressed CSV file, and nil for other files.
+// It chooses the separator that gives the most rows of equal width, and then the widest rows.
+func firstRows(root fs.FS, name string) (best [][]string) {
 	if !filekind.Is(name, filekind.Delimited) {
 		return nil
 	}
@@ -71,22 +97,33 @@ func headerOf(root fs.FS, name string) []string {
 	}
 	defer file.Close() // opened for reading only
 
-	line, err := bufio.NewReaderSize(file, 64<<10).ReadSlice('\n')
-	text := strings.TrimSpace(string(line)) // otherwise the line end would be a second name in "Title,,,"
-	names := strings.FieldsFunc(text, func(r rune) bool { return strings.ContainsRune(",;\t|", r) })
-	if err != nil || len(names) < 2 {
+	head, err := io.ReadAll(io.LimitReader(file, 64<<10))
+	if err != nil {
 		return nil
 	}
-	for i := range names {
-		names[i] = strings.Trim(names[i], "\ufeff\" \r\n")
-		if _, err := strconv.ParseFloat(names[i], 64); err == nil {
-			return nil
+	for _, separator := range ",;\t|" {
+		rows := splitRows(bytes.TrimPrefix(head, []byte("\ufeff")), separator)
+		if len(rows) > 0 && (len(rows) > len(best) || len(rows) == len(best) && len(rows[0]) > len(best[0])) {
+			best = rows
 		}
 	}
-	return names
+	return best
 }
 
-// lacksAny reports whether a header is known, and lacks one of some columns.
-func lacksAny(header, columns []string) bool {
-	return header != nil && slices.ContainsFunc(columns, func(column string) bool { return column != "" && !slices.Contains(header, column) })
+// splitRows returns up to five rows. It stops at a row that has a single field, or not as many as the first row.
+func splitRows(head []byte, separator rune) (rows [][]string) {
+	reader := csv.NewReader(bytes.NewReader(head))
+	reader.Comma = separator
+	reader.LazyQuotes = true
+	for range 5 {
+		row, err := reader.Read()
+		if err != nil || len(row) < 2 {
+			break
+		}
+		for i := range row {
+			row[i] = strings.Trim(row[i], `" `)
+		}
+		rows = append(rows, row)
+	}
+	return rows
 }

@@ -56,3 +56,27 @@ func TestAnotherTableBesideATable(t *testing.T) {
 		}
 	}
 }
+
+func TestPartsWithoutAHeader(t *testing.T) {
+	const words = "red,small,yes\nblue,large,no\ngreen,small,no\nred,large,yes\nblue,small,yes\n"
+	for _, c := range []struct {
+		table, other string
+		warns        bool
+	}{
+		{words, "green,large,no\nred,small,no\n", false},
+		{words, "green,,no\n", false},
+		{words, "\"red, or pink\",large;wide,no\n", false},
+		{"Well, yes, thanks\tJa, danke\nGood night\tGute Nacht\n", "Hello\tHallo\n", false},
+		{words, "variable,description\ncolor,a name\n", true},
+		{"width,label\n1,a\n2,b\n3,a\n4,b\n5,a\n", "variable,unit\nwidth,cm\n", true},
+	} {
+		root := t.TempDir()
+		if err := os.CopyFS(root, fstest.MapFS{"w.csv": {Data: []byte(c.table)}, "a.csv": {Data: []byte(c.other)}}); err != nil {
+			t.Fatal(err)
+		}
+
+		if _, said := contentsAt(t, root, Hints{Column: true}); (said != "") != c.warns {
+			t.Errorf("%q beside %q: got %q", c.other, c.table, said)
+		}
+	}
+}
