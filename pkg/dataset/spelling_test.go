@@ -189,14 +189,29 @@ func TestNamesThatRecurAreNumbered(t *testing.T) {
 	}
 }
 
+func TestGapsDoNotHideAFarNumberOfAWideTable(t *testing.T) {
+	header, record := "", object{}
+	for i := range 30 {
+		name := fmt.Sprintf("x%02d", i)
+		header += name + ","
+		record[name] = 1
+	}
+	table := header + "y\n" + strings.Repeat("1,", 30) + "1\n" + strings.Repeat("2,", 30) + "2\n"
+	spec, m, _ := encodedTable(t, table, object{"missing": "median", "missing_indicator": true, "other_columns": "number"})
+
+	record["x00"], record["x01"], record["x02"] = nil, nil, nil
+	record["x29"] = 1000
+	_, r := encodedValue(t, spec, m, record)
+	if len(r.Warnings) != 4 || !strings.Contains(r.Warnings[3].Message, "1000 is outside the training range") {
+		t.Errorf("warnings %v, error %v", r.Warnings, r.Err)
+	}
+}
+
 func TestRecordWithoutInputsGetsAWarning(t *testing.T) {
 	spec, m, _ := encodedTable(t, "a,b,c,y\n1,2,3,4\n5,6,7,8\n", object{"missing": "median"})
 	for want, c := range []any{3, nil} {
-		_, r := encodedValue(t, spec, m, object{"a": nil, "b": "", "c": c})
-		var log WarningLog // it shows the gaps of single columns only if many records have them
-		log.Add(r.Warnings...)
-		if len(log.Warnings()) != want {
-			t.Errorf("c is %v: warnings %v, error %v", c, log.Warnings(), r.Err)
+		if _, r := encodedValue(t, spec, m, object{"a": nil, "b": "", "c": c}); len(r.Warnings) != want {
+			t.Errorf("c is %v: warnings %v, error %v", c, r.Warnings, r.Err)
 		}
 	}
 }

@@ -47,15 +47,18 @@ func TestEmptiedColumnGetsOneWarning(t *testing.T) {
 		{0, 100, "", "is missing in 100 of 100 rows"},
 		{0, 30, "", "is missing in 30 of 100 rows"},
 		{0, 30, "--set data.columns.extra=category", "is missing in 30 of 100 rows"},
-		{0, 100, "--set data.columns.extra=text", "is missing in 100 of 100 rows; if it was usually filled"},
-		{0, 99, "--set data.columns.extra=text", "is missing in 99 of 100 rows; if it was usually filled"},
+		{0, 100, "--set data.columns.extra=text", "is missing in 100 of the first 100 rows; if it was usually filled"},
+		{0, 99, "--set data.columns.extra=text", "is missing in 99 of the first 100 rows; if it was usually filled"},
 		{0, 0, "", ""},
 		{0, 3, "", ""},
 		{1, 100, "", "is missing in 100 of the first 100 rows; if it was usually filled"},
 		{1, 95, "--set data.columns.extra=category", "is missing in 95 of the first 100 rows"},
 		{80, 85, "", ""},
 		{30, 60, "", ""},
-		{30, 50, "--set data.columns.extra=text", ""},
+		{30, 60, "--set data.columns.extra=text", ""},
+		{60, 60, "--set data.columns.extra=text", ""},
+		{0, 89, "--set data.columns.extra=text", ""},
+		{0, 90, "--set data.columns.extra=text", "is missing in 90 of the first 100 rows"},
 	} {
 		path := modelOfTable(t, shopTable(0, withGaps(c.trainingGaps)), c.flags)
 		write(t, "new.csv", shopTable(100, withGaps(c.gaps)))
@@ -75,6 +78,17 @@ func TestFewRowsWithoutATextGetNoWarning(t *testing.T) {
 		write(t, "new.csv", "price,extra\n"+strings.Repeat("3,\n", rows))
 		if out := typedLine(t, "predict "+path+" --records new.csv"); strings.Contains(out, `column "extra"`) != warns {
 			t.Errorf("%d rows:\n%s", rows, out)
+		}
+	}
+}
+
+func TestEmptyBeginningOfASparseColumn(t *testing.T) {
+	t.Chdir(t.TempDir())
+	path := modelOfTable(t, shopTable(0, withGaps(30)), "")
+	for gaps, warns := range map[int]bool{60: false, 89: false, 90: true} {
+		write(t, "new.csv", "price,extra\n"+strings.Repeat("3,\n", gaps)+strings.Repeat("3,1\n", 100-gaps))
+		if out := typedLine(t, "predict "+path+" --records new.csv"); strings.Contains(out, `column "extra"`) != warns {
+			t.Errorf("%d gaps:\n%s", gaps, out)
 		}
 	}
 }

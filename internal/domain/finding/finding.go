@@ -34,8 +34,7 @@ const (
 	NoTarget   Kind = "no_target"   // rows lack the target
 	StartModel Kind = "start_model" // the model that the job starts from may spoil its results
 	NewGap     Kind = "new_gap"     // a new record lacks a value that every training record had
-	Gap        Kind = "gap"         // a new record lacks a value, and it is not known whether training records did
-	Emptied    Kind = "emptied"     // nearly all new records so far lack a value that only some training records lacked
+	Emptied    Kind = "emptied"     // nearly all new records so far lack a value that training records may have lacked too
 	Empty      Kind = "empty"       // an input has no value in any training row
 	Useless    Kind = "useless"     // an input tells nothing, so the remedy is to ignore it
 )

@@ -21,9 +21,9 @@ const (
 	minGapFraction = 0.1
 )
 
-// If the model has not recorded whether a column had gaps in training, the column may always have been sparse.
-// It then counts as emptied only if most records lack it, and there are at least this many records.
-const minRecordsForUnrecordedGaps = 50
+// MinEmptiedFraction is the fraction of new records that must lack a column for a warning, unless the model proves that
+// the column was always filled. It is high because such a column may always have been sparse.
+const MinEmptiedFraction = 0.9
 
 // WarningLog collects the warnings of many records. It keeps the first three of each column, ten
 // in all, and counts the rest. The zero value is empty.
@@ -35,7 +35,7 @@ type WarningLog struct {
 	perField  map[string]int
 	omitted   int
 	records   int
-	gaps      map[string]int             // the number of warnings of kind NewGap or Gap, by field
+	gaps      map[string]int             // the number of warnings of kind NewGap, by field
 	firstGaps []Warning                  // the first of them for each field
 	emptied   map[string]numberedWarning // the latest warning of kind Emptied, by field
 }
@@ -50,7 +50,7 @@ type numberedWarning struct {
 func (l *WarningLog) Add(warnings ...Warning) {
 	l.records++
 	for _, w := range warnings {
-		if w.Kind == finding.NewGap || w.Kind == finding.Gap {
+		if w.Kind == finding.NewGap {
 			l.addGap(w)
 			continue
 		}
@@ -89,25 +89,22 @@ func (l *WarningLog) emptiedColumns() (all []Warning) {
 		n := l.gaps[w.Field]
 		most := 2*n > l.records
 		many := n >= minGaps && float64(n) >= minGapFraction*float64(l.records)
+		if !most && !many {
+			continue
+		}
 
 		w.Line = 0
 		w.Message = fmt.Sprintf("column %q is missing in %d of %s", finding.At(w.Field).Column, n, wording.Plural(l.records, "row"))
 		if l.records == 1 {
 			w.Message = fmt.Sprintf("column %q is missing in the only row", finding.At(w.Field).Column)
 		}
-		switch {
-		case w.Kind == finding.NewGap && (most || many):
-			w.Message += ", but in no training row, so these predictions are unreliable; fill it in, or train on rows with such gaps"
-		case most && l.records >= minRecordsForUnrecordedGaps:
-			w.Message += "; if it was usually filled in the training rows, these predictions may be unreliable, so fill it in"
-		default:
-			continue
-		}
+		w.Message += ", but in no training row, so these predictions are unreliable; fill it in, or train on rows with such gaps"
 		all = append(all, w)
 	}
 
 	for _, field := range slices.Sorted(maps.Keys(l.emptied)) {
-		if w := l.emptied[field]; 2*w.record > l.records { // otherwise only the beginning of the file is empty
+		// If the latest warning came early, only the beginning of the file is empty.
+		if w := l.emptied[field]; float64(w.record) >= MinEmptiedFraction*float64(l.records) {
 			w.Line = 0
 			all = append(all, w.Warning)
 		}

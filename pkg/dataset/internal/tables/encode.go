@@ -42,7 +42,8 @@ type RowEncoder struct {
 
 	training    bool               // the rows are training rows
 	RowWarnings []core.Warning     // of the current row
-	rowsSeen    int64              // by EncodeRow, in this file or stream of values
+	gapWarnings int                // how many of RowWarnings are from warnOfGap
+	rowsSeen    int64              // number of rows of the current file or stream that were not dropped
 	outside     int                // its numbers of data.other_columns that are outside the training range
 	others      int                // the inputs that data.other_columns stands for
 	exponents   map[[2]string]bool // see hasExponent
@@ -129,11 +130,12 @@ func (c *RowEncoder) next() (keep bool, err error) {
 // EncodeRow encodes the row into columns; keep is false if the row is dropped.
 func (c *RowEncoder) EncodeRow() (keep bool, err error) {
 	c.RowWarnings, c.outside = nil, 0
-	c.rowsSeen++
+	c.gapWarnings = 0
 	if c.incomplete() {
 		c.dropClass()
 		return false, nil
 	}
+	c.rowsSeen++
 	for i := range c.Inputs {
 		if err := c.EncodeInput(&c.Inputs[i]); err != nil {
 			return false, err

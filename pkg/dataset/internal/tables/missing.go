@@ -112,12 +112,8 @@ func MeansMissing(o *CSV, typ, field string) bool {
 		typ == core.ColVector && cell.IsEmptyList(field)
 }
 
-// A fit records whether a column had gaps, but not how many. Such a column may always have been sparse, so it counts
-// as emptied only if at least this number and this fraction of the new rows lack it.
-const (
-	minEmptiedRows     = 50
-	minEmptiedFraction = 0.9
-)
+// minEmptiedRows is how many new rows must lack a column for a warning, if the column may always have been sparse.
+const minEmptiedRows = 50
 
 // warnOfGap warns of a missing input in a new record, unless the model has learned from such gaps. Forecasts
 // expect gaps in their future rows, and anomaly scores report them in their own way.
@@ -126,18 +122,19 @@ func (c *RowEncoder) warnOfGap(col *csvColumn) {
 	if c.training || o.echo || o.isScored() {
 		return
 	}
-	if col.Optional || col.Indicator {
-		if col.Missing >= minEmptiedRows && float64(col.Missing) >= minEmptiedFraction*float64(c.rowsSeen) {
-			c.warnRow(col, "the value is missing in %d of the first %d rows; if it was usually filled in the training rows, these predictions may be unreliable, so fill it in", col.Missing, c.rowsSeen)
-			c.RowWarnings[len(c.RowWarnings)-1].Kind = finding.Emptied
-		}
+
+	recordsGaps := o.rules().RecordsGaps() || o.MissingIndicator && isDense(col.Type) && !col.Token
+	var kind finding.Kind
+	switch {
+	case recordsGaps && !col.Optional && !col.Indicator: // the fit proves that the column was always filled
+		kind = finding.NewGap
+		c.warnRow(col, "the value is missing, unlike in any training row")
+	case col.Missing >= minEmptiedRows && float64(col.Missing) >= core.MinEmptiedFraction*float64(c.rowsSeen):
+		kind = finding.Emptied
+		c.warnRow(col, "the value is missing in %d of the first %d rows; if it was usually filled in the training rows, these predictions may be unreliable, so fill it in", col.Missing, c.rowsSeen)
+	default:
 		return
 	}
-
-	kind, message := finding.Gap, "the value is missing"
-	if o.rules().RecordsGaps() || o.MissingIndicator && isDense(col.Type) && !col.Token { // the fit would show any gap in training
-		kind, message = finding.NewGap, "the value is missing, unlike in any training row"
-	}
-	c.warnRow(col, "%s", message)
-	c.RowWarnings[len(c.RowWarnings)-1].Kind = kind // a core.WarningLog sums these up
+	c.gapWarnings++
+	c.RowWarnings[len(c.RowWarnings)-1].Kind = kind // core.WarningLog uses the kind to aggregate these warnings.
 }

@@ -326,7 +326,7 @@ func (c *RowEncoder) checkRange(col *csvColumn, v float64) {
 	others := ""
 	if c.Opts.isOther(col.Name) { // among thousands of genes, every row has some that are a little outside
 		usual, far := c.others/10, float64(farRanges*(col.High-col.Low))
-		isFar := far > 0 && (v < col.Low-far || v > col.High+far) && len(c.RowWarnings) < MaxWarnedColumns
+		isFar := far > 0 && (v < col.Low-far || v > col.High+far) && len(c.RowWarnings)-c.gapWarnings < MaxWarnedColumns
 		if c.outside++; c.outside != usual+1 && !isFar {
 			return
 		}
