@@ -8,7 +8,7 @@
 //	right, left the neighbour that a rank sends to, and the neighbour that it receives from
 //	block       a part of the vector; a long vector is split into several blocks, which are
 //	            pipelined through the ring one after another
-//	chunk       one of the size equal parts of a block; one rank computes its final sum
+//	chunk       a part of a block; a block has one chunk per rank, and one rank computes its final sum
 //	segment     the piece of a chunk that travels in one message
 //	round       one hop, in which every rank sends one chunk and receives one chunk
 //	operation   one sum or all-gather; all ranks run the same operations in the same order

@@ -45,7 +45,7 @@ type gather struct {
 
 	by               *route
 	rounds           []fold
-	blocks, segments int // There are blocks blocks, and each contains segments slices of every part.
+	blocks, segments int // These are the number of blocks, and the number of slices of each part in one block.
 }
 
 func (g *gather) run(ctx context.Context, by *route) (err error) {

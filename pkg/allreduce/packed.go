@@ -129,7 +129,7 @@ func (w *wave) cut(size, window int) (waves int) {
 }
 
 // piece returns the i-th piece of a message, as a part of v and a part of exact. The message belongs to the given
-// segment, and carries chunks consecutive chunks, starting at index first.
+// segment, and carries the given number of consecutive chunks, starting at index first.
 func (w *wave) piece(size, segment, first, chunks, i int) [2][]int32 {
 	row := (int(w.header.Block)*w.segments+segment)*w.rows + i/chunks
 	return w.slice((row*size+mod(first+i%chunks, size))*w.length, w.length)

@@ -84,8 +84,8 @@ func (w *selector) probeRate(ctx context.Context, r *Ring, o operands) error {
 		return nil
 	}
 
-	// One vote is enough, because only the slowest rank measures its true speed. The times of the other ranks include
-	// waiting for it.
+	// A yes from any single rank decides the vote, because only the last rank to arrive measures its true speed. The
+	// times of the other ranks include waiting for it.
 	s.cpuBound, r.broken = r.anyRank(ctx, s.cpuBound)
 	if r.broken == nil && s.cpuBound && !w.long.asked {
 		w.long.asked = true

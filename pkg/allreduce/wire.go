@@ -29,7 +29,9 @@ type wireDialer struct {
 	creds    credentials.TransportCredentials
 	dialer   Dialer
 	patience time.Duration // patience is the longest network outage that the stream survives.
-	noMemory bool          // noMemory disables shared memory, even for a neighbour on the same machine.
+	// noMemory disables shared memory. It is set by HubOptions.NoSharedMemory, and for rings so large that their
+	// messages could overflow the shared queue.
+	noMemory bool
 	up       atomic.Bool
 }
 

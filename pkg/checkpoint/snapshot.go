@@ -87,8 +87,8 @@ type sealer struct {
 	err  error
 }
 
-// follow starts a goroutine that hashes the file as it grows. The writer calls grown with the file's current size,
-// which never blocks. The function stop waits for the goroutine to exit.
+// follow starts a goroutine that hashes the file as it grows. The writer reports the file's current size to grown,
+// which never blocks. Calling stop ends the goroutine and waits for it to exit.
 func (z *sealer) follow() (grown func(size int64), stop func()) {
 	sizes, told := make(chan int64, 1), int64(0)
 	var hashing sync.WaitGroup

@@ -93,9 +93,10 @@
 // of these products are exact, so training stays deterministic. On CPUs with AMX, package tensor uses it for these
 // products if a check and a timing at startup favor it.
 //
-// With Spec.OutlierChannels, which jobs have from edition 10 of the numerics on, the largest input channels of
-// pretrained layers stay in float32. Every trainer chooses the same channels by running the model on fixed random
-// records. Checkpoints and model files list them in the [OutlierTensor].
+// With Spec.OutlierChannels, the largest input channels of pretrained layers stay in float32. From edition 10 of the
+// numerics on, it is set for jobs that start from existing weights and use int8 or mixed precision. Every trainer
+// chooses the same channels by running the model on fixed random records. Checkpoints and model files list them in the
+// [OutlierTensor].
 //
 // # Metrics and evaluations
 //

@@ -27,10 +27,10 @@ func (t *Trainer) Reconstruct(b *Batch) (seen, made []float32, err error) {
 }
 
 // KeepFeatures makes the trainer cache the output of the model's leading frozen layers, keyed by the ids in
-// Batch.Records. The cache holds at most train records for training and test records for evaluations, within the given
-// number of bytes. The features of records that do not fit are computed each time.
+// Batch.Records. The arguments train and test limit the number of cached records for training and for evaluations, and
+// bytes limits the total size. The features of records that do not fit are computed each time.
 //
-// Pass 0 records if they differ in every epoch, as they do with augmentation. The cache does not change any result.
+// Pass 0 for records that differ in every epoch, as they do with augmentation. The cache does not change any result.
 func (t *Trainer) KeepFeatures(bytes, train, test int64) {
 	t.exec.run.Cache.Allocate(t.exec.run, bytes, train, test)
 }

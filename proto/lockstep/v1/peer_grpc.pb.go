@@ -37,9 +37,10 @@ type PeerClient interface {
 	// Ring is the stream over which a worker sends all-reduce data to the next worker in the ring, its right neighbour.
 	// The stream lasts for one generation, that is, for as long as the ring's members stay the same.
 	//
-	// The caller sets the metadata lockstep-job, lockstep-generation and lockstep-rank (its own rank). The receiver waits
-	// until it has joined that generation itself. It returns FAILED_PRECONDITION if it has already joined a later
-	// generation, or if the wait times out. Frames use the content-subtype "lockstep-raw".
+	// The caller must set the metadata lockstep-job, lockstep-generation, lockstep-rank (its own rank) and lockstep-size
+	// (the number of workers in the ring). The receiver waits until it has joined that generation itself, and then
+	// accepts the stream with the response metadata lockstep-accepted. It returns FAILED_PRECONDITION if it has already
+	// joined a later generation, or if the wait times out. Frames use the content-subtype "lockstep-raw".
 	Ring(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[Frame, Frame], error)
 	// FetchState streams the training state of a job at exactly the requested epoch and step.
 	FetchState(ctx context.Context, in *FetchStateRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[StateChunk], error)
@@ -117,9 +118,10 @@ type PeerServer interface {
 	// Ring is the stream over which a worker sends all-reduce data to the next worker in the ring, its right neighbour.
 	// The stream lasts for one generation, that is, for as long as the ring's members stay the same.
 	//
-	// The caller sets the metadata lockstep-job, lockstep-generation and lockstep-rank (its own rank). The receiver waits
-	// until it has joined that generation itself. It returns FAILED_PRECONDITION if it has already joined a later
-	// generation, or if the wait times out. Frames use the content-subtype "lockstep-raw".
+	// The caller must set the metadata lockstep-job, lockstep-generation, lockstep-rank (its own rank) and lockstep-size
+	// (the number of workers in the ring). The receiver waits until it has joined that generation itself, and then
+	// accepts the stream with the response metadata lockstep-accepted. It returns FAILED_PRECONDITION if it has already
+	// joined a later generation, or if the wait times out. Frames use the content-subtype "lockstep-raw".
 	Ring(grpc.BidiStreamingServer[Frame, Frame]) error
 	// FetchState streams the training state of a job at exactly the requested epoch and step.
 	FetchState(*FetchStateRequest, grpc.ServerStreamingServer[StateChunk]) error

@@ -1056,7 +1056,7 @@ type Progress struct {
 	JobId      string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	Generation uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
 	// The epoch and step that the job has reached. It is not set if the message only shows that the worker is making
-	// progress, or if it is the last message before the job's ring changes.
+	// progress, or if it is the last message of a generation (one fixed set of ring members).
 	Cursor *Cursor `protobuf:"bytes,3,opt,name=cursor,proto3" json:"cursor,omitempty"`
 	// The metrics of the steps since the last Progress message, oldest first. The first message of a new session or a new
 	// ring also repeats the most recent earlier steps.

@@ -116,8 +116,8 @@ func (x *JoinRequest) GetFrom() string {
 // RenewRequest lists the join tokens that the caller holds, so that revoking the caller also revokes those tokens.
 type RenewRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The ID of the token with which the caller joined. It is used only if the cluster has no record of that token being
-	// used by the caller.
+	// The ID of the token with which the caller joined. It is used only if the cluster has no record of which token that
+	// was.
 	TokenId string `protobuf:"bytes,1,opt,name=token_id,json=tokenId,proto3" json:"token_id,omitempty"`
 	// The ID of the token in a worker's current configuration.
 	SpareTokenId  string `protobuf:"bytes,2,opt,name=spare_token_id,json=spareTokenId,proto3" json:"spare_token_id,omitempty"`

@@ -88,9 +88,9 @@ func (JobState) EnumDescriptor() ([]byte, []int) {
 	return file_lockstep_v1_types_proto_rawDescGZIP(), []int{0}
 }
 
-// Cursor records how far a job has come: all earlier epochs and the first step steps of epoch are done. If step equals
-// the number of steps per epoch, only the epoch's evaluation remains. A finished job has the cursor (number of epochs,
-// 0).
+// Cursor records how far a job has come. All epochs before epoch are done, and step is the number of steps that are
+// done in the current epoch. If step equals the number of steps per epoch, only the epoch's evaluation remains. In a
+// finished job, epoch is the number of epochs and step is 0.
 type Cursor struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Epoch         int32                  `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`

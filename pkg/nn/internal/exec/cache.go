@@ -31,8 +31,8 @@ const (
 	freeLayers
 )
 
-// Allocate sizes the cache for at most train training records and test test records, within the given number of bytes.
-// The training records take priority.
+// Allocate creates the cache. The arguments train and test limit the number of training and of test records in it, and
+// bytes limits its total size. The training records take priority.
 func (c *featureCache) Allocate(e *Executor, bytes, train, test int64) {
 	*c = featureCache{}
 	each, rows := int64(e.Plan.FeatureSize), e.Mem.maxRows

@@ -54,7 +54,8 @@ func (p *Pass) Enter(i int, unsaved layer.Saved) {
 	first := &e.Plan.Values[n.In[0]]
 	v.Tokens, v.Offsets = p.Batch.Inputs[first.Feature].I32, first.Offsets(p.Batch, e.Mem.Room.Offsets)
 	v.Training, v.Words, v.Stride = p.Train && n.Factor > 0, e.Mem.words, 0
-	// Calibration measures running statistics for predictions, which use float32.
+	// Do not use mixed precision while measuring the running statistics of the averaged model. Those statistics are for
+	// predictions, which are computed in float32.
 	v.Mixed = v.Training && n.Mixed && !e.Step.Calibrating
 	v.MixedLanes = v.Mixed && n.MixedLanes
 	v.MixedInt8 = p.Train && !e.Step.Calibrating && e.Plan.Precision().MixesInt8(n)

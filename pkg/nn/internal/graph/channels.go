@@ -16,8 +16,8 @@ import (
 //
 // A region is stored channels-last if two conditions hold. First, it borders on a depthwise, int8 or mixed-precision
 // convolution, either directly or through pointwise convolutions of stride 1. (Other convolutions are at least as fast
-// with channels first.) Second, nothing needs the region's logical order: no other kind of layer reads it, and it is
-// not an input or an output of a network.
+// with channels first.) Second, nothing needs the region's logical order: no other kind of layer reads or writes it,
+// and it is not an input or an output of a network.
 //
 // This scheme adds no nodes, so no other code needs to know the layout of a value. The layout does not change any
 // result.

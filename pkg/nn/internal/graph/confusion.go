@@ -5,7 +5,8 @@ import "github.com/lockstep-ml/lockstep/pkg/nn/internal/metric"
 // MaxConfused is the largest number of classes for which a confusion matrix is computed.
 const MaxConfused = 1000
 
-// Confusion is the confusion matrix of an evaluation. It counts how often each class was predicted as each other class.
+// Confusion is the confusion matrix of an evaluation. For every pair of classes, it counts how often a record of the
+// first class was predicted as the second.
 type Confusion struct {
 	// Classes is the number of classes.
 	Classes int

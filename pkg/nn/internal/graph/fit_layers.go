@@ -50,7 +50,7 @@ func (p layerFitter) fitNetwork(spec NetworkSpec) {
 		p.Values = append(p.Values, Value{Value: f.Value, Size: shapes.Size(f.Shape), Root: len(p.Values), Node: -1, named: f.Name, Feature: i})
 	}
 	if len(inputs) == 1 && !slices.ContainsFunc(spec.Model, func(n schema.Node) bool { return n.Name == record.InputName }) {
-		// A single input can always be referred to as "input", whatever its name in the data.
+		// A single input can be referred to as "input" whatever its name in the data, unless a layer has that name.
 		p.valueNames[record.InputName] = net.InputValue
 	}
 	p.Nets = append(p.Nets, net)

@@ -117,8 +117,8 @@ func (m *MemoryPlan) findLifetimes(train bool, chunk int) *MemoryPlan {
 		for i := range p.Nets {
 			m.addBackward(&p.Nets[i])
 		}
-		// The feature cache fills in all cached values at once, out of the usual order of the layers, so they cannot
-		// share memory.
+		// When the outputs of the leading frozen layers are cached, those layers run before all others, or not at all.
+		// The lifetimes above assume the usual order, so the cached values cannot share memory.
 		for _, v := range p.Edges {
 			m.Values[v].Pin()
 		}

@@ -68,8 +68,8 @@ func pieces(t Tensor, n int, each func([]float32)) error {
 	return widen(t.F32, t.BF16)
 }
 
-// Widen converts a bfloat16 tensor to a new float32 tensor with the same values. It returns any other tensor unchanged.
-// A tensor with a Stream must be loaded first.
+// Widen converts a bfloat16 tensor to a new float32 tensor with the same values. It returns any other tensor unchanged,
+// and also one whose elements are still in a file (see Load).
 func (t Tensor) Widen() Tensor {
 	if t.BF16 == nil || t.Stream != nil {
 		return t

@@ -14,7 +14,8 @@ type Node struct {
 	// Name lets other nodes refer to this one. It may be empty.
 	Name string
 	// From lists the inputs of a layer by name. Each is an earlier layer or a feature of the record. If the record has
-	// only one feature, its name is "input". If From is empty, the layer reads the output of the previous layer.
+	// only one feature, the name "input" also refers to it. If From is empty, the layer reads the output of the
+	// previous layer.
 	From []string
 	// Fields holds the fields that were given. A value is an int64, float64, bool or string, or an []any of these. A
 	// field that refers to other catalogue entries holds a Node or a []Node.

@@ -21,7 +21,8 @@ import (
 // thus choose the same exponents, whichever lanes they computed.
 //
 // A gradient that is quantized to 16, 8 or 4 bits should use only the low bits of its integers, so its exponent is kept
-// higher. See quantizer.
+// higher. For such a gradient, Follow also reads the all-reduced sums, which are the same on all ranks too. See
+// quantizer.
 const (
 	// LowestExponent is the exponent of a parameter that has not had a gradient yet. Gradients below 2^-64 count as
 	// zero.

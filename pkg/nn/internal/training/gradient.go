@@ -64,7 +64,7 @@ import (
 //     applies the same update to its own copy of the parameters.
 //  6. Follow predicts e for the next step from the maxima (see exponents.go).
 //
-// Steps 4 and 6 read only the maxima of the individual lanes, and never a result of one worker as a whole. The
+// Steps 4 and 6 read results of individual lanes or of the whole batch, but never the partial sums of one worker. The
 // exponents, and even the decision to repeat a step, are therefore independent of the number of workers too.
 //
 // # Cost and variants
