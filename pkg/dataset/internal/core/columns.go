@@ -6,7 +6,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// The types of columns, as shard.Column.Type names them.
+// These are the column types that shard.Column.Type can hold.
 const (
 	ColNumber   = "number"
 	ColCategory = "category"
@@ -19,10 +19,11 @@ const (
 	ColIgnore   = "ignore"
 )
 
-// MinRows is the number of rows that show what a column is, and how many records of a class are few.
+// MinRows is the smallest number of rows from which warnings draw conclusions about a column. A class or a held-out
+// split with fewer records than this gets a warning that it is too small.
 const MinRows = 10
 
-// ChannelsOf returns how the bytes of a stored column of images are scaled.
+// ChannelsOf returns the per-channel shift and scale that convert the bytes of the stored image column p to floats.
 func ChannelsOf(m *shard.Manifest, p shard.Plane) []shard.Column {
 	for _, f := range m.Input.Features {
 		for _, c := range m.Fit.Columns {

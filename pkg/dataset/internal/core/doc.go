@@ -1,8 +1,11 @@
-// Package core has what all kinds of data share: errors, the files of a split, held-out records, the
-// Table of a split's records, and the description of what was read. It knows no kind.
+// Package core contains what all data formats share: errors, the files of a split, the assignment of held-out records,
+// the Table that holds a split's encoded records, and the summary of what was read. It does not depend on any
+// particular format.
 //
-// A kind implements Options and describes itself by a Format; package dataset lists the formats.
+// Each format has a package of its own, which implements Options and describes itself with a Format. Package dataset
+// lists the formats.
 //
-// Package dataset releases several of these types under aliases, so their exported methods and fields are
-// API. What only the kinds need is therefore a function, such as DataOf or HeldOut.
+// Package dataset re-exports several types of this package as aliases, so their exported methods and fields are public
+// API. Accessors that only the formats need are therefore plain functions instead of methods, such as DataOf and
+// HeldOut.
 package core

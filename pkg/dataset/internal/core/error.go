@@ -8,29 +8,27 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 )
 
-// Error is one thing that is wrong with a dataset: with what the job says about
-// it, or with a file.
+// Error describes one problem with a dataset, either in the job's data section or in a data file.
 type Error struct {
-	// Path is the field of the job that is wrong or names the file:
-	// "data.train.images".
+	// Path is the job field that is wrong, or that refers to the faulty file, such as "data.train.images".
 	Path string
-	// File is the file as the job names it, "" if no file is to blame.
+	// File is the file's name as it is written in the job. It is empty if the error is not about a file.
 	File string
-	// Line is the line of a text file, counted from 1; 0 if there is none.
+	// Line is the 1-based line number in a text file, or 0 if no line applies.
 	Line int
-	// Record is the number of the record, counted from 0; it is given if HasRecord.
+	// Record is the 0-based record number. It is valid only if HasRecord is true.
 	Record    int64
 	HasRecord bool
-	// Msg says what is wrong and what to do.
+	// Msg describes the problem and how to fix it.
 	Msg string
-	// Err is the cause, or nil. Msg says it already.
+	// Err is the underlying error, or nil. Its text is already included in Msg.
 	Err error
 }
 
-// Error joins the place and the message.
+// Error returns the message, preceded by the location of the problem.
 func (e *Error) Error() string { return (*datafile.Error)(e).Error() }
 
-// FieldPath returns the field of the job and the message without it.
+// FieldPath returns the path of the job field and the error message separately.
 func (e *Error) FieldPath() (path, message string) {
 	return e.Path, (*datafile.Error)(e).Message()
 }
@@ -38,10 +36,10 @@ func (e *Error) FieldPath() (path, message string) {
 // Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Err }
 
-// Errors is all that is wrong with the data section of a job.
+// Errors lists all problems in the data section of a job.
 type Errors []*Error
 
-// Error lists the errors, one a line.
+// Error returns the errors, one per line.
 func (e Errors) Error() string {
 	lines := make([]string, len(e))
 	for i, err := range e {
@@ -59,7 +57,8 @@ func (e Errors) Unwrap() []error {
 	return errs
 }
 
-// Public replaces the errors of the internal packages in err by *Error.
+// Public converts each *datafile.Error in err to the exported type *Error, so that callers outside this module can
+// inspect it. It also converts the members of joined errors.
 func Public(err error) error {
 	var internal *datafile.Error
 	if !errors.As(err, &internal) {
@@ -78,7 +77,8 @@ func Public(err error) error {
 	return err
 }
 
-// OfRow tells an error of a row, after which the next one can be read, from others.
+// OfRow separates recoverable errors from fatal ones. If err affects only one row, so that reading can continue with
+// the next, it is returned as row. Any other error is returned as other.
 func OfRow(err error) (row *Error, other error) {
 	if e := tablefile.RowError(err); e != nil {
 		return (*Error)(e), nil

@@ -6,45 +6,46 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// Files says where the records of a split are. Paths are relative to the job's
-// data root.
+// Files specifies where the records of a split come from. Paths are relative to the job's data root.
 type Files struct {
-	// Path is the file of a format that has one file a split. A table may be a folder or a glob pattern.
+	// Path is the split's file, in formats that have one file per split. For a table it may also be a folder or a glob
+	// pattern.
 	Path string
-	// Under is the folder within Path that holds the classes' folders, for format
-	// images; "" is Path itself.
+	// Under is the folder inside Path that contains one folder per class, in format images. If it is empty, the class
+	// folders are directly in Path.
 	Under string
 	// Images and Labels are the two files of format idx; Labels may be empty.
 	Images, Labels string
-	// Skip leaves out the first records, Take all after that many; 0 takes all.
+	// Skip is the number of records to leave out at the beginning. Take is the maximum number of records to use after
+	// those, and 0 means no limit.
 	Skip, Take int64
-	// Fraction, in a test split without files, takes this fraction of the training
-	// files' records from the training set; 0 < Fraction < 1. Tables, images and
-	// JSON Lines are drawn at random by Seed; the other formats take the last.
+	// Fraction holds out this fraction of the training records, for a split that has no files of its own. It must be
+	// between 0 and 1, exclusive. Records of tables, images and JSON Lines are drawn at random using Seed. The other
+	// formats hold out the last records.
 	Fraction float64
 	Seed     uint64
-	// Stratify takes the same fraction of each class, or of each quantile bin of a numeric target.
-	// With or without it, a Fraction leaves each class a record for training.
+	// Stratify holds out the same fraction of each class, or of each quantile bin of a numeric target. Even without
+	// Stratify, every class keeps at least one record for training.
 	Stratify bool
-	// Group names a column of format csv. Rows with the same value in it stay in one split.
-	// If either Test or Validation names it, it holds for both.
+	// Group is the name of a column in format csv. Rows with the same value in that column stay in the same split.
+	// Setting it for either the test or the validation split applies it to both.
 	Group string
-	// Time names a column of dates or numbers in format csv: the latest rows are held out. It holds
-	// for both sets, as Group does.
+	// Time is the name of a column of dates or numbers in format csv. The rows with the latest values are held out.
+	// Like Group, it applies to both the test and the validation split.
 	Time string
-	// Folds replaces the Fraction of a test set in formats csv and images: it is the number of folds of
-	// a k-fold cross-validation. Fold is the test fold, from 1 to Folds.
+	// Folds is the number of folds of a k-fold cross-validation, and Fold is the fold to use as the test set, from 1 to
+	// Folds. They are an alternative to Fraction in formats csv and images.
 	Folds, Fold int
-	// Last and From replace Fraction in format series: they take the last rows of each series, or
-	// those from a time on.
+	// Last and From are alternatives to Fraction in format series. Last holds out that many rows at the end of each
+	// series, and From holds out all rows from that time on.
 	Last int64
 	From string
 }
 
-// IsZero reports whether nothing is said.
+// IsZero reports whether no field of f is set.
 func (f Files) IsZero() bool { return f == Files{} }
 
-// HeldOut reports whether the split is a part of the training files.
+// HeldOut reports whether the split is held out from the training files instead of having files of its own.
 func HeldOut(f Files) bool { return f.Fraction != 0 || f.Folds != 0 || f.Last != 0 || f.From != "" }
 
 // MainFile returns the file that holds the inputs.
@@ -55,9 +56,11 @@ func MainFile(f Files) string {
 	return f.Path
 }
 
-// FilesFields returns the fields name, train, test and validation of a format whose splits have
-// files of the given keys. Formats of tables also get refit.
+// FilesFields returns the schema of the job fields name, train, test and validation for a format. keys lists the
+// per-split settings that the format supports, such as "path" or "stratify". Tabular formats also get the field refit.
 func FilesFields(keys ...string) []nn.Field {
+	// aside lists the settings that the test split accepts in addition to its files, and held lists those that the
+	// validation split accepts. Only the test split can be a cross-validation fold.
 	aside := []string{"skip", "take", "fraction", "seed"}
 	held := slices.Clone(aside)
 	for _, key := range []string{"stratify", "group", "time"} {
@@ -91,8 +94,7 @@ func FilesFields(keys ...string) []nn.Field {
 		Summary: "after the evaluation, trains the model again on all rows of `train`, the held-out ones included, for as many steps. The results stay those of the first training"})
 }
 
-// splitFields returns what a job can say about the files of a split, for the
-// given keys.
+// splitFields returns the schema of the per-split settings whose names are in keys.
 func splitFields(keys ...string) []nn.Field {
 	all := []nn.Field{
 		{Name: "path", Type: nn.TypeText, Short: true, Summary: "the file or folder; for tables and archives of images also a glob pattern"},

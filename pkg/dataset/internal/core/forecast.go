@@ -7,39 +7,41 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Forecast says what a window of a series predicts.
+// Forecast describes the future rows that are to be predicted from one input window of a time series.
 type Forecast struct {
-	// Key holds the values of the columns data.by, and Series the same with spaces between them.
+	// Key identifies the series by its values in the columns that data.by lists. Series contains the same values,
+	// joined by spaces.
 	Key    []string
 	Series string
-	// FirstStep counts the rows from the end of the window to the first target. Steps rows are predicted.
+	// FirstStep is the distance in rows from the end of the input window to the first predicted row. Steps is the
+	// number of predicted rows.
 	FirstStep, Steps int
-	// Actual holds the targets and Naive the seasonal naive forecast, both as (Steps, target columns) in
-	// the units of the file; a class is its index. What is not known is NaN.
+	// Actual holds the true targets, and Naive holds the seasonal naive forecast. Both have the shape (Steps, target
+	// columns) and use the units of the file. A class is stored as its index, and an unknown value as NaN.
 	Actual, Naive []float64
 
 	details forecastDetails
 }
 
-// forecastDetails is the part of a Forecast that programs do not see.
+// forecastDetails holds the fields of a Forecast that are not part of the public API.
 type forecastDetails struct {
-	Last   []float64 // the naive forecast of each column
-	Floors []float64 // of each column; nil if none has one
-	Window int       // rows
+	Last   []float64 // the last known value of each target column
+	Floors []float64 // Forecast.Floor of each target column, or nil if no column has a floor
+	Window int       // the length of the input window, in rows
 	Clock  timeaxis.Clock
 	Times  []timeaxis.Instant
 }
 
-// DetailsOf returns the details of a forecast.
+// DetailsOf returns the unexported fields of a forecast, for use by other internal packages.
 func DetailsOf(f *Forecast) *forecastDetails { return &f.details }
 
-// Time returns the time that row i of the forecast is for, from 0 to Steps-1: an ISO 8601 date, or a
-// number. It is "" if the rows have no times, or if that of an irregular series is not known.
+// Time returns the time of predicted row i, where 0 <= i < Steps, as an ISO 8601 date or a number. It returns "" if the
+// rows have no times, or if the series is irregular and the time of that row is unknown.
 func (f *Forecast) Time(i int) string { return f.details.Clock.Format(f.details.Times[i]) }
 
-// Floor returns the number below which a quantile of number i of Actual means 0. It is -Inf if the column
-// is negative in the training rows or in the window. It is above 0 if the window has zeros, because a
-// network only comes near them.
+// Floor returns the threshold below which a predicted quantile of Actual[i] should be treated as 0. It returns -Inf if
+// the column has negative values in the training rows or in the input window. If the window contains zeros, the
+// threshold is slightly above 0, because a network's output only approaches zero.
 func (f *Forecast) Floor(i int) float64 {
 	if floors := f.details.Floors; floors != nil {
 		return floors[i%len(floors)]
@@ -47,12 +49,14 @@ func (f *Forecast) Floor(i int) float64 {
 	return math.Inf(-1)
 }
 
-// naiveErrors measures the naive forecasts of series: that a target stays as it was last, and that it
-// is as a season earlier. A model that is not better has learned nothing of use.
+// naiveErrors accumulates the errors of two baseline forecasts. The naive forecast repeats the last known value, and
+// the seasonal naive forecast repeats the value from one season earlier. A model that does not beat them has learned
+// nothing useful.
 type naiveErrors struct {
 	m              *shard.Manifest
 	last, seasonal errorSums
-	// The sums of the targets and of their squares are taken about the first, which keeps their digits.
+	// y and y2 are the sum and the sum of squares of the targets. The first target is subtracted from each value to
+	// avoid a loss of precision.
 	first, y, y2 float64
 }
 
@@ -82,7 +86,7 @@ func (e *naiveErrors) add(f *Forecast) {
 	}
 }
 
-// metrics returns what was measured, as shard.Manifest.Naive, or nil.
+// metrics returns the accumulated metrics in the form of shard.Manifest.Naive, or nil if no target was measured.
 func (e *naiveErrors) metrics() map[string]float64 {
 	n := e.last.n
 	if n == 0 {
@@ -104,12 +108,13 @@ func (e *naiveErrors) metrics() map[string]float64 {
 	return out
 }
 
-// The values of Series.Scaling.
+// These are the valid values of the option Series.Scaling.
 const (
 	ScalingAuto   = "auto"
 	ScalingGlobal = "global"
 	ScalingWindow = "window"
 )
 
-// AheadSuffix follows the name of a known column in shard.Forecast.Ahead.
+// AheadSuffix is appended to the name of a column whose values are known in advance, to name its feature in
+// shard.Forecast.Ahead.
 const AheadSuffix = " ahead"

@@ -8,28 +8,31 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// The versions of the rules by which records are held out at random. By the first, each record is
-// drawn independently, so that the size of a split varies, and fractions of groups count groups.
+// These are the versions of the algorithm that holds out records at random. FirstSplitter draws each record
+// independently, so the size of a split is only approximate, and in a split by group the fraction counts groups instead
+// of records. ExactSplitter makes splits of an exact size.
 const (
 	FirstSplitter = 1
 	ExactSplitter = 2
 )
 
-// SplitterField returns the field that chooses the version of the random split.
+// SplitterField returns the schema of the job field that selects the version of the random split.
 func SplitterField() nn.Field {
 	return nn.Field{Name: "splitter", Type: nn.TypeInteger, Default: ExactSplitter, Min: Bound(FirstSplitter), Max: Bound(ExactSplitter),
 		Summary: "version of the random split; 1 draws each record independently, so that a fraction is approximate"}
 }
 
-// Holdout is a split of exact size. The splits of a training file share it, so that it is drawn once.
+// Holdout assigns the records of the training file to the training, validation and test splits, with exact sizes. All
+// splits of that file share one Holdout, so that the assignment is computed only once.
 type Holdout struct {
 	Test, Validation Files
-	Group, Time      string               // the column that the split goes by, if any
-	roles            partition.Assignment // nil before it is drawn
+	Group, Time      string               // the column to split by, if any
+	roles            partition.Assignment // the split of each record; nil until Split.Assigned has computed it
 	sizes            partition.Sizes
 }
 
-// Size returns the number of records in the test or the validation set, once it is drawn.
+// Size returns the number of records in the test or the validation set. It is valid after Split.Assigned has assigned
+// the records.
 func (h *Holdout) Size(set shard.Split) int64 {
 	if set == shard.Test {
 		return int64(h.sizes[partition.InTest])
@@ -37,7 +40,8 @@ func (h *Holdout) Size(set shard.Split) int64 {
 	return int64(h.sizes[partition.InValidation])
 }
 
-// Field returns the path of the field group or time in the job.
+// Field returns the path of the job field that sets key, which is "group" or "time". The field is under data.test or
+// data.validation.
 func (h *Holdout) Field(key string) string {
 	if h.Test.Group+h.Test.Time != "" {
 		return "data.test." + key
@@ -49,8 +53,11 @@ func holdoutOf(f Files) partition.Holdout {
 	return partition.Holdout{Fraction: f.Fraction, Folds: f.Folds, Fold: f.Fold, Seed: f.Seed, Stratify: f.Stratify}
 }
 
-// Assigned returns the split with the roles of its records, if it is one of exact size. add must add
-// the records of all, which is the training file with nothing held out.
+// Assigned returns a copy of s that records which split each record belongs to. If s has no Holdout, it returns s
+// unchanged.
+//
+// The first call computes the assignment. It calls add, which must add every record of all to the plan. all is the
+// training file with nothing held out.
 func (s Split) Assigned(add func(plan *partition.Plan, all Split) error) (Split, error) {
 	h := s.Holdout
 	if h == nil {
@@ -71,13 +78,15 @@ func (s Split) Assigned(add func(plan *partition.Plan, all Split) error) (Split,
 	return s, nil
 }
 
-// Whole returns the records that skip and take leave of a split's file.
+// Whole returns a split with all records of s's file that remain after skip and take. No fraction, fold or group is
+// held out of it.
 func (s Split) Whole() Split {
 	s.Part, s.Holdout, s.Seen = partition.Part{Skip: s.Part.Skip, Take: s.Part.Take}, nil, nil
 	return s
 }
 
-// check refuses a split by group or time, or a fold, that leaves a set empty. Package dataset reports other cases.
+// check returns an error if a split by group, by time or into folds leaves one of the sets empty. Package dataset
+// reports empty sets that have other causes.
 func (h *Holdout) check(sizes partition.Sizes, file string) error {
 	empty := ""
 	switch {

@@ -8,78 +8,89 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Hooks are how a format takes part in what package dataset does for all formats. Each may be left zero.
+// Hooks lets a format customize the steps that package dataset performs for all formats. Every field is optional.
 type Hooks struct {
-	// Files.
+	// The following hooks locate and read files.
 
-	// NamedFiles returns the paths of the files that the records of a split name.
+	// NamedFiles returns the paths of further files that the records of a split refer to, such as the images listed in
+	// a table.
 	NamedFiles func(ctx context.Context, e *Env, s Split) ([]string, error)
-	// Parts returns the paths of the files of a split, if it is a folder or a pattern of archives.
+	// Parts returns the paths of a split's archives, if the split is a folder of archives or a glob pattern that
+	// matches archives.
 	Parts func(ctx context.Context, e *Env, s Split) ([]string, error)
-	// Ignored returns a function that reports whether a file of a folder of records is passed over. Without it, a
-	// folder or a pattern has the files of a table or a text.
+	// Ignored returns a filter that reports whether a file in a folder of records should be skipped. If Ignored is nil,
+	// a folder or glob pattern is assumed to hold the files of a table or a text.
 	Ignored func(under string) func(name string) bool
-	// ClassFolders reports that the classes are the names of folders.
+	// ClassFolders is true if the format takes its class names from folder names.
 	ClassFolders bool
-	// NewRecords returns the files of the new records at a path. nil means Files.Path.
+	// NewRecords returns the Files from which to read records for prediction, given their path. If it is nil, the path
+	// is used as Files.Path.
 	NewRecords func(path string) Files
-	// OpenDecoded opens the cache of decoded images for the files that key stands for.
+	// OpenDecoded opens the cache of decoded images. key identifies the data files that the images come from.
 	OpenDecoded func(ctx context.Context, dir datacache.Dir, key ...any) *imagecache.Images
-	// Stream replaces Each for a split that Build has read.
+	// Stream is used instead of Reader.Each to iterate over a split that dataset.Build has already read.
 	Stream func(ctx context.Context, e *Env, s Split, m *shard.Manifest, f func(*Record) error) error
-	// ShardBytes returns a low estimate of the encoded size of some data files.
+	// ShardBytes estimates the encoded size of the data from the number and the total size of the data files. The
+	// estimate should err on the low side.
 	ShardBytes func(files, bytes int64) int64
 
-	// PixelFields precedes the fields that say how 16-bit images are read. BitDepth and BlackLevel are their values, or 0.
+	// PixelFields is the prefix of the job fields that control how 16-bit images are read, such as "data.image.".
+	// BitDepth and BlackLevel are the values of those fields, or 0 if they are not set.
 	PixelFields          string
 	BitDepth, BlackLevel int
 
-	// Splitting.
+	// The following hooks control how records are held out.
 
-	// Splitter returns the version that draws held-out records from a training file, if the job asks for
-	// the given one. 0 or nil means that none is drawn.
+	// Splitter returns the version of the random split to use for the training file train, given the version that the
+	// job requests. If the hook is nil or returns 0, no records are drawn at random.
 	Splitter func(train string, given int) int
-	// Groups reports that records can be held out by a group column.
+	// Groups is true if the format can split records by a group column.
 	Groups bool
-	// NumericStrata reports that stratifying goes by a number, which FirstSplitter cannot do.
+	// NumericStrata reports whether a stratified split would stratify by a numeric target, which FirstSplitter does not
+	// support.
 	NumericStrata func() bool
 
-	// Pretrained tokenizers.
+	// The following hooks support pretrained tokenizers.
 
-	// Tokenizers are those that the options name.
+	// Tokenizers lists the pretrained tokenizers that the options refer to.
 	Tokenizers []Tokenizer
-	// Prompt returns what precedes the texts of a tokenizer. nil means its own prompt.
+	// Prompt returns the text to prepend to every input of tokenizer t. If the hook is nil, the tokenizer's own prompt
+	// is used.
 	Prompt func(t shard.Tokenizer) string
-	// WithoutTokenizers returns a copy of the options that names none.
+	// WithoutTokenizers returns a copy of the options with the pretrained tokenizers removed.
 	WithoutTokenizers func() Options
 
-	// Stored models.
+	// The following hooks read data for a model that is already trained.
 
-	// Rules is data.rules, or 0 if the options do not name a version. WithRules returns a copy with another;
-	// it is nil if the format has no versions.
+	// Rules is the value of data.rules, the version of the parsing rules, or 0 if the options do not set it. WithRules
+	// returns a copy of the options with another version. It is nil if the format's rules are not versioned.
 	Rules     int
 	WithRules func(version int) Options
-	// As returns a copy of the options that reads as the release did that made a fit.
+	// As returns a copy of the options that reads data in the same way as the release that produced fit.
 	As func(fit shard.Fit) Options
-	// Given fills in the input and the fit of m, which has the loaded tokenizers, without training data.
-	// columns are the inputs of a table.
+	// Given sets m.Input and m.Fit from the options alone, without reading training data. The tokenizers in m are
+	// already loaded. For a table, columns lists the input columns.
 	Given func(m *shard.Manifest, columns []string) error
 
-	// Continuing.
+	// The following hooks adapt the preprocessing when a job continues from the weights of an earlier model.
 
-	// MaxVocabulary returns the size up to which new tokens are added. nil adds none.
+	// MaxVocabulary returns the size up to which the earlier vocabulary may grow with new tokens. If the hook is nil,
+	// no tokens are added.
 	MaxVocabulary func() int
-	// FixedScales reports that the options say how inputs are scaled, so the old fit does not.
+	// FixedScales is true if the options determine how inputs are scaled. The scaling of the earlier model is then not
+	// copied.
 	FixedScales bool
-	// Continue takes over, or refuses, what else the weights of old depend on. It runs after the inputs, before the targets.
+	// Continue copies into m any format-specific preprocessing that the weights of the earlier model depend on, or
+	// returns an error if the data is incompatible. old is that model's manifest. The hook runs after the inputs have
+	// been adapted and before the targets are.
 	Continue func(m, old *shard.Manifest) error
-	// Positive is the class that must stay the last, or "".
+	// Positive is the positive class of a binary target, which must remain the last class. It may be empty.
 	Positive string
-	// LayOut sets the shapes and the planes of m to what its fit makes of them.
+	// LayOut recomputes the shapes and the stored columns of m after m.Fit has changed.
 	LayOut func(m *shard.Manifest) error
 }
 
-// Changed returns a copy of options, after change was applied to it.
+// Changed copies options, applies change to the copy, and returns the copy.
 func Changed[T any](options *T, change func(*T)) *T {
 	c := *options
 	change(&c)

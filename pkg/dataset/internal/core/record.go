@@ -6,52 +6,57 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/domain/drift"
 )
 
-// Record is one record on its way from a file into a batch, with its place in the file.
+// Record is one record that has been read from a file, together with its location in that file.
 type Record struct {
-	// Number counts the records of the file from 0, those that are left out too. That
-	// of a window is the number of its first row.
+	// Number is the 0-based position of the record in its file. Skipped records are counted too. For a window of a time
+	// series, it is the number of the window's first row.
 	Number int64
-	// Line is the line of a table on which the record begins, counted from 1; 0 if the
-	// file has no lines. That of a window is the line of its last row.
+	// Line is the 1-based line on which the record begins in a table, or 0 if the file has no lines. For a window of a
+	// time series, it is the line of the window's last row.
 	Line int
-	// File is the file of an image, within the folder or archive; or of a row, if its table has several.
+	// File is the path of an image within its folder or archive. For a table that consists of several files, it is the
+	// file that contains the row.
 	File string
-	// ID is the key of a record in JSON that is keyed by id, or its index in a frame of pandas; otherwise "".
+	// ID is the record's key in a JSON object that is keyed by id, or its index in a pandas DataFrame. It is empty for
+	// other records.
 	ID string
-	// Kept has the fields of the columns that the stream keeps, as the file has them.
+	// Kept holds the unparsed values of the columns that Stream.Keep lists.
 	Kept []string
-	// Err says what is wrong with the record, which then has no values; nil if nothing is.
+	// Err is nil if the record is valid. Otherwise it describes the problem, and the record has no values.
 	Err *Error
-	// Warnings name values that the training set has nothing like: numbers far outside its
-	// range, unknown categories, texts of mostly unknown tokens.
+	// Warnings reports values that are unlike anything in the training set: numbers far outside its range, unknown
+	// categories, and texts that consist mostly of unknown tokens.
 	Warnings []Warning
-	// Forecast says what a window of a series predicts; nil for other records.
+	// Forecast describes what is to be predicted from a window of a time series. It is nil for other records.
 	Forecast *Forecast
-	// Sentence has the words and the windows of a record of format tagged; nil for other records.
+	// Sentence holds the words and the token windows of a record in format tagged. It is nil for other records.
 	Sentence *Sentence
 	// User is the id of the user, in format interactions.
 	User string
-	// Prompt has the tokens of a new record of format language, which has no other values. They stay valid.
+	// Prompt holds the tokens of a prompt in format language. Such a record has no other values. Unlike the rest of the
+	// record, the slice stays valid after the stream moves on.
 	Prompt []int32
 
 	data recordData
 	changes
 }
 
-// changes is embedded in a Record under this name, so that programs do not see it. drift.Of reads it.
+// changes is an unexported alias, so that Record can embed drift.Changes without adding a field to the public API.
+// drift.Of reads the embedded value.
 type changes = drift.Changes
 
-// SetChanges sets the changes of a record.
+// SetChanges stores c in the record, where drift.Of can read it.
 func SetChanges(r *Record, c drift.Changes) { r.changes = c }
 
-// recordData is the part of a Record that programs do not see.
+// recordData holds the fields of a Record that are not part of the public API.
 type recordData struct {
-	Planes [][]byte   // encoded, in the order of the manifest
-	Window [][]string // Kept of each row of a window; nil for a gap
-	Blank  bool       // it is a row of a table without any value
+	Planes [][]byte   // the encoded columns, in the order of shard.Manifest.Planes
+	Window [][]string // Record.Kept for each row of a time series window; nil for a missing row
+	Blank  bool       // true for a table row whose fields are all empty
 }
 
-// DataOf returns the data of a record. A method would show in the released API.
+// DataOf returns the unexported data of a record. It is a function because a method would become part of the public
+// API.
 func DataOf(r *Record) *recordData { return &r.data }
 
 // NewRecord returns a record of encoded columns.

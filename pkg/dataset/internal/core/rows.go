@@ -5,7 +5,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 )
 
-// SkippedRows lists the lines of a table that are not records. rows may be nil.
+// SkippedRows returns the counts of the table's lines that were skipped, grouped by reason. rows may be nil.
 func SkippedRows(rows *tablefile.Rows) (all []Skipped) {
 	if rows == nil {
 		return nil
@@ -16,16 +16,20 @@ func SkippedRows(rows *tablefile.Rows) (all []Skipped) {
 	return all
 }
 
-// NoteWarning returns a note of the reader as a warning of a split. p may be nil.
+// NoteWarning converts a note from the table reader to a warning. p is the summary of the split that is being read, and
+// may be nil.
 func NoteWarning(p *Part, rows *tablefile.Rows, n tablefile.Note) Warning {
 	w := Warning{Field: rows.Source.Field, File: n.File, Line: n.Line, Message: n.Message, Kind: finding.Kind(n.Kind())}
-	if n.Line == 0 { // it names a sheet or a column, so only equal messages say the same
+	// A note without a line is about a sheet or a column. It gets no topic, so that it is merged with another split's
+	// warning only if the messages are equal.
+	if n.Line == 0 {
 		return w
 	}
 	return About(p, Topic{Kind: "note: " + n.Kind()}, w)
 }
 
-// NewNotes returns what the reader has noted since the last call, as warnings for the current record. rows may be nil.
+// NewNotes returns the notes that the table reader has made since the last call, as warnings for the current record.
+// rows may be nil.
 func NewNotes(rows *tablefile.Rows) (all []Warning) {
 	if rows == nil {
 		return nil

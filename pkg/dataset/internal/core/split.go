@@ -12,50 +12,51 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/timeaxis"
 )
 
-// Split is one set of records: where they are and which of them count.
+// Split describes a set of records to read: the files that contain them, and which records of those files are selected.
 type Split struct {
-	Path  string // the field of the job, for errors: "data.train"
+	Path  string // the job field for error messages, such as "data.train"
 	Files Files
 	Part  partition.Part
-	// Holdout is nil unless the split is a part of exact size of the training file.
+	// Holdout is set only if the training file is divided into splits of exact size, and this split is one of them.
 	Holdout *Holdout
-	// Unlabelled records are to be predicted: of their columns only the inputs are
-	// read, and targets need not be there.
+	// Unlabelled is true for records that are read for prediction. Only their input columns are read, and the file need
+	// not contain targets.
 	Unlabelled bool
-	// Keep names columns whose fields come along with each record.
+	// Keep lists the columns whose unparsed values are returned in Record.Kept.
 	Keep []string
-	// Fitted says that the fit is of the same file.
+	// Fitted is true if the split is read from the training file, on which the preprocessing is fitted.
 	Fitted bool
-	// Refit says that the job also trains on All.
+	// Refit is true if the job ends by training again on all records, including the held-out ones. See [Split.All].
 	Refit bool
-	// Seen gets a description of what is read, or is nil.
+	// Seen, unless it is nil, receives the summary of the records as they are read.
 	Seen   *Part
-	Images int64 // the number of its images, for progress reports; 0 if unknown
-	// Of a series: what the test and the validation set hold out of the training file, and the other
-	// files, oldest first, into which windows may reach back.
+	Images int64 // the number of images in the split, for progress reports; 0 if unknown
+	// Tails and Earlier apply to time series. Tails specifies the rows that the test and the validation set hold out at
+	// the end of the training file. Earlier lists the splits in other files that precede this one, oldest first,
+	// because an input window may reach back into them.
 	Tails   [2]timeaxis.Tail
 	Earlier []Split
-	// Derived, unless it is nil, has the rows that are read in place of those of the file.
+	// Derived, unless it is nil, supplies computed rows that are read instead of the file's rows.
 	Derived *tablefile.Derived
 }
 
-// All returns the split with nothing held out of its files.
+// All returns a split that includes the held-out records too, among them the held-out ends of time series.
 func (s Split) All() Split {
 	s.Tails, s.Refit = [2]timeaxis.Tail{}, false
 	return s.Whole()
 }
 
-// Folder returns the folder of images that the split names.
+// Folder returns the split's path as a folder to walk.
 func (s Split) Folder() datafile.Folder {
 	return datafile.Folder{Field: s.Path, Name: s.Files.Path, Under: s.Files.Under}
 }
 
-// Env says where a format finds files and keeps tables.
+// Env is the environment in which a format reads data. Dir resolves file names, and Store holds the encoded tables.
 type Env struct {
 	datafile.Dir
 	recordstore.Store
-	Threads int                // that decode images or tokenize
-	Decoded *imagecache.Images // of earlier preparations, or nil
+	Threads int                // the number of threads that decode images or tokenize text
+	Decoded *imagecache.Images // images that an earlier run has already decoded, or nil
 }
 
 // NewEnv returns an environment without a cache.
@@ -63,7 +64,8 @@ func NewEnv(root string, scope *pathscope.Scope) *Env {
 	return &Env{Dir: datafile.Dir{Root: root, Scope: scope}, Store: recordstore.Store{Limit: recordstore.MemoryLimit}, Threads: runtime.GOMAXPROCS(0)}
 }
 
-// Tail returns which of its tails a split is, or -1, and the field of the job that describes the split.
+// Tail returns the index in s.Tails of the rows that s selects: 0 for the test set, 1 for the validation set, and -1 if
+// s is not held out. It also returns the job field that describes the split.
 func (s Split) Tail() (which int, field string) {
 	switch {
 	case s.Part.Test:

@@ -13,64 +13,68 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
-// Part describes one split.
+// Part is the summary of one split of a dataset.
 type Part struct {
 	File string `json:"file"`
-	// Encoding is that of a file of text. Separator is between the fields of a table.
+	// Encoding is the character encoding of a text file. Separator is the field delimiter of a table.
 	Encoding  string `json:"encoding,omitempty"`
 	Separator string `json:"separator,omitempty"`
 	Records   int64  `json:"records"`
-	// Sorted means that the training records exceed a shuffle window, and are stored sorted by a target or an input.
+	// Sorted is true if the training records are stored sorted by a target or an input, and are too many to be shuffled
+	// together in one window.
 	Sorted bool `json:"sorted,omitempty"`
-	// Skipped lists what was left out, besides the records of another split.
+	// Skipped counts the rows or files that were left out. Records that belong to another split are not counted.
 	Skipped []Skipped `json:"skipped,omitempty"`
-	// Columns are those of a table, in the order of the file.
+	// Columns describes the columns of a table, in the order of the file.
 	Columns []PartColumn `json:"columns,omitempty"`
-	// Classes are the records of each class, if the target is one, in the order of the
-	// classes.
+	// Classes holds the number of records of each class, in class order. It is empty unless the target is a class.
 	Classes []Count `json:"classes,omitempty"`
 	// Text is nil if no text is read.
 	Text *PartText `json:"text,omitempty"`
 	// Pictures is nil if the records are not image files.
 	Pictures *PartPictures `json:"pictures,omitempty"`
-	// BitDepth is the bit_depth that keeps the contrast of its 16-bit images. It is 0 unless they are dim.
+	// BitDepth is the recommended data.bit_depth, which preserves the contrast of the split's 16-bit images. It is 0
+	// unless the images are dim.
 	BitDepth int `json:"bit_depth,omitempty"`
-	// BlackLevel and OffsetBitDepth are the black_level and the bit_depth that keep it instead, if their values lie far from 0.
+	// BlackLevel and OffsetBitDepth are the recommended data.black_level and data.bit_depth for 16-bit images whose
+	// values lie far above 0. They are an alternative to BitDepth.
 	BlackLevel     int `json:"black_level,omitempty"`
 	OffsetBitDepth int `json:"offset_bit_depth,omitempty"`
 
 	notes partNotes
 }
 
-// partNotes is what is noted of a split for warnings and baselines. Programs do not see it.
+// partNotes holds the statistics of a split from which warnings and baselines are derived. They are not part of the
+// public API.
 type partNotes struct {
-	Trained  bool  // the training split
-	Expected int64 // records, as far as is known before they are encoded
+	Trained  bool  // true for the training split
+	Expected int64 // the number of records, if it is known before they are encoded
 	Warnings []Warning
-	Topics   map[Warning]Topic // of some of them
-	Findings any               // what the format turns into warnings about all splits together
+	Topics   map[Warning]Topic // the topics of the warnings that have one
+	Findings any               // format-specific data for warnings that cover all splits together
 	Sample   []Piece
-	Bits     imagefile.BitCounts // of its 16-bit images
+	Bits     imagefile.BitCounts // the bit depths that the split's 16-bit images use
 	Levels   imagefile.Levels
-	Naive    map[string]float64 // of a series, as in its manifest
+	Naive    map[string]float64 // the metrics of the naive baseline, as in shard.Manifest.Naive
 	Inputs   stats.Sketch
-	Names    stats.Sketch       // of the names and titles that a table ignores
-	Labels   map[string][]Count // of each multi-label target, in the order of the fit
-	// Of a table: the rows that were dropped, by the column without a value and by their class, and
-	// an estimate of how many different rows its columns can express (0 for other data).
+	Names    stats.Sketch       // fingerprints of ignored columns that hold names or titles
+	Labels   map[string][]Count // the label counts of each multi-label target, in the order of the fitted labels
+	// The remaining fields apply to tables. Dropped counts the dropped rows by the column whose value was missing, and
+	// DroppedClasses counts them by class. DistinctInputs estimates how many different rows the columns can express,
+	// and is 0 for other data.
 	Dropped        []Count
 	DroppedClasses map[string]int64
 	DistinctInputs float64
 }
 
-// NotesOf returns the notes of a split.
+// NotesOf returns the unexported statistics of a split, for use by other internal packages.
 func NotesOf(p *Part) *partNotes { return &p.notes }
 
-// Sample returns the first record of format language as the model sees it, or nil. It is not part of
-// the JSON of a Part, which runs store.
+// Sample returns the first record of format language as the model sees it, or nil. The sample is omitted from the JSON
+// form of a Part, which is saved with each training run.
 func (p *Part) Sample() []Piece { return p.notes.Sample }
 
-// Piece is a run of tokens that all have a loss, or all have none.
+// Piece is a run of consecutive tokens that are either all included in the loss or all excluded from it.
 type Piece struct {
 	Text   string `json:"text"`
 	Tokens int    `json:"tokens"`
@@ -81,8 +85,8 @@ type Piece struct {
 type Skipped struct {
 	Reason string `json:"reason"`
 	Count  int64  `json:"count"`
-	// Line is where the first is in a file of text, counted from 1. File is the first, if
-	// each is one.
+	// Line is the 1-based line of the first skipped row in a text file. If whole files were skipped, File is the name
+	// of the first one.
 	Line int    `json:"line,omitempty"`
 	File string `json:"file,omitempty"`
 }
@@ -96,17 +100,19 @@ type Count struct {
 // PartColumn describes a column of a table.
 type PartColumn struct {
 	Name string `json:"name"`
-	// Type is number, category, date, list, id, text, image or ignore, which is also that of columns without
-	// a name and of those that the training set lacks.
+	// Type is number, category, date, list, id, text, image or ignore. Unnamed columns, and columns that are not in the
+	// training set, have the type ignore.
 	Type string `json:"type"`
-	// Role is target, weight or mask, or "" for others. Input is the named input that has the column.
+	// Role is target, weight or mask, and is empty for any other column. Input is the name of the network input that
+	// contains the column, if the inputs are named.
 	Role    string `json:"role,omitempty"`
 	Input   string `json:"input,omitempty"`
 	Missing int64  `json:"missing"`
 	// Shape is the shape of one record if the column is an array. Missing then counts the ignored targets.
 	Shape []int `json:"shape,omitempty"`
-	// Low, High, Mean and Deviation are those of the numbers, nil without any. Unit is what
-	// stands beside them, Decimal what is before their decimals: ".", "," or "none".
+	// Low, High, Mean and Deviation are the minimum, maximum, mean and standard deviation of a numeric column. They are
+	// nil if the column has no numbers. Unit is the unit that is written next to the numbers, and Decimal is the
+	// decimal separator: ".", "," or "none".
 	Low       *float64 `json:"low,omitempty"`
 	High      *float64 `json:"high,omitempty"`
 	Mean      *float64 `json:"mean,omitempty"`
@@ -116,43 +122,45 @@ type PartColumn struct {
 	// First and Last are the earliest and the latest date.
 	First string `json:"first,omitempty"`
 	Last  string `json:"last,omitempty"`
-	// Different is the number of different categories, tags or ids, Words are the most frequent.
+	// Different is the number of distinct categories, tags or ids. Words lists the most frequent ones.
 	Different int     `json:"different,omitempty"`
 	Words     []Count `json:"words,omitempty"`
 }
 
-// PartText describes the texts of a column, or a running text.
+// PartText summarizes the texts in a table column, or one continuous text.
 type PartText struct {
 	Texts  int64 `json:"texts"`
 	Tokens int64 `json:"tokens"`
-	// Targets counts the tokens that have a loss, in format language.
+	// Targets is the number of tokens that are included in the loss, in format language.
 	Targets int64 `json:"targets,omitempty"`
-	// Masked counts the answers that a mark takes the loss from, by the key of that mark.
+	// Masked counts the answers that the data marks as excluded from the loss. There is one count for each key that is
+	// used as such a marker.
 	Masked []Count `json:"masked,omitempty"`
-	// Unknown are the tokens that the vocabulary lacks.
+	// Unknown is the number of tokens that are not in the vocabulary.
 	Unknown int64 `json:"unknown"`
-	// Cut are the texts with more tokens than data.length, the rest of which is not read.
-	// Longest is the length of the longest in tokens.
+	// Cut is the number of texts that were truncated because they have more than data.length tokens. Longest is the
+	// number of tokens in the longest text.
 	Cut     int64   `json:"cut"`
 	Longest int     `json:"longest"`
 	Words   []Count `json:"words"` // the most frequent tokens
 }
 
-// Warning is something suspicious.
+// Warning describes something suspicious in the data that does not prevent it from being read.
 type Warning struct {
-	// Field is the field of the job that the remedy is about, such as data.length.
+	// Field is the job field that the suggested fix refers to, such as data.length.
 	Field   string `json:"field"`
 	File    string `json:"file,omitempty"`
-	Line    int    `json:"line,omitempty"` // of a file of text, counted from 1
+	Line    int    `json:"line,omitempty"` // the 1-based line in a text file
 	Message string `json:"message"`
-	// Kind names the cause, if other code reacts to it.
+	// Kind identifies the cause of the warning. It is set only for causes that other code handles.
 	Kind finding.Kind `json:"kind,omitempty"`
 }
 
 // MaxWords is the number of frequent words that a summary lists.
 const MaxWords = 10
 
-// MostFrequent returns the most frequent of the counted names, the most frequent first.
+// MostFrequent returns up to MaxWords of the names, in descending order of their counts. counts[i] is the count of
+// names[i].
 func MostFrequent(names []string, counts []int64) []Count {
 	var all []Count
 	for i, n := range counts {
@@ -170,12 +178,12 @@ func (w Warning) String() string {
 	return w.Field + ": " + e.Message()
 }
 
-// FieldPath returns the field of the job and the message without it.
+// FieldPath returns the path of the job field and the warning's message separately.
 func (w Warning) FieldPath() (path, message string) {
 	return w.Field, (&datafile.Error{File: w.File, Line: w.Line, Msg: w.Message}).Message()
 }
 
-// String says what was left out, and where the first is.
+// String describes what was skipped, and where the first occurrence is.
 func (s Skipped) String() string {
 	text := fmt.Sprintf("%d %s", s.Count, s.Reason)
 	switch {
@@ -215,7 +223,8 @@ func (t *PartText) String() string {
 	return text
 }
 
-// Frequent lists the first words with their counts. More may exist than are given.
+// Frequent formats the first five words and their counts as a list. exist is the total number of distinct words, which
+// may exceed len(words). If it is more than five, the list ends with an ellipsis.
 func Frequent(words []Count, exist int) string {
 	const most = 5
 	var list []string
@@ -232,13 +241,13 @@ func Frequent(words []Count, exist int) string {
 	return strings.Join(list, ", ")
 }
 
-// PartPictures describes files of images.
+// PartPictures summarizes the image files of a split.
 type PartPictures struct {
-	// Heights and Widths are the smallest and the largest, in pixels, of upright images.
+	// Heights and Widths each hold the minimum and the maximum size in pixels, measured after any EXIF rotation.
 	Heights [2]int `json:"heights"`
 	Widths  [2]int `json:"widths"`
-	// Turned are the images that were rotated by their EXIF orientation, Transparent those that
-	// show the background.
+	// Turned is the number of images that were rotated according to their EXIF orientation. Transparent is the number
+	// of images with transparent pixels.
 	Turned      int64 `json:"turned"`
 	Transparent int64 `json:"transparent"`
 }

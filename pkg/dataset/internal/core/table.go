@@ -13,18 +13,19 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Table is all records of a split, with what was noted while they were read.
+// Table holds all encoded records of a split, together with the information that was collected while they were read.
 type Table struct {
 	*recordstore.Table
-	Names       []string           // of the files of new records that have one each, or nil
+	Names       []string           // the file name of each record to predict, if every record is a file; otherwise nil
 	FirstNumber int64              // the number of the first record in its file
-	Naive       map[string]float64 // as shard.Manifest.Naive
-	Series      []shard.Series     // as shard.Manifest.Series
-	Warnings    []Warning          // of the records, bounded by a WarningLog
+	Naive       map[string]float64 // the value for shard.Manifest.Naive
+	Series      []shard.Series     // the value for shard.Manifest.Series
+	Warnings    []Warning          // the records' warnings, limited by a WarningLog
 }
 
-// TableOf makes a table of what each gives. bad decides what becomes of bad records: it
-// returns an error, or nil to leave the record out. Without it, the first one is an error.
+// TableOf builds a table from the records that the format's Reader.Each yields. It calls bad for each invalid record,
+// and bad returns either an error to stop, or nil to skip the record. If bad is nil, the first invalid record is an
+// error.
 func TableOf(ctx context.Context, o Options, e *Env, s Split, m *shard.Manifest, bad func(*Record) error) (*Table, error) {
 	var names []string
 	var series []shard.Series
@@ -35,7 +36,8 @@ func TableOf(ctx context.Context, o Options, e *Env, s Split, m *shard.Manifest,
 			switch {
 			case r.Err != nil && bad != nil:
 				return bad(r)
-			case r.Err != nil && s.Unlabelled && DataOf(r).Blank: // a table has no place for an error
+			// A table cannot store an error in place of a record, so skip a blank row with a warning.
+			case r.Err != nil && s.Unlabelled && DataOf(r).Blank:
 				log.Add(append(r.Warnings, Warning{Field: s.Path, File: r.Err.File, Line: r.Line, Message: "the row is empty, and is left out"})...)
 				return nil
 			case r.Err != nil:
@@ -45,6 +47,7 @@ func TableOf(ctx context.Context, o Options, e *Env, s Split, m *shard.Manifest,
 				names = append(names, r.File)
 			}
 			log.Add(r.Warnings...)
+			// For a time series, measure the naive forecasts and count the records of each series.
 			if r.Forecast != nil && !s.Unlabelled {
 				naive.add(r.Forecast)
 				if n := len(series); n == 0 || series[n-1].Name != r.Forecast.Series {
@@ -61,7 +64,7 @@ func TableOf(ctx context.Context, o Options, e *Env, s Split, m *shard.Manifest,
 	return &Table{Table: t, Names: names, Naive: naive.metrics(), Series: series, Warnings: log.Warnings()}, nil
 }
 
-// EachOf calls f with the records of a table that load makes.
+// EachOf implements Reader.Each in terms of Reader.Load. It loads the whole split and then calls f for each record.
 func EachOf(ctx context.Context, o Options, e *Env, s Split, m *shard.Manifest, f func(*Record) error) error {
 	t, err := o.Reader().Load(ctx, e, s, m)
 	if err != nil {
@@ -95,8 +98,11 @@ func (t *Table) each(ctx context.Context, f func(*Record) error) error {
 	return nil
 }
 
-// EachStored calls f with the records of stored shards, numbered in the order of the files. They come in that order too,
-// unless they are preshuffled and must be fetched: it then holds one shard at a time.
+// EachStored calls f for each record in the stored shards of m. Record.Number is the record's position in the original
+// data files.
+//
+// Records normally arrive in that original order too. The exception is preshuffled shards that have to be fetched.
+// Their records arrive in stored order, so that only one shard has to be held at a time.
 func EachStored(ctx context.Context, m *shard.Manifest, shards *recordstore.Shards, f func(*Record) error) error {
 	cursor := shards.NewCursor()
 	defer cursor.Release()
@@ -108,6 +114,7 @@ func EachStored(ctx context.Context, m *shard.Manifest, shards *recordstore.Shar
 	local := cursor.Settled()
 	for n, sh := range m.Shards {
 		if !cursor.Settled() {
+			// Release the previous shard, and prefetch the next one.
 			cursor.Expect([]int{n}, []int{min(n+1, len(m.Shards)-1)})
 		}
 		for id := sh.First; id < sh.First+sh.Records; id++ {
@@ -130,7 +137,8 @@ func EachStored(ctx context.Context, m *shard.Manifest, shards *recordstore.Shar
 	return nil
 }
 
-// SameInput compares the input of a manifest with what the options make of a record.
+// SameInput returns an error unless the input of m has the shape dims and the vocabulary size tokens. It detects a job
+// whose options produce other records than the model was trained on.
 func SameInput(m *shard.Manifest, dims []int, tokens int) error {
 	if slices.Equal(m.Input.Shape, dims) && m.Input.Tokens == tokens {
 		return nil

@@ -6,26 +6,27 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Tokens says how text becomes integers.
+// Tokens configures the built-in tokenizer, which converts text to token ids.
 type Tokens struct {
-	// By is word or char. A word is a run of letters, digits and apostrophes; any
-	// other character that is not space is a token of its own.
+	// By is "word" or "char". A word is a run of letters, digits and apostrophes. Any other character except white
+	// space is a token of its own.
 	By string
 	// Lower converts the text to lower case first.
 	Lower bool
-	// Vocabulary is the size of the vocabulary: the most frequent tokens of the training
-	// text. The rest are token 1.
+	// Vocabulary is the size of the vocabulary, which consists of the most frequent tokens of the training text. All
+	// other tokens get the id 1.
 	Vocabulary int
 	// Length is the number of tokens of a record.
 	Length int
-	// Version is that of the rules that cut text, from 1; 0 is the newest.
+	// Version is the version of the tokenization rules, starting at 1. Zero selects the newest version.
 	Version int
 }
 
-// maxVocabulary bounds a vocabulary: it travels in the manifest.
+// maxVocabulary limits the size of a vocabulary, because the whole vocabulary is stored and sent in the manifest.
 const maxVocabulary = 100_000
 
-// TokenFields returns the fields of the formats that read text.
+// TokenFields returns the schema of the job fields that configure the built-in tokenizer. by and length are the
+// format's defaults.
 func TokenFields(by string, length int) []nn.Field {
 	return []nn.Field{
 		{Name: "tokens", Type: nn.TypeText, Default: by, Values: []string{"word", "char"}, Summary: "tokenizes text into words or characters"},
@@ -39,12 +40,12 @@ func TokenFields(by string, length int) []nn.Field {
 	}
 }
 
-// DecodeTokens returns the values of TokenFields.
+// DecodeTokens converts the values of the job fields in TokenFields to Tokens.
 func DecodeTokens(a nn.Args) Tokens {
 	return Tokens{By: a.Text("tokens"), Lower: a.Bool("lower"), Vocabulary: a.Int("vocabulary"), Length: a.Int("length"), Version: a.Int("tokenizer")}
 }
 
-// TokensWithDefaults returns t with what a program left empty set.
+// TokensWithDefaults returns t with its zero fields set to their defaults.
 func TokensWithDefaults(t Tokens, by string, length int) Tokens {
 	if t.By == "" {
 		t.By = by
@@ -61,13 +62,13 @@ func TokensWithDefaults(t Tokens, by string, length int) Tokens {
 	return t
 }
 
-// FittedTokens returns t with the version of the rules that the training text was cut by.
+// FittedTokens returns t with the tokenizer version that was used for the training text.
 func FittedTokens(t Tokens, fit shard.Fit) Tokens {
 	t.Version = max(fit.Tokenizer, encoder.FirstSplitter)
 	return t
 }
 
-// TokenType returns the type that holds a vocabulary of n.
+// TokenType returns the integer type in which to store the ids of a vocabulary of n tokens.
 func TokenType(n int) shard.Type {
 	if n <= 1<<16 {
 		return shard.U16
@@ -75,12 +76,12 @@ func TokenType(n int) shard.Type {
 	return shard.I32
 }
 
-// TokenSplitter returns what cuts text into the tokens of t.
+// TokenSplitter returns the splitter that divides text into words or characters as t specifies.
 func TokenSplitter(t Tokens) encoder.Splitter {
 	return encoder.Splitter{Chars: t.By == "char", Lower: t.Lower, Version: t.Version}
 }
 
-// TokenFitter returns what learns the vocabulary of t.
+// TokenFitter returns a fitter that learns a vocabulary with the settings in t.
 func TokenFitter(t Tokens) *encoder.TextFitter {
 	return &encoder.TextFitter{Splitter: TokenSplitter(t), Size: t.Vocabulary}
 }
@@ -90,15 +91,15 @@ func VocabularyOf(t Tokens, fit shard.Fit) *encoder.Vocabulary {
 	return encoder.NewVocabulary(TokenSplitter(FittedTokens(t, fit)), fit.Vocabulary)
 }
 
-// Tokenizer names the tokenizer of a pretrained model for a named input.
+// Tokenizer specifies which pretrained model's tokenizer encodes one named input.
 type Tokenizer struct {
 	// Model is a folder, or hf://owner/name@commit.
 	Model string
 	shard.Tokenizer
 }
 
-// TokenizersField returns the field of the formats with pretrained tokenizers. Their fit finds those in
-// the manifest, loaded.
+// TokenizersField returns the schema of the job field data.tokenizers, for formats that support pretrained tokenizers.
+// The tokenizers are loaded and stored in the manifest before the format's Reader.Fit is called.
 func TokenizersField() nn.Field {
 	return nn.Field{Name: "tokenizers", Type: nn.TypeMappings, Summary: "the tokenizers of pretrained models; filled in when the job is resolved", Fields: []nn.Field{
 		{Name: "input", Type: nn.TypeText, Required: true, Summary: "the named input: one text column, or a pair"},
@@ -112,7 +113,7 @@ func TokenizersField() nn.Field {
 	}}
 }
 
-// DecodeTokenizers returns the value of TokenizersField.
+// DecodeTokenizers converts the value of the job field data.tokenizers to a list of tokenizers.
 func DecodeTokenizers(a nn.Args) (all []Tokenizer) {
 	for _, t := range a.Mappings("tokenizers") {
 		all = append(all, Tokenizer{t.Text("model"), shard.Tokenizer{Input: t.Text("input"), SHA256: t.Text("sha256"), Size: t.Int("size"), Length: t.Int("length"),
@@ -121,7 +122,9 @@ func DecodeTokenizers(a nn.Args) (all []Tokenizer) {
 	return all
 }
 
-// PretrainedFeature describes the input of a tokenizer: ids (T), or (T, 2) of id and type for a pair.
+// PretrainedFeature returns the network input that a pretrained tokenizer produces from the given columns. One text
+// becomes token ids of shape (T). A pair of texts has the shape (T, 2), with a token id and a token type at each
+// position.
 func PretrainedFeature(t *shard.Tokenizer, columns []string) shard.Feature {
 	f := shard.Feature{Name: t.Input, Columns: columns, Shape: []int{t.Length}, Tokens: t.Size, Variable: true, Unpooled: t.Unpooled}
 	if len(columns) == 2 {

@@ -5,16 +5,16 @@ import (
 	"strings"
 )
 
-// Topic says what a warning is about, so that all splits that have it share one warning. Only a warning whose
-// message differs between splits needs one.
+// Topic identifies the subject of a warning, so that the same problem in several splits is reported only once. A
+// warning needs a topic only if its message differs between splits, because equal messages are merged anyway.
 type Topic struct {
-	// Kind is equal for warnings with one cause and one remedy.
+	// Kind is the same for all warnings that have the same cause and the same fix.
 	Kind string
-	// Amount says how much of the split is affected, such as "3 rows". It may be "".
+	// Amount describes how much of the split is affected, such as "3 rows". It may be empty.
 	Amount string
 }
 
-// About records the topic of a warning of a split, and returns the warning. p may be nil.
+// About records the topic of w in the split summary p, and returns w. p may be nil.
 func About(p *Part, topic Topic, w Warning) Warning {
 	if p == nil {
 		return w
@@ -26,19 +26,19 @@ func About(p *Part, topic Topic, w Warning) Warning {
 	return w
 }
 
-// SplitWarnings appends the warnings of a dataset's splits to a list. If an earlier split has had the same warning,
-// that one names the later split too.
+// SplitWarnings appends the warnings of a dataset's splits to a list, and merges duplicates. If an earlier split had
+// the same warning, the earlier message is extended to mention the later split too.
 type SplitWarnings struct {
 	list  *[]Warning
 	first map[warningKey]*sharedWarning
 }
 
-// warningKey is equal for warnings that say the same of different splits.
+// warningKey is the key by which equivalent warnings from different splits are merged.
 type warningKey struct{ kind, field, message string }
 
 type sharedWarning struct {
-	Warning     // as the first split has it
-	index   int // in the list
+	Warning     // the warning as the first split reported it
+	index   int // the warning's position in SplitWarnings.list
 	split   string
 	others  []string
 }
@@ -48,7 +48,7 @@ func NewSplitWarnings(list *[]Warning) *SplitWarnings {
 	return &SplitWarnings{list: list, first: map[warningKey]*sharedWarning{}}
 }
 
-// Add adds a warning of the split with this name. The topic may be zero.
+// Add adds a warning for the named split. topic may be the zero value.
 func (s *SplitWarnings) Add(split string, topic Topic, w Warning) {
 	key := warningKey{kind: topic.Kind}
 	if topic.Kind == "" {
@@ -67,14 +67,15 @@ func (s *SplitWarnings) Add(split string, topic Topic, w Warning) {
 	}
 }
 
-// extend makes the listed warning mention a later one, unless that says nothing new.
+// extend appends a mention of a later split's warning to the message of listed. It does nothing if the later warning
+// adds no information.
 func (f *sharedWarning) extend(listed *Warning, split, amount string, later Warning) {
 	place := "in the " + split + " set"
 	switch {
 	case later.File != f.File && later.File != "":
 		place = "in " + later.File
 	case later == f.Warning, amount == "" && later.Field == f.Field:
-		return // it is about the file that both splits are from
+		return // Both splits come from the same file, and the listed warning already covers that file.
 	}
 	if amount != "" {
 		place += ": " + amount
@@ -86,7 +87,7 @@ func (f *sharedWarning) extend(listed *Warning, split, amount string, later Warn
 	}
 }
 
-// withoutSplit returns a field of the job without the name of the split that it belongs to.
+// withoutSplit removes the prefix data.train, data.validation or data.test from the path of a job field.
 func withoutSplit(field string) string {
 	for _, split := range []string{"data.train", "data.validation", "data.test"} {
 		if rest, ok := strings.CutPrefix(field, split); ok {

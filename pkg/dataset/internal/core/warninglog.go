@@ -9,13 +9,14 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
-// The bounds of a WarningLog.
+// A WarningLog keeps at most this many warnings in total, and for each job field.
 const (
 	maxWarnings         = 10
 	maxWarningsPerField = 3
 )
 
-// A column counts as emptied if most records lack it, or at least this number and this fraction of them.
+// A column that was never missing in training gets a warning if it is missing in most of the new records. It also gets
+// one if it is missing in at least minGaps records that make up at least minGapFraction of all records.
 const (
 	minGaps        = 10
 	minGapFraction = 0.1
@@ -25,18 +26,19 @@ const (
 // the column was always filled. It is high because such a column may always have been sparse.
 const MinEmptiedFraction = 0.9
 
-// WarningLog collects the warnings of many records. It keeps the first three of each column, ten
-// in all, and counts the rest. The zero value is empty.
+// WarningLog collects the warnings of many records. It keeps the first three warnings for each column, and at most ten
+// in total. Further warnings are only counted. The zero value is an empty log.
 //
-// A few missing values are normal. If many records lack a value that every training record had, as after
-// a failed join, one warning names the column and counts them.
+// A few missing values are normal, so they are not reported one by one. If many records lack a value that every
+// training record had, for example after a failed join, a single warning reports the column and the number of those
+// records.
 type WarningLog struct {
 	kept      []Warning
 	perField  map[string]int
 	omitted   int
 	records   int
 	gaps      map[string]int             // the number of warnings of kind NewGap, by field
-	firstGaps []Warning                  // the first of them for each field
+	firstGaps []Warning                  // the first NewGap warning for each field
 	emptied   map[string]numberedWarning // the latest warning of kind Emptied, by field
 }
 
@@ -46,7 +48,8 @@ type numberedWarning struct {
 	record int
 }
 
-// Add adds the warnings of a record. Call it once for each record, even if that has none.
+// Add adds the warnings of one record. Call it for every record, including those without warnings, because the log also
+// counts the records.
 func (l *WarningLog) Add(warnings ...Warning) {
 	l.records++
 	for _, w := range warnings {
@@ -83,7 +86,7 @@ func (l *WarningLog) addGap(w Warning) {
 	l.gaps[w.Field]++
 }
 
-// emptiedColumns returns a warning for each column that many records lack.
+// emptiedColumns returns one warning for each column whose value is missing in many records.
 func (l *WarningLog) emptiedColumns() (all []Warning) {
 	for _, w := range l.firstGaps {
 		n := l.gaps[w.Field]
@@ -112,7 +115,8 @@ func (l *WarningLog) emptiedColumns() (all []Warning) {
 	return all
 }
 
-// Warnings returns the warnings of emptied columns and those that were kept, then one that counts the others, if any.
+// Warnings returns the warnings about frequently missing columns, followed by the other warnings that were kept. If any
+// warnings were omitted, a final one reports how many.
 func (l *WarningLog) Warnings() []Warning {
 	out, omitted := append(l.emptiedColumns(), l.kept...), l.omitted
 	if len(out) > maxWarnings {
