@@ -2,28 +2,29 @@ package profile
 
 import "github.com/lockstep-ml/lockstep/internal/format/cell"
 
-// collector classifies the fields of a column as rows arrive, while its previous batch is summarized.
+// collector classifies the fields of one column as rows arrive, and gathers them into the next batch. Meanwhile,
+// another goroutine summarizes the column's previous batch.
 type collector struct {
 	config       *Config
 	at           int
 	missingWords *wordSet
 	next         batch
-	parsed       int64 // numbers, also those of the batch
+	parsed       int64 // the number of numeric fields so far, including the current batch
 	notNumbers   strays
-	code         bool  // isCode holds for a number
-	quantities   int64 // of the numbers, those with a unit such as kg
+	code         bool  // true if some number looks like a code (see isCode)
+	quantities   int64 // how many of the numbers have a unit, such as kg
 	amounts      cell.Amounts
 }
 
-// batch holds the fields of a column in some rows.
+// batch holds the fields of one column for a range of consecutive rows.
 type batch struct {
-	fields []cell.Decimal // packed numbers, and for other fields their places in texts
+	fields []cell.Decimal // for each row, a packed number, or else the index of the field in texts
 	texts  []entry
 }
 
-// entry is a field of a batch.
+// entry is one classified field of a batch.
 type entry struct {
-	field  string // "" if it is packed
+	field  string // the field's text; empty if the field is a packed number
 	packed cell.Decimal
 	number float64
 	kind   entryKind
@@ -44,20 +45,22 @@ func (e *entry) text() string {
 	return e.field
 }
 
-// triesNumbers reports whether the column may still be one of numbers.
+// triesNumbers reports whether the column could still turn out to be numeric. Once too many fields have failed to
+// parse, the profiler stops trying.
 func (c *collector) triesNumbers() bool { return c.notNumbers.count <= c.parsed+patience }
 
 type entryKind uint8
 
 const (
 	missingEntry entryKind = iota
-	markerEntry            // missing among numbers or dates
+	markerEntry            // a marker such as "?", which means missing only in a column of numbers or dates
 	numberEntry
-	codeEntry // a number that is told from others by its text: a quantity, or one for which isCode holds
+	codeEntry // a number that is identified by its text, not its value: a quantity or a code (see isCode)
 	otherEntry
 )
 
-// classify tells what a field is. Config.Parse needs the current row, so this cannot wait for summarize.
+// classify determines the kind of a field, and parses it if it is a number. This cannot be deferred to
+// column.summarize, because Config.Parse works only on the current row.
 func (c *collector) classify(field string) entry {
 	e := entry{field: field, kind: otherEntry}
 	switch {

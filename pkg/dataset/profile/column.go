@@ -16,32 +16,33 @@ import (
 )
 
 const (
-	maxValues     = 1024 // distinct values that a column keeps
-	maxValueBytes = 512  // of each
-	maxStrays     = 5    // distinct invalid values of a column of numbers or dates
-	// patience is how far invalid fields may outnumber valid ones before a type is no longer tried.
+	maxValues     = 1024 // the number of distinct values that a column keeps
+	maxValueBytes = 512  // the length to which each kept value is truncated
+	maxStrays     = 5    // the number of distinct invalid values that still count as a few markers
+	// patience is how far a column's invalid fields may outnumber its valid ones before the profiler stops parsing the
+	// column as numbers or as dates.
 	patience = 200
-	// briefValues replaces maxValues, and the patience with dates, for the inner columns of a very wide table. Each
-	// then takes 4 KB instead of 70.
+	// briefValues is a lower limit for the middle columns of a very wide table, to save memory. It replaces maxValues,
+	// and replaces patience for dates. Each such column then takes 4 KB instead of 70 KB.
 	briefValues = 32
 )
 
 // column holds the statistics of a column.
 type column struct {
-	*collector // summarize must not use it
+	*collector // summarize must not use the collector, because Profiler.Add modifies it concurrently.
 	name       string
 	target     bool
-	room       int // for values, a power of two
+	room       int // the maximum length of values, a power of two
 
 	batch batch
 
 	present, missing int64
-	empty            int64 // of the missing fields
-	markers          int64 // of the present fields, those that are missing among numbers
+	empty            int64 // how many of the missing fields are empty
+	markers          int64 // how many of the present fields are markers that mean missing in a numeric column
 	values           []value
 	words            []word
-	index            []uint16 // open addressing by fingerprint: 1 + the place in values, or 0
-	indexed          []uint64 // a bit for each of them: most other values need no lookup
+	index            []uint16 // a hash table with open addressing, keyed by fingerprint; an entry is 1 + the index in values, or 0
+	indexed          []uint64 // a bit filter over the fingerprints in index, which saves the lookup for most other values
 	distinct         stats.Distinct
 
 	numbers   stats.Accumulator
@@ -49,13 +50,13 @@ type column struct {
 	dates     dates
 	notDates  strays
 	vectors   cell.Vectors
-	notVector string // names the first field that is not a vector like those before it
+	notVector string // describes the first field that is not a vector like the preceding ones
 
-	top   []topField // of the first rows
-	doubt string     // see choose
+	top   []topField // the fields of the table's first rows
+	doubt string     // the warning if the column's type is ambiguous, as returned by choose
 }
 
-// reserve makes room for the values of the column.
+// reserve allocates the index of the column's distinct values. If brief is true, it uses the lower limit briefValues.
 func (c *column) reserve(brief bool) {
 	c.room, c.distinct.Small = maxValues, brief
 	if brief {
@@ -64,23 +65,24 @@ func (c *column) reserve(brief bool) {
 	c.index, c.indexed = make([]uint16, 2*c.room), make([]uint64, c.room/4)
 }
 
-// value is a distinct value of a column.
+// value is one distinct value of a column, with its fingerprint and its number of occurrences.
 type value struct {
 	print uint64
 	count int64
-	text  cell.Decimal // the value, or its place in column.words
+	text  cell.Decimal // a packed number, or else the index of the value in column.words
 }
 
-// isPacked tells a packed number from a place in a slice.
+// isPacked reports whether d is a packed number, as opposed to an index into a slice of strings. Packed numbers have
+// the highest bit set.
 func isPacked(d cell.Decimal) bool { return int64(d) < 0 }
 
-// word is a distinct value that is not packed.
+// word is a distinct value that is stored as a string because it is not a packed number.
 type word struct {
 	text   string
 	marker bool
 }
 
-// text returns a value.
+// text returns v as it is written in the file.
 func (c *column) text(v value) string {
 	if isPacked(v.text) {
 		return v.text.String()
@@ -88,10 +90,10 @@ func (c *column) text(v value) string {
 	return c.words[v.text].text
 }
 
-// isMarker reports whether a value means that a number is missing.
+// isMarker reports whether v is a marker such as "?", which stands for a missing value in a numeric column.
 func (c *column) isMarker(v value) bool { return !isPacked(v.text) && c.words[v.text].marker }
 
-// strays counts the fields that do not fit a type, and keeps the first few different ones.
+// strays counts the fields that cannot be parsed as some type, and keeps the first few distinct ones as examples.
 type strays struct {
 	count    int64
 	examples []string
@@ -103,18 +105,21 @@ func (s *strays) add(field string) {
 	}
 }
 
-// few reports whether at most 5 % of the fields are invalid, or a third if these have few distinct values.
+// few reports whether the invalid fields are rare enough to accept the type, given the number of valid fields. Up to 5%
+// of the fields may be invalid, or up to a third if they have only a few distinct values.
 func (s *strays) few(valid int64) bool {
 	all := valid + s.count
 	return valid > 0 && (20*s.count <= all || len(s.examples) <= maxStrays && 3*s.count <= all)
 }
 
-// summarize adds the batch, which begins at a row, to the statistics. It writes only to its own column.
+// summarize adds the column's current batch to its statistics. row is the number of the batch's first row. It writes
+// only to its own column, so that all columns can be summarized in parallel.
 func (c *column) summarize(row int64) {
 	runtime.KeepAlive(c.distinct.Load())
 	c.keepTop()
 	for i, d := range c.batch.fields {
-		if isPacked(d) && !c.triesDates() { // the usual case, without the cost of an entry
+		// Fast path for the common case of a plain number, which avoids building an entry.
+		if isPacked(d) && !c.triesDates() {
 			v := d.Value()
 			c.numbers.AddNumber(v, row+int64(i))
 			c.order.add(v)
@@ -150,13 +155,14 @@ func (c *column) summarize(row int64) {
 	}
 }
 
-// triesDates reports whether the column may still be one of dates.
+// triesDates reports whether the column could still turn out to hold dates. Once too many fields have failed to parse,
+// the profiler stops trying.
 func (c *column) triesDates() bool {
 	return c.notDates.count <= c.dates.count+int64(min(patience, c.room))
 }
 
-// isCode reports whether a number is digits with a leading zero, more digits than a float64 holds,
-// or an international phone number.
+// isCode reports whether a field of digits is more likely a code than a number. That is the case if it has a leading
+// zero, has more digits than a float64 can hold, or is an international phone number.
 func isCode(field string) bool {
 	if len(field) < 2 || field[0] != '0' && len(field) <= 15 && (field[0] != '+' || len(field) <= 10) {
 		return false
@@ -169,7 +175,8 @@ func isCode(field string) bool {
 	return true
 }
 
-// count counts a value by its fingerprint. If it reports true, the caller must append the value to c.values.
+// count records one occurrence of the value with the given fingerprint. It returns true if the value is new and should
+// be kept. The caller must then append it to c.values.
 func (c *column) count(print uint64) (add bool) {
 	c.present++
 	filter, bit := &c.indexed[print/64&uint64(len(c.indexed)-1)], uint64(1)<<(print%64)
@@ -181,7 +188,8 @@ func (c *column) count(print uint64) (add bool) {
 	slot := print >> 16 & mask
 	for ; c.index[slot] != 0; slot = (slot + 1) & mask {
 		if v := &c.values[c.index[slot]-1]; v.print == print {
-			if v.count++; v.count == 2 { // further repeats do not change the sketch
+			// Further repeats would not change the sketch of distinct values, so they are not added.
+			if v.count++; v.count == 2 {
 				c.distinct.Add(print)
 			}
 			return false
@@ -198,7 +206,8 @@ func (c *column) count(print uint64) (add bool) {
 	return true
 }
 
-// keep returns the value.text of an entry.
+// keep returns what to store in value.text for e. That is the packed number if e has one. Otherwise it appends the
+// field to c.words and returns its index.
 func (c *column) keep(e *entry) cell.Decimal {
 	if e.packed != 0 {
 		return e.packed
@@ -208,10 +217,11 @@ func (c *column) keep(e *entry) cell.Decimal {
 	return cell.Decimal(len(c.words) - 1)
 }
 
-// numberPrint returns the fingerprint of a number, however it is written: 1.0 is 1.
+// numberPrint returns the fingerprint of a number. It depends only on the value, so "1.0" and "1" have the same
+// fingerprint.
 func numberPrint(v float64) uint64 { return stats.FingerprintWord(math.Float64bits(v + 0)) }
 
-// sampled returns the fingerprint and the number of the entry.
+// sampled returns the entry's fingerprint and numeric value, in the form that the leak checks use.
 func (e *entry) sampled() leak.Cell {
 	switch e.kind {
 	case missingEntry:
@@ -224,7 +234,7 @@ func (e *entry) sampled() leak.Cell {
 	return leak.Cell{Print: stats.Fingerprint(cell.Visible(e.field)), Number: math.NaN()}
 }
 
-// wordSet is a few words, with a filter on their first byte.
+// wordSet is a small set of words. A table of their first bytes lets it reject most other strings quickly.
 type wordSet struct {
 	words  []string
 	begins [256]bool
@@ -244,19 +254,20 @@ func (s *wordSet) has(field string) bool {
 	return (field == "" || s.begins[field[0]]) && slices.Contains(s.words, field)
 }
 
-// dates holds the dates of a column. Their order of day and month is known only at the end.
+// dates holds the statistics of the dates in a column. Whether the day or the month comes first is known only after all
+// rows, so it tracks the range for both orders.
 type dates struct {
 	times     cell.Times
 	lookalike cell.Lookalike
 	count     int64
-	century   bool       // years of two digits lie too far apart to tell theirs
-	mixed     string     // the first date that contradicts the others
-	zoned     bool       // some have a zone
-	compact   bool       // they are numbers such as 20240131
-	low, high [2]float64 // with the day first, and with the month first
+	century   bool       // true if two-digit years are too far apart to infer their century
+	mixed     string     // the first date whose order of day and month contradicts the others
+	zoned     bool       // true if some dates have a time zone
+	compact   bool       // true if the dates are plain digits, such as 20240131
+	low, high [2]float64 // the range of the dates, at index 0 if the day is first and at index 1 if the month is
 }
 
-// add reports whether a field is a date like those before it.
+// add records a field if it is a date that is consistent with the preceding ones, and reports whether it is.
 func (d *dates) add(field string) bool {
 	times := d.times
 	v, err := times.Read(field)
@@ -270,7 +281,7 @@ func (d *dates) add(field string) bool {
 	d.times, d.compact = times, strings.Trim(field, "0123456789") == ""
 	for i, order := range [...]string{cell.DayFirst, cell.MonthFirst} {
 		settled := times
-		_ = settled.Settle(order, "") // it fails only without an order
+		_ = settled.Settle(order, "") // Ignore the error: Settle fails only if it is given no order.
 		seconds := settled.Value(v)
 		if d.count == 0 {
 			d.low[i], d.high[i] = seconds, seconds
@@ -292,7 +303,8 @@ func (d *dates) order(assumed string) string {
 	return times.Order()
 }
 
-// span returns the first and the last date.
+// span returns the earliest and the latest date. assumed is the order of day and month to use if the dates are
+// ambiguous.
 func (d *dates) span(assumed string) (first, last string) {
 	i := 0
 	if d.order(assumed) == cell.MonthFirst {
@@ -301,7 +313,8 @@ func (d *dates) span(assumed string) (first, last string) {
 	return cell.FormatDate(d.low[i]), cell.FormatDate(d.high[i])
 }
 
-// fraction returns the fraction of the rows with a kept value for which a condition holds.
+// fraction returns the fraction of rows whose value satisfies holds. Only rows with one of the distinct values in
+// c.values are considered.
 func (c *column) fraction(holds func(value string) bool) float64 {
 	return c.mean(func(value string) int {
 		if holds(value) {
@@ -311,7 +324,7 @@ func (c *column) fraction(holds func(value string) bool) float64 {
 	})
 }
 
-// mean returns the mean of a function over the rows with a kept value.
+// mean returns the mean of f over the rows. Only rows with one of the distinct values in c.values are considered.
 func (c *column) mean(f func(value string) int) float64 {
 	var sum, rows int64
 	for _, v := range c.values {

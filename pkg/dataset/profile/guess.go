@@ -13,11 +13,12 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
-// amountName matches the name of a column of money.
+// amountName matches column names that suggest amounts of money.
 var amountName = regexp.MustCompile(`(?i)price|preis|amount|betrag|cost|salary|wage|income|revenue|sales|duty|(^|[^a-z])(fee|rent|tax)s?($|[^a-z])`)
 
-// choose infers the type of the column, and tests it against the whole column. If it is rejected, the next type
-// that fits is taken. doubt is the warning about a column that stays ambiguous, or "".
+// choose returns the type of the column and the reason for it. It guesses a type, and tests the guess against the whole
+// column. If the test rejects the guess, it takes the next type that fits. doubt is a warning if the type remains
+// ambiguous, and is empty otherwise.
 func (c *column) choose(distinct int64) (kind string, reason finding.Finding, doubt string) {
 	guess, reason := c.infer(distinct, "")
 	verdict := c.check(guess, distinct)
@@ -29,10 +30,13 @@ func (c *column) choose(distinct int64) (kind string, reason finding.Finding, do
 	if verdict.Rejected {
 		kind, reason, other = next, nextReason, guess
 	}
+	// other is the alternative type that the warning suggests.
 	if other == Ignore {
 		other = Category
 	}
-	if c.config.Series && guess != Number { // its times are tested where they are ordered, and it reads no vectors
+	// In a time series, only doubts about numbers matter here. Timestamps are tested when the rows are ordered, and
+	// vectors are not read.
+	if c.config.Series && guess != Number {
 		return kind, reason, ""
 	}
 	if kind == Number && c.quantities == 0 && verdict.Doubt == "" {
@@ -41,11 +45,13 @@ func (c *column) choose(distinct int64) (kind string, reason finding.Finding, do
 	return kind, reason, verdict.Warning(remedy.Column(c.name, other))
 }
 
-// check returns the verdict on a type that the fields of the column allow.
+// check tests whether the guessed type is plausible for the column as a whole. The individual fields are already known
+// to parse as that type.
 func (c *column) check(guess string, distinct int64) cell.Verdict {
 	checks := rules.Version(c.config.Rules).ChecksGuesses()
 	switch {
-	case guess == Vector && (!checks || c.target && !c.vectors.Fractions): // labels, or the tags of words
+	// A target that holds lists of integers is a set of labels or of word tags, not a vector.
+	case guess == Vector && (!checks || c.target && !c.vectors.Fractions):
 		return cell.Verdict{Rejected: true}
 	case guess == Vector:
 		return c.vectors.Check()
@@ -62,7 +68,8 @@ func (c *column) check(guess string, distinct int64) cell.Verdict {
 	return cell.Verdict{}
 }
 
-// checkAmounts is check for numbers with a unit. Codes repeat, and are few, or consecutive, or have a subcode as in K 29.2.
+// checkAmounts tests whether numbers with a unit are really quantities, or codes that contain a letter. Codes tend to
+// repeat, and they are either few, or consecutive, or have a subcode as in "K 29.2".
 func (c *column) checkAmounts(distinct int64, checks bool) cell.Verdict {
 	n, named := &c.numbers, idName.MatchString(c.name)
 	spelled := c.units().MayBeCodes(named)
@@ -75,13 +82,14 @@ func (c *column) checkAmounts(distinct int64, checks bool) cell.Verdict {
 	return verdict
 }
 
-// decimalsShape matches the beginning of a list of numbers, some of which have decimals.
+// decimalsShape matches the beginning of a bracketed list of numbers, at least one of which has a fractional part.
 var decimalsShape = regexp.MustCompile(`^\[[-+\d\s,\[\]]*\d\.\d*[1-9][-+\deE.\s,\[\]]*$`)
 
 // spacedShape matches at least three numbers with spaces between them.
 var spacedShape = regexp.MustCompile(`^[-+]?\d[-+\d.eE]*(\s+[-+]?\d[-+\d.eE]*){2,}$`)
 
-// isSpacedVector reports whether a field is like 0.1 0.2 0.3. Without decimals it may be a phone number.
+// isSpacedVector reports whether a field looks like "0.1 0.2 0.3". It requires a decimal point, because integers with
+// spaces may be a phone number.
 func isSpacedVector(field string) bool {
 	return strings.Contains(field, ".") && spacedShape.MatchString(field)
 }
@@ -89,7 +97,8 @@ func isSpacedVector(field string) bool {
 // objectsShape matches the beginning of a list of objects, as JSON or Python writes it.
 var objectsShape = regexp.MustCompile(`^\[\s*\{\s*["']`)
 
-// seeVector tries the field of a row as a vector.
+// seeVector tries to parse the field as a vector. If it is the first field that does not match the preceding ones, it
+// is recorded in c.notVector for a later warning.
 func (c *column) seeVector(field string, row int64) {
 	length := c.vectors.Length
 	if c.vectors.See(field); length >= 0 && c.vectors.Length < 0 {
@@ -99,19 +108,20 @@ func (c *column) seeVector(field string, row int64) {
 	}
 }
 
-// The shapes of amounts whose currency may not be read: any letters beside a number, and the rand, whose R is in many codes.
+// These patterns match amounts with a currency that the number parser may not recognize. letteredShape allows any few
+// letters before the number. randShape matches the South African rand, whose symbol R also begins many codes.
 var (
 	letteredShape = unicode15.MustCompile(`^\pL{1,3}\.? ?[1-9]\d*$`)
 	randShape     = regexp.MustCompile(`^R ?[1-9]\d*$`)
 )
 
-// mayBeAmounts reports whether a column of codes such as R709 may be money.
+// mayBeAmounts reports whether a column that was read as codes, such as R709, might hold amounts of money instead.
 func (c *column) mayBeAmounts(out Column) bool {
 	return (out.Type == Category || out.Type == Ignore) && out.Distinct > fewValues && c.notNumbers.count > c.numbers.Present && !idName.MatchString(c.name) &&
 		(out.Distinct > MaxOneHot && c.fraction(randShape.MatchString) >= 0.9 || amountName.MatchString(c.name) && c.fraction(letteredShape.MatchString) >= 0.9)
 }
 
-// warnGuess names what stays ambiguous in a column whose type is inferred, and reports whether there is something.
+// warnGuess adds a warning if the column's inferred type may be wrong, and reports whether it added one.
 func (c *column) warnGuess(t *Table, out Column) bool {
 	switch {
 	case c.config.Types[c.name] != "":

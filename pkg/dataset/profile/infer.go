@@ -19,12 +19,12 @@ import (
 )
 
 const (
-	minRows     = 10 // that show that values do not repeat
-	fewValues   = 10 // distinct numbers that are categories if words are among them
+	minRows     = 10 // the number of rows needed to conclude that a column's values do not repeat
+	fewValues   = 10 // A column that mixes words with numbers is categorical if it has at most this many distinct values.
 	maxExamples = 10
 )
 
-// Column names that suggest the type of a column of integers.
+// These patterns match column names that hint at the meaning of a column of integers.
 var (
 	idName    = regexp.MustCompile(`(?i:^(.*[_ .-])?(id|uuid|guid|key|code|zip|zipcode|postcode)$)|[a-z]I[dD]$`)
 	rowName   = regexp.MustCompile(`(?i)^(unnamed: 0|index|idx|row|row_?(number|num|no)|no|nr|#)\.?$`)
@@ -33,7 +33,8 @@ var (
 	anyTarget = regexp.MustCompile(`(?i)^(target|y)$`)
 )
 
-// describe infers the type of the column, unless it is given, and returns its statistics as that type.
+// describe returns the column's type and the statistics that apply to that type. The type is inferred unless the job
+// sets it.
 func (c *column) describe() Column {
 	out := Column{Name: c.name, Missing: c.missing}
 	distinct, exact := c.distinct.Count(c.present)
@@ -44,6 +45,8 @@ func (c *column) describe() Column {
 	}
 	out.Reason, out.Finding = reason.Problem, reason.Kind
 
+	// In a column of numbers or dates, markers such as "?" stand for missing values, so they do not count as distinct
+	// values. In a target of class numbers they would become classes, so list them for a warning.
 	typed := out.Type == Number || out.Type == Date
 	for _, w := range c.words {
 		if w.marker && c.target && out.Type == Category && c.numbers.Present > 0 && c.notNumbers.count+c.quantities == 0 {
@@ -83,7 +86,7 @@ func (c *column) describe() Column {
 	return out
 }
 
-// texts returns the kept values.
+// texts returns the distinct values that the column has kept, as strings.
 func (c *column) texts() (all []string) {
 	for _, v := range c.values {
 		all = append(all, c.text(v))
@@ -91,7 +94,8 @@ func (c *column) texts() (all []string) {
 	return all
 }
 
-// frequent returns the most frequent of the kept values; of equally frequent ones, the first.
+// frequent returns the most frequent of the column's kept values. Ties go to the value that occurred first.
+// Missing-value markers are included only if markers is true.
 func (c *column) frequent(markers bool) (examples []Count) {
 	var top []value
 	for _, v := range c.values {
@@ -109,7 +113,8 @@ func (c *column) frequent(markers bool) (examples []Count) {
 	return examples
 }
 
-// invalid counts as missing all fields but the valid ones.
+// invalid sets out.Missing and out.Invalid for a column of numbers or dates. Every field that is not valid counts as
+// missing.
 func (c *column) invalid(out *Column, s strays, valid int64) {
 	out.Missing, out.Invalid = c.missing+c.present-valid, c.present-c.markers-valid
 	if out.Invalid > 0 {
@@ -135,10 +140,11 @@ func because(kind finding.Kind, reason string) finding.Finding {
 	return finding.Finding{Kind: kind, Problem: reason}
 }
 
-// plainly returns a reason that no code reacts to.
+// plainly returns a reason that is only displayed to the user. It has no Kind, so no code reacts to it.
 func plainly(reason string) finding.Finding { return because("", reason) }
 
-// infer returns the first type that the fields of the column allow, and the reason. It passes over a guess, unless that is "".
+// infer returns the first type that fits the column's fields, and the reason for it. If except is not empty, that type
+// is skipped, because an earlier guess of it was rejected or doubtful.
 func (c *column) infer(distinct int64, except string) (kind string, reason finding.Finding) {
 	switch {
 	case c.name == "":
@@ -171,12 +177,14 @@ func (c *column) infer(distinct int64, except string) (kind string, reason findi
 	return Category, plainly(wording.Plural(int(distinct), "value"))
 }
 
-// isNumberedFiles reports whether the unit of the numbers is the extension of images, as in 12.png.
+// isNumberedFiles reports whether the apparent unit of the column's numbers is really an image file extension, as in
+// 12.png.
 func (c *column) isNumberedFiles() bool {
 	return rules.Version(c.config.Rules).ReviewsColumns() && !c.config.Series && filekind.Is("1."+c.units().Unit(), filekind.Image)
 }
 
-// hasWholeDays reports whether a value is like "30 days", which is a duration or the name of a category.
+// hasWholeDays reports whether some value looks like "30 days", which could be either a duration or the name of a
+// category.
 func (c *column) hasWholeDays() bool {
 	return slices.ContainsFunc(c.words, func(w word) bool { return strings.HasSuffix(strings.TrimSuffix(w.text, "s"), " day") })
 }
@@ -191,9 +199,12 @@ func (c *column) isImage() bool {
 		slices.ContainsFunc(c.values[:min(len(c.values), minRows)], func(v value) bool { return inline(c.text(v)) || c.config.Exists(c.text(v)) })
 }
 
-// isDate reports whether the values are dates. Numbers such as 202401 need the name of a date, too.
+// isDate reports whether the column holds dates. Plain numbers such as 202401 are ambiguous, so they usually count as
+// dates only if the column's name suggests it.
 func (c *column) isDate() bool {
-	if c.dates.times.Counts() { // its name has allowed that
+	// Numbers are read as serial dates or Unix times only if the column's name allows it, so the name needs no further
+	// check.
+	if c.dates.times.Counts() {
 		return c.dates.count >= c.numbers.Present && c.notDates.few(c.dates.count) && !c.target
 	}
 	if !c.dates.compact {
@@ -203,7 +214,8 @@ func (c *column) isDate() bool {
 		(dateName.MatchString(c.name) || c.numbers.Min > 1e7 && c.present >= minRows && !idName.MatchString(c.name))
 }
 
-// inferNumbers is infer for a column of numbers.
+// inferNumbers returns the type of a column whose values are numbers, and the reason for it. Such a column may also
+// hold class numbers, codes or row numbers.
 func (c *column) inferNumbers(distinct int64) (kind string, reason finding.Finding) {
 	n := &c.numbers
 	for _, w := range c.words {
@@ -243,8 +255,9 @@ func (c *column) isText(distinct int64) bool {
 	return n >= 2.5 && varied || n >= 8 && distinct > MaxOneHot
 }
 
-// isList reports whether the values are lists: in brackets, or of short tags that recur. Between
-// commas or semicolons, some tags must also change places, unlike the parts of a name or an address.
+// isList reports whether the values are lists. A list is either in brackets, or consists of short tags that recur
+// across values. If the separator is a comma or a semicolon, some tags must also occur in different positions, which
+// distinguishes a list from a name or an address.
 func (c *column) isList(distinct int64) bool {
 	if c.fraction(encoder.Bracketed) >= 0.9 {
 		return c.fraction(func(v string) bool { return strings.Contains(v, "{") }) == 0
@@ -274,7 +287,7 @@ func (c *column) isList(distinct int64) bool {
 	return 2*uses >= 3*len(tags) && 5*moving >= len(tags)
 }
 
-// separator returns the first list separator that a value has, or "".
+// separator returns the first of encoder.ListSeparators that occurs in any of the column's values, or "" if none does.
 func (c *column) separator() string {
 	for _, s := range strings.Split(encoder.ListSeparators, "") {
 		if slices.ContainsFunc(c.words, func(w word) bool { return !encoder.Bracketed(w.text) && strings.Contains(w.text, s) }) {
@@ -284,7 +297,8 @@ func (c *column) separator() string {
 	return ""
 }
 
-// tags counts the rows with each tag among the kept values, and how often these values use a tag.
+// tags splits the column's kept values into tags, and returns the number of rows that have each tag. uses is the total
+// number of tags in those distinct values.
 func (c *column) tags() (tags []Count, uses int) {
 	counts, separator := map[string]int64{}, c.separator()
 	for _, v := range c.values {

@@ -7,7 +7,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/leak"
 )
 
-// sampleBatch offers the rows of the batch to the sample.
+// sampleBatch passes the rows of the current batch to the row sample on which the leak checks run.
 func (p *Profiler) sampleBatch(first int64, rows int) {
 	target := max(slices.Index(p.config.Names, p.config.Targets[0]), 0)
 	for i := range rows {
@@ -19,7 +19,7 @@ func (p *Profiler) sampleBatch(first int64, rows int) {
 	}
 }
 
-// findLeaks marks the inputs that give a target away, and warns of them.
+// findLeaks marks the input columns that leak a target, and adds a warning for each leak.
 func (p *Profiler) findLeaks(t *Table) {
 	var inputs, targets []leak.Column
 	for at, c := range t.Columns {

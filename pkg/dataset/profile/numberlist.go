@@ -12,32 +12,38 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 )
 
-// integersShape matches an integer, or a list of them. thousandsShape matches those lists that are also one integer.
+// integersShape matches one integer or a list of integers. thousandsShape matches the lists that could also be a single
+// integer with thousands separators.
 var (
 	integersShape  = regexp.MustCompile(`^(0|[1-9]\d{0,8})( ?[,;|] ?(0|[1-9]\d{0,8}))*$`)
 	thousandsShape = regexp.MustCompile(`^[1-9]\d{0,2}(,\d\d\d?)*,\d\d\d$`)
 )
 
-// From these numbers of rows with pairs, decimals would include one that descends, or one like 3,3.
+// These are the numbers of rows with pairs such as 4,27 that are needed to rule out decimals. Among minAscending
+// decimals, one would be a descending pair such as 7,2. Among minUnordered decimals, one would repeat a number, such as
+// 3,3.
 const minAscending, minUnordered = 10, 40
 
-// numberLists is the evidence on whether values such as 4,27 are decimals or lists of integers. Its counts are of rows.
+// numberLists collects evidence on whether values such as 4,27 are numbers with a decimal comma or lists of integers.
+// The int64 fields count rows.
 type numberLists struct {
-	singles    int64 // 4
-	pairs      int64 // can be either: 4,27
-	quarters   int64 // of those, 4,5 or 4,25 or 4,75
-	onlyLists  int64 // 1,3,25 or 4, 27 or 4;27
-	onlyNumber int64 // 4,05 or 3,3 or 3;3 or -4 or 4.5
+	singles    int64 // a single integer, such as 4
+	pairs      int64 // a pair that could be a decimal or a list, such as 4,27
+	quarters   int64 // the pairs that look like halves or quarters: 4,5 or 4,25 or 4,75
+	onlyLists  int64 // values that can only be lists: 1,3,25 or 4, 27 or 4;27
+	onlyNumber int64 // values that are not plausible as lists: 4,05 or 3,3 or 3;3 or -4 or 4.5
 
 	pairValues, listValues int
-	example                string       // a pair
-	first, later           map[int]bool // the integers that begin a value, and those that follow in a pair
-	heads                  map[int]bool // those that begin a pair
-	unordered              bool         // the integers of some pair descend
-	short, padded          bool         // some pair is like 4,2; like 4,20. No format of numbers writes both.
+	example                string       // the first pair, for the warning
+	first, later           map[int]bool // the integers that begin any value, and the second integers of pairs
+	heads                  map[int]bool // the first integers of pairs
+	unordered              bool         // true if some pair is in descending order
+	// short is true if some pair is like 4,2, and padded if some pair is like 4,20. No number format writes both forms.
+	short, padded bool
 }
 
-// numberLists collects the evidence of the kept values.
+// numberLists examines the column's kept values for evidence on whether their commas are decimal separators or list
+// separators.
 func (c *column) numberLists() *numberLists {
 	l := &numberLists{first: map[int]bool{}, later: map[int]bool{}, heads: map[int]bool{}}
 	if c.config.Series || slices.Contains(c.config.Coerce, c.name) || !rules.Version(c.config.Rules).ReviewsColumns() || c.separator() == "" {
@@ -53,17 +59,17 @@ func (c *column) numberLists() *numberLists {
 	return l
 }
 
-// see takes a value that matches integersShape.
+// see adds the evidence from one value that matches integersShape and occurs in the given number of rows.
 func (l *numberLists) see(text string, rows int64) {
 	var items []int
 	for item := range strings.FieldsFuncSeq(text, func(r rune) bool { return r < '0' || r > '9' }) {
-		n, _ := strconv.Atoi(item) // it has at most nine digits
+		n, _ := strconv.Atoi(item) // Ignore the error: integersShape allows at most nine digits.
 		items = append(items, n)
 	}
 	switch l.first[items[0]] = true; {
 	case len(items) == 1:
 		l.singles += rows
-	case slices.Min(items) == slices.Max(items): // no set of labels
+	case slices.Min(items) == slices.Max(items): // A set of labels does not repeat a label.
 		l.onlyNumber += rows
 	case strings.ContainsAny(text, " ;|") || len(items) > 2 && !thousandsShape.MatchString(text):
 		l.onlyLists, l.listValues = l.onlyLists+rows, l.listValues+1
@@ -79,8 +85,9 @@ func (l *numberLists) see(text string, rows int64) {
 	}
 }
 
-// plausible reports whether the pairs look like choices from one set: what follows a comma also begins other
-// values, and is not mostly a half or a quarter. Pairs ascend, or else have their integers in either place.
+// plausible reports whether the pairs look like two choices from one set of labels, instead of decimals. The integers
+// after a comma must mostly also occur at the start of other values, and must not be mostly halves or quarters. The
+// pairs must also either be ascending, or use the same integers in both positions.
 func (l *numberLists) plausible() bool {
 	if l.unordered && (l.pairs < minUnordered || !mostlyIn(l.heads, l.later)) {
 		return false
@@ -88,7 +95,7 @@ func (l *numberLists) plausible() bool {
 	return 10*l.onlyNumber <= l.onlyLists && 3*l.quarters <= 2*l.pairs && len(l.later) > 1 && mostlyIn(l.later, l.first) && l.pairValues >= 3 && l.pairs >= minAscending
 }
 
-// mostlyIn reports whether two thirds of a set are in another.
+// mostlyIn reports whether at least two thirds of the members of set are also in other.
 func mostlyIn(set, other map[int]bool) bool {
 	shared := 0
 	for n := range set {
@@ -99,16 +106,17 @@ func mostlyIn(set, other map[int]bool) bool {
 	return 3*shared >= 2*len(set)
 }
 
-// proven reports whether the values contradict decimals, and by more than a typing error.
+// proven reports whether the values must be lists, because too many of them contradict decimals to be typing errors.
 func (l *numberLists) proven() bool {
 	if l.plausible() {
 		return l.onlyLists > 0 || l.short && l.padded
 	}
-	rare := 100*(l.onlyLists+l.pairs) < l.singles // those get the warning about invalid numbers
+	// If such values are rare, the column stays numeric and they get the warning about invalid numbers.
+	rare := 100*(l.onlyLists+l.pairs) < l.singles
 	return !rare && l.listValues >= 3 && 10*l.onlyNumber <= l.onlyLists && 10*l.onlyLists >= l.pairs && len(l.first) <= MaxOneHot
 }
 
-// doubt returns the warning about a column that is read as numbers, or "".
+// doubt returns a warning if a column that is read as numbers could also hold lists, and "" otherwise.
 func (l *numberLists) doubt(name string) string {
 	if !l.plausible() {
 		return ""

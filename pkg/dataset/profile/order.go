@@ -10,22 +10,24 @@ import (
 )
 
 const (
-	// minCounted is the number of rows below which a column may well be a measurement in steps of 1.
+	// minCounted is the number of rows needed to conclude that increasing integers are row numbers. With fewer rows,
+	// they could well be measurements in steps of 1.
 	minCounted = 50
 )
 
-// measureName matches the names of integers by which tables are sorted, and that are not row numbers.
+// measureName matches the names of integer columns, such as age or year, by which tables are often sorted. Such columns
+// are not row numbers.
 var measureName = regexp.MustCompile(`(?i)(^|[^a-z])(age|alter|year|yr|jahr|année|año|month|week|day|date|hour|minute|second|time|timestamp)s?($|[^a-z])`)
 
 // ageName matches the name of a column in which 0, 1, 2, … are not row numbers.
 var ageName = regexp.MustCompile(`(?i)^(age|alter)([ _(].*)?$`)
 
-// order notes whether the numbers of a column rise or fall with every row.
+// order tracks whether the numbers in a column are strictly increasing or strictly decreasing.
 type order struct {
 	seen          bool
 	last          float64
 	up, down, tie bool
-	hasSuccessor  bool // a number differs by 1 from the one before it
+	hasSuccessor  bool // true if some number differs by exactly 1 from the previous one
 }
 
 func (o *order) add(v float64) {
@@ -39,8 +41,8 @@ func (o *order) add(v float64) {
 
 func (o *order) broken() bool { return o.tie || o.up && o.down }
 
-// followsRows reports whether an input has integers that rise or fall with every row, and are not
-// years, ages or times.
+// followsRows reports whether an input column holds integers that strictly increase or decrease from row to row, and
+// that are not years, ages or times.
 func (c *column) followsRows() bool {
 	n := &c.numbers
 	years := n.Min >= 1500 && n.Max <= 2100
@@ -48,14 +50,16 @@ func (c *column) followsRows() bool {
 		c.quantities == 0 && !years && !measureName.MatchString(c.name)
 }
 
-// countsRows reports whether the integers follow the rows too closely to be sorted measurements: n
-// random integers in a range have about n²/(2 range) ties, and these have none.
+// countsRows reports whether the column's integers are row numbers, possibly with gaps, instead of sorted measurements.
+// Among n random integers in a range, about n²/(2 range) values are tied. If several ties are expected and there are
+// none, the integers are not measurements.
 func (c *column) countsRows() bool {
 	n := float64(c.numbers.Present)
 	return c.followsRows() && n >= minCounted && c.order.hasSuccessor && n*n >= 10*(c.numbers.Max-c.numbers.Min)
 }
 
-// keepAnInput makes numbers of the columns that count the rows, if the table has no other input.
+// keepAnInput prevents a table from being left without inputs. If every input column is ignored, it treats the columns
+// that looked like row numbers with gaps as ordinary numbers.
 func (p *Profiler) keepAnInput(t *Table) {
 	if slices.ContainsFunc(t.Columns, func(c Column) bool { return c.Type != Ignore && !slices.Contains(p.config.Targets, c.Name) }) {
 		return
@@ -68,7 +72,8 @@ func (p *Profiler) keepAnInput(t *Table) {
 	}
 }
 
-// warnOrder says what became of a column that follows the rows, unless the job gives its type.
+// warnOrder warns about a column whose integers follow the order of the rows, and reports whether it is ignored or used
+// as an input. There is no warning if the job sets the column's type.
 func (c *column) warnOrder(t *Table, out Column) {
 	switch {
 	case out.Finding == finding.RowNumbers:

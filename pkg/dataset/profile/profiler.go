@@ -14,53 +14,55 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
-// CoerceRemedy ends the warning about invalid values.
+// CoerceRemedy is the suggested fix at the end of the warning about invalid values.
 const CoerceRemedy = "list the column in coerce to take them as missing"
 
 // Config describes the table that a Profiler is given.
 type Config struct {
-	// Names are those of all columns, Targets those of the columns to predict.
+	// Names lists the names of all columns. Targets lists the names of the columns to predict.
 	Names, Targets []string
-	// Types gives columns a type instead of the inferred one.
+	// Types overrides the inferred type of some columns, by name.
 	Types map[string]string
-	// Coerce names the columns in which the job takes invalid numbers as missing.
+	// Coerce lists the columns in which the job treats invalid numbers as missing.
 	Coerce []string
 	// Skip is the number of records that the job leaves out before the first row.
 	Skip int64
-	// MissingWords mean that there is no value; MissingNumber reports those that do only among numbers or dates.
+	// MissingWords lists the fields that mean a missing value in any column. MissingNumber reports whether a field
+	// means a missing value in a column of numbers or dates only.
 	MissingWords  []string
 	MissingNumber func(field string) bool
 	// Dates is the order of day and month in ambiguous dates, or "".
 	Dates string
-	// Rules is the version of the rules by which the table is read; 0 is the newest.
+	// Rules is the version of the rules by which the table is parsed. Zero selects the default version.
 	Rules int
 	// Parse reads a field of a column as a number.
 	Parse func(column int, field string) (v float64, ok bool)
-	// Packed, unless it is nil, returns a field of the row that is parsed already, or 0. Such a field is a
-	// number, and is not asked for as a text.
+	// Packed is an optional fast path. It returns a field of the current row as an already parsed number, or 0 if it
+	// has none. The Profiler does not request the text of such a field.
 	Packed func(column int) cell.Decimal
-	// Units, unless it is nil, returns the units of a column in which Parse has seen a quantity.
+	// Units is optional. It returns the units that Parse has seen in a column of quantities.
 	Units func(column int) *cell.Units
-	// KeepSorted keeps integers that follow the order of the rows, as they may well do in a series.
+	// KeepSorted prevents integers that follow the order of the rows from being ignored as row numbers. In a time
+	// series, real measurements may well behave like that.
 	KeepSorted bool
-	// Series says that the rows are points in time.
+	// Series is true if the table is a time series.
 	Series bool
-	// Exists reports whether a path names a file.
+	// Exists reports whether a file exists at path.
 	Exists func(path string) bool
 }
 
-// batchBytes bounds the texts of a batch.
+// batchBytes is the total size of text fields at which a batch is summarized, even if it has few rows.
 const batchBytes = 4 << 20
 
-// Profiler collects the statistics of a table. It takes rows in batches, and summarizes the columns
-// of a batch in parallel while it takes the next. Each column sees its fields in order, so results do
-// not depend on the cores.
+// Profiler collects the statistics of a table. It groups the rows into batches, and summarizes the columns of one batch
+// in parallel while it collects the next. Each column processes its fields in row order, so the result does not depend
+// on the number of cores.
 type Profiler struct {
 	config                    Config
-	collectors                []collector // apart from the columns, which other cores write
-	finish                    func()      // summarizing the previous batch
+	collectors                []collector // kept separate from columns, which other cores write concurrently
+	finish                    func()      // waits until the previous batch is summarized
 	columns                   []column
-	rows                      int64 // before the batch
+	rows                      int64 // the number of rows before the current batch
 	batchRows                 int
 	pendingRows, pendingBytes int
 	sample                    leak.Sample
@@ -81,7 +83,7 @@ func New(c Config) *Profiler {
 	return p
 }
 
-// Add adds a row; field returns the field of a column without space around it.
+// Add adds one row. field returns the row's value in the given column, with surrounding white space removed.
 func (p *Profiler) Add(field func(column int) string) {
 	for at := range p.collectors {
 		c := &p.collectors[at]
@@ -101,7 +103,7 @@ func (p *Profiler) Add(field func(column int) string) {
 	}
 }
 
-// flush starts to summarize the batch.
+// flush waits until the previous batch is summarized, and then starts to summarize the current batch in the background.
 func (p *Profiler) flush() {
 	p.finish()
 	for at := range p.columns {
@@ -119,7 +121,8 @@ func (p *Profiler) flush() {
 	p.rows, p.pendingRows, p.pendingBytes = first+int64(rows), 0, 0
 }
 
-// Table returns the rows, the columns and the warnings; how the file is written is left to the caller.
+// Table finishes profiling, and returns the row count, the columns and the warnings. The caller must fill in the fields
+// that describe the file's dialect.
 func (p *Profiler) Table() *Table {
 	p.flush()
 	p.finish()
@@ -137,13 +140,14 @@ func (p *Profiler) Table() *Table {
 				p.columns[at].warnSpellings(t, c)
 			}
 		}
+		// Warn about invalid values, unless they all come from extra header rows, which have their own warning.
 		if kind := c.Type; c.Invalid > p.columns[at].wordsAbove(headerRows) {
 			if c.Unit != "" {
 				kind += " in " + cell.UnitName(c.Unit)
 			}
 			f := finding.Finding{Kind: finding.Invalid, Remedy: CoerceRemedy,
 				Problem: fmt.Sprintf("%s not a %s, such as %q", wording.Are(int(c.Invalid), "value", "values"), kind, c.InvalidExample)}
-			if c.Invalid > t.Rows-c.Missing { // most of the column would be lost
+			if c.Invalid > t.Rows-c.Missing { // Coercing would lose most of the column, so suggest another fix.
 				f.Kind, f.Remedy = "", fmt.Sprintf("write them like %s, or give the column another type", cell.Example(c.Type))
 			}
 			t.Warnings = append(t.Warnings, Warning{Column: c.Name, Message: f.Error(), Kind: f.Kind, Problem: f.Problem})
@@ -172,8 +176,8 @@ func (t *Table) warnTarget(c Column) {
 	}
 }
 
-// settleDates sets the ranges of the date columns. Those with ambiguous dates follow the others, or
-// else have the month first, as in pandas.
+// settleDates sets the first and the last date of each date column. A column whose order of day and month is ambiguous
+// uses the order of the other columns. If none of them decides it, the month comes first, as in pandas.
 func (p *Profiler) settleDates(t *Table) {
 	order := p.config.Dates
 	for at := range p.columns {

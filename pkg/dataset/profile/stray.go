@@ -11,10 +11,11 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
-// maxHeaderRows is the number of rows below the header that may belong to it, with questions, ids or units.
+// maxHeaderRows is the largest number of rows below the column names that can be detected as part of the header. Such
+// rows hold survey questions, ids or units.
 const maxHeaderRows = 3
 
-// warnSpellings warns of classes that differ only in how they are written.
+// warnSpellings warns about classes that differ only by case, spaces or a final period.
 func (c *column) warnSpellings(t *Table, out Column) {
 	folded := map[string]string{}
 	var pairs []string
@@ -22,7 +23,8 @@ func (c *column) warnSpellings(t *Table, out Column) {
 		key := strings.TrimRight(cell.FoldCase(strings.Join(strings.Fields(w.text), " ")), ".")
 		if first, again := folded[key]; !again {
 			folded[key] = w.text
-		} else if first != w.text { // long ones are cut
+		} else if first != w.text {
+			// Long values are truncated when they are kept, so two distinct values can have the same text.
 			pairs = append(pairs, fmt.Sprintf("%q and %q", wording.Clip(first), wording.Clip(w.text)))
 		}
 	}
@@ -32,14 +34,14 @@ func (c *column) warnSpellings(t *Table, out Column) {
 	}
 }
 
-// topField is a field of one of the first rows.
+// topField is a field from one of the table's first rows, which are checked for being part of the header.
 type topField struct {
 	text  string
 	print uint64
 	kind  entryKind
 }
 
-// keepTop keeps the fields of the first rows of the table, if the batch has them.
+// keepTop saves the column's fields from the table's first rows in c.top. It does nothing once it has enough of them.
 func (c *column) keepTop() {
 	for i := 0; i < len(c.batch.fields) && len(c.top) <= maxHeaderRows; i++ {
 		e := c.batch.entry(i)
@@ -47,8 +49,8 @@ func (c *column) keepTop() {
 	}
 }
 
-// fitsTop tells whether the field of one of the first rows is like the rest of its column. Only columns of
-// numbers and of frequent categories can tell.
+// fitsTop reports whether the field in one of the table's first rows resembles the rest of its column. conclusive is
+// false if the column gives no evidence either way. Only columns of numbers or of frequent categories give evidence.
 func (c *column) fitsTop(row int) (fits, tells bool) {
 	switch f := c.top[row]; {
 	case f.kind == missingEntry || f.kind == markerEntry:
@@ -57,7 +59,8 @@ func (c *column) fitsTop(row int) (fits, tells bool) {
 		return true, true
 	case c.numbers.Present >= minRows && c.notNumbers.count <= maxHeaderRows+c.numbers.Present/100:
 		return false, true
-	case c.present+c.missing < minRows+maxHeaderRows: // too few rows for frequent categories
+	// The table has too few rows to have frequent categories, so only numbers give evidence.
+	case c.present+c.missing < minRows+maxHeaderRows:
 		return false, c.notNumbers.count <= maxHeaderRows && c.numbers.Present > max(c.notNumbers.count, 2)
 	}
 	single, own := 0, false
@@ -69,7 +72,8 @@ func (c *column) fitsTop(row int) (fits, tells bool) {
 	return !own, single <= maxHeaderRows && int64(minRows*(len(c.values)-single)) <= c.present
 }
 
-// headerColumn returns a column that shows that one of the first rows is not a record, if possible a target; or nil.
+// headerColumn checks whether one of the table's first rows is part of the header instead of a record. If so, it
+// returns a column that shows this, preferably a target. Otherwise it returns nil.
 func (p *Profiler) headerColumn(row int) (shown *column) {
 	fitting, unfitting := 0, 0
 	for at := range p.columns {
@@ -88,7 +92,8 @@ func (p *Profiler) headerColumn(row int) (shown *column) {
 	return shown
 }
 
-// warnHeaderRows warns of first rows that continue the header, as in the exports of surveys, and returns their number.
+// warnHeaderRows warns if the table's first rows seem to continue the header, as they do in exports from survey tools.
+// It returns the number of those rows.
 func (p *Profiler) warnHeaderRows(t *Table) (rows int64) {
 	var shown *column
 	for ; t.Rows > maxHeaderRows; rows++ {
@@ -107,7 +112,7 @@ func (p *Profiler) warnHeaderRows(t *Table) (rows int64) {
 	return rows
 }
 
-// wordsAbove counts the fields above a row that are neither numbers nor missing.
+// wordsAbove counts the column's fields before the given row that are neither numbers nor missing.
 func (c *column) wordsAbove(row int64) (n int64) {
 	for _, f := range c.top[:row] {
 		if f.kind == otherEntry {

@@ -8,7 +8,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 )
 
-// maxMixed is the number of units beyond which they are rather parts of codes or addresses.
+// maxMixed is the largest number of different units for which a column gets the warning about mixed units. With more,
+// the suffixes are probably parts of codes or addresses.
 const maxMixed = 4
 
 func (c *collector) units() *cell.Units {
@@ -18,19 +19,19 @@ func (c *collector) units() *cell.Units {
 	return c.config.Units(c.at)
 }
 
-// isCodeLetter reports whether a unit is rather a part of a code, such as the seat 12B.
+// isCodeLetter reports whether a one-letter suffix is more likely part of a code, such as the seat 12B, than a unit.
 func isCodeLetter(unit string) bool {
 	return len(unit) == 1 && !strings.Contains("KLMVWdghklmstwxy", unit)
 }
 
-// isQuantities reports whether the column has times or numbers with a unit, and too many for categories.
-// At most 5 % of its numbers lack the unit: among 1.5k and 2k, 800 is not in thousands.
+// isQuantities reports whether the column holds times or numbers with a unit, and has too many distinct values to be
+// categorical. At most 5% of its numbers may lack the unit, because a bare 800 among 1.5k and 2k is not in thousands.
 func (c *column) isQuantities(distinct int64) bool {
 	return 20*c.quantities >= 19*c.numbers.Present && c.notNumbers.few(c.quantities) && distinct-int64(len(c.notNumbers.examples)) > fewValues &&
 		(c.numbers.Fraction || !isCodeLetter(c.units().Unit()))
 }
 
-// warnUnits warns of quantities that are not read as numbers, and of times that may be misread.
+// warnUnits warns about quantities that are not read as numbers, and about times that may be misread.
 func (c *column) warnUnits(t *Table, out Column) {
 	names := c.units().Names()
 	switch inferred := c.config.Types[c.name] == "" && out.Type != Number && out.Type != Date; {

@@ -9,13 +9,15 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/domain/finding"
 )
 
-// The shapes of values that are meant as dates or numbers. Letters before an integer rather make a code.
+// These patterns match values that were probably meant as dates or numbers, even if they cannot be parsed. numberShape
+// does not match letters followed by an integer, because that is more likely a code.
 var (
 	dateShape   = unicode15.MustCompile(`^(\d\d?|\d{4})[-/. ]+(\d\d?|[\pL\pM]{2,12})[-/.]+(\d\d|\d{4})($|[ T,])|^\d\d?\.? [\pL\pM]{2,12}\.? (19|20)\d\d$`)
 	numberShape = unicode15.MustCompile(`^\D{0,5}\d[\d' ]*[.,][\d.,]*\d\D{0,5}$|^\D{0,4}[~≈<>≤≥(\p{Sc}]\D{0,2}\d+\D{0,4}$|^\D{0,2}\d+ ?[*+%\p{Sc}]\D{0,3}$`)
 )
 
-// warnUnread warns of a column that is almost numbers or dates, but is not read so, and of dates that may be misread.
+// warnUnread warns about a column that almost consists of numbers or dates, but is not read as that type. It also warns
+// about dates that may be misread.
 func (c *column) warnUnread(t *Table, out Column) {
 	if message := c.dates.lookalike.Warning(); out.Type == Date && message != "" {
 		t.warnOf(finding.Lookalike, c.name, "%s", message)
@@ -44,7 +46,8 @@ func (c *column) warnUnread(t *Table, out Column) {
 	}
 }
 
-// setting is the advice for a column of which only some values are valid as a kind. To coerce it must keep at least half of them.
+// setting suggests a job setting for a column in which only some values are valid as the type kind. It suggests
+// coercing the column only if that would keep at least half of the values.
 func (c *column) setting(out Column, kind string, valid int64) string {
 	if 2*valid >= c.present-c.markers {
 		return fmt.Sprintf("use %s and list it in data.coerce", remedy.Column(c.name, kind))
@@ -52,7 +55,7 @@ func (c *column) setting(out Column, kind string, valid int64) string {
 	return fmt.Sprintf("use %s if they are not %ss", remedy.Column(c.name, out.Type), kind)
 }
 
-// warnDash warns of a dash among numbers that are never 0.
+// warnDash warns if a numeric column contains "-" but never 0, because the dash may then mean zero instead of missing.
 func (c *column) warnDash(t *Table) {
 	isDash := func(w word) bool { return w.marker && w.text == "-" }
 	if slices.ContainsFunc(c.words, isDash) && !slices.ContainsFunc(c.values, func(v value) bool { return v.print == numberPrint(0) }) {
