@@ -13,25 +13,29 @@ import (
 // Name is the name of the format.
 const Name = "arrays"
 
-// maxExact is the integer up to which float32 holds all. It also bounds the number of classes.
+// maxExact is the limit up to which float32 represents every integer exactly. It is also the maximum number of classes.
 const maxExact = 1 << 24
 
-// Arrays is the format of named arrays of any rank, whose first axis counts the records.
+// Arrays holds the options of format arrays, which reads named arrays of any rank. The first axis of each array indexes
+// the records.
 type Arrays struct {
-	// Inputs names the arrays that layers read; nil means all but the target, sorted by name.
+	// Inputs lists the arrays that the network reads. If it is nil, all arrays except the target are inputs, sorted by
+	// name.
 	Inputs []string
-	// Tokens has the size of the vocabulary for each input that holds token ids.
+	// Tokens maps each input that holds token ids to the size of its vocabulary.
 	Tokens map[string]int
-	// Lengths has the maximum of each input that holds the length of a record's sequences. Layers see such
-	// an input as a sequence of that length, with a vocabulary of one token.
+	// Lengths maps each input that holds a record's sequence length to the maximum length. The network sees such an
+	// input as a sequence of that length, with a vocabulary of one token.
 	Lengths map[string]int
-	// Finite names the inputs in which -inf is an error; "input" also names the only one. A job derives it from its layers.
+	// Finite lists the inputs in which -inf is an error. If there is only one input, the name "input" matches it too. A
+	// job derives the list from its layers.
 	Finite []string
-	// Target names the array to predict; "" means that there is none.
+	// Target is the name of the array to predict. If it is empty, there is no target.
 	Target string
-	// Classes is the number of classes of the target; 0 means that it holds numbers.
+	// Classes is the number of classes of the target. Zero means that the target is numeric.
 	Classes int
-	// Ignore, unless it is nil, is the value of the classes that count neither in the loss nor in metrics.
+	// Ignore, unless it is nil, is a target value that is excluded from the loss and the metrics, like ignore_index in
+	// PyTorch.
 	Ignore *int
 }
 
@@ -39,13 +43,14 @@ type Arrays struct {
 func (o *Arrays) Reader() core.Reader {
 	return core.Reader{Fit: o.fit, Planes: planes, Load: o.load, Each: o.each, Values: o.values,
 		Hooks: core.Hooks{
-			Ignored:    func(string) func(string) bool { return isIgnored },
-			ShardBytes: func(_, bytes int64) int64 { return bytes / 4 },     // numbers of 8 bytes shrink, and padding is left out
-			Splitter:   func(string, int) int { return core.ExactSplitter }, // it has only one
+			Ignored: func(string) func(string) bool { return isIgnored },
+			// The estimate is low because 8-byte numbers shrink when they are encoded, and padding is not stored.
+			ShardBytes: func(_, bytes int64) int64 { return bytes / 4 },
+			Splitter:   func(string, int) int { return core.ExactSplitter }, // This format supports only the exact splitter.
 		}}
 }
 
-// Format returns the catalogue's entry.
+// Format returns the format's entry in the catalogue of data formats.
 func Format() core.Format {
 	return core.Format{
 		Entry: nn.Entry{
@@ -87,7 +92,8 @@ func decode(a nn.Args, bad core.Reporter) core.Options {
 	return o
 }
 
-// decodeSizes reads a field that has an integer for some of the inputs.
+// decodeSizes reads a job field that assigns an integer to some of the inputs. The field is either a map by input name,
+// or a list in the order of data.inputs.
 func decodeSizes(a nn.Args, field string, bad core.Reporter) (byName map[string]int) {
 	sizes, inputs := a.Weights(field), a.Texts("inputs")
 	if list := a.Floats(field); len(list) > 0 {

@@ -12,22 +12,23 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// encoder checks the values of one input or target, and stores them as its plane says.
+// encoder validates the values of one input or target, and converts them to the type of its stored column.
 type encoder struct {
 	shard.Plane
-	index    int // of the plane
+	index    int // the column's index in shard.Manifest.Planes
 	shape    []int
 	ids      int     // the number of tokens or classes; 0 for numbers
-	ignore   *int    // as Arrays.Ignore
-	integers bool    // the numbers were integers, and must stay exact
-	finite   bool    // -inf is an error too
-	longest  int     // of a length; otherwise 0
-	plane    *[]byte // of the record; a length cuts it
+	ignore   *int    // the target value to mask out (see Arrays.Ignore), or nil
+	integers bool    // true if the source array holds integers, which float32 must represent exactly
+	finite   bool    // true if -inf is an error, like NaN and +inf
+	longest  int     // the maximum if the input holds a sequence length; otherwise 0
+	plane    *[]byte // the record's stored column, which a length input truncates
 
-	out, mask []byte // of the last record; mask is nil without ignore
+	out, mask []byte // the encoded values of the latest record; mask is nil if ignore is nil
 }
 
-// newEncoders returns the encoders of the inputs, then that of the target if m has its plane, and the memory of all planes.
+// newEncoders returns an encoder for each input, followed by one for the target if m has a target column. planes holds
+// a buffer for each stored column of one record, and the encoders write to those buffers.
 func (o *Arrays) newEncoders(m *shard.Manifest) (all []*encoder, planes [][]byte) {
 	planes = make([][]byte, len(m.Planes))
 	for i, p := range m.Planes {
@@ -47,7 +48,8 @@ func (o *Arrays) newEncoders(m *shard.Manifest) (all []*encoder, planes [][]byte
 	return all, planes
 }
 
-// encode stores a record. The error continues a sentence that names the array.
+// encode validates and stores the values of one record. The text of an error has no subject, so the caller must put the
+// array's name before it.
 func (e *encoder) encode(values []float64) error {
 	store := e.numbers
 	if e.longest > 0 {
@@ -66,14 +68,15 @@ func (e *encoder) encode(values []float64) error {
 	return fmt.Errorf("has %s%s%s", text, e.place(i), e.advice(values[i]))
 }
 
-// numbers stores float32. It returns the index of the first bad value, or -1.
+// numbers stores values as float32. It returns the index of the first invalid value, or -1 if all are valid.
 func (e *encoder) numbers(values []float64) int {
 	limit := math.MaxFloat32
 	if e.integers {
 		limit = maxExact
 	}
 	for i, v := range values {
-		if !(math.Abs(v) <= limit) && !(math.IsInf(v, -1) && e.Role == shard.RoleX && !e.finite) { // an additive mask has -inf
+		// Inputs may contain -inf, because additive masks use it.
+		if !(math.Abs(v) <= limit) && !(math.IsInf(v, -1) && e.Role == shard.RoleX && !e.finite) {
 			return i
 		}
 		binary.LittleEndian.PutUint32(e.out[4*i:], math.Float32bits(float32(v)))
@@ -81,7 +84,8 @@ func (e *encoder) numbers(values []float64) int {
 	return -1
 }
 
-// length is numbers for a length, which is stored as that many tokens 0.
+// length stores a sequence length as a run of that many zero tokens. It returns 0 if the length is invalid, and -1
+// otherwise.
 func (e *encoder) length(values []float64) int {
 	if v := values[0]; v < 1 || v > float64(e.longest) || v != math.Trunc(v) {
 		return 0
@@ -90,7 +94,8 @@ func (e *encoder) length(values []float64) int {
 	return -1
 }
 
-// wholeNumbers is numbers for ids and bytes. An ignored class is stored as class 0.
+// wholeNumbers stores token ids, classes or bytes. It returns the index of the first invalid value, or -1 if all are
+// valid. An ignored class is stored as class 0, with a mask of 0.
 func (e *encoder) wholeNumbers(values []float64) int {
 	limit := float64(e.ids)
 	if e.ids == 0 {
@@ -117,7 +122,7 @@ func (e *encoder) wholeNumbers(values []float64) int {
 	return -1
 }
 
-// place says where element i of a record is.
+// place formats the position of a record's element i for an error message, such as " at [2, 0]".
 func (e *encoder) place(i int) string {
 	if e.Count == 1 {
 		return ""
@@ -129,7 +134,7 @@ func (e *encoder) place(i int) string {
 	return " at [" + strings.Join(index, ", ") + "]"
 }
 
-// remedy says why a value is bad, and what to do.
+// advice returns the end of the error message for the invalid value v, which explains the problem and how to fix it.
 func (e *encoder) advice(v float64) string {
 	whole := v == math.Trunc(v) && !math.IsInf(v, 0)
 	switch {

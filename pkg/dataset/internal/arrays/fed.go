@@ -13,21 +13,22 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Fed checks and encodes the records of fed batches, as if they came from a file.
+// Fed validates and encodes the records of batches that a client sends to a running job. They are treated exactly like
+// records from a file.
 type Fed struct {
 	options  *Arrays
 	manifest *shard.Manifest
 	encoders []*encoder
-	planes   [][]byte // that the encoders write
-	result   [][]byte // of Encode
+	planes   [][]byte // the buffers that the encoders write to
+	result   [][]byte // the slice that Encode returns
 	values   []float64
 
-	// Of the current batch:
+	// The following fields describe the current batch.
 	arrays  []*array // one for each encoder
 	offsets map[string]int
 }
 
-// NewFed returns the encoder of batches that look like the records of a manifest.
+// NewFed returns an encoder for batches whose records have the same layout as the records of m.
 func NewFed(o *Arrays, m *shard.Manifest) *Fed {
 	f := &Fed{options: o, manifest: m, offsets: map[string]int{}}
 	f.encoders, f.planes = o.newEncoders(m)
@@ -35,7 +36,7 @@ func NewFed(o *Arrays, m *shard.Manifest) *Fed {
 	return f
 }
 
-// Begin checks the layout of a batch.
+// Begin starts a new batch, and returns an error if its arrays do not match the manifest.
 func (f *Fed) Begin(records int, layout []batchfile.Array) (err error) {
 	a := &archive{at: &datafile.File{}, arrays: map[string]*array{}}
 	clear(f.offsets)
@@ -48,12 +49,14 @@ func (f *Fed) Begin(records int, layout []batchfile.Array) (err error) {
 
 	f.arrays, err = f.options.match(a, f.manifest, true)
 	if placed, ok := errors.AsType[*core.Error](err); ok {
-		return errors.New(placed.Msg) // there is no file to name
+		// Return only the message, because the error's location would refer to a file and there is none.
+		return errors.New(placed.Msg)
 	}
 	return err
 }
 
-// Encode returns the planes of a record of that batch. They may be parts of it, and are valid until the next call.
+// Encode returns the stored columns for one record of the batch that Begin started. The result may alias record, and is
+// valid until the next call.
 func (f *Fed) Encode(record []byte) ([][]byte, error) {
 	clear(f.result)
 	for i, x := range f.arrays {
@@ -79,7 +82,7 @@ func (f *Fed) Encode(record []byte) ([][]byte, error) {
 	return f.result, nil
 }
 
-// storesAsIs reports whether encode would accept the elements, and give the same bytes.
+// storesAsIs reports whether raw is valid and already in the stored form, so that encoding can be skipped.
 func (e *encoder) storesAsIs(x *array, raw []byte) bool {
 	if e.Type == shard.U8 {
 		return e.Role == shard.RoleX && x.Kind == 'u' && x.Size == 1
@@ -91,8 +94,8 @@ func (e *encoder) storesAsIs(x *array, raw []byte) bool {
 	return allFinite(raw)
 }
 
-// allFinite reports whether some float32 values have no NaN and no infinity. In those, all bits of the exponent are set,
-// so adding 1 to it carries into the sign.
+// allFinite reports whether raw, a sequence of float32 values, contains no NaN and no infinity. Those values have all
+// exponent bits set, so adding 1 to their exponent carries into the sign bit.
 func allFinite(raw []byte) bool {
 	const exponents, ones, signs = 0x7f800000_7f800000, 0x00800000_00800000, 0x80000000_80000000
 

@@ -21,11 +21,11 @@ import (
 )
 
 const (
-	// maxElements bounds the numbers of one record of an array.
+	// maxElements is the maximum number of elements in one record of an array.
 	maxElements = 1 << 27
-	// maxRatio is the most that deflate packs.
+	// maxRatio is the highest compression ratio that deflate can reach.
 	maxRatio = 1032
-	// bfloat is the kind of bfloat16, beside those of npy.Header.
+	// bfloat is the value of npy.Header.Kind that this package uses for bfloat16, which NumPy lacks.
 	bfloat = 'B'
 )
 
@@ -34,26 +34,27 @@ type array struct {
 	npy.Header
 	name string
 	file *datafile.File
-	// Its elements are in data, or follow the header in entry.
+	// The array's elements are either in data, or in the zip entry after its .npy header.
 	data  *io.SectionReader
 	entry *zip.File
-	// err says why it cannot be read, which matters only if it is used.
+	// err is the reason why the array cannot be read, or nil. It is reported only if the job uses the array.
 	err error
 
 	records int64
-	shape   []int // of a record
-	count   int   // elements of a record
+	shape   []int // the shape of one record
+	count   int   // the number of elements in one record
 }
 
 // archive holds the arrays of a split.
 type archive struct {
-	at     *datafile.File // for errors; it may name a folder
+	at     *datafile.File // the location to report in errors, which may be a folder
 	arrays map[string]*array
-	lone   *array // of a single .npy file, which has no name
+	lone   *array // the unnamed array, if the split is a single .npy file
 	files  []*datafile.File
 }
 
-// isIgnored reports whether an entry of a folder is passed over: all but the visible .npy files are.
+// isIgnored reports whether an entry of a folder should be skipped. Only .npy files that are directly in the folder and
+// not hidden are read.
 func isIgnored(name string) bool {
 	return !strings.HasSuffix(name, filekind.Array.Extension()) || filekind.IsHidden(name) || strings.Contains(name, "/")
 }
@@ -89,7 +90,8 @@ func (a *archive) addFolder(ctx context.Context, e *core.Env, s core.Split) erro
 	})
 }
 
-// addFile adds the arrays of a file. If the file is in a folder, name names its array.
+// addFile adds the arrays in a file to the archive. For a .npy file in a folder, name is the name of its array.
+// Otherwise name is empty.
 func (a *archive) addFile(ctx context.Context, e *core.Env, file, name string) error {
 	f, err := e.Open(a.at.Field, file)
 	if err != nil {
@@ -105,7 +107,9 @@ func (a *archive) addFile(ctx context.Context, e *core.Env, file, name string) e
 		a.arrays[name] = npyArray(f, name, r, size)
 	case f.Is(filekind.Array):
 		a.lone = npyArray(f, "", r, size)
-	case len(head) > 8 && head[8] == '{': // in a zip file, this byte is the method of compression
+	// A safetensors header begins with '{' at offset 8. In a zip file that byte is the compression method, so the two
+	// cannot be confused.
+	case len(head) > 8 && head[8] == '{':
 		return a.addSafetensors(f, r, size)
 	case strings.HasPrefix(head, "PK"):
 		return a.addZip(f, r, size)
@@ -144,7 +148,7 @@ func (a *archive) addZip(f *datafile.File, r io.ReaderAt, size int64) error {
 	return nil
 }
 
-// readEntryHeader describes an array in a zip file of that size.
+// readEntryHeader reads and checks the header of an array in a zip file. size is the size of the whole zip file.
 func (x *array) readEntryHeader(size int64) error {
 	if x.entry.UncompressedSize64/maxRatio > uint64(size) {
 		return errors.New("is larger than its file can hold; copy the file again")
@@ -153,14 +157,14 @@ func (x *array) readEntryHeader(size int64) error {
 	if err != nil {
 		return fmt.Errorf("cannot be unpacked (%w); save it again with numpy.savez", err)
 	}
-	defer r.Close() // it was only read
+	defer r.Close() // Ignore the error: the entry was only read.
 	if x.Header, err = npy.ReadHeader(r); err != nil {
 		return err
 	}
 	return x.measure(int64(x.entry.UncompressedSize64) - x.Bytes)
 }
 
-// tensorTypes has the types of safetensors that are read.
+// tensorTypes maps the supported safetensors dtypes to their NumPy kind and element size.
 var tensorTypes = map[safetensors.DType]npy.Header{
 	"BOOL": {Kind: 'b', Size: 1}, "BF16": {Kind: bfloat, Size: 2},
 	"F16": {Kind: 'f', Size: 2}, "F32": {Kind: 'f', Size: 4}, "F64": {Kind: 'f', Size: 8},
@@ -183,7 +187,7 @@ func (a *archive) addSafetensors(f *datafile.File, r io.ReaderAt, size int64) er
 	return nil
 }
 
-// tensorArray describes a tensor, without its data.
+// tensorArray returns an array with the dtype and the shape of a safetensors entry. It does not set the array's data.
 func tensorArray(f *datafile.File, t safetensors.Entry) *array {
 	x := &array{Header: tensorTypes[t.DType], name: t.Name, file: f}
 	for _, n := range t.Shape {
@@ -197,7 +201,8 @@ func tensorArray(f *datafile.File, t safetensors.Entry) *array {
 	return x
 }
 
-// measure sets the number and the shape of the records, and compares them with the bytes of all elements.
+// measure sets the number of records and their shape from the array's header. It returns an error if the shape is
+// invalid, or does not match bytes, the size of the array's data.
 func (x *array) measure(bytes int64) error {
 	if len(x.Shape) == 0 {
 		return errors.New("is a single number, but axis 0 must count the records; repeat it for each record")
@@ -218,7 +223,7 @@ func (x *array) measure(bytes int64) error {
 	return nil
 }
 
-// stride returns the bytes of a record.
+// stride returns the size of one record in bytes.
 func (x *array) stride() int64 { return int64(x.count) * int64(x.Size) }
 
 func (x *array) shapeText() string {
@@ -229,7 +234,7 @@ func (x *array) shapeText() string {
 	return wording.Shape(dims)
 }
 
-// String names the array in a message.
+// String returns a description of the array for error messages.
 func (x *array) String() string {
 	if x.name == "" {
 		return "the array"

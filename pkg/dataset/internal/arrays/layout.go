@@ -16,7 +16,8 @@ import (
 // loneName is the name of the input in a single .npy file, unless the job gives it one.
 const loneName = "input"
 
-// fit describes the records by the headers of the training arrays.
+// fit derives the inputs, the target and the stored columns of m from the headers of the training arrays. It reads no
+// records.
 func (o *Arrays) fit(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest) (_ *core.Table, err error) {
 	a, err := open(ctx, e, s)
 	if err != nil {
@@ -45,6 +46,7 @@ func (o *Arrays) fit(ctx context.Context, e *core.Env, s core.Split, m *shard.Ma
 		m.Input.Target = shard.Target{Kind: shard.Value, Shape: last.shape}
 	}
 	m.Planes, err = planes(m, true)
+	// Store inputs of unsigned bytes or booleans as bytes, instead of widening them to float32.
 	for i := range names {
 		if p := &m.Planes[i]; p.Role == shard.RoleX && all[i].Size == 1 && all[i].Kind != 'i' {
 			p.Type = shard.U8
@@ -74,7 +76,8 @@ func (o *Arrays) inputNames(a *archive) ([]string, error) {
 	return names, nil
 }
 
-// find returns the arrays of the inputs, and then that of the target unless it is "". All have the same number of records.
+// find returns the arrays for the named inputs, followed by the target's array unless target is empty. It returns an
+// error if they do not all have the same number of records.
 func (a *archive) find(inputs []string, target string) (all []*array, err error) {
 	names := slices.Clone(inputs)
 	if target != "" {
@@ -103,7 +106,7 @@ func (a *archive) find(inputs []string, target string) (all []*array, err error)
 	return all, nil
 }
 
-// inputShape returns the shape of a record as layers read it.
+// inputShape returns the shape of one record as the network sees it. A scalar has the shape (1).
 func (x *array) inputShape() []int {
 	if len(x.shape) == 0 {
 		return []int{1}
@@ -111,7 +114,8 @@ func (x *array) inputShape() []int {
 	return x.shape
 }
 
-// match returns the arrays that the planes of m are made of, as find does. Their records have the shapes of m.
+// match returns the arrays for the inputs of m, followed by the target's array if labelled is true. It returns an error
+// if their records do not have the shapes that m expects.
 func (o *Arrays) match(a *archive, m *shard.Manifest, labelled bool) ([]*array, error) {
 	inputs, target := inputsOf(m), ""
 	if labelled {
@@ -128,7 +132,8 @@ func (o *Arrays) match(a *archive, m *shard.Manifest, labelled bool) ([]*array, 
 			if x.count != 1 {
 				return nil, x.file.Errorf("%v has the shape %s, but data.lengths needs one number for each record", x, x.shapeText())
 			}
-		case i == len(inputs) && o.Classes > 0 && x.count == 1 && shapes.Size(want) == 1: // (N) and (N, 1) are the same classes
+		// Classes of shape (N) and of shape (N, 1) are equivalent.
+		case i == len(inputs) && o.Classes > 0 && x.count == 1 && shapes.Size(want) == 1:
 		case !slices.Equal(got, want):
 			return nil, x.file.Errorf("%v has the shape %s, but its training records have %s; reshape it, so that axis 0 counts records of that shape",
 				x, x.shapeText(), wording.Shape(want))
@@ -137,7 +142,8 @@ func (o *Arrays) match(a *archive, m *shard.Manifest, labelled bool) ([]*array, 
 	return all, err
 }
 
-// planes returns a plane for each input, and then the target and its mask. Inputs of numbers are float32; fit keeps bytes as they are.
+// planes returns the stored columns of a record: one for each input, followed by the target and its mask. Numeric
+// inputs get the type float32, which Arrays.fit then changes for arrays of bytes.
 func planes(m *shard.Manifest, labelled bool) (all []shard.Plane, err error) {
 	for _, f := range m.Input.Features {
 		p := shard.Plane{Name: f.Name, Role: shard.RoleX, Type: shard.F32, Count: shapes.Size(f.Shape), Variable: f.Variable}

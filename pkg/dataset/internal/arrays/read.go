@@ -22,13 +22,13 @@ const blockBytes = 32 << 20
 type reader struct {
 	*array
 	in     *bufio.Reader
-	closer io.Closer // or nil
-	next   int64     // the record that in gives next
+	closer io.Closer // nil if there is nothing to close
+	next   int64     // the number of the record at the current position of in
 	raw    []byte
 	values []float64
 }
 
-// newReader returns a reader for the records from first on. It must be closed.
+// newReader returns a reader that starts at record first. The caller must close it.
 func (x *array) newReader(e *core.Env, first int64) (r *reader, err error) {
 	r = &reader{array: x, next: first, raw: make([]byte, x.stride()), values: make([]float64, x.count)}
 	var from io.Reader
@@ -53,7 +53,7 @@ func (x *array) newReader(e *core.Env, first int64) (r *reader, err error) {
 	return r, nil
 }
 
-// openEntry returns the elements of an array in a zip file.
+// openEntry opens an array in a zip file, and skips its header so that the reader is at the first element.
 func (x *array) openEntry() (io.ReadCloser, error) {
 	r, err := x.entry.Open()
 	if err != nil {
@@ -65,14 +65,15 @@ func (x *array) openEntry() (io.ReadCloser, error) {
 	return r, nil
 }
 
-// unpack makes the elements of an array in a zip file readable at random. The closer may be nil.
+// unpack decompresses an array in a zip file to memory or to a temporary file, so that it allows random access. The
+// returned closer may be nil.
 func (x *array) unpack(e *core.Env) (io.ReaderAt, io.Closer, error) {
 	r, err := x.openEntry()
 	if err != nil {
 		return nil, nil, err
 	}
-	defer r.Close()  // it was only read
-	store := e.Store // its memory does not count against the table
+	defer r.Close()  // Ignore the error: the entry was only read.
+	store := e.Store // Use a copy of the store, so that this buffer does not count towards the table's memory limit.
 	store.Limit = blockBytes
 	w := store.NewWriter(x.file.Name, 0, shard.Plane{Type: shard.U8, Count: 1})
 	defer w.Discard()
@@ -86,7 +87,7 @@ func (x *array) unpack(e *core.Env) (io.ReaderAt, io.Closer, error) {
 	return c.File, c.File, err
 }
 
-// unreadable makes an error of a failed read.
+// unreadable wraps the error of a failed read with the names of the file and the array.
 func (x *array) unreadable(err error) error {
 	if disk := (*os.PathError)(nil); errors.As(err, &disk) {
 		return x.file.Unreadable(err)
@@ -96,7 +97,8 @@ func (x *array) unreadable(err error) error {
 	return e
 }
 
-// read returns the values of a record after those that were read. They hold until the next call.
+// read returns the values of the given record, which must come after all records read so far. The result is valid until
+// the next call.
 func (r *reader) read(record int64) ([]float64, error) {
 	_, err := r.in.Discard(int((record - r.next) * r.stride()))
 	if err == nil {
@@ -114,7 +116,8 @@ func (r *reader) read(record int64) ([]float64, error) {
 	return r.values, nil
 }
 
-// verify reads the rest of an array in a zip file, which compares its checksum.
+// verify reads the rest of an array in a zip file, because the zip reader checks the checksum only at the end of an
+// entry.
 func (r *reader) verify() error {
 	if r.entry == nil || r.Fortran && r.count > 1 {
 		return nil
@@ -134,7 +137,7 @@ func (r *reader) close() error {
 
 func (x *array) isFloat() bool { return x.Kind == 'f' || x.Kind == bfloat }
 
-// decode converts little-endian elements.
+// decode converts the little-endian elements in raw to float64.
 func (x *array) decode(dst []float64, raw []byte) {
 	if x.isFloat() {
 		decodeFloats(dst, raw, x.Kind, x.Size)
@@ -159,7 +162,8 @@ func decodeFloats(dst []float64, raw []byte, kind byte, size int) {
 	}
 }
 
-// decodeIntegers rounds those beyond 2^53, which no role accepts.
+// decodeIntegers converts little-endian integers or booleans to float64. Integers beyond 2^53 are rounded, which is
+// harmless because every encoder rejects them.
 func decodeIntegers(dst []float64, raw []byte, kind byte, size int) {
 	le, unused := binary.LittleEndian, 64-8*size
 	for i := range dst {
@@ -190,7 +194,7 @@ type transposer struct {
 	*array
 	data   io.ReaderAt
 	next   int64  // the first record of the next block
-	column []byte // one element of the records of a block
+	column []byte // the same element of every record in a block
 	block  []byte
 	unread []byte
 }
@@ -216,7 +220,7 @@ func (t *transposer) fill() error {
 		return io.EOF
 	}
 	column := t.column[:records*t.Size]
-	for element := range t.count { // in the order of the file
+	for element := range t.count { // In Fortran order, the file stores each element for all records contiguously.
 		if n, err := t.data.ReadAt(column, (int64(element)*t.records+t.next)*int64(t.Size)); n < len(column) {
 			return err
 		}

@@ -52,7 +52,7 @@ func (o *Arrays) each(ctx context.Context, e *core.Env, s core.Split, m *shard.M
 	})
 }
 
-// scan calls f with the values that each array has for each record of a split.
+// scan calls f for each record of a split. values[i] holds the record's values in the array all[i].
 func scan(ctx context.Context, e *core.Env, s core.Split, all []*array, f func(record int64, values [][]float64) error) (err error) {
 	first, end := s.Whole().Part.Range(all[0].records)
 	readers, values := make([]*reader, len(all)), make([][]float64, len(all))
@@ -60,7 +60,7 @@ func scan(ctx context.Context, e *core.Env, s core.Split, all []*array, f func(r
 		if readers[i], err = x.newReader(e, first); err != nil {
 			return err
 		}
-		defer readers[i].close() // it was only read
+		defer readers[i].close() // Ignore the error: the array was only read.
 	}
 	for record := first; record < end && err == nil; record++ {
 		if !s.Part.Keep(record) {
@@ -79,11 +79,13 @@ func scan(ctx context.Context, e *core.Env, s core.Split, all []*array, f func(r
 	return err
 }
 
-// addRecords adds the records of the training arrays to the plan of a split, with their class if each has one.
+// addRecords adds the records of the training arrays to the plan that assigns them to splits. If each record has
+// exactly one class, the classes are added too, so that the split can be stratified.
 func addRecords(ctx context.Context, e *core.Env, plan *partition.Plan, s core.Split, all []*array, m *shard.Manifest) error {
 	first, end := s.Part.Range(all[0].records)
 	plan.Expect(end - first)
-	column := all[len(all)-1].count == 1 && (plan.Test.Stratify || plan.Validation.Stratify) // of shape (N, 1)
+	// For a stratified split, a target of shape (N, 1) also counts as one class per record.
+	column := all[len(all)-1].count == 1 && (plan.Test.Stratify || plan.Validation.Stratify)
 	if t := m.Input.Target; t.Kind == shard.Class && (len(t.Shape) == 0 || column) {
 		plan.Key = partition.ByClass
 		return scan(ctx, e, s, all[len(all)-1:], func(record int64, values [][]float64) error {

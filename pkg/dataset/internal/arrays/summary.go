@@ -8,14 +8,15 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// summary accumulates the description of a split, with a column for each array.
+// summary accumulates the statistics of a split. Each array becomes one column of the split's core.Part.
 type summary struct {
 	part     *core.Part
 	encoders []*encoder
 	moments  []moments
 }
 
-// moments has the range of finite numbers, and the sums of their differences from the first and of their squares.
+// moments accumulates the range, the mean and the variance of finite numbers. sum and squares are sums of the
+// differences from the first number, which avoids a loss of precision.
 type moments struct{ count, first, sum, squares, low, high float64 }
 
 func newSummary(p *core.Part, encoders []*encoder, target string) *summary {
@@ -36,7 +37,7 @@ func newSummary(p *core.Part, encoders []*encoder, target string) *summary {
 	return &summary{p, encoders, make([]moments, len(encoders))}
 }
 
-// add takes the record that the encoders have just stored.
+// add adds one record to the statistics. It must be called right after the encoders have stored that record.
 func (s *summary) add(values [][]float64) {
 	var inputs uint64
 	for i, e := range s.encoders {
@@ -72,7 +73,7 @@ func (m *moments) add(values []float64) {
 	*m = t
 }
 
-// finish completes the columns.
+// finish writes the accumulated statistics to the columns of the split's summary.
 func (s *summary) finish() {
 	for i, m := range s.moments {
 		if c, mean := &s.part.Columns[i], m.sum/m.count; m.count > 0 {

@@ -12,7 +12,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// values returns the encoder of records that are Go values: a map with each input, or the only input.
+// values returns the encoder for records that are Go values. A record is a map from input name to values. If there is
+// only one input, its values may be given directly.
 func (o *Arrays) values(m *shard.Manifest) (core.ValueEncoder, error) {
 	encoders, planes := o.newEncoders(m)
 	var flat []float64
@@ -50,7 +51,8 @@ func inputsOf(m *shard.Manifest) (names []string) {
 	return names
 }
 
-// flatten appends the count numbers of v, and reports whether they are nested as the shape says, or in one list.
+// flatten appends the numbers in v to dst. It reports whether v holds exactly count numbers, either nested according to
+// shape or in one flat list.
 func flatten(dst []float64, v reflect.Value, shape []int, count int) (_ []float64, ok bool) {
 	if v.Kind() == reflect.Interface {
 		v = v.Elem()
