@@ -1,7 +1,9 @@
-// Package augment applies random changes to the training records of a batch: crops, flips,
-// rotations, color jitter, erasing, noise and mixup. Every draw is a function of (seed, index of
-// the augmentation, epoch, step, lane, row), so a lane's records do not depend on who loads them.
-// Applying them allocates nothing.
+// Package augment applies random changes to the training records of a batch: crops, flips, rotations, color jitter,
+// erasing, noise and mixup.
+//
+// A job divides each batch into fixed slices called lanes, which any worker may load. Every random number is a function
+// of (seed, index of the augmentation, epoch, step, lane, row), so a lane's augmented records do not depend on which
+// worker loads them. Applying augmentations does not allocate memory.
 package augment
 
 import (
@@ -16,11 +18,11 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// classAugmentation is the class of the entries of Catalogue.
+// classAugmentation is the nn.Entry.Class of the entries in Catalogue.
 const classAugmentation = "augmentation"
 
-// Catalogue lists the ways in which a job can vary its training records, in
-// the order of the documentation. A new one is a line here and a function.
+// Catalogue lists the augmentations that a job can use, in the order of the documentation. To add one, write a function
+// that returns its augmentKind, and list it in AugmentKinds.
 func Catalogue() []nn.Entry {
 	kinds := AugmentKinds()
 	entries := make([]nn.Entry, len(kinds))
@@ -36,21 +38,21 @@ func AugmentKinds() []augmentKind {
 	return []augmentKind{cropKind(), resizeCropKind(), flipKind(), rotationKind(), colorKind(), eraseKind(), noiseKind(), mixupKind()}
 }
 
-// augmentKind is one line of the table: what a job can say about it, and how it
-// is fitted to the records.
+// augmentKind describes one kind of augmentation. Entry is the schema of its job fields, and fit validates the settings
+// against the records and builds the augmenter.
 type augmentKind struct {
 	nn.Entry
 	fit func(s *augmentSite) augmenter
 }
 
-// augmenter varies the records of one lane's micro-batch in place. All that is
-// random in it comes from m.draws, so it is a pure function of the records and of
-// (seed, number of the augmentation, epoch, step, lane, row).
+// augmenter modifies the records of one micro-batch in place. It must take all random numbers from m.draws, so that the
+// result is a pure function of the records and of (seed, index of the augmentation, epoch, step, lane, row).
 type augmenter interface {
 	apply(m *Workspace)
 }
 
-// augmentSite describes the records that an augmentation is to work on.
+// augmentSite holds what is needed to build one augmentation: its settings, and the input and targets that it will work
+// on. It also collects the validation errors.
 type augmentSite struct {
 	nn.Args
 	in      nn.Value
@@ -67,7 +69,7 @@ func (s *augmentSite) fail(field, format string, args ...any) {
 	s.errs = append(s.errs, nn.Error{Path: path, Msg: fmt.Sprintf(format, args...)})
 }
 
-// image reports records that are not images.
+// requireImage reports whether the records are images, and records an error if they are not.
 func (s *augmentSite) image(kind string) bool {
 	if len(s.in.Shape) != 3 || s.in.Tokens > 0 {
 		s.fail("", "%s works on images (channels, height, width), but the records are %s", kind, recordName(s.in))
@@ -76,7 +78,8 @@ func (s *augmentSite) image(kind string) bool {
 	return true
 }
 
-// moves is image for an augmentation that moves pixels. It also reports a target that would have to move with them.
+// requireMovablePixels validates an augmentation that moves pixels, and reports whether the records are images. It
+// records an error if they are not, or if a per-pixel target would have to move together with the input.
 func (s *augmentSite) moves(kind string) bool {
 	if !s.image(kind) {
 		return false
@@ -88,14 +91,14 @@ func (s *augmentSite) moves(kind string) bool {
 	return true
 }
 
-// floats reports records that are not numbers.
+// requireFloats records an error if the input consists of tokens instead of floats.
 func (s *augmentSite) floats(kind string) {
 	if s.in.Tokens > 0 {
 		s.fail("", "%s works on numbers, but the records are %s", kind, recordName(s.in))
 	}
 }
 
-// limit returns a bound of a field.
+// limit returns a pointer to v, for use as the minimum or maximum of an nn.Field.
 func limit(v float64) *float64 { return &v }
 
 func recordName(in nn.Value) string {
@@ -105,8 +108,8 @@ func recordName(in nn.Value) string {
 	return wording.Shape(in.Shape)
 }
 
-// Check reports what does not fit records of the form in, as nn.Errors,
-// and whether the records come to be mixed of two.
+// Check validates a list of augmentations for records with the inputs and targets in, and returns any problems as
+// nn.Errors. mixed is true if the list includes mixup, which blends pairs of records.
 func Check(nodes []nn.Node, in nn.Input) (mixed bool, err error) {
 	fitted, err := fitAugment(nodes, in)
 	return slices.ContainsFunc(fitted, mixes), err
@@ -114,7 +117,7 @@ func Check(nodes []nn.Node, in nn.Input) (mixed bool, err error) {
 
 func mixes(a augmenter) bool { _, ok := a.(mixup); return ok }
 
-// fitAugment fits a job's list of augmentations to its records.
+// fitAugment validates a job's list of augmentations against its records, and builds an augmenter for each.
 func fitAugment(nodes []nn.Node, in nn.Input) ([]augmenter, error) {
 	kinds := AugmentKinds()
 	names := make([]string, len(kinds))
@@ -134,7 +137,8 @@ func fitAugment(nodes []nn.Node, in nn.Input) ([]augmenter, error) {
 		}
 		if len(features) > 1 || features[0].Variable {
 			site.fail("", "%s does not support named inputs, except a single one of fixed size; remove it, or remove data.inputs", n.Kind)
-		} else if n.Kind == mixupName && in.AllTargets()[0].Name != "" { // their masks cannot be mixed
+		} else if n.Kind == mixupName && in.AllTargets()[0].Name != "" {
+			// Named targets can have masks, which mixup cannot blend.
 			site.fail("", "%s does not support named targets; remove it, or remove outputs", n.Kind)
 		} else if site.Args, site.errs = kinds[i].Args(n); len(site.errs) == 0 {
 			fitted = append(fitted, kinds[i].fit(site))
@@ -150,7 +154,7 @@ func fitAugment(nodes []nn.Node, in nn.Input) ([]augmenter, error) {
 	return fitted, nil
 }
 
-// Pipeline holds the changes that a Set makes to the records of its batches.
+// Pipeline is the sequence of augmentations that a dataset.Set applies to its batches.
 type Pipeline struct {
 	seed  uint64
 	steps []augmenter
@@ -158,11 +162,11 @@ type Pipeline struct {
 	dims  [3]int // channels, height and width of an image; zero otherwise
 }
 
-// pixelScale says how a pixel between 0 (black) and 1 (white) lies in a batch: as
-// black + pixel*gain, for each channel.
+// pixelScale describes how pixels are normalized in a batch. In channel c, an intensity p between 0 (black) and 1
+// (white) is stored as black[c] + p*gain[c].
 type pixelScale struct{ black, gain []float32 }
 
-// pixelScaleOf reads how the decoder turns bytes into numbers.
+// pixelScaleOf derives the pixelScale from the shift and the scale with which each channel's bytes are normalized.
 func pixelScaleOf(columns []shard.Column, channels int) pixelScale {
 	var p pixelScale
 	for c := range channels {
@@ -177,36 +181,37 @@ func pixelScaleOf(columns []shard.Column, channels int) pixelScale {
 	return p
 }
 
-// Workspace is the records of one lane as augmenters see them.
+// Workspace holds the micro-batch that is being augmented, along with its random numbers and scratch memory.
 type Workspace struct {
 	draws
 	*Pipeline
 	rows    int
-	x       []float32 // (rows, numbers of a record)
-	y       []float32 // (rows, target numbers of a record), or nil
+	x       []float32 // (rows, input values per record)
+	y       []float32 // (rows, target values per record), or nil
 	weights []float32 // (rows), or nil
 	classes []int32   // (rows, targets of a record), or nil
-	others  []int32   // like classes; nil unless the records are mixed
-	shares  []float32 // (rows), or nil
-	spare   []float32 // one record
-	image   canvas    // the one in work
+	others  []int32   // the classes of each record's mixup partner; nil without mixup
+	shares  []float32 // (rows) the weight of each record in its mixup blend, or nil
+	spare   []float32 // scratch space for one record
+	image   canvas    // the image that is being modified
 }
 
 // draws are the random numbers of one augmentation for one micro-batch.
 type draws struct{ stream philox.Stream }
 
-// block is four words of record row; there are 2^32 blocks for each.
+// block returns the i-th group of four random 32-bit words for the record in the given row. Each record has 2^32 such
+// blocks.
 func (d draws) block(row, i int) [4]uint32 {
 	return d.stream.Block(uint64(row)<<32 | uint64(uint32(i)))
 }
 
-// unit makes a number in [0, 1) of a word.
+// unit maps a random word to a number in [0, 1).
 func unit(w uint32) float64 { return float64(float64(w) * 0x1p-32) }
 
-// within makes a number in [lo, hi) of a word.
+// within maps a random word to a number in [lo, hi).
 func within(w uint32, lo, hi float64) float64 { return lo + float64((hi-lo)*unit(w)) }
 
-// Extend gives a new batch what mixed records need beside. a may be nil.
+// Extend allocates the extra fields of a new batch that mixup needs, if the pipeline includes mixup. a may be nil.
 func (a *Pipeline) Extend(b *nn.Batch) {
 	if a != nil && slices.ContainsFunc(a.steps, mixes) {
 		b.Shares = make([]float32, cap(b.Records))
@@ -214,7 +219,7 @@ func (a *Pipeline) Extend(b *nn.Batch) {
 	}
 }
 
-// Apply varies the records of b, lane by lane. a may be nil.
+// Apply augments the records of b in place, one lane's micro-batch at a time. a may be nil.
 func (a *Pipeline) Apply(b *nn.Batch, m *Workspace) {
 	if a == nil || b.Len() == 0 {
 		return
@@ -237,21 +242,21 @@ func (a *Pipeline) Apply(b *nn.Batch, m *Workspace) {
 	}
 }
 
-// rowsOf returns the rows from up to to of the all rows of x.
+// rowsOf returns the rows in the range [from, to) of x, a matrix that has all rows in total.
 func rowsOf[T any](x []T, from, to, all int) []T {
 	each := len(x) / all
 	return x[from*each : to*each]
 }
 
-// canvas is one image of a micro-batch: x is (channels, height, width), spare as
-// large.
+// canvas is one image of a micro-batch. x has the shape (channels, height, width), and spare is scratch space of the
+// same size.
 type canvas struct {
 	x, spare []float32
 	c, h, w  int
 	pixelScale
 }
 
-// eachImage applies a function to every image by itself.
+// eachImage is an augmenter that calls a function for each image of the micro-batch separately.
 type eachImage func(p *canvas, row int, d draws)
 
 func (f eachImage) apply(m *Workspace) {
@@ -264,8 +269,8 @@ func (f eachImage) apply(m *Workspace) {
 	}
 }
 
-// New fits a job's augmentations to its records, whose pixels are scaled as channels
-// say. It returns nil if there are none.
+// New builds the pipeline for a job's augmentations. channels describes how the pixels of each channel are normalized.
+// New returns nil if the job has no augmentations.
 func New(nodes []nn.Node, seed uint64, in nn.Input, channels []shard.Column) (*Pipeline, error) {
 	steps, err := fitAugment(nodes, in)
 	if err != nil || len(steps) == 0 {
@@ -282,5 +287,5 @@ func New(nodes []nn.Node, seed uint64, in nn.Input, channels []shard.Column) (*P
 // NewWorkspace returns the working memory for records of at most size numbers.
 func NewWorkspace(size int64) *Workspace { return &Workspace{spare: make([]float32, size)} }
 
-// maxPadding is the side of the largest image.
+// maxPadding is the largest padding of a random crop, in pixels. It equals the largest supported image size.
 const maxPadding = 4096

@@ -7,7 +7,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// The augmentations that change numbers where they are.
+// This file contains the augmentations that change values without moving them.
 
 func colorKind() augmentKind {
 	field := func(name, summary string) nn.Field {
@@ -40,9 +40,10 @@ func colorKind() augmentKind {
 	}
 }
 
-// jitter changes the pixels by three factors, which must not be negative. 1
-// changes nothing. After each of the three a pixel is between black and white.
+// jitter scales the image's brightness, contrast and saturation by the given factors, which must not be negative. A
+// factor of 1 has no effect. Pixels are clamped between black and white after each of the three steps.
 func (p *canvas) jitter(brightness, contrast, saturation float32) {
+	// Undo the normalization, so that the three steps work on intensities between 0 and 1.
 	for c := range p.c {
 		black, gain := p.black[c], p.gain[c]
 		for i, x := range p.channel(p.x, c) {
@@ -62,6 +63,7 @@ func (p *canvas) jitter(brightness, contrast, saturation float32) {
 	if saturation != 1 {
 		p.saturate(saturation)
 	}
+	// Normalize the pixels again.
 	for c := range p.c {
 		black, gain := p.black[c], p.gain[c]
 		for i, v := range p.channel(p.x, c) {
@@ -72,7 +74,7 @@ func (p *canvas) jitter(brightness, contrast, saturation float32) {
 
 func clamp(v float32) float32 { return min(max(v, 0), 1) }
 
-// saturate moves every pixel from or to its grey.
+// saturate scales the distance of every pixel from its gray value by factor.
 func (p *canvas) saturate(factor float32) {
 	for i := range p.h * p.w {
 		grey := p.grey(i)
@@ -83,8 +85,8 @@ func (p *canvas) saturate(factor float32) {
 	}
 }
 
-// grey returns the brightness of place i of an image between 0 and 1, by the weights of
-// BT.601, or the mean of channels that are not red, green and blue.
+// grey returns the luminance of pixel i, for an image with intensities between 0 and 1. It uses the BT.601 weights for
+// RGB images, and the mean of the channels otherwise.
 func (p *canvas) grey(i int) float32 {
 	size := p.h * p.w
 	if p.c == 3 {
@@ -143,7 +145,7 @@ func (p *canvas) erase(top, left, h, w int) {
 	}
 }
 
-// noise adds draws of the normal distribution to every number of a record.
+// noise is the augmenter that adds Gaussian noise to every input value of a record.
 type noise struct{ deviation float32 }
 
 func noiseKind() augmentKind {

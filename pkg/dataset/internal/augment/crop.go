@@ -6,16 +6,17 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// The augmentations that move pixels. They work on images as they were stored:
-// black is the 0 of a byte, whatever normalization made of it.
+// This file contains the augmentations that move pixels. When they fill an area with black, they use the normalized
+// value of the byte 0, so the result is the same as if they worked on the stored image.
 
-// fillField says what comes from outside an image.
+// fillField returns the schema of the job field that selects how to fill areas outside the original image.
 func fillField() nn.Field {
 	return nn.Field{Name: "fill", Type: "text", Default: "black", Values: []string{"black", "edge", "reflect"},
 		Summary: "fills the area outside the image with black, the nearest pixel of the edge, or the mirrored image"}
 }
 
-// outside returns the coordinate in 0..n-1 that stands for i, or -1 for black.
+// outside maps coordinate i, which may be out of bounds, to the range 0 to n-1 according to the fill mode. It returns
+// -1 if the pixel should be black.
 func outside(fill string, i, n int) int {
 	switch {
 	case i >= 0 && i < n:
@@ -56,13 +57,13 @@ func cropKind() augmentKind {
 	}
 }
 
-// choose returns a number below n, by multiplication and shift.
+// choose maps a random word to an integer in [0, n), by taking the high half of their product.
 func choose(w uint32, n int) int {
 	hi, _ := bits.Mul32(w, uint32(n))
 	return int(hi)
 }
 
-// shift sets pixel (y, x) to the old pixel (y+dy, x+dx); |dy| < h and |dx| < w.
+// shift sets each pixel (y, x) to the old pixel (y+dy, x+dx). It requires |dy| < p.h and |dx| < p.w.
 func (p *canvas) shift(dy, dx int, fill string) {
 	if dy == 0 && dx == 0 {
 		return
@@ -78,7 +79,7 @@ func (p *canvas) shift(dy, dx int, fill string) {
 				continue
 			}
 			row := from[sy*p.w : (sy+1)*p.w]
-			lo, hi := max(-dx, 0), min(p.w-dx, p.w) // columns whose sources lie inside
+			lo, hi := max(-dx, 0), min(p.w-dx, p.w) // Columns lo to hi-1 come from inside the image.
 			copy(out[lo:hi], row[lo+dx:hi+dx])
 			p.border(out[:lo], row, dx, 0, fill, p.black[c])
 			p.border(out[hi:], row, dx, hi, fill, p.black[c])
@@ -86,7 +87,8 @@ func (p *canvas) shift(dy, dx int, fill string) {
 	}
 }
 
-// border fills columns first and on of a row whose sources lie outside.
+// border fills the part of an output row whose source pixels are outside the image. out is that part, first is its
+// first column, and row is the source row.
 func (p *canvas) border(out, row []float32, dx, first int, fill string, black float32) {
 	for i := range out {
 		if sx := outside(fill, first+i+dx, p.w); sx >= 0 {

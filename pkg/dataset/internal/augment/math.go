@@ -2,12 +2,13 @@ package augment
 
 import "math"
 
-// These functions have the same bits on every machine, unlike those of package math.
-// They differ from those of internal/numerics/detmath in their last bits, on which the pixels of
-// augmented images depend, so replacing them needs a new edition. Their errors are below
-// 1e-14 of the result, or of 1 for sines.
+// The functions in this file give bit-identical results on every machine, unlike those in package math. Their relative
+// error is below 1e-14. For sine and cosine, that bound is on the absolute error.
+//
+// They differ from the functions in internal/numerics/detmath in their last bits. The pixels of augmented images depend
+// on those bits, so replacing the functions would require a new edition (numerics version).
 
-// log returns the natural logarithm of x > 0, by the series of the area tangent.
+// log returns the natural logarithm of x > 0. It uses the series of the inverse hyperbolic tangent.
 func log(x float64) float64 {
 	m, e := math.Frexp(x)
 	if m < math.Sqrt2/2 {
@@ -59,11 +60,11 @@ func sinCosPi(x float64) (sin, cos float64) {
 	return sin, cos
 }
 
-// normal turns a random word into a draw of the normal distribution: it is the
-// inverse of its distribution function at (w+1/2)/2^32, to 7 digits.
+// normal maps a random word to a sample of the standard normal distribution. It evaluates the inverse CDF at
+// (w+1/2)/2^32, to 7 significant digits.
 //
-// Source: M. Wichura, "Algorithm AS 241: the percentage points of the normal
-// distribution", Applied Statistics 37, 1988; the version of 7 digits.
+// Source: M. Wichura, "Algorithm AS 241: the percentage points of the normal distribution", Applied Statistics 37,
+// 1988. This is the 7-digit version.
 func normal(w uint32) float64 {
 	p := float64((float64(w) + 0.5) * 0x1p-32)
 	q := p - 0.5
@@ -72,7 +73,8 @@ func normal(w uint32) float64 {
 		return q * polynomial(r, 59.109374720, 159.29113202, 50.434271938, 3.3871327179) /
 			polynomial(r, 67.187563600, 78.757757664, 17.895169469, 1)
 	}
-	r := math.Sqrt(-log(min(p, 1-p))) // at most 4.8: the fit for the far tails is not needed
+	// r is at most 4.8, so the algorithm's separate approximation for the far tails is not needed.
+	r := math.Sqrt(-log(min(p, 1-p)))
 	r -= 1.6
 	x := polynomial(r, 0.17023821103, 1.3067284816, 2.7568153900, 1.4234372777) /
 		polynomial(r, 0, 0.12021132975, 0.73700164250, 1)

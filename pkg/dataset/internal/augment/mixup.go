@@ -8,9 +8,9 @@ import (
 
 const mixupName = "mixup"
 
-// mixup mixes every record with the next one of its micro-batch, the last with the
-// first: the record gets a fraction, the larger one, of the mix, and so do its
-// targets. Records are sampled in random order, so the next is any other.
+// mixup blends every record with the next record of its micro-batch, and the last record with the first. Inputs and
+// targets are blended with the same weight, and a record always has the larger weight in its own blend. Records are
+// sampled in random order, so the next record is a random partner.
 type mixup struct{ alpha float64 }
 
 func mixupKind() augmentKind {
@@ -39,7 +39,7 @@ func (a mixup) apply(m *Workspace) {
 	copy(m.others[len(m.classes)-each:], m.classes[:each])
 }
 
-// mixNext mixes every row of x, of which there may be none, with the next one.
+// mixNext blends every row of x with the next row, using the weights in m.shares. x may be empty.
 func (m *Workspace) mixNext(x []float32) {
 	each := len(x) / m.rows
 	first := m.spare[:each]
@@ -56,9 +56,11 @@ func (m *Workspace) mixNext(x []float32) {
 	}
 }
 
-// fraction draws from the beta distribution by Jöhnk's method: with U and V uniform,
-// U^(1/a) / (U^(1/a) + V^(1/a)) has it, given that the sum is at most 1. The
-// larger of the result and what is left is returned.
+// fraction draws the mixup weight for one row. It samples x from the distribution Beta(alpha, alpha), and returns the
+// larger of x and 1-x.
+//
+// It uses Jöhnk's method: if U and V are uniform and U^(1/a) + V^(1/a) is at most 1, then U^(1/a) / (U^(1/a) + V^(1/a))
+// has that distribution.
 func (a mixup) fraction(d draws, row int) float64 {
 	for i := 0; ; i++ {
 		w := d.block(row, i)

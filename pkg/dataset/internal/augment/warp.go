@@ -6,8 +6,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// The augmentations that resample an image: every new pixel is interpolated
-// between the four old ones around the place that it comes from.
+// This file contains the augmentations that resample an image. Each output pixel is computed by bilinear interpolation
+// of the four input pixels around its source position.
 
 func rotationKind() augmentKind {
 	return augmentKind{
@@ -46,7 +46,8 @@ func resizeCropKind() augmentKind {
 				size := within(w[0], area, 1)
 				ratio := exp(within(w[1], -stretch, stretch))
 				down, across := min(math.Sqrt(size*ratio), 1), min(math.Sqrt(size/ratio), 1)
-				// The piece's pixels are as wide as the image's, shrunk about their middles.
+				// The crop is scaled by down and across. The terms with 0.5 align the centers of the pixels instead of
+				// their corners.
 				top := float64(unit(w[2]) * float64(p.h) * (1 - down))
 				left := float64(unit(w[3]) * float64(p.w) * (1 - across))
 				p.warp(affine{yy: down, y0: top + float64(down*0.5) - 0.5, xx: across, x0: left + float64(across*0.5) - 0.5}, "edge")
@@ -55,12 +56,12 @@ func resizeCropKind() augmentKind {
 	}
 }
 
-// affine says where a new pixel (y, x) comes from:
+// affine maps an output pixel (y, x) to its source position in the input image:
 //
 //	(y0 + yy*y + yx*x, x0 + xy*y + xx*x)
 type affine struct{ yy, yx, y0, xy, xx, x0 float64 }
 
-// warp takes every pixel from where a says.
+// warp resamples the image in place. Each pixel is taken from the source position that a maps it to.
 func (p *canvas) warp(a affine, fill string) {
 	copy(p.spare, p.x)
 	for y := range p.h {
@@ -72,8 +73,8 @@ func (p *canvas) warp(a affine, fill string) {
 	}
 }
 
-// interpolate sets pixel at of all channels to the mean of the four around (y, x)
-// in spare, weighted by nearness.
+// interpolate sets the pixel with index at, in all channels, to the bilinear interpolation of p.spare at position (y,
+// x).
 func (p *canvas) interpolate(at int, y, x float64, fill string) {
 	fy, fx := math.Floor(y), math.Floor(x)
 	dy, dx := float32(y-fy), float32(x-fx)
@@ -94,7 +95,7 @@ func (p *canvas) interpolate(at int, y, x float64, fill string) {
 	}
 }
 
-// at returns a pixel of spare; one outside is black.
+// at returns a pixel of p.spare. A negative coordinate stands for a pixel outside the image, which is black.
 func (p *canvas) at(c, y, x int) float32 {
 	if y < 0 || x < 0 {
 		return p.black[c]
@@ -102,5 +103,5 @@ func (p *canvas) at(c, y, x int) float32 {
 	return p.spare[(c*p.h+y)*p.w+x]
 }
 
-// mix goes from a to b as t goes from 0 to 1.
+// mix interpolates linearly between a (at t = 0) and b (at t = 1).
 func mix(a, b, t float32) float32 { return a + float32(t*(b-a)) }
