@@ -15,17 +15,17 @@ func (s *File) rawHead() []byte {
 		return s.Prefix[:min(len(s.Prefix), filekind.HeadBytes)]
 	}
 	head := make([]byte, filekind.HeadBytes)
-	n, _ := s.OS.ReadAt(head, 0) // what cannot be read is reported later
+	n, _ := s.OS.ReadAt(head, 0) // Ignore the error: it is reported later, when the file is read.
 	return head[:n]
 }
 
-// IsPacked reports whether the file is read through a decoder, such as that of gzip.
+// IsPacked reports whether the file is compressed, for example with gzip.
 func (s *File) IsPacked() bool { return s.packing.Unpack != nil }
 
-// Is reports whether the unpacked file begins as those of a class do.
+// Is reports whether the first bytes of the decompressed file match the file type c.
 func (s *File) Is(c filekind.Class) bool { return filekind.Sniff(s.Head(), c|filekind.Tar).Is(c) }
 
-// Head returns how the unpacked file begins, as far as it can be read.
+// Head returns the first bytes of the decompressed file. If reading fails, it returns as many bytes as it could read.
 func (s *File) Head() string {
 	if !s.IsPacked() {
 		return string(s.rawHead())
@@ -38,8 +38,8 @@ func (s *File) Head() string {
 	return string(head)
 }
 
-// ReaderAt returns the unpacked bytes and their number. A compressed file is unpacked to a
-// temporary file, which Close removes.
+// ReaderAt gives random access to the decompressed content, and returns its size. A compressed file is first
+// decompressed to a temporary file, which Close removes.
 func (s *File) ReaderAt(ctx context.Context) (io.ReaderAt, int64, error) {
 	if !s.IsPacked() {
 		return contextReaderAt{ctx, s.OS}, s.Size, nil

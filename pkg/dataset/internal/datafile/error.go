@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// Error is a problem with a file or a field of the job. It has the fields of dataset.Error, which
-// documents them, and is converted to that before it leaves pkg/dataset.
+// Error describes a problem with a data file or a job field. It has the same fields as dataset.Error, where they are
+// documented. It is converted to that type before pkg/dataset returns it.
 type Error struct {
 	Path      string
 	File      string
@@ -17,7 +17,7 @@ type Error struct {
 	Err       error
 }
 
-// Error joins the place and the message.
+// Error returns the message, preceded by the location of the problem.
 func (e *Error) Error() string {
 	if e.File == "" && e.Path != "" {
 		return e.Path + ": " + e.Msg
@@ -25,7 +25,7 @@ func (e *Error) Error() string {
 	return e.Message()
 }
 
-// Message returns the error without the field of the job.
+// Message returns the message with its file, line and record, but without the job field.
 func (e *Error) Message() string {
 	var b strings.Builder
 	if e.File != "" {
@@ -44,12 +44,13 @@ func (e *Error) Message() string {
 // Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Err }
 
-// Append returns the error with something added to its message.
+// Append returns a copy of the error with the formatted text appended to its message.
 func (e *Error) Append(format string, args ...any) *Error {
 	more := *e
 	more.Msg += fmt.Sprintf(format, args...)
 	return &more
 }
 
-// NewRecords stands for the field of the job in errors about new records.
+// NewRecords is the Error.Path for records that are read for prediction or evaluation. No job field refers to such
+// records.
 const NewRecords = "records"

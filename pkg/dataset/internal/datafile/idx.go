@@ -10,14 +10,14 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
-// IDXHeader is the beginning of an IDX file.
+// IDXHeader is the parsed header of an IDX file, the format of MNIST.
 type IDXHeader struct {
-	Records int64 // records
-	Dims    []int // of a record
-	Bytes   int64 // length of the header
+	Records int64 // the number of records
+	Dims    []int // the shape of one record
+	Bytes   int64 // the size of the header
 }
 
-// RecordBytes returns the bytes of one record.
+// RecordBytes returns the size of one record in bytes.
 func (h IDXHeader) RecordBytes() int64 {
 	n := int64(1)
 	for _, d := range h.Dims {
@@ -26,14 +26,14 @@ func (h IDXHeader) RecordBytes() int64 {
 	return n
 }
 
-// The bounds on what a header may say; anything beyond is damage, not data.
+// A header with values beyond these limits is treated as damaged.
 const (
 	maxRecords     = math.MaxInt32
 	maxRecordBytes = 1 << 27
 )
 
-// ReadIDXHeader reads and checks a header of an IDX file whose dimensions number
-// least to most.
+// ReadIDXHeader reads and validates the header of an IDX file. The number of dimensions must be between least and most.
+// what describes the file's content in error messages, such as "images".
 func (s *File) ReadIDXHeader(r io.Reader, what string, least, most int) (IDXHeader, error) {
 	var h IDXHeader
 	var b [4]byte
@@ -79,7 +79,7 @@ func (s *File) headerError(err error) error {
 	return s.Unreadable(err)
 }
 
-// CheckIDXSize compares the length of a file with its header.
+// CheckIDXSize returns an error if the size of the file does not match its header.
 func (s *File) CheckIDXSize(h IDXHeader) error {
 	want := h.Bytes + h.Records*h.RecordBytes()
 	switch {
@@ -92,7 +92,8 @@ func (s *File) CheckIDXSize(h IDXHeader) error {
 	return nil
 }
 
-// CopyIDX copies records lo to hi into out, and reads the rest to check it.
+// CopyIDX copies the records in the range [lo, hi) to out. It also reads all other records, to check that the file is
+// complete.
 func (s *File) CopyIDX(r io.Reader, h IDXHeader, lo, hi int64, out io.Writer) error {
 	size := h.RecordBytes()
 	done := int64(0)
@@ -117,7 +118,8 @@ func (s *File) CopyIDX(r io.Reader, h IDXHeader, lo, hi int64, out io.Writer) er
 	return nil
 }
 
-// copyError tells a failed read from a failed write, which says so itself.
+// copyError wraps an error from CopyIDX. A file system error, such as a failed write, already includes its path and is
+// returned unchanged. Any other error is reported as a failure to read s.
 func (s *File) copyError(err error) error {
 	var disk *os.PathError
 	if errors.As(err, &disk) {

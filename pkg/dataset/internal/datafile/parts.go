@@ -9,10 +9,11 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/input/inventory"
 )
 
-// Inventory returns the root for package inventory.
+// Inventory returns e's root directory and scope in the form that package inventory uses.
 func (e Dir) Inventory() inventory.Root { return inventory.Root{Dir: e.Root, Scope: e.Scope} }
 
-// Placed returns an error of package inventory with the field of the job and its path, or nil.
+// Placed wraps an error from package inventory in an *Error with the given job field and file name. It returns nil if
+// err is nil.
 func Placed(field, name string, err error) error {
 	if err == nil {
 		return nil
@@ -20,7 +21,7 @@ func Placed(field, name string, err error) error {
 	return &Error{Path: field, File: name, Msg: err.Error(), Err: err}
 }
 
-// TableFiles returns the files of a table or a text that is a file, a folder or a glob pattern.
+// TableFiles returns the files that make up a table or a text. name may be a single file, a folder or a glob pattern.
 func (e Dir) TableFiles(ctx context.Context, field, name string) ([]inventory.TableFile, error) {
 	if e.Copied != "" {
 		return []inventory.TableFile{{Name: name}}, nil
@@ -29,7 +30,8 @@ func (e Dir) TableFiles(ctx context.Context, field, name string) ([]inventory.Ta
 	return files, Placed(field, name, err)
 }
 
-// Folder names a folder as the job does, and the subfolder to read.
+// Folder identifies a folder to read. Field is the job field that refers to it, Name is its path as written in the job,
+// and Under is an optional subfolder.
 type Folder struct{ Field, Name, Under string }
 
 // Walk visits the files of a folder in the order of their paths.
@@ -48,5 +50,5 @@ func (e Dir) Walk(ctx context.Context, at Folder, ignored func(string) bool, vis
 	return errors.Join(err, done())
 }
 
-// IsFolder reports whether a path of the job is a folder.
+// IsFolder reports whether name, a path as written in the job, is a folder.
 func (e Dir) IsFolder(name string) bool { return e.Copied == "" && e.Inventory().IsFolder(name) }

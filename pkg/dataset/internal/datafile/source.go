@@ -1,6 +1,6 @@
-// Package datafile opens data files for the readers of pkg/dataset: plain, gzip or zstd files, text in
-// any encoding, folders and tar archives. Reading stops when the context ends, and every error
-// names the field of the job, the file and, where it is known, the line or record.
+// Package datafile opens data files for the readers in pkg/dataset. It handles plain, gzip and zstd files, text in any
+// encoding, folders and tar archives. Reading stops when the context is canceled. Every error includes the job field
+// and the file, and also the line or record if that is known.
 package datafile
 
 import (
@@ -26,25 +26,25 @@ import (
 
 // Dir resolves the file names of a job.
 type Dir struct {
-	Root   string // of relative paths
+	Root   string // the base directory for relative paths
 	Scope  *pathscope.Scope
-	Copied string        // the file that stands for all, a copy of some input; or ""
-	Parsed datacache.Dir // keeps parsed tables for other processes and later jobs
+	Copied string        // if not empty, a temporary copy of an input stream, to which every name resolves
+	Parsed datacache.Dir // the cache that keeps parsed tables for other processes and later jobs
 }
 
 // File is an open data file.
 type File struct {
 	OS          *os.File
-	Field, Name string                         // the field and the file as the job names it
+	Field, Name string                         // the job field that refers to the file, and the file's name as written there
 	Size        int64                          // bytes on disk
-	packing     filekind.Kind                  // such as gzip
-	unpacked    *os.File                       // a temporary copy, or nil
-	Prefix      []byte                         // its first bytes, if they are in memory
-	Decoded     interface{ Encoding() string } // the text that was opened last
-	Record      *int64                         // the number of the present row, if the file has no lines; or nil
+	packing     filekind.Kind                  // the compression format, such as gzip
+	unpacked    *os.File                       // a decompressed temporary copy, or nil
+	Prefix      []byte                         // the file's first bytes, if they are already in memory
+	Decoded     interface{ Encoding() string } // the text reader that File.Text returned last
+	Record      *int64                         // points to the current row number if the file has no lines; otherwise nil
 }
 
-// Open opens the file that field of the job names.
+// Open opens the data file name. field is the job field that refers to the file, and is used in errors.
 func (e Dir) Open(field, name string) (*File, error) {
 	full := e.Resolve(name)
 	s := &File{Field: field, Name: name}
@@ -90,12 +90,13 @@ func (s *File) Close() error {
 	return errors.Join(s.OS.Close(), s.unpacked.Close(), os.Remove(s.unpacked.Name()))
 }
 
-// Reader returns the unpacked bytes from the beginning. It stops when ctx ends.
+// Reader returns a reader of the decompressed content, from the start of the file. Reads fail once ctx is canceled.
 func (s *File) Reader(ctx context.Context) (*bufio.Reader, error) {
 	known := int64(len(s.Prefix))
 	raw := WithContext(ctx, io.MultiReader(bytes.NewReader(s.Prefix), io.NewSectionReader(s.OS, known, s.Size-known)))
 	if !s.IsPacked() {
-		return bufio.NewReaderSize(raw, int(min(max(1<<16, s.Size+1), 1<<18))), nil // small files are read often
+		// Small files are read often, so they get a smaller buffer.
+		return bufio.NewReaderSize(raw, int(min(max(1<<16, s.Size+1), 1<<18))), nil
 	}
 	z, err := s.packing.Unpack(raw, s.Size)
 	if err != nil {
@@ -104,7 +105,7 @@ func (s *File) Reader(ctx context.Context) (*bufio.Reader, error) {
 	return bufio.NewReaderSize(z, 1<<16), nil
 }
 
-// Unreadable makes an Error of a failed read.
+// Unreadable wraps the error of a failed read with the file's name and an explanation for the user.
 func (s *File) Unreadable(err error) error {
 	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 		return fmt.Errorf("%s: %w", s.Name, err)
@@ -150,8 +151,8 @@ func (s *File) LineErrorf(line int, format string, args ...any) *Error {
 	return e
 }
 
-// NotUTF8 returns an Error about a line of which some text is not UTF-8. It names the first
-// such word, and the encodings that the file may have.
+// NotUTF8 returns an Error about a line that contains invalid UTF-8. The message quotes the first invalid word in text,
+// and may suggest other encodings for the file.
 func (s *File) NotUTF8(line int, where, text string) *Error {
 	at := 0
 	for at < len(text) {
@@ -175,7 +176,7 @@ func (s *File) NotUTF8(line int, where, text string) *Error {
 // WithContext returns a reader that reports progress to ctx, and fails once ctx has ended.
 func WithContext(ctx context.Context, r io.Reader) io.Reader { return &contextReader{ctx, r} }
 
-// contextReader ends with the context's error.
+// contextReader is a reader that returns the context's error once the context is canceled.
 type contextReader struct {
 	ctx context.Context
 	r   io.Reader
@@ -189,7 +190,7 @@ func (s *contextReader) Read(p []byte) (int, error) {
 	return s.r.Read(p)
 }
 
-// Resolve returns where a file that the job names lies.
+// Resolve returns the file system path for a file name as it is written in the job.
 func (e Dir) Resolve(name string) string {
 	if e.Copied != "" {
 		return e.Copied

@@ -9,21 +9,23 @@ import (
 	"path"
 )
 
-// ErrNotTar means that a file does not begin as an archive: say what was expected.
+// ErrNotTar means that a file does not begin with a tar header. The caller should tell the user what kind of file it
+// expected.
 var ErrNotTar = errors.New("is not a tar archive")
 
-// errLink is of a link in an archive, which has no image of its own there.
+// errLink is the error for reading a link in an archive. A link has no content of its own.
 var errLink = errors.New("is a link; pack it with tar --dereference --hard-dereference")
 
-// Tar reads the files of an archive in order. Unless the archive is compressed, it seeks past those that are not read.
+// Tar reads the files of a tar archive in order. If the archive is not compressed, it seeks past the files that are not
+// read.
 type Tar struct {
 	file    *File
 	stream  *endWatcher
 	archive *tar.Reader
-	header  *tar.Header // of the current file
+	header  *tar.Header // the header of the current file
 }
 
-// endWatcher notes whether a read has found nothing left.
+// endWatcher is a reader that counts the bytes read, and records whether a read has hit the end of the stream.
 type endWatcher struct {
 	io.Reader
 	exhausted bool
@@ -53,7 +55,8 @@ func (s *File) Tar(ctx context.Context) (*Tar, error) {
 	}{stream, whole})}, nil
 }
 
-// Next goes to the next file or link, and returns its name and size, or io.EOF.
+// Next advances to the next regular file or link, and returns its name and size. It returns io.EOF at the end of the
+// archive.
 func (t *Tar) Next() (name string, size int64, err error) {
 	for {
 		h, err := t.archive.Next()
@@ -86,8 +89,9 @@ func (t *Tar) Read(p []byte) (int, error) {
 	return t.archive.Read(p)
 }
 
-// CheckEnd returns an error if the archive was cut off between two files, if more than padding follows its end
-// marker, or if the checksum of its compression is wrong. Call it after Next has returned io.EOF.
+// CheckEnd verifies that the archive ends properly. Call it after Next has returned io.EOF. It returns an error if the
+// archive was truncated between two files, if anything other than padding follows the end marker, or if the checksum of
+// the compressed stream is wrong.
 func (t *Tar) CheckEnd() error {
 	if t.stream.exhausted {
 		return t.file.Errorf("is cut off: it lacks the end marker of a tar archive; copy it again, or close the writer that makes it")
@@ -105,9 +109,11 @@ func (t *Tar) CheckEnd() error {
 	return nil
 }
 
-// maxPadding bounds the zeros after the end marker. Writers pad to a multiple of 10 KiB, or of a power of two.
+// maxPadding returns the number of zero bytes after the end marker that is too large to be padding. Tar writers pad an
+// archive to a multiple of 10 KiB or of a power of two.
 func (t *Tar) maxPadding() int64 {
-	const usual, largest = 21 << 10, 1 << 20 // tar --concatenate ends and pads twice
+	// usual allows for tar --concatenate, which writes the end marker and the padding twice.
+	const usual, largest = 21 << 10, 1 << 20
 	size := t.file.Size
 	if t.file.IsPacked() {
 		size = t.stream.read
@@ -117,7 +123,7 @@ func (t *Tar) maxPadding() int64 {
 
 var errNotZero = errors.New("a byte is not zero")
 
-// zeroWriter discards zeros, and refuses other bytes.
+// zeroWriter discards zero bytes, and returns errNotZero for any other byte.
 type zeroWriter struct{}
 
 func (zeroWriter) Write(p []byte) (int, error) {

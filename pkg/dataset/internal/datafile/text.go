@@ -14,8 +14,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 )
 
-// Text returns the file's text in UTF-8. The job's encoding is that of the training file; it
-// applies to another file only if that does not show an encoding of its own.
+// Text returns a reader of the file's text, converted to UTF-8. encoding is the job's setting, which describes the
+// training file. For any other file, it applies only if the file's own encoding cannot be detected.
 func (s *File) Text(ctx context.Context, encoding string, training bool) (*textfile.Text, error) {
 	if err := filekind.CheckText(s.Name, s.Head()); err != nil {
 		return nil, s.Errorf("%v", err)
@@ -40,11 +40,11 @@ func (s *File) Text(ctx context.Context, encoding string, training bool) (*textf
 	return t, err
 }
 
-// TextRun is the least number of bytes of text that are cut into tokens at a time.
+// TextRun is the approximate size, in bytes, of the chunks in which a long text is tokenized.
 const TextRun = 1 << 16
 
-// NotText says what is wrong with a run, which begins on a line, of bytes that are not
-// all UTF-8.
+// NotText returns the error for a chunk of text that contains invalid UTF-8. line is the number of the line on which
+// the chunk begins.
 func NotText(src *File, run []byte, line int) error {
 	for {
 		before, rest, more := bytes.Cut(run, []byte("\n"))
@@ -56,8 +56,8 @@ func NotText(src *File, run []byte, line int) error {
 	}
 }
 
-// Characters calls f with the next n characters of r, or all that there are, piece by
-// piece: their bytes, and how many characters begin in them.
+// Characters reads the next n characters of r, or up to the end of r, and passes them to f in pieces. A piece may end
+// in the middle of a character. f receives the piece's bytes and the number of characters that begin in it.
 func Characters(r *bufio.Reader, n int64, f func(b []byte, begun int64) error) error {
 	for {
 		if _, err := r.Peek(1); err == io.EOF {
@@ -65,7 +65,7 @@ func Characters(r *bufio.Reader, n int64, f func(b []byte, begun int64) error) e
 		} else if err != nil {
 			return err
 		}
-		b, _ := r.Peek(r.Buffered()) // they are there
+		b, _ := r.Peek(r.Buffered()) // Peek cannot fail, because these bytes are already buffered.
 		size, begun := firstCharacters(b, n)
 		if err := f(b[:size], begun); err != nil {
 			return err
@@ -77,11 +77,13 @@ func Characters(r *bufio.Reader, n int64, f func(b []byte, begun int64) error) e
 	}
 }
 
-// firstCharacters returns the bytes of b that precede its character n, counted from 0, and how many characters begin in them.
+// firstCharacters returns the size in bytes of the first n characters of b, or len(b) if b has fewer. begun is the
+// number of characters that begin in those bytes.
 func firstCharacters(b []byte, n int64) (size int, begun int64) {
 	for ; size+8 <= len(b) && begun+8 <= n; size += 8 {
 		word := binary.LittleEndian.Uint64(b[size:])
-		begun += int64(8 - bits.OnesCount64(word&^(word<<1)&0x8080808080808080)) // continuation bytes are 10xxxxxx
+		// Count the bytes that are not UTF-8 continuation bytes (10xxxxxx), eight at a time.
+		begun += int64(8 - bits.OnesCount64(word&^(word<<1)&0x8080808080808080))
 	}
 	for ; size < len(b); size++ {
 		if utf8.RuneStart(b[size]) {
@@ -94,14 +96,16 @@ func firstCharacters(b []byte, n int64) (size int, begun int64) {
 	return size, begun
 }
 
-// Runs calls f with the next n characters of r, run after run.
+// Runs reads the next n characters of r, and passes them to f in chunks of roughly TextRun bytes. A chunk ends after a
+// space or a newline if possible.
 func Runs(r *bufio.Reader, n int64, f func(run []byte) error) error {
 	run := make([]byte, 0, 3*TextRun)
 	err := Characters(r, n, func(b []byte, _ int64) error {
 		run = append(run, b...)
 		end := bytes.LastIndexAny(run, " \n") + 1
 		if end == 0 {
-			end = bytes.LastIndexFunc(run, func(rune) bool { return true }) // the last character may not be whole
+			// There is no white space, so cut before the last character, which may be incomplete.
+			end = bytes.LastIndexFunc(run, func(rune) bool { return true })
 		}
 		if len(run) < TextRun || end < TextRun/2 && len(run) < 2*TextRun {
 			return nil
