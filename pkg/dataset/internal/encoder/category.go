@@ -14,19 +14,21 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Categories maps the words of a column to their positions.
+// Categories maps the values of a categorical column to their indexes.
 type Categories struct {
 	words []string
 	index map[string]int32
 }
 
-// NewCategories indexes words, and their other spellings.
+// NewCategories builds the index for a list of categories. It also indexes the alternative spellings of each category.
 func NewCategories(words []string) Categories {
 	c := Categories{words, make(map[string]int32, len(words))}
 	for i, w := range words {
 		c.index[w] = int32(i)
 	}
-	for _, w := range words { // after all, so that 1 stays what it is beside 1.0
+	// Add the alternative spellings last, so that they cannot replace a real category. For example, 1 and 1.0 may both
+	// be categories.
+	for _, w := range words {
 		for _, other := range spellings(w) {
 			if _, known := c.index[other]; !known {
 				c.index[other] = c.index[w]
@@ -36,8 +38,8 @@ func NewCategories(words []string) Categories {
 	return c
 }
 
-// Find returns the position of a word, also if the training set writes it otherwise: 1 as
-// 1.0, or without a full stop at its end, as in the census data of the UCI.
+// Find returns the index of a category, even if the training set spells it differently. For example, 1 matches 1.0, and
+// a trailing period is ignored, as the UCI census data requires.
 func (c Categories) Find(word string) (int32, bool) {
 	if i, known := c.index[word]; known {
 		return i, true
@@ -50,7 +52,7 @@ func (c Categories) Find(word string) (int32, bool) {
 	return 0, false
 }
 
-// Decode returns word i, or the number if it has no word.
+// Decode returns the name of category i, or i as a string if there is no such name.
 func (c Categories) Decode(i int) string {
 	if i < len(c.words) {
 		return c.words[i]
@@ -58,7 +60,8 @@ func (c Categories) Decode(i int) string {
 	return strconv.Itoa(i)
 }
 
-// OneHot encodes a category as a 1 among zeros. With Other, all other words share a last position.
+// OneHot encodes a category as a one-hot vector. If Other is true, the vector has an extra last element that all
+// unknown categories share.
 type OneHot struct {
 	Categories
 	Other bool
@@ -71,7 +74,8 @@ func (e OneHot) width() int {
 	return len(e.words)
 }
 
-// set writes a 1 to the position of a word, if it has one.
+// set writes a 1 to the element of out that represents word. It returns the element's index, and whether there is such
+// an element.
 func (e OneHot) set(out []byte, word string) (int32, bool) {
 	i, known := e.Find(word)
 	if !known && e.Other {
@@ -91,13 +95,14 @@ func (e OneHot) Encode(dst []byte, v Value) ([]byte, Result) {
 	return out, Result{Invalid: !known, Index: i}
 }
 
-// Code encodes a category as a uint16: the number, from 1, of the one-hot feature that it sets, or 0 for none.
+// Code is a compact form of OneHot. It encodes a category as a uint16 that holds the 1-based index of its one-hot
+// feature, or 0 if no feature is set.
 type Code struct {
 	OneHot
 	missing uint16
 }
 
-// NewCode returns the encoder of a category that has at most 65,535 features.
+// NewCode returns the Code encoder for a categorical column, which must have at most 65,535 one-hot features.
 func NewCode(c shard.Column) Code {
 	e := Code{OneHot: OneHot{NewCategories(c.Categories), c.Other}}
 	if c.Indicator {
@@ -122,7 +127,7 @@ func (e Code) Encode(dst []byte, v Value) ([]byte, Result) {
 	return binary.LittleEndian.AppendUint16(dst, code), Result{Invalid: !known, Index: i}
 }
 
-// Index encodes an id or a class as First plus its position.
+// Index encodes an id or a class as one int32, which is First plus its index among the categories.
 type Index struct {
 	Categories
 	First int32
@@ -137,16 +142,19 @@ func (e Index) Encode(dst []byte, v Value) ([]byte, Result) {
 	return binary.LittleEndian.AppendUint32(dst, uint32(e.First+i)), Result{Index: i}
 }
 
-// maxCounted bounds the words that a CategoryFitter with a Limit counts.
+// maxCounted is the maximum number of distinct values that a CategoryFitter with a Limit tracks. Beyond it, the fitter
+// drops the less frequent half.
 const maxCounted = 1 << 17
 
-// CategoryFitter collects distinct words. More than Max are an error, unless there is a Limit: beyond
-// it, the Limit-1 most frequent words are kept, and the others share a feature.
+// CategoryFitter collects the distinct values of a categorical column.
+//
+// If Limit is 0, more than Max distinct values are an error. Otherwise, a column with more than Limit values keeps the
+// Limit-1 most frequent ones, and all others share one feature.
 type CategoryFitter struct {
 	Max, Limit int
-	Exact      bool // invisible characters tell words apart
+	Exact      bool // if true, values that differ only in invisible characters are distinct
 	counts     map[string]*int64
-	plain      map[string]*int64 // by their plain spelling, the counts of words that have another
+	plain      map[string]*int64 // the counts of values that have invisible characters, keyed by their visible text
 	pruned     bool
 }
 
@@ -161,7 +169,7 @@ func (f *CategoryFitter) Add(v Value) error {
 	}
 	word := strings.Clone(v.Text)
 	plain := f.visible(word)
-	n := cmp.Or(f.counts[plain], f.plain[plain], new(int64)) // words that look alike are counted together
+	n := cmp.Or(f.counts[plain], f.plain[plain], new(int64)) // Values that look the same share one counter.
 	if *n++; plain != word {
 		f.plain[plain] = n
 	}
@@ -193,7 +201,8 @@ func (f *CategoryFitter) visible(word string) string {
 	return cell.Visible(word)
 }
 
-// dropSpellings keeps one of the words that look alike: the plain one, or else the first.
+// dropSpellings keeps only one of each group of values that look the same. It prefers the value without invisible
+// characters, and otherwise the first in sorted order.
 func (f *CategoryFitter) dropSpellings() {
 	kept := map[string]bool{}
 	for _, w := range slices.Sorted(maps.Keys(f.counts)) {
@@ -221,8 +230,8 @@ func (f *CategoryFitter) Fit(c *shard.Column, _ *shard.Fit) {
 	c.Categories, c.Other = sorted(words, f.visible), f.pruned
 }
 
-// Sorted returns words as numbers ascend if all are numbers, else by letter. Of
-// words that differ only in how they are written one stays.
+// Sorted returns the words in numeric order if all of them are numbers, and in lexicographic order otherwise. If
+// several words are different spellings of the same value, only one is kept.
 func Sorted(words map[string]bool) []string { return sorted(words, cell.Visible) }
 
 func sorted(words map[string]bool, visible func(string) string) []string {
@@ -253,17 +262,20 @@ func sorted(words map[string]bool, visible func(string) string) []string {
 	return out
 }
 
-// spellings returns what another file may write for a word: the plain word, and that without
-// the point that some files put behind each label.
+// spellings returns two normalized forms of a category, by which other spellings of it are matched. The first is its
+// plain form. The second usually also lacks a trailing period, which some files append to every label.
 func spellings(word string) [2]string {
 	plain := cell.Key(word)
-	if unicode15.EqualFold(plain, "true") || unicode15.EqualFold(plain, "false") { // programs differ in the case
+	// Programs write booleans with different capitalization.
+	if unicode15.EqualFold(plain, "true") || unicode15.EqualFold(plain, "false") {
 		return [2]string{plain, unicode15.ToLower(plain)}
 	}
-	if clock, zeros, ok := strings.Cut(plain, "."); ok && len(clock) == len("13:45:00") && clock[2] == ':' && clock[5] == ':' { // polars writes nine decimals
+	// Polars writes times of day with nine decimal places, so remove trailing zeros.
+	if clock, zeros, ok := strings.Cut(plain, "."); ok && len(clock) == len("13:45:00") && clock[2] == ':' && clock[5] == ':' {
 		return [2]string{plain, strings.TrimSuffix(clock+"."+strings.TrimRight(zeros, "0"), ".")}
 	}
-	if digits, negative := strings.CutPrefix(plain, "-"); negative && cell.Canonical(digits) != digits { // -1.0 is -1
+	// Normalize negative numbers too, so that -1.0 matches -1.
+	if digits, negative := strings.CutPrefix(plain, "-"); negative && cell.Canonical(digits) != digits {
 		return [2]string{plain, "-" + cell.Canonical(digits)}
 	}
 	return [2]string{plain, strings.TrimSuffix(plain, ".")}

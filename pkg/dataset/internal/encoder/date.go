@@ -15,14 +15,14 @@ import (
 
 func timeOf(seconds float64) time.Time { return time.Unix(int64(math.Floor(seconds)), 0).UTC() }
 
-// weekdays names the one-hot features of a date, in the order of time.Weekday.
+// weekdays returns the names of a date's one-hot weekday features, in the order of time.Weekday.
 func weekdays() []string {
 	return []string{"sunday", "monday", "tuesday", "wednesday", "thursday", "friday", "saturday"}
 }
 
-// Date encodes seconds since 1970 as the calendar features of a column: the trend, which is the
-// standardized and smoothly clipped time; the weekday, one-hot; and the sine and cosine of the
-// position in the year (month), the month (day) and the day (hour). A missing date is zeros.
+// Date encodes a time, given in seconds since 1970, as the calendar features that its column lists. The trend feature
+// is the time itself, standardized and softly clipped. The weekday is one-hot. The features month, day and hour are the
+// sine and cosine of the position within the year, the month and the day. A missing date is encoded as zeros.
 type Date struct {
 	features []func(t time.Time, seconds float64) float64
 }
@@ -50,7 +50,8 @@ func NewDate(c shard.Column) Date {
 	return d
 }
 
-// phase returns how much of a cycle has passed at t, from 0 to 1.
+// phase returns the position of t within a cycle, from 0 to 1. The cycle "hour" spans a day, "day" spans a month, and
+// "month" spans a year.
 func phase(t time.Time, cycle string) float64 {
 	if cycle == "hour" {
 		return float64(3600*t.Hour()+60*t.Minute()+t.Second()) / 86400
@@ -80,21 +81,22 @@ func (d Date) Encode(dst []byte, v Value) ([]byte, Result) {
 	return dst, Result{}
 }
 
-// UnixTime is the unit of a column of dates that are written so.
+// UnixTime is the shard.Column.Unit of a date column whose values are Unix timestamps.
 const UnixTime = "Unix time"
 
-// DateFitter finds the order of day and month in a column, and the calendar features that vary in it.
+// DateFitter fits a date column. It detects whether the day or the month comes first, and which calendar features vary
+// in the data.
 type DateFitter struct {
-	// Order is that of ambiguous dates, or "".
+	// Order is the order of day and month to assume if the dates are ambiguous, or "".
 	Order string
 
 	// Times reads the dates.
 	Times cell.Times
 
-	dmy, mdy calendar // the order is known only at the end
+	dmy, mdy calendar // statistics for both orders, because the order is known only after all values
 }
 
-// calendar holds what varies among dates. Sets have a bit for each value.
+// calendar records which calendar values occur among a column's dates. Each uint32 is a bit set with one bit per value.
 type calendar struct {
 	trend                         NumberFitter
 	weekdays, months, days, hours uint32
@@ -120,7 +122,8 @@ func (c *calendar) add(times cell.Times, v cell.Time, order string) error {
 	return errors.Join(err, c.trend.Add(Value{Number: seconds}))
 }
 
-// Settle decides the order of day and month before Fit. It returns ErrDateOrder if nothing tells.
+// Settle decides the order of day and month, and must be called before Fit. It returns cell.ErrDateOrder if the dates
+// are ambiguous and Order is empty.
 func (f *DateFitter) Settle() error {
 	if f.Times.Settle(f.Order, "") != nil {
 		return cell.ErrDateOrder
@@ -141,7 +144,8 @@ func (f *DateFitter) Fit(c *shard.Column, fit *shard.Fit) {
 	seen.trend.Fit(c, fit)
 	c.Clip, c.Calendar = robustClip, []string{"trend"}
 	varies := func(set uint32) bool { return bits.OnesCount32(set) > 1 }
-	if varies(seen.weekdays) && varies(seen.days) { // the weekday of the first of a month means nothing
+	// If all dates are on the same day of the month, as in monthly data, their weekday means nothing.
+	if varies(seen.weekdays) && varies(seen.days) {
 		c.Calendar = append(c.Calendar, weekdays()...)
 	}
 	for i, set := range []uint32{seen.months, seen.days, seen.hours} {

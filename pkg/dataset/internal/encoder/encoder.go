@@ -1,5 +1,5 @@
-// Package encoder turns the values that readers find in files into the numbers of a record. There
-// is one encoder for each type of feature:
+// Package encoder converts the values that readers parse from files to the numbers of a record. There is one encoder
+// for each type of feature:
 //
 //	type      fitted by       encoder   a value becomes
 //	number    NumberFitter    Number    one scaled float32; Quantile and Tails use its rank instead
@@ -11,8 +11,8 @@
 //	text      TextFitter      Text      the int32 ids of a Tokenizer
 //	image     FitChannels     Image     bytes (channels, height, width); Pixels scales them
 //
-// A fitter sees the training values once. Its result is plain data, a shard.Fit, from which every
-// worker and every later prediction builds the same encoder. Encoders know nothing of files.
+// A fitter makes one pass over the training values. Its result is plain data in a shard.Fit, from which every worker
+// and every later prediction builds the same encoder. Encoders do not depend on any file format.
 package encoder
 
 import (
@@ -24,22 +24,24 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Value is the content of one column of a row, as a reader parsed it.
+// Value is one parsed field of a table row.
 type Value struct {
 	Text    string
-	Number  float64 // of a numeric column, imputed if it is missing; of a date, seconds since 1970
+	Number  float64 // the number, imputed if it is missing; for a date, seconds since 1970
 	Missing bool
 }
 
 // Fitter learns how to encode a column from its training values.
 type Fitter interface {
-	// Add takes a value. It returns ErrTooMany, or what is wrong with a date or a vector.
+	// Add adds one training value. It returns ErrTooMany if there are too many distinct values, and another error for
+	// an invalid date or vector.
 	Add(v Value) error
-	// Fit writes what was learned to the column, or to fit if columns share it.
+	// Fit stores the learned encoding in c. State that several columns share, such as a vocabulary, goes into fit.
 	Fit(c *shard.Column, fit *shard.Fit)
 }
 
-// ErrTooMany means that a column has more distinct values than its type allows. Give it another type.
+// ErrTooMany means that a column has more distinct values than its type allows. The user should give the column another
+// type.
 var ErrTooMany = errors.New("too many distinct values")
 
 // Encoder encodes the values of a column.
@@ -48,7 +50,8 @@ type Encoder interface {
 	Encode(dst []byte, v Value) ([]byte, Result)
 }
 
-// New returns the encoder of a number, category, list, vector or date, with its missing indicator.
+// New returns the encoder for a column of type number, category, list, vector or date. It includes the missing-value
+// indicator if the column has one.
 func New(c shard.Column) Encoder {
 	var e Encoder = NewNumber(c)
 	switch oneHot := (OneHot{NewCategories(c.Categories), c.Other}); {
@@ -74,11 +77,12 @@ func New(c shard.Column) Encoder {
 	return e
 }
 
-// extended appends a further rank of a number or date.
+// extended wraps the encoder of a number or a date, and appends one more feature: the value's rank among the quantiles
+// in one of shard.Column.Extensions.
 type extended struct {
 	Encoder
 	rank Quantile
-	date bool // a missing one is not imputed
+	date bool // true for dates, whose missing values are encoded as 0 instead of being imputed
 }
 
 // Encode implements Encoder.
@@ -90,7 +94,7 @@ func (e extended) Encode(dst []byte, v Value) ([]byte, Result) {
 	return appendFloat(dst, feature(e.rank.Rank(v.Number))), r
 }
 
-// indicated appends a feature that is 1 for a missing value.
+// indicated wraps an encoder, and appends a feature that is 1 if the value is missing and 0 otherwise.
 type indicated struct{ Encoder }
 
 // Encode implements Encoder.
@@ -106,13 +110,15 @@ func (e indicated) Encode(dst []byte, v Value) ([]byte, Result) {
 type Result struct {
 	// Extreme is the element of a vector that is farthest from Vector.Middle.
 	Extreme float64
-	// Invalid marks an unknown category or id, or a number that overflows. It is encoded as zeros.
+	// Invalid is true for an unknown category or id, and for a number that overflows. Such a value is encoded as zeros.
 	Invalid bool
-	// Err says what is wrong with a vector.
+	// Err describes the problem with an invalid vector.
 	Err error
-	// Index is the position of a category or id among those of its column; their number for a rare one.
+	// Index is the index of a category or id in its column. For a rare category that shares the last feature, it is the
+	// number of categories.
 	Index int32
-	// Tokens are the ids of a text, valid until the next call. Length counts them before truncation.
+	// Tokens holds the token ids of a text, and is valid until the next call of Encode. Length is the number of tokens
+	// before truncation.
 	Tokens []int32
 	Length int
 }
@@ -121,7 +127,7 @@ func appendFloat(dst []byte, x float32) []byte {
 	return binary.LittleEndian.AppendUint32(dst, math.Float32bits(x))
 }
 
-// appendZeros appends n numbers of 4 bytes.
+// appendZeros appends n zero values of 4 bytes each.
 func appendZeros(dst []byte, n int) []byte {
 	end := len(dst)
 	dst = slices.Grow(dst, 4*n)[:end+4*n]

@@ -6,8 +6,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// FitChannels sets Shift and Scale to the mean and the deviation of each channel of
-// size pixels. The sums are of integers, so they are exact. scan calls its argument with runs of whole images.
+// FitChannels sets Shift and Scale of each column in cols to the mean and the standard deviation of one image channel.
+// size is the number of pixels in a channel. scan must call its argument with all training images, in slices that hold
+// whole images. The sums are computed with integers, so they are exact.
 func FitChannels(cols []shard.Column, size int, scan func(func(images []byte)) error) error {
 	counts := make([][256]uint64, len(cols))
 	stride := size * len(cols)
@@ -30,14 +31,14 @@ func FitChannels(cols []shard.Column, size int, scan func(func(images []byte)) e
 		mean := float64(sum) / float64(max(n, 1))
 		variance := float64(squares)/float64(max(n, 1)) - float64(mean*mean)
 		cols[c].Shift, cols[c].Scale = mean, math.Sqrt(max(variance, 0))
-		if cols[c].Scale < 1e-6 { // one color only
+		if cols[c].Scale < 1e-6 { // The channel is constant, so avoid dividing by zero.
 			cols[c].Scale = 1
 		}
 	}
 	return err
 }
 
-// Pixels scales the bytes of images, with a lookup table for each channel.
+// Pixels converts image bytes to normalized floats, using one lookup table per channel.
 type Pixels [][256]float32
 
 // NewPixels returns tables in which byte v of channel c is (v - Shift) / Scale of channels[c].
@@ -51,7 +52,7 @@ func NewPixels(channels []shard.Column) Pixels {
 	return tables
 }
 
-// Decode writes the numbers of one image to dst.
+// Decode normalizes the bytes of one image and writes the result to dst.
 func (p Pixels) Decode(dst []float32, image []byte) {
 	size := len(dst) / len(p)
 	for c := range p {

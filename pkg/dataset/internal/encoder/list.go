@@ -8,7 +8,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// ListSeparators can be between the tags of a list. The first that a column has counts.
+// ListSeparators holds the characters that can separate the tags of a list, in order of priority. A column uses the
+// first of them that occurs in any of its values.
 const ListSeparators = "|;,"
 
 // Bracketed reports whether a field is a list as JSON or Python write it.
@@ -16,8 +17,8 @@ func Bracketed(field string) bool {
 	return strings.HasPrefix(field, "[") && strings.HasSuffix(field, "]")
 }
 
-// Tags returns the distinct tags of a field, sorted. A list in brackets has commas; with the
-// separator "", the field itself tells.
+// Tags returns the distinct tags in a field, sorted. A list in brackets is always split at commas. Otherwise the field
+// is split at separator, which is detected from the field if it is empty.
 func Tags(field, separator string) []string {
 	var tags []string
 	switch {
@@ -52,7 +53,8 @@ func splitQuoted(list string) (items []string) {
 	}
 }
 
-// separatorOf returns the index of the first of ListSeparators that a field has, or their number.
+// separatorOf returns the index of the first character in ListSeparators that occurs in field, or len(ListSeparators)
+// if none does.
 func separatorOf(field string) (i int) {
 	for i < len(ListSeparators) && strings.IndexByte(field, ListSeparators[i]) < 0 {
 		i++
@@ -60,13 +62,13 @@ func separatorOf(field string) (i int) {
 	return i
 }
 
-// MultiHot encodes a list as a 1 for each of its tags.
+// MultiHot encodes a list of tags as a vector that has a 1 for each tag in the list.
 type MultiHot struct {
 	OneHot
 	Separator string
 }
 
-// Encode implements Encoder. The result has the positions of the known tags as Tokens.
+// Encode implements Encoder. Result.Tokens holds the indexes of the known tags.
 func (e MultiHot) Encode(dst []byte, v Value) (out []byte, r Result) {
 	if out = appendZeros(dst, e.width()); v.Missing {
 		return out, r
@@ -84,13 +86,13 @@ func (e MultiHot) Encode(dst []byte, v Value) (out []byte, r Result) {
 
 // ListFitter finds the separator and the tags of a list column.
 type ListFitter struct {
-	// The separator is known only at the end, so tags are collected for each that is still possible.
+	// The separator is known only after all values, so tags are collected for every separator that is still possible.
 	tags     [len(ListSeparators)]CategoryFitter
 	overflow [len(ListSeparators)]bool
-	first    int // the first of ListSeparators that was seen, or their number
+	first    int // the lowest index in ListSeparators seen so far, or len(ListSeparators)
 }
 
-// NewListFitter returns a fitter that limits tags as f limits categories.
+// NewListFitter returns a fitter that applies the limits of f to the number of distinct tags.
 func NewListFitter(f CategoryFitter) *ListFitter {
 	return &ListFitter{tags: [...]CategoryFitter{f, f, f}, first: len(ListSeparators)}
 }

@@ -11,13 +11,14 @@ import (
 )
 
 const (
-	// robustClip bounds a robustly scaled number, as in RealMLP (Holzmüller et al., 2024).
+	// robustClip is the soft limit for a robustly scaled number, as in RealMLP (Holzmüller et al., 2024).
 	robustClip = 3
 	// quantileSteps is the number of linear pieces of a quantile transform.
 	quantileSteps = 128
 )
 
-// Number encodes v as (v - Shift) / Scale, bounded smoothly by Clip unless that is 0.
+// Number encodes v as (v - Shift) / Scale. Unless Clip is 0, the result is softly clipped to the range from -Clip to
+// Clip.
 type Number struct{ Shift, Scale, Clip float64 }
 
 // NewNumber returns the encoder of a numeric column without quantiles.
@@ -29,7 +30,8 @@ func (n Number) Encode(dst []byte, v Value) ([]byte, Result) {
 	return out, Result{Invalid: !n.Put(out[len(dst):], v.Number)}
 }
 
-// Put writes the encoding of v to the first 4 bytes of dst. It writes 0 and fails if v overflows.
+// Put writes the encoding of v to the first 4 bytes of dst. If the result is not a finite float32, it writes 0 and
+// returns false.
 func (n Number) Put(dst []byte, v float64) (valid bool) {
 	x := float32(n.scale(v))
 	if valid = x-x == 0; !valid {
@@ -44,11 +46,12 @@ func (n Number) scale(v float64) float64 {
 	if n.Clip == 0 {
 		return x
 	}
-	r := min(max(x/n.Clip, -1e100), 1e100) // its square is finite
+	r := min(max(x/n.Clip, -1e100), 1e100) // Limit r so that its square cannot overflow.
 	return n.Clip * r / math.Sqrt(1+float64(r*r))
 }
 
-// Decode returns x in the units of the data; targets are not clipped. The zero Number changes nothing.
+// Decode converts x back to the units of the data. It ignores Clip, because targets are not clipped. The zero Number
+// returns x unchanged.
 func (n Number) Decode(x float32) float64 {
 	if n.Scale == 0 {
 		return float64(x)
@@ -56,11 +59,12 @@ func (n Number) Decode(x float32) float64 {
 	return float64(float64(x)*n.Scale) + n.Shift
 }
 
-// Quantile encodes a number by its rank in the training set, so that every column is uniform with
-// mean 0 and variance 1. Equal quantiles get their mean rank, which keeps the map continuous.
+// Quantile encodes a number by its rank in the training set, so that the feature is uniformly distributed with mean 0
+// and variance 1. If several quantiles are equal, that value gets their mean rank, which keeps the mapping continuous.
 type Quantile struct{ knots, ranks []float64 }
 
-// NewQuantile returns the encoder of at least two ascending quantiles at equal steps.
+// NewQuantile returns the encoder for the given quantiles. There must be at least two, in ascending order and at evenly
+// spaced ranks.
 func NewQuantile(quantiles []float64) Quantile {
 	knots, ranks := quantile.Knots(quantiles)
 	return Quantile{knots, ranks}
@@ -72,7 +76,7 @@ func (q Quantile) Rank(v float64) float64 {
 	return q.rank(v, below)
 }
 
-// rank is Rank for a number with so many knots below it.
+// rank interpolates the rank of v, given that i knots are less than v.
 func (q *Quantile) rank(v float64, i int) float64 {
 	if i == 0 || i == len(q.knots) || q.knots[i] == v {
 		return q.ranks[min(i, len(q.ranks)-1)]
@@ -87,8 +91,8 @@ func feature(rank float64) float32 { return float32((rank - 0.5) * math.Sqrt(12)
 // QuantileBatch is the number of values that Quantile.EncodeBatch takes.
 const QuantileBatch = 64
 
-// EncodeBatch encodes numbers several times as fast as Encode: their binary searches advance
-// together, without a branch that depends on them. The feature of a NaN is arbitrary.
+// EncodeBatch encodes a batch of numbers, several times as fast as Encode would. It runs all of their binary searches
+// in step, without data-dependent branches. The result for a NaN is unspecified.
 func (q *Quantile) EncodeBatch(features *[QuantileBatch]float32, values *[QuantileBatch]float64) {
 	var below [QuantileBatch]int
 	for n := len(q.knots); n > 0; n /= 2 {
@@ -113,12 +117,12 @@ func (q Quantile) Encode(dst []byte, v Value) ([]byte, Result) {
 
 // NumberFitter finds the range and the scaling of a numeric column.
 type NumberFitter struct {
-	// Normalize is standard, minmax, robust, quantile, quantile_tails or none. Impute is mean, median or zero;
-	// otherwise no value may be missing.
+	// Normalize is standard, minmax, robust, quantile, quantile_tails or none. Impute is mean, median or zero. With any
+	// other Impute, no value may be missing.
 	Normalize, Impute string
 
 	n         int64
-	mean, m2  float64 // Welford: m2 is the sum of squared differences from the mean
+	mean, m2  float64 // Welford's algorithm; m2 is the sum of squared differences from the mean
 	low, high float64
 	quantiles stats.Quantiles
 }
@@ -129,7 +133,7 @@ func (f *NumberFitter) Add(value Value) error {
 	return nil
 }
 
-// AddAll takes several numbers, in order.
+// AddAll adds several training values, in order.
 func (f *NumberFitter) AddAll(values []float64) {
 	if f.n == 0 && len(values) > 0 {
 		f.low, f.high = values[0], values[0]
@@ -165,12 +169,13 @@ func (f *NumberFitter) Fit(c *shard.Column, _ *shard.Fit) {
 		}
 	case "quantile", QuantileTails:
 		c.Quantiles = cuts
-		c.Quantiles[0], c.Quantiles[quantileSteps] = f.low, f.high // a sketch may lose the extremes
+		// The quantile sketch is approximate and may have lost the extremes, so set them exactly.
+		c.Quantiles[0], c.Quantiles[quantileSteps] = f.low, f.high
 		if c.Tails = f.Normalize == QuantileTails; c.Tails {
 			c.Shift, c.Scale = median, trimmedDeviation(cuts)
 		}
 	}
-	if c.Scale <= 1e-12*math.Abs(c.Shift) || c.Scale == 0 { // constant
+	if c.Scale <= 1e-12*math.Abs(c.Shift) || c.Scale == 0 { // The column is constant, so avoid dividing by zero.
 		c.Scale = 1
 	}
 	switch fill := f.mean; f.Impute {

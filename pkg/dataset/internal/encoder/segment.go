@@ -8,18 +8,19 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
-// The versions of the rules that split text into tokens. A model is applied with those that
-// its training text was split by.
+// These are the versions of the rules that split text into tokens. A model always uses the version with which its
+// training text was split.
 const (
-	// FirstSplitter is what models have that do not say it: any letter, digit and
-	// apostrophe is part of a word, whatever else is a token of its own.
+	// FirstSplitter is the version of models that do not record one. Letters, digits and apostrophes form words, and
+	// any other character is a token of its own.
 	FirstSplitter = 1
-	// NewestSplitter reads text as Unicode means it. For ASCII it is the same.
+	// NewestSplitter also normalizes Unicode text, and keeps accents and emoji sequences together. For ASCII text it is
+	// the same as FirstSplitter.
 	NewestSplitter = 2
 )
 
-// Splitter splits text into words or characters. A word is a run of letters, digits and
-// apostrophes; any other character that is not space is a token of its own.
+// Splitter splits text into words or characters. A word is a run of letters, digits and apostrophes. Any other
+// character except white space is a token of its own.
 type Splitter struct {
 	Chars, Lower bool
 	Version      int
@@ -35,7 +36,8 @@ func (t Splitter) Each(s string, f func(token string) bool) {
 	}
 	for s != "" {
 		n := 1
-		if !t.Chars || !beginsWithASCII(s) { // the call would take longer than the rest
+		// Skip the call for a single ASCII character, where it would take most of the time.
+		if !t.Chars || !beginsWithASCII(s) {
 			n = t.first(s)
 		}
 		if tok := s[:n]; (t.Chars || strings.TrimSpace(tok) != "") && !f(tok) {
@@ -67,15 +69,14 @@ func (t Splitter) first(s string) int {
 
 func inWord(r rune) bool { return unicode15.IsLetter(r) || unicode15.IsDigit(r) || r == '\'' }
 
-// spaceless are the scripts that write words without space between them. Each character
-// is a token, as by the rules of Unicode where no dictionary is at hand.
+// spaceless reports whether r belongs to a script that is written without spaces between words. Each such character is
+// a token of its own, as in Unicode's word segmentation without a dictionary.
 func spaceless(r rune) bool {
 	return r >= 0x0e00 && unicode.In(r, unicode15.Han, unicode15.Hiragana, unicode15.Thai, unicode15.Lao, unicode15.Khmer, unicode15.Myanmar)
 }
 
-// normalize gives characters that can be stored in several ways one form: an accent is one
-// with its letter, a typographic apostrophe within a word is an apostrophe, and a space at
-// which no line breaks is a space.
+// normalize converts characters that have several encodings to one form. It composes accents with their letters (NFC),
+// replaces a typographic apostrophe inside a word with an ASCII one, and replaces no-break spaces with ordinary spaces.
 func normalize(s string) string {
 	i := strings.IndexFunc(s, func(r rune) bool { return r >= utf8.RuneSelf })
 	if i < 0 {
@@ -89,7 +90,7 @@ func normalize(s string) string {
 	var last rune
 	for i, r := range s {
 		switch r {
-		case '\u00ad', '\ufeff': // where a word may be broken, or must not
+		case '\u00ad', '\ufeff': // Drop soft hyphens and zero-width no-break spaces, which only control line breaking.
 			continue
 		case '’':
 			if next, _ := utf8.DecodeRuneInString(s[i+len("’"):]); inWord(last) && inWord(next) {
@@ -125,13 +126,13 @@ func word(s string) int {
 	return i
 }
 
-// The characters that join others.
+// These characters combine with their neighbors into one visible character.
 const (
-	noJoiner  = '\u200c' // between letters that shall not be joined
+	noJoiner  = '\u200c' // zero-width non-joiner
 	joiner    = '\u200d'
-	firstTone = '\U0001f3fb' // of skin
+	firstTone = '\U0001f3fb' // the range of emoji skin tone modifiers
 	lastTone  = '\U0001f3ff'
-	flagA     = '\U0001f1e6' // two such letters are a flag
+	flagA     = '\U0001f1e6' // the range of regional indicators, a pair of which is a flag
 	flagZ     = '\U0001f1ff'
 )
 
@@ -143,8 +144,8 @@ func extends(r rune) bool {
 // beginsWithASCII reports whether the first two bytes of s are ASCII, so that the first is a whole character.
 func beginsWithASCII(s string) bool { return len(s) > 1 && s[0]|s[1] < utf8.RuneSelf }
 
-// character returns the length of the first character of s as a reader sees it: with its
-// accents, or an emoji with all that varies it.
+// character returns the length in bytes of the first user-perceived character of s. That includes any accents, and all
+// modifiers and joined parts of an emoji.
 func character(s string) int {
 	if beginsWithASCII(s) {
 		return 1

@@ -8,18 +8,18 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// QuantileTails is the normalization of Tails.
+// QuantileTails is the value of NumberFitter.Normalize that selects the Tails encoder.
 const QuantileTails = "quantile_tails"
 
-// Tails encodes a number as a weighted mean, 1 to 3, of its rank and of its distance from the median, which grows
-// logarithmically beyond two deviations. The rank resolves skewed columns, and the distance tells an outlier from
-// the largest usual value. The median becomes 0.
+// Tails encodes a number as a weighted mean of its rank (weight 1) and its signed distance from the median (weight 3).
+// The distance grows only logarithmically beyond two standard deviations. The rank spreads out the values of a skewed
+// column, and the distance keeps an outlier apart from the largest ordinary value. The median is encoded as 0.
 type Tails struct {
 	quantile            Quantile
 	median, rank, scale float64
 }
 
-// NewTails returns the encoder of a column with Tails.
+// NewTails returns the encoder for a column whose field Tails is true.
 func NewTails(c shard.Column) Tails {
 	q := NewQuantile(c.Quantiles)
 	return Tails{q, c.Shift, q.Rank(c.Shift), c.Scale}
@@ -31,13 +31,13 @@ func (t Tails) Encode(dst []byte, v Value) ([]byte, Result) {
 }
 
 func (t Tails) feature(v float64) float64 {
-	z := min(math.Abs(v-t.median)/t.scale/2, 1e100) // its square is finite
+	z := min(math.Abs(v-t.median)/t.scale/2, 1e100) // Limit z so that its square cannot overflow.
 	asinh := math.Copysign(detmath.Log(z+math.Sqrt(1+float64(z*z))), v-t.median)
 	return float64((t.quantile.Rank(v)-t.rank)*(math.Sqrt(3)/2)) + float64(1.5*asinh)
 }
 
-// trimmedDeviation returns the root mean square distance of quantiles from their median. It leaves out
-// two at each end, unless all others are equal.
+// trimmedDeviation returns the root mean square distance of the quantiles from their median. It ignores the two lowest
+// and the two highest quantiles, unless all of the others are equal.
 func trimmedDeviation(quantiles []float64) float64 {
 	deviation := func(values []float64) float64 {
 		sum := 0.0
@@ -50,8 +50,8 @@ func trimmedDeviation(quantiles []float64) float64 {
 	return cmp.Or(deviation(quantiles[2:len(quantiles)-2]), deviation(quantiles))
 }
 
-// Decode returns the number of a column that is encoded as x. Where the encoding is not linear, the
-// result lies within the training range.
+// Decode inverts the encoding of the numeric column c, and returns the value that is encoded as x. A nonlinear encoding
+// is inverted by bisection, so the result then lies within the training range.
 func Decode(c *shard.Column, x float32) float64 {
 	if c.Clip == 0 && len(c.Quantiles) == 0 {
 		return NewNumber(*c).Decode(x)

@@ -12,7 +12,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Tokenizer turns text into token ids. Vocabulary is the one that is fitted to the training text.
+// Tokenizer converts text to token ids. [Vocabulary] is the implementation that is fitted to the training text.
 type Tokenizer interface {
 	// Encode appends at most maxLength ids to dst, special tokens included, and returns the number
 	// of ids that the text has without truncation.
@@ -23,7 +23,7 @@ type Tokenizer interface {
 type Text struct {
 	Tokenizer Tokenizer
 	MaxLength int
-	// Padded fills shorter texts with PadToken.
+	// Padded pads shorter texts to MaxLength with PadToken.
 	Padded bool
 
 	ids []int32
@@ -42,18 +42,18 @@ func (e *Text) Encode(dst []byte, v Value) ([]byte, Result) {
 	return dst, Result{Tokens: e.ids, Length: length}
 }
 
-// The tokens of every Vocabulary that stand for no text.
+// These are the special tokens of every Vocabulary.
 const (
 	PadToken     = 0
 	UnknownToken = 1
 )
 
-// Vocabulary is the Tokenizer of a list of words or characters.
+// Vocabulary is a Tokenizer that looks up each word or character in a fixed list.
 type Vocabulary struct {
 	Splitter
 	words []string
 	ids   map[string]int32
-	// byteIDs has the ids of tokens of one byte, for which hashing would take most of the time.
+	// byteIDs holds the ids of one-byte tokens. It avoids the map lookup, which would take most of the time for them.
 	byteIDs [256]int32
 }
 
@@ -91,8 +91,8 @@ func (v *Vocabulary) Encode(dst []int32, text string, maxLength int) (ids []int3
 	return dst, length
 }
 
-// Decode returns what a token adds to a text that ends in before: its word, after a space if
-// words need one.
+// Decode returns the string to append to the text before for token id. That is the token's word, preceded by a space if
+// one is needed to separate words.
 func (v *Vocabulary) Decode(before string, id int32) string {
 	word := v.words[id]
 	begins, _ := utf8.DecodeRuneInString(word)
@@ -106,16 +106,16 @@ func (v *Vocabulary) Decode(before string, id int32) string {
 // IsCharacter reports whether a token is a single character.
 func IsCharacter(token string) bool { return character(token) == len(token) }
 
-// MaxDistinctTokens bounds the memory of a TextFitter.
+// MaxDistinctTokens is the maximum number of distinct tokens that a TextFitter counts, which bounds its memory.
 const MaxDistinctTokens = 4_000_000
 
-// TextFitter finds the vocabulary: the Size most frequent tokens, with the two special ones.
-// Several columns may share it.
+// TextFitter learns a vocabulary of at most Size tokens: the two special tokens, and the most frequent tokens of the
+// training text. Several columns may share one TextFitter.
 type TextFitter struct {
 	Splitter
 	Size  int
 	count map[string]*int64
-	// byteCount has the entries of count for tokens of one byte, which spares hashing them.
+	// byteCount points to the counters of the one-byte tokens in count, which avoids a map lookup for them.
 	byteCount [256]*int64
 }
 
@@ -137,7 +137,8 @@ func (f *TextFitter) Add(v Value) error {
 // Distinct returns the number of different tokens so far.
 func (f *TextFitter) Distinct() int { return len(f.count) }
 
-// Take moves the counts of another fitter to f. Its error is that of Add.
+// Take adds the token counts of other to f, and resets other. It returns ErrTooMany if f then has too many distinct
+// tokens.
 func (f *TextFitter) Take(other *TextFitter) error {
 	if f.count == nil {
 		f.count = map[string]*int64{}
@@ -152,7 +153,7 @@ func (f *TextFitter) Take(other *TextFitter) error {
 	return nil
 }
 
-// counter returns the count of a token, and adds a token that is new.
+// counter returns a pointer to the count of a token, and creates the count if the token is new.
 func (f *TextFitter) counter(token string) *int64 {
 	if len(token) == 1 && f.byteCount[token[0]] != nil {
 		return f.byteCount[token[0]]

@@ -7,11 +7,11 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// tokenBins is the number of quantile bins of a number that is a token.
+// tokenBins is the number of quantile bins into which a numeric column is divided when it is encoded as a token.
 const tokenBins = 16
 
-// Token encodes a category, or the quantile bin of a number, as one token of a vocabulary, so that
-// the embedding of a text reads it too. A missing value has a token of its own.
+// Token encodes a category, or the quantile bin of a number, as a single token. The token is in the same vocabulary as
+// the table's text, so that one embedding layer reads both. A missing value has a token of its own.
 type Token struct {
 	column     string
 	categories Categories
@@ -20,7 +20,7 @@ type Token struct {
 	vocabulary *Vocabulary
 }
 
-// NewToken returns the encoder of a column whose TokenNames are in the vocabulary.
+// NewToken returns the Token encoder for a column. The vocabulary must contain the column's TokenNames.
 func NewToken(c shard.Column, vocabulary *Vocabulary) Token {
 	t := Token{column: c.Name, categories: NewCategories(c.Categories), other: c.Other, vocabulary: vocabulary}
 	if len(c.Quantiles) > 0 {
@@ -29,7 +29,8 @@ func NewToken(c shard.Column, vocabulary *Vocabulary) Token {
 	return t
 }
 
-// TokenNames returns the tokens of a column. No text is split into such tokens.
+// TokenNames returns the names of all tokens that the column can be encoded as. They cannot collide with text, because
+// splitting a text never produces such a token.
 func TokenNames(c shard.Column) []string {
 	names := []string{tokenName(c.Name, " missing"), tokenName(c.Name, " other")}
 	for _, w := range c.Categories {

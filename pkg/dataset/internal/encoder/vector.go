@@ -9,10 +9,11 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// maxVector bounds the length of a vector, whose scales travel in the manifest.
+// maxVector limits the length of a vector, because the manifest stores the scaling of every element.
 const maxVector = 1 << 14
 
-// parseVector returns the numbers of a field in dst. Unless length is 0, they must be that many.
+// parseVector parses a field as a list of numbers, reusing the memory of dst. Unless length is 0, the list must have
+// exactly that many numbers.
 func parseVector(dst []float64, field string, length int) ([]float64, error) {
 	numbers, ok := cell.AppendVector(dst[:0], field)
 	switch n := len(numbers); {
@@ -28,10 +29,11 @@ func parseVector(dst []float64, field string, length int) ([]float64, error) {
 
 var errNull = errors.New("has a missing number")
 
-// Vector encodes a list of numbers, each as its element of shard.Column.Channels says. A missing vector is zeros.
+// Vector encodes a list of numbers. Each number is scaled with the matching entry of Elements, which comes from
+// shard.Column.Channels. A missing vector is encoded as zeros.
 type Vector struct {
 	Elements []shard.Column
-	Middle   float64 // of the range of all elements in the training set
+	Middle   float64 // the midpoint of the range of all elements in the training set
 	numbers  []float64
 }
 
@@ -59,15 +61,16 @@ func (e *Vector) Encode(dst []byte, v Value) (out []byte, r Result) {
 	return out, r
 }
 
-// VectorFitter finds the length of vectors, and scales each element like a column of numbers.
+// VectorFitter fits a column of vectors. It finds their length, and fits a separate scaling for each element as if it
+// were a numeric column.
 type VectorFitter struct {
 	each     NumberFitter
 	elements []NumberFitter
 	numbers  []float64
 }
 
-// NewVectorFitter returns a fitter with the settings of a NumberFitter. It standardizes instead of ranking, as
-// the quantiles of a long vector would fill the manifest.
+// NewVectorFitter returns a fitter with the given NumberFitter settings. Quantile normalization is replaced by
+// standardization, because the quantiles of every element would make the manifest too large.
 func NewVectorFitter(normalize, impute string) *VectorFitter {
 	if normalize == "quantile" || normalize == QuantileTails {
 		normalize = "standard"
@@ -91,7 +94,8 @@ func (f *VectorFitter) Add(v Value) (err error) {
 	return nil
 }
 
-// Fit implements Fitter. All elements share one range: among hundreds, some would often leave a range of their own.
+// Fit implements Fitter. It records one range of values for all elements together. With a separate range for each of
+// hundreds of elements, some element of a new vector would often be out of range by chance.
 func (f *VectorFitter) Fit(c *shard.Column, fit *shard.Fit) {
 	for i := range f.elements {
 		var e shard.Column
