@@ -1,3 +1,3 @@
-// Package idx reads format idx, in which MNIST comes: one file of images and one of labels, each an array
-// of bytes after a short header. The pixels are stored as they are.
+// Package idx reads the IDX format, in which MNIST is distributed. A split has one file of images and one file of
+// labels, and each file is an array of bytes after a short header. The pixels are stored unchanged.
 package idx

@@ -17,8 +17,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// IDX is the format of the MNIST family: one file of images, one of labels, as
-// bytes, gzipped or not.
+// IDX holds the options of format idx, which MNIST and related datasets use. A split has one file of images and one
+// file of labels. Both hold bytes, and may be compressed.
 type IDX struct {
 	// Classes is the number of classes; 0 means the largest training label plus 1.
 	Classes int
@@ -35,7 +35,7 @@ func (o *IDX) Reader() core.Reader {
 		}}
 }
 
-// Format returns the catalogue's entry.
+// Format returns the format's entry in the catalogue of data formats.
 func Format() core.Format {
 	return core.Format{
 		Entry: nn.Entry{
@@ -101,7 +101,8 @@ func (o *IDX) each(ctx context.Context, e *core.Env, s core.Split, m *shard.Mani
 	return core.EachOf(ctx, o, e, s, m, f)
 }
 
-// check compares a split with what was fitted.
+// check returns an error if a split does not match the training set in m: its images have another shape, only one of
+// the two has labels, or a label is out of range.
 func (o *IDX) check(ctx context.Context, t *core.Table, dims []int, s core.Split, m *shard.Manifest) error {
 	if !slices.Equal(dims, m.Input.Shape) {
 		return &core.Error{Path: s.Path + ".images", File: s.Files.Images, Msg: "has images of shape " + wording.Shape(dims) +
@@ -139,8 +140,8 @@ func maxLabel(ctx context.Context, t *core.Table) (label int, at int64, err erro
 	return label, at, err
 }
 
-// open returns the table of a split (images, then labels if there are any) and
-// the shape of an image: (C, H, W), or (F) if the file gives no height and width.
+// open returns the table of a split, and the shape of one image. The table's first column holds the images, and the
+// second holds the labels if there are any. The shape is (C, H, W), or (F) if the file stores flat vectors.
 func (o *IDX) open(ctx context.Context, e *core.Env, s core.Split) (*core.Table, []int, error) {
 	images, h, err := openIDX(ctx, e, s, "images", s.Files.Images, 2, 4, 0)
 	if err != nil {
@@ -167,8 +168,8 @@ func (o *IDX) open(ctx context.Context, e *core.Env, s core.Split) (*core.Table,
 	return t, h.Dims, nil
 }
 
-// openIDX returns the part of an IDX file that belongs to the split as column
-// number. A file that is not packed is the column itself.
+// openIDX returns the split's records in an IDX file as a table column, whose index is number. The file must have
+// between least and most dimensions. An uncompressed file is used in place, without copying.
 func openIDX(ctx context.Context, e *core.Env, s core.Split, key, name string, least, most, number int) (recordstore.Column, datafile.IDXHeader, error) {
 	src, err := e.Open(s.Path+"."+key, name)
 	if err != nil {
@@ -191,7 +192,7 @@ func openIDX(ctx context.Context, e *core.Env, s core.Split, key, name string, l
 		return p, h, nil
 	}
 	out := e.NewWriter(name, number, shard.Plane{Type: shard.U8, Count: int(h.RecordBytes())})
-	// Deflate packs at most 1:1032, so a damaged header cannot ask for more than that.
+	// Deflate compresses by at most 1032:1. That bound keeps a damaged header from causing a huge allocation.
 	out.Expect = min((hi-lo)*h.RecordBytes(), 1032*src.Size)
 	defer out.Discard()
 	if err := src.CopyIDX(r, h, lo, hi, out); err != nil {
