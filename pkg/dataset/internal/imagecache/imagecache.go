@@ -11,27 +11,28 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Images finds images in the shards of an earlier preparation of the same files at the same
-// size, so that another split, fold or normalization decodes nothing. Its methods do nothing if it is nil.
+// Images is an index of the decoded images in cached shards, from an earlier run on the same files with the same image
+// size. With it, a job that changes only the split, the fold or the normalization decodes no images. Except for Read,
+// its methods may be called on a nil pointer, and then do nothing.
 type Images struct {
 	dir   datacache.Dir
 	key   string
 	open  []*recordstore.Shards
 	known map[ID]knownImage
 
-	// Of the present preparation:
+	// The following fields record the images of the current run.
 	splits  []decodedSplit
-	pending []decodedImage // of the split that is being read
-	fresh   bool           // an image was not known
+	pending []decodedImage // the images of the split that is being read
+	fresh   bool           // true if some image was not in the cache
 }
 
-// ID is the place of an image among the data files.
+// ID identifies an image by the path of its split and its position among that split's images.
 type ID struct {
 	Path, Under string
 	Number      int64
 }
 
-// decodedSplit is what the cache keeps of a split: the image of each record.
+// decodedSplit is the cache's record of one split. Images[i] describes the image of record i.
 type decodedSplit struct {
 	Manifest *shard.Manifest
 	Images   []decodedImage
@@ -50,7 +51,8 @@ type knownImage struct {
 	record int64
 }
 
-// Open returns the images that a cache has under a key. Close the result.
+// Open loads the index of decoded images that is stored under key. If there is none, it returns an empty index. The
+// caller must close the result.
 func Open(ctx context.Context, dir datacache.Dir, key string) *Images {
 	d := &Images{dir: dir, key: key, known: map[ID]knownImage{}}
 	var splits []decodedSplit
@@ -72,7 +74,7 @@ func Open(ctx context.Context, dir datacache.Dir, key string) *Images {
 // Has reports whether an image was decoded before.
 func (d *Images) Has(id ID) bool { return d != nil && d.known[id].cursor != nil }
 
-// Read returns what decoding gave for an image that d has.
+// Read returns the cached pixels and the metadata of an image, for which Has must be true.
 func (d *Images) Read(ctx context.Context, id ID) (offload.Result, error) {
 	k := d.known[id]
 	r := offload.Result{Original: imagefile.Image{Height: k.Height, Width: k.Width, Bits: k.Bits, Low: k.Low, High: k.High, Turned: k.Turned, Transparent: k.Transparent}}
@@ -83,14 +85,14 @@ func (d *Images) Read(ctx context.Context, id ID) (offload.Result, error) {
 	return r, err
 }
 
-// Begin starts a split.
+// Begin starts recording the images of a new split.
 func (d *Images) Begin() {
 	if d != nil {
 		d.pending = nil
 	}
 }
 
-// Note adds the next record of the split.
+// Note records the image of the current split's next record.
 func (d *Images) Note(id ID, of imagefile.Image) {
 	if d != nil {
 		d.pending = append(d.pending, decodedImage{id, of.Height, of.Width, of.Bits, of.Low, of.High, of.Turned, of.Transparent})
@@ -98,23 +100,23 @@ func (d *Images) Note(id ID, of imagefile.Image) {
 	}
 }
 
-// Stored ends the split, whose shards are now in the cache.
+// Stored finishes the current split. Call it once the split's shards, which m describes, are in the cache.
 func (d *Images) Stored(m *shard.Manifest) {
 	if d != nil && int64(len(d.pending)) == m.Records {
 		d.splits = append(d.splits, decodedSplit{&shard.Manifest{Records: m.Records, Shards: m.Shards, Preshuffled: m.Preshuffled, Planes: slices.Clone(m.Planes)}, d.pending})
 	}
 }
 
-// Publish replaces the cache's entry, if this preparation had to decode an image.
+// Publish writes the new index to the cache, if this run had to decode any image.
 func (d *Images) Publish() {
 	if d != nil && d.fresh {
-		_ = d.dir.Put(d.key, d.splits) // a failure only causes a cache miss
+		_ = d.dir.Put(d.key, d.splits) // Ignore the error: a failed write only causes a cache miss later.
 	}
 }
 
 // Close releases the shards.
 func (d *Images) Close() {
 	for i := 0; d != nil && i < len(d.open); i++ {
-		_ = d.open[i].Close() // opened for reading only
+		_ = d.open[i].Close() // Ignore the error: the shards were only read.
 	}
 }
