@@ -24,18 +24,21 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 )
 
-// maxLabelFile bounds the bytes of a KEY.cls or KEY.json.
+// maxLabelFile is the maximum number of bytes that are read from a WebDataset label file (KEY.cls or KEY.json).
 const maxLabelFile = 16 << 20
 
-// sample is what an archive has under one key of WebDataset.
+// sample holds the label of one WebDataset sample, which is a group of files with the same key. flaw explains why the
+// label is invalid, if it is.
 type sample struct {
 	label, flaw string
-	fromCLS     bool // which wins over JSON
+	fromCLS     bool // true if the label comes from a .cls file, which takes precedence over a .json file
 	images      int
 }
 
-// listTar lists an archive. A label file that belongs to an image is not a member, and may lie anywhere in the archive.
-// If it has reached the end, err can only be a flaw of that end.
+// listTar lists the files of a tar archive. A label file that belongs to an image is not listed, and its label is
+// attached to the image instead. The label file may be anywhere in the archive.
+//
+// If reachedEnd is true, all files were listed, and err can only describe a problem with the end of the archive.
 func listTar(ctx context.Context, src *datafile.File) (members []member, reachedEnd bool, err error) {
 	archive, err := src.Tar(ctx)
 	if err != nil {
@@ -67,13 +70,15 @@ func listTar(ctx context.Context, src *datafile.File) (members []member, reached
 	}
 }
 
-// inspect adds a label file to samples, and reports whether the file is an image by its content.
+// inspect examines a file that does not have an image extension, and reports whether its content is an image. If it is
+// a label file, its label is added to samples.
 func inspect(file io.Reader, name string, samples map[string]*sample) (isImage bool) {
 	limit := int64(filekind.ImageBytes)
 	if isLabelFile(name) {
 		limit = maxLabelFile
 	}
-	content, _ := io.ReadAll(io.LimitReader(file, limit)) // the archive reports its damage with the next file
+	// Ignore the error: the archive reports the damage when it advances to the next file.
+	content, _ := io.ReadAll(io.LimitReader(file, limit))
 	if isImage = filekind.Sniff(content, filekind.Image).Class != 0; isImage || !isLabelFile(name) {
 		return isImage
 	}
@@ -95,7 +100,8 @@ func isLabelFile(name string) bool { return filekind.Is(name, filekind.Label|fil
 
 func stem(name string) string { return strings.TrimSuffix(name, path.Ext(name)) }
 
-// attachLabels gives each image the label with its name. KEY.input.jpg also finds KEY.cls or KEY.output.cls.
+// attachLabels gives each image the label from the label file with the same name, and removes those label files from
+// members. An image KEY.input.jpg also matches KEY.cls or KEY.output.cls.
 func attachLabels(members []member, samples map[string]*sample) []member {
 	byKey := map[string]*sample{}
 	for name, s := range samples {
@@ -122,7 +128,8 @@ func attachLabels(members []member, samples map[string]*sample) []member {
 	}))
 }
 
-// textLabel returns a number or a name as a class, or what is wrong with it.
+// textLabel converts the text of a label, which is a number or a name, to a class name. If the text is invalid, flaw
+// describes the problem.
 func textLabel(text string) (label, flaw string) {
 	const maxName = 256
 	if n, err := strconv.ParseInt(strings.TrimSuffix(text, ".0"), 10, 64); err == nil {
@@ -134,10 +141,11 @@ func textLabel(text string) (label, flaw string) {
 	return unicode15.NFC.String(text), ""
 }
 
-// notFinite matches the values that Python writes, although JSON lacks them.
+// notFinite matches NaN and Infinity, which Python writes into JSON although they are not valid there.
 var notFinite = regexp.MustCompile(`([:,\[]\s*)(NaN|-?Infinity)\b`)
 
-// jsonLabel is textLabel for a JSON object with a label, or for a value alone.
+// jsonLabel extracts the class name from a .json label file, which holds either an object with a label key or a bare
+// value. If it has no valid label, flaw describes the problem.
 func jsonLabel(content []byte) (label, flaw string) {
 	if !json.Valid(content) {
 		content = notFinite.ReplaceAll(content, []byte("${1}null"))
@@ -160,7 +168,7 @@ func jsonLabel(content []byte) (label, flaw string) {
 	case nil:
 		flaw = fmt.Sprintf(`its .json file has the keys %.200s, but no value of "label", "cls", "class" or "category"; rename the key of the class, or add a .cls file`,
 			fmt.Sprintf("%q", slices.Sorted(maps.Keys(object))))
-		return "", unique.Make(flaw).Value() // millions of samples may have the same
+		return "", unique.Make(flaw).Value() // Intern the string, because millions of samples may have the same message.
 	case string:
 		return textLabel(strings.TrimSpace(v))
 	case bool:

@@ -32,7 +32,8 @@ func (o *Images) each(ctx context.Context, e *core.Env, s core.Split, m *shard.M
 		p.warnings = append(p.warnings, core.Warning{Field: s.Path, File: s.Files.Path,
 			Message: fmt.Sprintf("is read as images, not as a table, so column %q cannot be kept and stays empty; join the predictions by their file or row number", s.Keep[0])})
 	}
-	if s.Path == datafile.NewRecords { // other records have a summary
+	// Records for prediction have no summary, so attach the split's warnings to the first record.
+	if s.Path == datafile.NewRecords {
 		l, err := list(ctx, e, s)
 		if err != nil {
 			return err
@@ -42,17 +43,20 @@ func (o *Images) each(ctx context.Context, e *core.Env, s core.Split, m *shard.M
 		}
 	}
 
+	// Count the images first, so that the progress reports have a total.
 	if s.Images == 0 && s.Seen != nil {
-		_ = p.o.files(ctx, e, s, func(File) error { // the next pass reports an error
+		_ = p.o.files(ctx, e, s, func(File) error { // Ignore the error: the next pass reports it.
 			p.s.Images++
 			return nil
 		})
 	}
 	err := p.o.files(ctx, e, s, p.add)
-	return cmp.Or(p.queue.Flush(), err) // the queued images precede an error of the walk
+	// Prefer the queue's error, because the queued images come before the point where the walk failed.
+	return cmp.Or(p.queue.Flush(), err)
 }
 
-// imagePass reads the files of a split, has a queue decode them, and passes them to f in their order.
+// imagePass is one pass over the images of a split. It reads the files, decodes them in parallel through a queue, and
+// passes the records to f in their original order.
 type imagePass struct {
 	ctx       context.Context
 	o         *Images
@@ -63,13 +67,14 @@ type imagePass struct {
 	queue     *offload.Queue
 	classes   map[string]int
 	delivered int64
-	warnings  []core.Warning // of the split, until its first good record takes them
+	warnings  []core.Warning // warnings about the whole split, which are attached to its first valid record
 }
 
-// add queues an image. It reads the file, unless an earlier preparation has decoded it.
+// add queues an image for decoding. If the image cache already has the decoded pixels, it does not read the file.
 func (p *imagePass) add(file File) error {
 	reasons := len(p.skipped())
 	class, known := p.classes[file.class]
+	// Errors go through the queue too, so that they are delivered in order with the other records.
 	refuse := func(err *core.Error) error {
 		return p.queue.Add(func([]offload.Result) error {
 			return p.deliver(&core.Record{Number: file.number, File: file.place(), Err: err}, "reading", reasons)
@@ -103,7 +108,7 @@ func (p *imagePass) add(file File) error {
 	}, offload.Item{Image: &offload.Image{File: data, Rules: Rules(p.o), Resize: Encoder(p.o)}})
 }
 
-// record returns the record of a decoded image, and notes the image in the summary.
+// record builds the record for a decoded image, and adds the image to the split's summary and to the image cache.
 func (p *imagePass) record(file File, id imagecache.ID, class int, result offload.Result) *core.Record {
 	r := &core.Record{Number: file.number, File: file.place()}
 	if result.Broken != "" {
@@ -120,34 +125,39 @@ func (p *imagePass) record(file File, id imagecache.ID, class int, result offloa
 	return r
 }
 
-// depthWarning says if a new 16-bit image loses its contrast at the model's bit depth, or returns "".
+// depthWarning returns a warning if a 16-bit image that is read for prediction loses its contrast at the model's bit
+// depth. Otherwise it returns "".
 func (p *imagePass) depthWarning(result offload.Result) string {
-	const blackBits = 2 // of the 8 that a record has
+	const blackBits = 2 // An image counts as black if it uses at most this many of a record's 8 bits.
 	switch bits, depth := result.Original.Bits, cmp.Or(p.o.BitDepth, 16); {
 	case bits == 0 || !p.s.Unlabelled:
 	case p.o.BlackLevel > 0 && (bits > depth || slices.Max(result.Pixels) < 1<<blackBits):
 		return fmt.Sprintf("has values outside of those that the model reads, %d to %d; lower ones become black, and higher ones white", p.o.BlackLevel, p.o.BlackLevel+1<<depth-1)
 	case bits > depth:
 		return fmt.Sprintf("uses %d bits, but the model reads %d; higher values become white", bits, depth)
-	case bits < depth && (bits-(depth-8) <= blackBits || slices.Max(result.Pixels) < 1<<blackBits): // Bits is at least 8
+	// Bits is never less than 8, so the pixels are checked too.
+	case bits < depth && (bits-(depth-8) <= blackBits || slices.Max(result.Pixels) < 1<<blackBits):
 		return fmt.Sprintf("uses at most %d bits, but the model reads %d, so it becomes black; scale it like the training images", bits, depth)
 	}
 	return ""
 }
 
-// deliver passes a record to f. reasons is how many reasons to skip files were known when it was read.
+// deliver passes a record to f. reasons is the length that the summary's list of skip reasons had when the record's
+// file was read.
 func (p *imagePass) deliver(r *core.Record, doing string, reasons int) error {
 	p.delivered++
 	progress.Report(p.ctx, doing+" the images of "+p.s.Files.Path, p.delivered, p.s.Images)
 	known := len(p.skipped())
 	err := p.f(r)
-	if all := p.skipped(); len(all) > known { // keeps reasons in the order of their files, although the walk is ahead
+	// f has added a skip reason. The walk over the files is ahead of the decoder, so move that reason before any that
+	// later files have added.
+	if all := p.skipped(); len(all) > known {
 		copy(all[reasons:], slices.Concat(all[known:], all[reasons:known]))
 	}
 	return err
 }
 
-// skipped returns the summary's reasons to skip files so far.
+// skipped returns the counts of skipped files in the split's summary so far, or nil if there is no summary.
 func (p *imagePass) skipped() []core.Skipped {
 	if p.s.Seen == nil {
 		return nil

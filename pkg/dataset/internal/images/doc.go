@@ -1,7 +1,9 @@
-// Package images reads format images. A split is a folder with a subfolder for each class, or any number of parts: tar
-// archives of such folders, WebDataset archives, or Parquet files.
+// Package images reads the data format "images". A split is either a folder with one subfolder per class, or any number
+// of parts. A part is a tar archive of such class folders, a WebDataset archive, or a Parquet file.
 //
-// The parts are first listed, in parallel and without their images. The listing takes about 100 bytes for each image, and
-// decides classes and splits. One more pass reads the images in order, and package offload decodes them on all cores and
-// free workers. Format idx and the image columns of tables use the options and encoders of this package too.
+// The parts are first listed in parallel, without reading their images. The listing takes about 100 bytes per image,
+// and is enough to determine the classes and the splits. A second pass then reads the images in order, and package
+// offload decodes them on all cores and on idle workers.
+//
+// Format idx and the image columns of tables also use this package's options and encoders.
 package images

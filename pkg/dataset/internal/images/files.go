@@ -18,9 +18,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
 )
 
-// The versions of the rules by which files become images. By the first, only files named
-// .jpg, .jpeg and .png are images, hidden ones too, and pixels are taken as they are stored. By the
-// newest, the names of all classes are in Unicode NFC. Only the jobs that need it get that one.
+// These are the versions of the rules for reading image files. With FirstDecoder, only files that end in .jpg, .jpeg or
+// .png are images, hidden files are included, and pixels are used as they are stored. NewestDecoder also normalizes
+// class names to Unicode NFC. A job gets that version only if its class names need it.
 const (
 	FirstDecoder   = 1
 	defaultDecoder = 2
@@ -30,17 +30,18 @@ const (
 // File is one image of a folder or archive.
 type File struct {
 	inventory.File
-	number int64 // among the images under the folder, before skip, take and fraction
+	number int64 // the index among all images of the folder, before skip, take and fraction apply
 	class  string
 
-	// Of a member of a part, which has content instead of Open. It can be read once, until the next one is visited.
+	// The remaining fields apply to an image in an archive or a Parquet file. Such an image is read with content
+	// instead of Open. It can be read only once, and only until the next file is visited.
 	content func() ([]byte, error)
 	label   string
-	part    string // "" in a single archive of class folders
-	record  int64  // among the images of the part
+	part    string // the containing file; empty if the split is a single archive of class folders
+	record  int64  // the index among the images of the containing file
 }
 
-// place names the image within its split.
+// place returns a name that identifies the image within its split, for use in messages and in Record.File.
 func (f File) place() string {
 	if f.Name == "" {
 		return fmt.Sprintf("%s#%d", f.part, f.record)
@@ -51,15 +52,15 @@ func (f File) place() string {
 	return f.part + "/" + f.Name
 }
 
-// files calls f with the images of a split: in the order of their names in a folder, in the
-// order of the parts otherwise.
+// files calls f for each image of a split. The images of a folder are visited in the order of their names, and those of
+// archives or Parquet files in their stored order.
 func (o *Images) files(ctx context.Context, e *core.Env, s core.Split, f func(File) error) error {
 	belongs, err := o.sample(ctx, e, s)
 	if err != nil {
 		return err
 	}
 	if s.Seen != nil {
-		s.Seen.Skipped, s.Seen.Pictures = nil, nil // of an earlier pass
+		s.Seen.Skipped, s.Seen.Pictures = nil, nil // Discard the statistics of an earlier pass.
 		clear(core.NotesOf(s.Seen).Bits[:])
 		core.NotesOf(s.Seen).Levels = imagefile.Levels{}
 	}
@@ -71,8 +72,8 @@ func (o *Images) files(ctx context.Context, e *core.Env, s core.Split, f func(Fi
 	})
 }
 
-// allFiles is files without regard to skip, take and fractions. It notes which files are no
-// data.
+// allFiles is like files, but visits every image regardless of skip, take and held-out fractions. Files that are not
+// used as data are counted in the split's summary.
 func (o *Images) allFiles(ctx context.Context, e *core.Env, s core.Split, f func(File) error) error {
 	l, err := list(ctx, e, s)
 	if err != nil {
@@ -95,6 +96,7 @@ func (o *Images) allFiles(ctx context.Context, e *core.Env, s core.Split, f func
 		return hidden
 	}
 	var number, unlabeled int64
+	// visit determines the class of one file and passes the file to f, or else records why it is skipped.
 	visit := func(file File, m member) error {
 		rest, ok := NameUnder(file.Name, under)
 		folder, inFolder := folderAt(rest, depth)
@@ -167,7 +169,7 @@ func Count(ctx context.Context, given *Images, e *core.Env, s core.Split) (n int
 	return n, err
 }
 
-// NameUnder returns the name of a file within a folder.
+// NameUnder returns name relative to folder. ok is false if the file is not inside that folder.
 func NameUnder(name, folder string) (rest string, ok bool) {
 	name, folder = path.Clean(name), path.Clean(folder)
 	if folder != "." {
@@ -178,10 +180,11 @@ func NameUnder(name, folder string) (rest string, ok bool) {
 	return name, !strings.HasPrefix(name, "../")
 }
 
-// rules say what counts as an image: those of the first decoder or of the newest.
+// rules decides which files count as images. first selects the rules of FirstDecoder instead of the current ones.
 type rules struct{ first bool }
 
-// hidden reports whether a file is, or lies in, something that programs keep for themselves.
+// hidden reports whether a file is hidden or is inside a hidden folder, such as the metadata that an operating system
+// creates.
 func (r rules) hidden(name string) bool {
 	if r.first {
 		return strings.HasPrefix(path.Base(name), "._")
@@ -197,7 +200,8 @@ func (r rules) isImage(file inventory.File) bool {
 	return file.IsImage()
 }
 
-// noFiles says that a split has no images, and where some are.
+// noFiles returns the error for a split without images. If there are images elsewhere under the split's path, the
+// message mentions the first one.
 func (o *Images) noFiles(ctx context.Context, e *core.Env, s core.Split) error {
 	msg := fmt.Sprintf("has no image in a folder of a class under %q; check path, under, skip and take", s.Files.Under)
 	everywhere := s
@@ -208,7 +212,7 @@ func (o *Images) noFiles(ctx context.Context, e *core.Env, s core.Split) error {
 			msg = "has no classes: " + f.place() + " is in no folder of its archive, and WebDataset needs a .cls or .json file of the same name; " +
 				"if each archive is a class, unpack each into a folder of its name"
 		}
-		return io.EOF // enough
+		return io.EOF // Stop after the first image.
 	})
 	if err != nil && !errors.Is(err, io.EOF) {
 		return err
@@ -216,7 +220,8 @@ func (o *Images) noFiles(ctx context.Context, e *core.Env, s core.Split) error {
 	return &core.Error{Path: s.Path, File: s.Files.Path, Msg: msg}
 }
 
-// walkLoose visits one image, or the files of a folder in the order of their paths. It passes over names that are ignored.
+// walkLoose visits the files of a split that is not an archive. That is either a single image, or a folder whose files
+// are visited in the order of their paths. It skips the names for which ignored returns true.
 func walkLoose(ctx context.Context, e *core.Env, s core.Split, ignored func(name string) bool, visit func(inventory.File) error) error {
 	if !e.IsFolder(s.Files.Path) {
 		return visit(namedFile(e, s))
@@ -224,26 +229,28 @@ func walkLoose(ctx context.Context, e *core.Env, s core.Split, ignored func(name
 	return e.Walk(ctx, s.Folder(), ignored, visit)
 }
 
-// namedFile returns the file that is the path of a split.
+// namedFile returns the split's path as a single file.
 func namedFile(e *core.Env, s core.Split) inventory.File {
 	return inventory.File{Name: s.Files.Path, Open: func() (io.ReadCloser, error) { return e.Scope.Open(e.Resolve(s.Files.Path)) }}
 }
 
-// namesImage reports whether the path of a split is an image that exists.
+// namesImage reports whether the split's path is an existing image file.
 func namesImage(e *core.Env, s core.Split) bool {
 	info, err := e.Scope.Stat(e.Resolve(s.Files.Path))
 	return err == nil && info.Mode().IsRegular() && namedFile(e, s).IsImage()
 }
 
-// sample returns which images belong to a split: those that skip and take leave, without
-// those that fractions set aside, or these alone.
+// sample returns a function that reports whether an image belongs to split s. Skip and take are applied first. Of the
+// remaining images, a held-out split gets its fraction, and the training split gets the rest.
 func (o *Images) sample(ctx context.Context, e *core.Env, s core.Split) (func(File) bool, error) {
 	p := s.Part
 	if s.Holdout == nil && (o.Decoder == FirstDecoder || p.Skip+p.Take == 0 && p.Fraction+p.Validation.Fraction == 0) {
 		return func(f File) bool { return p.Keep(f.number) }, nil
 	}
+	// The selection depends on the classes, so list the classes of all images first. This extra pass must not count
+	// towards the summary.
 	s.Seen = nil
-	var classes []string // of all images
+	var classes []string // the class of every image
 	err := o.allFiles(ctx, e, s, func(f File) error {
 		classes = append(classes, f.class)
 		return nil
@@ -275,18 +282,19 @@ func (o *Images) sample(ctx context.Context, e *core.Env, s core.Split) (func(Fi
 	}, err
 }
 
-// errBroken is of an image that cannot be read because of what is in its file.
+// errBroken is the cause of the error for an image file whose content cannot be decoded.
 var errBroken = errors.New("broken image")
 
-// leftOut counts the broken images of a split, and decides whether there are too many.
+// leftOut counts the broken images that are skipped in a split, and checks that there are not too many.
 type leftOut struct {
-	share  float64 // of all images that may be left out
+	share  float64 // the largest fraction of the images that may be skipped
 	broken int64
 	first  *core.Error
-	seen   *core.Part // gets a note of each
+	seen   *core.Part // the split's summary, in which each skipped image is counted
 }
 
-// add leaves a broken image out, unless none may be. Any other error is returned.
+// add handles a record that has an error. It returns nil to skip a broken image, if the job allows that. Otherwise it
+// returns the error.
 func (l *leftOut) add(r *core.Record) error {
 	if !errors.Is(r.Err, errBroken) {
 		return r.Err
@@ -301,7 +309,7 @@ func (l *leftOut) add(r *core.Record) error {
 	return nil
 }
 
-// check returns an error if too many were left out, given how many were read.
+// check returns an error if too many images were skipped. read is the number of images that were decoded successfully.
 func (l *leftOut) check(read int64) error {
 	all := read + l.broken
 	if l.broken == 0 || float64(l.broken) <= l.share*float64(all) {
@@ -310,10 +318,12 @@ func (l *leftOut) check(read int64) error {
 	return (*datafile.Error)(l.first).Append("; %d of %d images cannot be read, more than the fraction %v of data.broken", l.broken, all, l.share)
 }
 
-// explain completes the error of a split with a broken image: there may be more of its kind.
+// explain adds advice to the error about a split's first broken image. If several images are in an unsupported format,
+// it also reports how many.
 func (o *Images) explain(ctx context.Context, e *core.Env, s core.Split, first *datafile.Error) error {
 	const advice = "; data.broken leaves out a fraction of such images"
-	if first.HasRecord { // all parts would be read again
+	// The image is in an archive or a Parquet file. Counting would mean reading all of them again, so skip it.
+	if first.HasRecord {
 		return first.Append(advice)
 	}
 

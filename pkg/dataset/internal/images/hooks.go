@@ -43,7 +43,7 @@ func (o *Images) splitter(_ string, given int) int {
 	return given
 }
 
-// PixelBytes returns the size of a decoded image.
+// PixelBytes returns the size in bytes of one decoded and resized image.
 func PixelBytes(o *Images) int64 {
 	if o.Grey {
 		return int64(o.Height) * int64(o.Width)

@@ -19,34 +19,36 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Images is a folder with one folder of images for each class, or any number of tar archives of such
-// folders, WebDataset archives or Parquet files. Images are JPEG, PNG, WebP, GIF, BMP, TIFF or PNM files.
+// Images holds the options of format images. A split is a folder with one subfolder of images per class, or any number
+// of tar archives of such folders, WebDataset archives or Parquet files. The images may be JPEG, PNG, WebP, GIF, BMP,
+// TIFF or PNM files.
 type Images struct {
-	// Height and Width are what every image is brought to.
+	// Height and Width are the size in pixels to which every image is resized.
 	Height, Width int
-	// Grey makes one channel of an image instead of three.
+	// Grey converts images to grayscale, with one channel instead of three.
 	Grey bool
-	// Stretch brings the whole image to the size; otherwise its middle of the right
-	// proportions is.
+	// Stretch resizes the whole image, even if that changes its aspect ratio. Otherwise the center is cropped to the
+	// target aspect ratio first.
 	Stretch bool
 	// Bicubic resizes with the bicubic filter instead of the bilinear one.
 	Bicubic bool
-	// CropPct, unless it is 0, resizes to the size divided by CropPct, and then crops the center.
-	// CropDown rounds the offset of that crop down, not to the nearest even number.
+	// CropPct, unless it is 0, resizes the image to the target size divided by CropPct, and then crops the center.
+	// CropDown rounds the offset of that crop down, instead of rounding half to even.
 	CropPct  float64
 	CropDown bool
-	// Black puts transparent images on black instead of white.
+	// Black composites transparent images onto a black background instead of a white one.
 	Black bool
-	// BitDepth is how many of the low bits of 16-bit images span black to white, from 8 to 16; 0 means 16.
+	// BitDepth is the number of bits that 16-bit images actually use, from 8 to 16. The largest value with that many
+	// bits becomes white. Zero means 16.
 	BitDepth int
-	// BlackLevel is subtracted from the values of 16-bit images first.
+	// BlackLevel is subtracted from the values of 16-bit images before BitDepth is applied.
 	BlackLevel int
 	// SkipUnlabeled leaves out the images whose label is -1, or null in Parquet.
 	SkipUnlabeled bool
-	// Broken is the largest fraction of the images of a split that may be broken. They are left
-	// out; with 0, a broken image is an error.
+	// Broken is the largest fraction of a split's images that may be undecodable. Such images are skipped. If Broken is
+	// 0, any broken image is an error.
 	Broken float64
-	// Decoder is the version of the rules by which files become images; 0 means 2.
+	// Decoder is the version of the rules for reading image files. Zero means version 2.
 	Decoder int
 	Pixels
 }
@@ -56,7 +58,7 @@ func (o *Images) Reader() core.Reader {
 	return core.Reader{Fit: o.fit, Planes: o.planes, Load: o.load, Each: o.each, Values: o.values, Hooks: o.hooks()}
 }
 
-// Format returns the catalogue's entry.
+// Format returns the format's entry in the catalogue of data formats.
 func Format() core.Format {
 	return core.Format{
 		Entry: nn.Entry{
@@ -87,13 +89,13 @@ func Format() core.Format {
 	}
 }
 
-// SkipUnlabeledField returns the field for records without a class, which tables have too.
+// SkipUnlabeledField returns the schema of the job field data.skip_unlabeled, which tables support too.
 func SkipUnlabeledField() nn.Field {
 	return nn.Field{Name: "skip_unlabeled", Type: nn.TypeBoolean, Default: false,
 		Summary: "leaves out records whose class is -1 or null; the one-line command sets it for -1 beside classes from 0"}
 }
 
-// Decode returns the options that the fields of format images give.
+// Decode converts the job fields of format images to its options.
 func Decode(a nn.Args, bad core.Reporter) core.Options {
 	o := &Images{Grey: a.Bool("grey"), Stretch: a.Bool("stretch"), Black: a.Text("background") == "black",
 		Bicubic: a.Text("interpolation") == "bicubic", CropPct: a.Float("crop_pct"), CropDown: a.Text("crop_rounding") == "down",
@@ -108,7 +110,7 @@ func Decode(a nn.Args, bad core.Reporter) core.Options {
 	return o
 }
 
-// The bounds on images: on the sides of what they become, and on the file.
+// maxSide is the maximum height and width of a resized image, and maxFileBytes is the maximum size of an image file.
 const (
 	maxSide      = 4096
 	maxFileBytes = 256 << 20
@@ -130,7 +132,8 @@ func (o *Images) fit(ctx context.Context, e *core.Env, s core.Split, m *shard.Ma
 		s.Images++
 		return nil
 	})
-	if err == nil && s.Holdout != nil && s.Holdout.Test.Folds > 0 { // a fold may hold all images of a class
+	// The test fold may contain all images of a class, so collect the classes from all folds.
+	if err == nil && s.Holdout != nil && s.Holdout.Test.Folds > 0 {
 		err = o.files(ctx, e, s.Whole(), func(f File) error {
 			classes[f.class] = true
 			return nil
@@ -168,7 +171,7 @@ func (o *Images) planes(m *shard.Manifest, labelled bool) ([]shard.Plane, error)
 	return planes, core.SameInput(m, dims, 0)
 }
 
-// Fitted returns o with the version of the rules that the training images were read by.
+// Fitted returns a copy of o with the decoder version that was used for the training images.
 func Fitted(o *Images, fit shard.Fit) *Images {
 	c := *o
 	c.Decoder = max(fit.Decoder, FirstDecoder)
@@ -217,7 +220,7 @@ func (f File) bad(s core.Split, cause error, format string, args ...any) *core.E
 	return e
 }
 
-// Head returns how the file begins, or nothing if it cannot be read.
+// Head returns the first bytes of the file, or nothing if the file cannot be read.
 func (f File) Head() []byte {
 	if f.content == nil {
 		return f.File.Head()
@@ -235,7 +238,7 @@ func (f File) Read() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer r.Close() // opened for reading only
+	defer r.Close() // Ignore the error: the file was only read.
 
 	var size int64
 	if file, ok := r.(fs.File); ok {
@@ -246,7 +249,8 @@ func (f File) Read() ([]byte, error) {
 	return readAll(r, size)
 }
 
-// readAll reads an image file that is expected to have a size.
+// readAll reads a whole image file, and returns an error if it exceeds maxFileBytes. size is the expected size, which
+// is used to allocate the buffer.
 func readAll(r io.Reader, size int64) ([]byte, error) {
 	buf := bytes.NewBuffer(make([]byte, 0, min(size, maxFileBytes)+bytes.MinRead))
 	n, err := buf.ReadFrom(io.LimitReader(r, maxFileBytes+1))
@@ -256,7 +260,7 @@ func readAll(r io.Reader, size int64) ([]byte, error) {
 	return buf.Bytes(), err
 }
 
-// Rules say which pixels a file stands for.
+// Rules returns the settings with which an image file is decoded to pixels.
 func Rules(o *Images) imagefile.Rules {
 	r := imagefile.Rules{Stored: o.Decoder == FirstDecoder, BitDepth: o.BitDepth, BlackLevel: o.BlackLevel}
 	if !o.Black {
@@ -265,25 +269,24 @@ func Rules(o *Images) imagefile.Rules {
 	return r
 }
 
-// Encoder returns what crops and resizes an image to the pixels of a record.
+// Encoder returns the settings with which a decoded image is cropped and resized for a record.
 func Encoder(o *Images) imagefile.Resize {
 	return imagefile.Resize{Channels: ChannelCount(o), Height: o.Height, Width: o.Width, Stretch: o.Stretch,
 		Bicubic: o.Bicubic, CropPct: o.CropPct, CropDown: o.CropDown}
 }
 
-// Pixels says how the bytes of images become numbers.
+// Pixels specifies how image bytes are normalized to floats.
 type Pixels struct {
 	// Unit divides pixels by 255.
 	Unit bool
-	// Normalise subtracts the mean and divides by the deviation of the training
-	// images, for each channel.
+	// Normalise subtracts the mean and divides by the standard deviation of the training images, for each channel.
 	Normalise bool
-	// Mean and Std are subtracted and divided by instead, one for all channels or
-	// one each, after Unit. Empty means 0 and 1.
+	// Mean and Std are a fixed mean and standard deviation to use instead of Normalise. They are applied after Unit.
+	// Each has one value for all channels, or one value per channel. If they are empty, 0 and 1 are used.
 	Mean, Std []float64
 }
 
-// PixelFields returns the fields of the formats of images.
+// PixelFields returns the schema of the job fields that control pixel normalization, which all image formats share.
 func PixelFields() []nn.Field {
 	return []nn.Field{
 		{Name: "scale", Type: nn.TypeText, Default: "unit", Values: []string{"unit", "none"}, Summary: "unit: pixels are divided by 255"},
@@ -293,7 +296,7 @@ func PixelFields() []nn.Field {
 	}
 }
 
-// DecodePixels returns the values of PixelFields.
+// DecodePixels converts the values of the job fields in PixelFields to Pixels.
 func DecodePixels(a nn.Args, bad core.Reporter) Pixels {
 	p := Pixels{Unit: a.Text("scale") == "unit", Normalise: a.Bool("normalise"), Mean: a.Floats("mean"), Std: a.Floats("std")}
 	if p.Normalise && len(p.Mean)+len(p.Std) > 0 {
@@ -302,7 +305,8 @@ func DecodePixels(a nn.Args, bad core.Reporter) Pixels {
 	return p
 }
 
-// PixelChannels returns how pixels become numbers.
+// PixelChannels returns the shift and the scale for each channel of images with the shape dims. If o.Normalise is true,
+// it measures them on the images in t.
 func PixelChannels(ctx context.Context, o Pixels, t *core.Table, dims []int) ([]shard.Column, error) {
 	cols, err := GivenChannels(o, dims)
 	if err != nil || !o.Normalise {
@@ -313,7 +317,8 @@ func PixelChannels(ctx context.Context, o Pixels, t *core.Table, dims []int) ([]
 	})
 }
 
-// GivenChannels is channels without regard to Normalise.
+// GivenChannels returns the shift and the scale for each channel that follow from o.Unit, o.Mean and o.Std. It ignores
+// o.Normalise.
 func GivenChannels(o Pixels, dims []int) ([]shard.Column, error) {
 	n := 1
 	if len(dims) == 3 {
@@ -338,7 +343,7 @@ func GivenChannels(o Pixels, dims []int) ([]shard.Column, error) {
 	return cols, nil
 }
 
-// pick returns x[i], or the only x for all i, or otherwise.
+// pick returns x[i]. If x has a single value, that value applies to every i. If x is empty, pick returns otherwise.
 func pick(x []float64, i int, otherwise float64) float64 {
 	switch {
 	case len(x) == 0:
@@ -349,7 +354,7 @@ func pick(x []float64, i int, otherwise float64) float64 {
 	return x[0]
 }
 
-// ChannelName names channel c of n for people.
+// ChannelName returns a display name for channel c of an image with n channels.
 func ChannelName(c, n int) string {
 	if n == 3 {
 		return []string{"red", "green", "blue"}[c]
@@ -357,7 +362,8 @@ func ChannelName(c, n int) string {
 	return fmt.Sprintf("channel %d", c)
 }
 
-// given says how images are encoded if the options alone say so.
+// given implements core.Hooks.Given. It sets the input shape and the normalization of m from the options alone, without
+// training images.
 func (o *Images) given(m *shard.Manifest, _ []string) (err error) {
 	if o.Normalise {
 		return &core.Error{Path: "data.normalise", Msg: "needs training images; give mean and std instead"}

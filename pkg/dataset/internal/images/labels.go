@@ -11,22 +11,24 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 )
 
-// errNoLabels is the cause if all images of a split are left out for that.
+// errNoLabels is the cause of the error for a split in which every image was skipped for lack of a label.
 var errNoLabels = errors.New("no labels")
 
-// isUnlabeled reports whether a member says that it has no class. A missing label file may be a mistake instead.
+// isUnlabeled reports whether m is explicitly marked as having no class. A missing label file does not count, because
+// it may be a mistake.
 func (m member) isUnlabeled() bool {
 	return inventory.IsNoLabel(m.label) || m.label == "" && m.name == ""
 }
 
-// Needs say how the labels of a job may be misread.
+// Needs describes properties of a job's class labels that could make the default settings misread them.
 type Needs struct {
-	Denormalized bool // the name of a class is not in NFC
-	TwoForms     bool // and it also occurs in another form
+	Denormalized bool // true if some class name is not in Unicode NFC
+	TwoForms     bool // true if such a class also occurs in its NFC form
 	Unlabeled    bool
 }
 
-// Needed lists all splits of a job, the training split first.
+// Needed examines the class labels of all splits of a job, without decoding any image. The training split must be the
+// first in splits.
 func Needed(ctx context.Context, e *core.Env, splits []core.Split) (*Needs, error) {
 	needs, classes := new(Needs), map[string]bool{}
 	var trained []string
@@ -49,7 +51,8 @@ func Needed(ctx context.Context, e *core.Env, splits []core.Split) (*Needs, erro
 		if i == 0 {
 			trained = slices.Collect(maps.Keys(classes))
 		}
-		if l, _ := list(ctx, e, s); l != nil && l.hasRowWithoutLabel() { // allFiles has reported the error
+		// Ignore the error: allFiles has already reported it.
+		if l, _ := list(ctx, e, s); l != nil && l.hasRowWithoutLabel() {
 			needs.Unlabeled = true
 		}
 	}

@@ -18,29 +18,32 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 )
 
-// listing has the names and labels of all files in the parts of a split. Counting and splitting need nothing else.
+// listing holds the names and the labels of all files in a split's parts, which are its archives or Parquet files. That
+// is enough to count the images and to assign them to splits.
 type listing struct {
 	inventory.PartSet
-	members [][]member      // of each part
-	errs    []error         // of each part, which follow its members
-	single  bool            // the job names one file, not a folder or a pattern
-	byLabel bool            // the classes are labels, not folders
-	badEnd  *datafile.Error // of a single archive, which release 0.8 reads all the same; or nil
+	members [][]member // the files of each part
+	errs    []error    // the error of each part, which occurred after its listed members
+	single  bool       // true if the job refers to one file, not to a folder or a glob pattern
+	byLabel bool       // true if the classes come from labels instead of folder names
+	// a problem at the end of a single archive, which is tolerated because release 0.8 read such archives; or nil
+	badEnd  *datafile.Error
 	nesting nesting
 }
 
 // member is a file of an archive, or a row of a Parquet file.
 type member struct {
-	name    string // "" for a row
+	name    string // empty for a Parquet row
 	label   string
-	flaw    string // why it has no label, if that is known
-	index   int    // in its part
+	flaw    string // the reason why the member has no label, if it is known
+	index   int    // the member's position in its archive or Parquet file
 	isImage bool
 }
 
 type listingsKey struct{}
 
-// WithListings returns a context in which the parts of a split are listed only once.
+// WithListings returns a context that caches the listings of archives and Parquet files, so that each split is listed
+// only once.
 func WithListings(ctx context.Context) context.Context {
 	if ctx.Value(listingsKey{}) != nil {
 		return ctx
@@ -68,13 +71,15 @@ func list(ctx context.Context, e *core.Env, s core.Split) (*listing, error) {
 		l.Names = []string{s.Files.Path}
 	}
 
-	if err := l.read(ctx, e, s); err != nil && !s.Unlabelled && !l.single { // the images before the damage are still predicted
+	// For prediction, a damaged part is not an error yet, so that the images before the damage are still predicted.
+	if err := l.read(ctx, e, s); err != nil && !s.Unlabelled && !l.single {
 		return nil, err
 	}
 	l.byLabel = l.usesLabels()
 	switch {
 	case s.Unlabelled:
-	case l.byLabel && l.badEnd != nil: // release 0.8 reads no labels
+	// Release 0.8 did not read label files, so there is no need to tolerate a bad end here.
+	case l.byLabel && l.badEnd != nil:
 		return nil, l.badEnd
 	case l.single || l.Under != "" || s.Files.Under == ".":
 	case l.byLabel:
@@ -90,7 +95,7 @@ func list(ctx context.Context, e *core.Env, s core.Split) (*listing, error) {
 	return l, nil
 }
 
-// read lists the parts in parallel. The error is that of the first damaged one.
+// read lists all parts in parallel. It returns the error of the first damaged part.
 func (l *listing) read(ctx context.Context, e *core.Env, s core.Split) error {
 	l.members = make([][]member, len(l.Names))
 	l.errs = make([]error, len(l.Names))
@@ -107,7 +112,7 @@ func (l *listing) read(ctx context.Context, e *core.Env, s core.Split) error {
 			return nil
 		})
 	}
-	_ = g.Wait() // errs has the errors
+	_ = g.Wait() // The goroutines always return nil, and store their errors in l.errs.
 	return cmp.Or(l.errs...)
 }
 
@@ -116,7 +121,7 @@ func (l *listing) readPart(ctx context.Context, e *core.Env, s core.Split, name 
 	if err != nil {
 		return nil, err
 	}
-	defer src.Close() // opened for reading only
+	defer src.Close() // Ignore the error: the file was only read.
 	if strings.HasPrefix(src.Head(), "version https://git-lfs") {
 		return nil, src.Errorf("is a Git LFS pointer, not the data; run `git lfs pull` in its folder")
 	}
@@ -138,8 +143,9 @@ func (l *listing) readPart(ctx context.Context, e *core.Env, s core.Split, name 
 	return nil, src.Errorf("is neither a tar archive nor a folder; give a folder of classes, or a .tar or .tar.gz of it")
 }
 
-// usesLabels reports whether labels give the classes. They do if there are any, except in a single archive whose
-// folders may be classes: release 0.8 reads that by its folders.
+// usesLabels reports whether the classes come from labels instead of folder names. Labels are used if there are any.
+// The exception is a single archive that has folders, which keeps using the folders as classes because release 0.8 did
+// so.
 func (l *listing) usesLabels() bool {
 	var folders, labels, flawed bool
 	for _, members := range l.members {
@@ -191,14 +197,14 @@ func (l *listing) walk(ctx context.Context, e *core.Env, s core.Split, visit fun
 	return nil
 }
 
-// partReader reads members of a part, in ascending order.
+// partReader reads the members of one archive or Parquet file. They must be read in their stored order.
 type partReader struct {
 	ctx  context.Context
 	open func() (*datafile.File, error)
 
 	src  *datafile.File // nil until the first read
 	seek seekFunc
-	err  error // of opening
+	err  error // the error from opening the file
 }
 
 // seekFunc skips to a later member of a part, and returns its content.
@@ -230,6 +236,6 @@ func (r *partReader) read(m member) ([]byte, error) {
 
 func (r *partReader) close() {
 	if r.src != nil {
-		_ = r.src.Close() // opened for reading only
+		_ = r.src.Close() // Ignore the error: the file was only read.
 	}
 }

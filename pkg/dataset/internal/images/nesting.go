@@ -13,17 +13,19 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 )
 
-// maxDepth bounds the search through the folders of an archive.
+// maxDepth is the maximum folder depth at which class folders are looked for in an archive.
 const maxDepth = 32
 
-// nesting says where the class folders are within the archives of a split.
+// nesting describes at which depth the class folders are in the archives of a split.
 type nesting struct {
-	depth int // the number of folders above them
-	// If the folders of another depth may be meant, doubtful is a class folder, or deeper is a folder within one.
+	depth int // the number of folder levels above the class folders
+	// doubtful and deeper hold an example for a warning if the depth is ambiguous. doubtful is a class folder whose
+	// parent might be the real class. deeper is a subfolder of a class folder that might be the real class.
 	doubtful, deeper string
 }
 
-// warning returns the warning for the split in a field of the job, or "". Several splits may share a listing.
+// warning returns a warning if the depth of the class folders is ambiguous, and "" otherwise. field is the split's job
+// field. It is a parameter because several splits may share one listing.
 func (n nesting) warning(field string) string {
 	switch {
 	case n.deeper != "":
@@ -34,8 +36,9 @@ func (n nesting) warning(field string) string {
 	return ""
 }
 
-// findNesting descends while each archive has only one folder, as in part0/CLASS. If these folders differ, they are
-// the classes themselves, unless they have a subfolder in common.
+// findNesting finds the depth of the class folders in a split's archives. It descends as long as each archive contains
+// only one folder, as in part0/CLASS. If those single folders differ between the archives, they are taken to be the
+// classes, unless they have a subfolder name in common.
 func findNesting(parts [][]member, s core.Split) (n nesting, err error) {
 	folders, onePerPart := foldersAt(parts, 0)
 	for depth := 1; depth < maxDepth; depth++ {
@@ -61,8 +64,8 @@ func findNesting(parts [][]member, s core.Split) (n nesting, err error) {
 	return n, nil
 }
 
-// checkKeys returns an error if the keys of labeled images lie in the folders of several splits. Beside other folders, one
-// that is named train and has a single label is a class.
+// checkKeys returns an error if labeled images are stored in the folders of several splits, such as train and test. If
+// there are also other folders, a folder named train whose images all have one label is taken to be a class.
 func checkKeys(parts [][]member, s core.Split) error {
 	for depth := range maxDepth {
 		folders, _ := foldersAt(parts, depth)
@@ -96,7 +99,8 @@ func splitsError(s core.Split, train, other, alternative string) error {
 		"name each in the job, as in {path: %q, under: %[1]q}, or %[4]s", train, other, s.Files.Path, alternative)}
 }
 
-// foldersAt returns the paths of the folders with images that lie below depth others, in order.
+// foldersAt returns the sorted paths of the folders that contain images and have depth folders above them. onePerPart
+// is true if no archive has more than one such folder.
 func foldersAt(parts [][]member, depth int) (folders []string, onePerPart bool) {
 	all := map[string]bool{}
 	onePerPart = true
@@ -124,7 +128,9 @@ func folderAt(name string, depth int) (folder string, ok bool) {
 	return name[:len(name)-len(rest)-1], true
 }
 
-// splitFolders returns a training split and another split among the candidates of some folders, or "" for each.
+// splitFolders looks for folders that are named like splits. It applies candidate to each folder to get the path to
+// test. It returns one path that is named like a training split and one that is named like a test or validation split.
+// Either may be empty.
 func splitFolders(folders []string, candidate func(folder string) string) (train, other string) {
 	for _, folder := range folders {
 		switch name := candidate(folder); inventory.ExactSplitOf(path.Base(name)) {

@@ -12,7 +12,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 )
 
-// isParquet reports whether a file is Parquet. An archive begins with the name of a file, which may be anything.
+// isParquet reports whether a file is in Parquet format, by its name or its content. A tar archive
+// begins with an arbitrary file name that could look like Parquet's magic bytes, but File.Is tells
+// the two apart.
 func isParquet(src *datafile.File) bool {
 	return filekind.Is(src.Name, filekind.Parquet) || src.Is(filekind.Parquet)
 }
@@ -32,7 +34,7 @@ func openRows(ctx context.Context, src *datafile.File) (*parquetfile.Images, err
 	return rows, nil
 }
 
-// listRows lists a Parquet file. It reads no images.
+// listRows returns one member for each row of a Parquet file. It does not read the images.
 func listRows(ctx context.Context, src *datafile.File, labeled bool) (members []member, err error) {
 	rows, err := openRows(ctx, src)
 	if err != nil {

@@ -8,8 +8,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// stream is Reader.Each for the split of a manifest. It takes the pixels from the cache if that has the
-// manifest's shards, and no broken image was left out of them.
+// stream implements core.Hooks.Stream. It avoids decoding by taking the pixels from the cached shards of m. It falls
+// back to decoding the files if the cache lacks the shards, or if broken images were skipped when they were written.
 func (o *Images) stream(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest, f func(*core.Record) error) error {
 	if len(s.Keep) > 0 {
 		return o.each(ctx, e, s, m, f)
@@ -18,7 +18,7 @@ func (o *Images) stream(ctx context.Context, e *core.Env, s core.Split, m *shard
 	if shards == nil {
 		return o.each(ctx, e, s, m, f)
 	}
-	defer shards.Close() // opened for reading only
+	defer shards.Close() // Ignore the error: the shards were only read.
 	var records []core.Record
 	err := Fitted(o, m.Fit).files(ctx, e, s, func(file File) error {
 		records = append(records, core.Record{Number: file.number, File: file.place()})

@@ -10,7 +10,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 )
 
-// addImage takes note of an image, if p is not nil.
+// addImage adds an image's size and properties to the split summary p. It does nothing if p is nil.
 func addImage(p *core.Part, of *imagefile.Image) {
 	if p == nil {
 		return
@@ -30,7 +30,8 @@ func addImage(p *core.Part, of *imagefile.Image) {
 	}
 }
 
-// NoteBits counts an image if it has 16 bits, and p is not nil.
+// NoteBits adds the bit depth and the value range of a 16-bit image to the split summary p. It does nothing for other
+// images, or if p is nil.
 func NoteBits(p *core.Part, of *imagefile.Image) {
 	if p != nil && of.Bits > 0 {
 		core.NotesOf(p).Bits[min(of.Bits, 16)]++
@@ -38,7 +39,7 @@ func NoteBits(p *core.Part, of *imagefile.Image) {
 	}
 }
 
-// skipImage takes note of a file that is left out, if p is not nil.
+// skipImage counts a skipped file in the split summary p. It does nothing if p is nil.
 func skipImage(p *core.Part, reason, file string) {
 	if p == nil {
 		return
@@ -51,7 +52,7 @@ func skipImage(p *core.Part, reason, file string) {
 	p.Skipped[i].Count++
 }
 
-// The reasons to skip images that may well be meant.
+// These skip reasons cause a warning, because the user may have meant the files to be read.
 const (
 	SkipOutsideClass = "in no folder of a class"
 	SkipBroken       = "broken"
@@ -61,7 +62,8 @@ const (
 
 const foldersWin = "the folders of a single archive are its classes; to use its .cls or .json labels, add * to its path"
 
-// warnImages warns of images and labels that are left out, if p is not nil. l may be nil.
+// warnImages adds warnings about skipped images and unused labels to the split summary p. It does nothing if p is nil.
+// l may be nil.
 func warnImages(p *core.Part, field string, l *listing) {
 	if p == nil {
 		return
@@ -84,14 +86,15 @@ func warnImages(p *core.Part, field string, l *listing) {
 	}
 }
 
-// warnings says what may be lost or misread of the split in a field of the job. l may be nil.
+// warnings returns messages about images or classes in the listing that may be lost or misread. field is the split's
+// job field. l may be nil.
 func (l *listing) warnings(field string, labeled bool) (all []string) {
 	if l == nil {
 		return nil
 	}
 	if l.badEnd != nil {
 		bad := *l.badEnd
-		bad.File = "" // the warning has it
+		bad.File = "" // The warning has its own File field, so leave the name out of the message.
 		all = append(all, bad.Message())
 	}
 	if !labeled {
@@ -104,7 +107,8 @@ func (l *listing) warnings(field string, labeled bool) (all []string) {
 	return slices.DeleteFunc(append(all, l.nesting.warning(field), l.unusedLabels()), func(message string) bool { return message == "" })
 }
 
-// unusedLabels returns a warning if folders give the classes although there are label files, or "".
+// unusedLabels returns a warning if the classes come from folder names although the archives contain label files.
+// Otherwise it returns "".
 func (l *listing) unusedLabels() (warning string) {
 	if l.byLabel {
 		return ""

@@ -13,8 +13,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// ImageFile is the content of an image file, as a record of Values. It is decoded as the training
-// images were.
+// ImageFile is the content of an image file, for use as a record of Values. It is decoded in the same way as the
+// training images.
 type ImageFile []byte
 
 func (o *Images) values(m *shard.Manifest) (core.ValueEncoder, error) {
@@ -25,7 +25,8 @@ func (o *Images) values(m *shard.Manifest) (core.ValueEncoder, error) {
 	}), nil
 }
 
-// Values encodes pixels as they are, and images by draw.
+// Values returns an encoder for images that are Go values. A []byte of pixels is used unchanged. An image.Image or a
+// decoded ImageFile is passed to draw, which must write the record's pixels to out.
 func Values(m *shard.Manifest, rules imagefile.Rules, draw func(out []byte, img *imagefile.Image) error) core.ValueEncoder {
 	out := make([]byte, shapes.Size(m.Input.Shape))
 	encode := func(ctx context.Context, record any) (core.Record, error) {
