@@ -1,7 +1,8 @@
 // Package parallel spreads independent pieces of work, such as the columns of a table, over all cores.
 //
-// A reader collects a batch of rows in order, and then calls For or Start with its columns. Each piece writes only
-// its own results, so these do not depend on the number of cores. A call costs a few microseconds.
+// A reader typically collects a batch of rows, and then calls For or Start to process the batch's columns. Each piece
+// of work writes only its own results, so the results do not depend on the number of cores. A call has an overhead of a
+// few microseconds.
 package parallel
 
 import (
@@ -10,11 +11,12 @@ import (
 	"sync/atomic"
 )
 
-// For calls f with each of 0 to n-1, concurrently, and returns after all calls have.
+// For calls f(i) concurrently for every i from 0 to n-1, and returns when all calls have finished.
 func For(n int, f func(i int)) { start(n, min(runtime.GOMAXPROCS(0), n)-1, f)() }
 
-// Start is For in the background, on all cores but the caller's, which can collect the next batch.
-// finish makes the calls that remain, and returns after all have. It may be called again, or never.
+// Start is like For, but runs in the background and leaves one core free, so that the caller can collect the next
+// batch. The returned function finish runs the remaining calls and waits for all of them. It may be called more than
+// once, or not at all.
 func Start(n int, f func(i int)) (finish func()) { return start(n, min(runtime.GOMAXPROCS(0)-1, n), f) }
 
 func start(n, goroutines int, f func(i int)) (finish func()) {
@@ -34,8 +36,8 @@ func start(n, goroutines int, f func(i int)) (finish func()) {
 	}
 }
 
-// BatchRows returns how many rows of a table to collect before its columns are processed with For:
-// enough that starting the goroutines, and loading the state of each column, cost little.
+// BatchRows returns how many rows of a table to collect before processing its columns with For. The batch is large
+// enough to amortize the cost of starting goroutines and of loading each column's state.
 func BatchRows(columns int) int {
 	const fields, minRows, maxFields = 1 << 16, 256, 1 << 20
 	columns = max(columns, 1)
