@@ -1,6 +1,5 @@
-// Package wording formats counts, shapes and lists for the errors and warnings of pkg/dataset, so
-// that its readers, encoders and summaries word them alike. All functions are pure, and their
-// results are short enough for one line.
+// Package wording formats counts, shapes and lists for the errors and warnings of pkg/dataset, so that all of its
+// messages are worded consistently. The functions are pure, and their results fit on one line.
 package wording
 
 import (
@@ -12,7 +11,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
-// Plural is "1 record", "2 records".
+// Plural formats a count with its noun, as in "1 record" or "2 records".
 func Plural(n int, noun string) string {
 	if n == 1 {
 		return "1 " + noun
@@ -20,7 +19,7 @@ func Plural(n int, noun string) string {
 	return fmt.Sprintf("%d %ss", n, noun)
 }
 
-// Shape is "(1, 28, 28)".
+// Shape formats the dimensions of a tensor, as in "(1, 28, 28)".
 func Shape(dims []int) string {
 	s := make([]string, len(dims))
 	for i, d := range dims {
@@ -29,16 +28,18 @@ func Shape(dims []int) string {
 	return "(" + strings.Join(s, ", ") + ")"
 }
 
-// ClipList lists names for a message, the first ones if they are many.
+// ClipList joins names with commas for a message. It lists at most 30, and reports how many more there are.
 func ClipList(names []string) string {
 	const most = 30
 	if len(names) > most {
 		return fmt.Sprintf("%s and %d more", ClipList(names[:most]), len(names)-most)
 	}
-	return strings.ReplaceAll(strings.Join(names, ", "), "\n", `\n`) // a name must not begin a line of the message
+	// Escape newlines, so that a name cannot start a new line in the message.
+	return strings.ReplaceAll(strings.Join(names, ", "), "\n", `\n`)
 }
 
-// SameFor returns a sentence that extends a warning to other columns, or "" if there are none.
+// SameFor returns a sentence to append to a warning, which states that it also applies to the given columns. It returns
+// "" if there are none.
 func SameFor(columns []string) string {
 	if len(columns) == 0 {
 		return ""
@@ -54,13 +55,14 @@ func Clip(s string) string {
 	return s
 }
 
-// plainName and keyword match the names that YAML reads as they are, and the exceptions.
+// plainName matches the names that need no quotes in YAML. keyword matches the exceptions, which YAML would read as a
+// boolean or as null.
 var (
 	plainName = unicode15.MustCompile(`^[\pL_]([\pL\d_. -]*[\pL\d_])?$`)
 	keyword   = regexp.MustCompile(`(?i)^(true|false|null)$`)
 )
 
-// YAML writes a name for a job file, in quotes if it needs them.
+// YAML formats a name for use in a job file, and quotes it if necessary.
 func YAML(name string) string {
 	if plainName.MatchString(name) && !keyword.MatchString(name) {
 		return name
@@ -68,7 +70,7 @@ func YAML(name string) string {
 	return strconv.Quote(name)
 }
 
-// Are is "1 row is", "2 rows are".
+// Are formats a count with its noun and the matching verb, as in "1 row is" or "2 rows are".
 func Are(n int, one, many string) string {
 	if n == 1 {
 		return "1 " + one + " is"
