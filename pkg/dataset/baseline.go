@@ -12,24 +12,26 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Baseline is the result of a prediction that takes no model: always the most frequent class
-// of the training data, always the mean of their numbers, or for a series its last value or
-// that of a season earlier, whichever is better. A model that does no better has learned nothing.
+// Baseline is the score of a trivial prediction that needs no model. A model that does not beat it has learned nothing.
+//
+// For classes, the prediction is the most frequent class in the training data, and for numbers it is their mean. For a
+// time series, it is the last value or the value from one season earlier, whichever scores better.
 type Baseline struct {
-	// Metric is accuracy, micro_f1 for labels, ndcg_at_10 for recommendations, or rmse in the units of the data.
+	// Metric is accuracy for classes, micro_f1 for multi-label targets, ndcg_at_10 for recommendations, or rmse for
+	// numbers. The rmse is in the units of the data.
 	Metric string  `json:"metric"`
 	Value  float64 `json:"value"`
-	// Answer is the constant prediction, or LastValue. Data is the split that Value is of.
+	// Answer is the constant prediction, or LastValue. Data is the name of the split on which Value was measured.
 	Answer string `json:"answer"`
 	Data   string `json:"data"`
-	// Target is the column, in Summary.Baselines.
+	// Target is the name of the target column. It is set only for the entries of Summary.Baselines.
 	Target string `json:"target,omitempty"`
 }
 
-// LastValue is the Answer for a series: that the target stays as it was last.
+// LastValue is the Baseline.Answer for a time series whose baseline repeats the last known value.
 const LastValue = "the last value"
 
-// String says in a line what a model has to beat.
+// String describes, in one line, the score that a model has to beat.
 func (b *Baseline) String() string {
 	answer := b.Answer
 	if b.Metric != "rmse" && answer != LastValue && answer != PopularItems {
@@ -41,8 +43,8 @@ func (b *Baseline) String() string {
 	return fmt.Sprintf("to beat: always predicting %s has %s %.6g on the %s data", answer, b.Metric, b.Value, b.Data)
 }
 
-// baselineOf returns the Baseline of a summary, measured on its last split, or nil if the
-// target is neither a class nor a number.
+// baselineOf computes the Baseline of a dataset. It is measured on the last split that exists, in the order training,
+// validation, test. The result is nil if the target is neither a class nor a number.
 func baselineOf(s *Summary) *Baseline {
 	b := &Baseline{}
 	var last *Part
@@ -80,8 +82,9 @@ func baselineOf(s *Summary) *Baseline {
 	return nil
 }
 
-// columnBaselines returns a Baseline for each target column, on the rows of the last split that have
-// the target. It has none for a class that is too rare there to be listed.
+// columnBaselines returns a Baseline for each target column. It is measured on the last split, using the rows that have
+// a value for that target. A column is omitted if its most frequent training class is too rare in that split to be
+// listed in the summary.
 func columnBaselines(s *Summary) (all []*Baseline) {
 	var data string
 	var last *Part
@@ -101,6 +104,7 @@ func columnBaselines(s *Summary) (all []*Baseline) {
 		}
 		if train.Mean != nil && test.Mean != nil {
 			b.Metric, b.Answer = "rmse", fmt.Sprintf("%.6g", *train.Mean)
+			// The mean squared error of a constant prediction is the variance plus the squared bias.
 			b.Value = math.Hypot(*test.Deviation, *test.Mean-*train.Mean)
 		}
 		for _, class := range test.Words {
@@ -115,14 +119,15 @@ func columnBaselines(s *Summary) (all []*Baseline) {
 	return all
 }
 
-// labelBaseline returns the constant set of labels with the best micro F1 on the training records,
-// and its micro F1 on the test records. Both lists of counts have the same order.
+// labelBaseline finds the constant set of labels with the best micro F1 on the training records. It returns that set
+// and its micro F1 on the test records. train and test must list the labels in the same order.
 func labelBaseline(train, test []Count, trainRecords, testRecords int64) (answer string, f1 float64) {
 	order := make([]int, len(train))
 	for i := range order {
 		order[i] = i
 	}
 	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(train[b].Count, train[a].Count) })
+	// Element n of the result is the micro F1 of always predicting the n+1 most frequent training labels.
 	scores := func(counts []Count, records int64) (byLabels []float64) {
 		var all, hits int64
 		for _, c := range counts {
@@ -143,7 +148,7 @@ func labelBaseline(train, test []Count, trainRecords, testRecords int64) (answer
 	return strings.Join(names, "|"), scores(test, testRecords)[best]
 }
 
-// targetOf returns the column of the target, or nil.
+// targetOf returns the first target column of a split, or nil if there is none.
 func targetOf(p *Part) *PartColumn {
 	i := slices.IndexFunc(p.Columns, func(c PartColumn) bool { return c.Role == "target" })
 	if i < 0 {

@@ -13,13 +13,16 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// decode puts the bytes of one record's column into a row of a batch.
+// decode is a function that converts one record's stored bytes of a column, and writes them to the given row of a
+// batch.
 type decode func(b *nn.Batch, row int, raw []byte)
 
-// newDecode returns the decoder of a column, or nil if there is none.
+// newDecode returns the decoder for the stored column p, or nil if the column's role and type are not supported.
 func newDecode(m *shard.Manifest, p shard.Plane) decode {
 	n := p.Count
 	s, ok := slotOf(m, p)
+	// The decoder depends on whether the column has a variable length, and on whether the batch stores it as integers
+	// or as floats.
 	switch {
 	case ok && isCompact(m, p):
 		return decodeCodes(m, p, s)
@@ -45,6 +48,7 @@ func newDecode(m *shard.Manifest, p shard.Plane) decode {
 	case m.Format == arrays.Name:
 		return func(b *nn.Batch, row int, raw []byte) { widen((*s.f32(b))[row*n:(row+1)*n], raw) }
 	}
+	// The remaining case is an image, whose bytes are scaled per channel.
 	channels := core.ChannelsOf(m, p)
 	if p.Role != shard.RoleX || len(channels) == 0 || n%len(channels) != 0 {
 		return nil
@@ -53,12 +57,13 @@ func newDecode(m *shard.Manifest, p shard.Plane) decode {
 	return func(b *nn.Batch, row int, raw []byte) { pixels.Decode((*s.f32(b))[row*n:(row+1)*n], raw) }
 }
 
-// isCompact reports whether a column holds an encoder.Code for each category of an input.
+// isCompact reports whether p stores categorical inputs compactly, as one encoder.Code per category column instead of
+// one-hot vectors.
 func isCompact(m *shard.Manifest, p shard.Plane) bool {
 	return m.Format == tables.Name && p.Role == shard.RoleX && p.Type == shard.U16 && !p.Variable
 }
 
-// decodeCodes returns the decoder that makes such a column one-hot.
+// decodeCodes returns a decoder that expands a column of category codes (see isCompact) to one-hot vectors.
 func decodeCodes(m *shard.Manifest, p shard.Plane, s slot) decode {
 	var widths []int
 	for _, c := range m.ColumnsOf(p.Name) {
@@ -81,7 +86,7 @@ func decodeCodes(m *shard.Manifest, p shard.Plane, s slot) decode {
 	}
 }
 
-// decodedCount returns the numbers that a batch has for each record of a column of fixed size.
+// decodedCount returns how many values each record of a fixed-size column has in a batch, after decoding.
 func decodedCount(m *shard.Manifest, p shard.Plane) int {
 	if isCompact(m, p) {
 		return tables.RowWidth(m.ColumnsOf(p.Name), 0)
@@ -89,8 +94,8 @@ func decodedCount(m *shard.Manifest, p shard.Plane) int {
 	return p.Count
 }
 
-// decodeAlong returns the decoder of a target with a class or a mask for each position of an
-// input, which must have been decoded before.
+// decodeAlong returns the decoder for a target that has a class or a mask value at each position of a variable-length
+// input. The decoder uses that input's offsets, so the input must be decoded first.
 func decodeAlong(m *shard.Manifest, p shard.Plane, s slot) decode {
 	input := slices.IndexFunc(m.Input.Features, func(f shard.Feature) bool { return f.Variable && f.Name == m.Input.Targets[s.index].Along })
 	if input < 0 {
@@ -111,16 +116,17 @@ func decodeAlong(m *shard.Manifest, p shard.Plane, s slot) decode {
 	}
 }
 
-// slot is the place of a stored column in a batch: either numbers or integers.
+// slot identifies the slice of a batch into which a stored column is decoded. Either f32 or i32 is set.
 type slot struct {
 	f32   func(*nn.Batch) *[]float32
 	i32   func(*nn.Batch) *[]int32
-	index int // of the input or target
+	index int // the index in Batch.Inputs or Batch.Targets
 }
 
-// slotOf returns the slot of a column; ok is false if a batch has none.
+// slotOf returns the slice of a batch into which column p is decoded. ok is false if a batch has no place for the
+// column.
 func slotOf(m *shard.Manifest, p shard.Plane) (s slot, ok bool) {
-	i := 0 // an unnamed input or target is the only one
+	i := 0 // An input or target without a name is the only one, so it has index 0.
 	switch input := p.Role == shard.RoleX || p.Role == shard.RoleTokens; {
 	case p.Name != "" && input:
 		i = slices.IndexFunc(m.Input.Features, func(f shard.Feature) bool { return f.Name == p.Name })
@@ -149,7 +155,8 @@ func slotOf(m *shard.Manifest, p shard.Plane) (s slot, ok bool) {
 }
 
 func floats(dst []float32, raw []byte) {
-	for ; len(dst) >= 4 && len(raw) >= 16; dst, raw = dst[4:], raw[16:] { // without bounds checks
+	// The loop condition lets the compiler remove the bounds checks.
+	for ; len(dst) >= 4 && len(raw) >= 16; dst, raw = dst[4:], raw[16:] {
 		dst[0] = math.Float32frombits(binary.LittleEndian.Uint32(raw))
 		dst[1] = math.Float32frombits(binary.LittleEndian.Uint32(raw[4:]))
 		dst[2] = math.Float32frombits(binary.LittleEndian.Uint32(raw[8:]))
@@ -160,14 +167,14 @@ func floats(dst []float32, raw []byte) {
 	}
 }
 
-// widen decodes bytes that are not scaled.
+// widen converts bytes to floats without scaling them.
 func widen(dst []float32, raw []byte) {
 	for i := range dst {
 		dst[i] = float32(raw[i])
 	}
 }
 
-// integers returns the decoder of a type of integer.
+// integers returns a function that converts stored integers of type t to int32.
 func integers(t shard.Type) func(dst []int32, raw []byte) {
 	switch t {
 	case shard.U8:
@@ -195,10 +202,10 @@ type batcher struct {
 	m       *shard.Manifest
 	slots   []slot
 	decodes []decode
-	counts  []int // as decodedCount
+	counts  []int // the result of decodedCount for each column
 }
 
-// newBatcher returns the batcher of a manifest that checkPlanes accepts.
+// newBatcher returns a batcher for m, which must have passed checkPlanes.
 func newBatcher(m *shard.Manifest) *batcher {
 	d := &batcher{m: m}
 	for _, p := range m.Planes {
@@ -209,7 +216,7 @@ func newBatcher(m *shard.Manifest) *batcher {
 	return d
 }
 
-// newBatch returns a batch with room for rows records and lanes lanes.
+// newBatch allocates a batch with capacity for the given numbers of records and lanes.
 func (d *batcher) newBatch(rows, lanes int) *nn.Batch {
 	b := &nn.Batch{Lanes: make([]int, 0, lanes), Rows: make([]int, 0, lanes+1), Records: make([]int64, 0, rows)}
 	in := InputOf(d.m)
@@ -232,11 +239,11 @@ func (d *batcher) newBatch(rows, lanes int) *nn.Batch {
 	return b
 }
 
-// resize prepares a batch of newBatch for rows records.
+// resize prepares a batch from newBatch to receive the given number of records.
 func (d *batcher) resize(b *nn.Batch, rows int) {
 	for i, p := range d.m.Planes {
 		switch s := d.slots[i]; {
-		case p.Variable && p.Role != shard.RoleTokens: // decoding sets the length
+		case p.Variable && p.Role != shard.RoleTokens: // The decoder of a variable-length target sets the length itself.
 		case p.Variable:
 			c := &b.Inputs[s.index]
 			c.I32, c.Offsets = c.I32[:0], c.Offsets[:rows+1]

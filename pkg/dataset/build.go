@@ -19,34 +19,35 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Manifests describe the records of a dataset. Test and Validation are nil if the spec
-// names no such set.
+// Manifests holds the manifest of each split of a dataset. Test and Validation are nil if the spec has no such split.
 type Manifests struct{ Train, Test, Validation *shard.Manifest }
 
-// maxImageWindow bounds the images, or records of arrays, that are shuffled together unless they are preshuffled. They are often
-// sorted by class, so the few shards of an ordinary window would give a lane the same classes for many steps.
+// maxImageWindow is the largest number of records that are shuffled together in formats images and arrays, unless the
+// records are preshuffled. These formats get a larger shuffle window than usual because their records are often sorted
+// by class. A window of only a few shards would yield the same classes for many steps.
 const maxImageWindow = 1 << 20
 
-// Build is BuildAll without the validation set.
+// Build is like [BuildAll], but does not return the manifest of the validation set.
 func Build(ctx context.Context, spec Spec, root string) (train, test *shard.Manifest, err error) {
 	all, err := BuildAll(ctx, spec, root)
 	return all.Train, all.Test, err
 }
 
-// BuildAll reads all files of a dataset below root, checks every record, fits on the
-// training split and returns the manifests. What is wrong with the data is an *Error, which
-// names the file, the record or line, and what to do.
+// BuildAll reads all files of a dataset below root, checks every record, fits the preprocessing on the training split,
+// and returns the manifests. A problem in the data is returned as an *Error, which includes the file, the record or
+// line, and how to fix it.
 func BuildAll(ctx context.Context, spec Spec, root string) (Manifests, error) {
 	all, _, err := Inspect(ctx, spec, root)
 	return all, err
 }
 
-// Inspect is BuildAll, and also says what was read. The Summary is nil if there is an error.
-// Before records are encoded, the functions of adapt are called with the fit of the training
-// split. They may change it as Spec.Continue does.
+// Inspect is like [BuildAll], but also returns a Summary of the data. The Summary is nil if there is an error.
 //
-// With Decoding.Cache, Inspect stores the shards there, and parses nothing if the cache has the
-// result for the same data and settings.
+// Before the records are encoded, Inspect calls each adapt function with the fitted manifest of the training split. The
+// functions may modify the manifest, as Spec.Continue does.
+//
+// If Decoding.Cache is set, Inspect stores the shards there. It parses nothing if the cache already has the result for
+// the same data and settings.
 func Inspect(ctx context.Context, spec Spec, root string, adapt ...func(fitted *shard.Manifest) error) (Manifests, *Summary, error) {
 	if spec.Options == nil {
 		return Manifests{}, nil, &Error{Path: "data.format", Msg: "the spec has no format"}
@@ -68,18 +69,18 @@ func Inspect(ctx context.Context, spec Spec, root string, adapt ...func(fitted *
 	return all, seen, core.Public(err)
 }
 
-// preparation is one call of Inspect.
+// preparation holds the state of one call of Inspect.
 type preparation struct {
 	spec       Spec
 	root       string
 	tokenizers []shard.Tokenizer
 	adapt      []func(*shard.Manifest) error
 
-	// fitted and adapted are the fit before and after adapt, or nil until it was called.
+	// fitted and adapted are the training manifest before and after the adapt functions ran. Both are nil until then.
 	fitted  json.RawMessage
 	adapted *shard.Manifest
-	stored  []string           // the shards that are in the cache
-	images  *imagecache.Images // nil without a cache, and for other formats
+	stored  []string           // the names of the shards that have been written to the cache so far
+	images  *imagecache.Images // the cache of decoded images; nil without a cache, and for formats other than images
 }
 
 func (p *preparation) env() *core.Env {
@@ -88,7 +89,7 @@ func (p *preparation) env() *core.Env {
 	return e
 }
 
-// run reads the data.
+// run reads and encodes all splits of the dataset, and returns their manifests and the summary.
 func (p *preparation) run(ctx context.Context) (all Manifests, seen *Summary, err error) {
 	spec := p.spec
 	train, test, tested := spec.splits()
@@ -96,6 +97,7 @@ func (p *preparation) run(ctx context.Context) (all Manifests, seen *Summary, er
 	if core.HeldOut(spec.Validation) {
 		validation.Holdout = train.Holdout
 	}
+	// Fit the preprocessing on the training split, and encode that split.
 	seen = &Summary{Format: spec.Format, Train: &Part{File: core.MainFile(train.Files)}}
 	core.NotesOf(seen.Train).Trained = true
 	train.Seen = seen.Train
@@ -113,6 +115,8 @@ func (p *preparation) run(ctx context.Context) (all Manifests, seen *Summary, er
 	if err := p.complete(ctx, train, t, all.Train, spec.Preshuffle); err != nil {
 		return all, nil, err
 	}
+	// The other splits are encoded with the training split's fit. Held-out splits keep the order of their files. The
+	// split for refitting is preshuffled if the training split is.
 	of := func(from core.Split, name shard.Split) (*shard.Manifest, *Part, error) {
 		m := fitted
 		m.Split, m.Fit = name, withoutHistories(m.Fit)
@@ -152,17 +156,19 @@ func announce(ctx context.Context, s core.Split) {
 	progress.Report(ctx, "reading "+core.MainFile(s.Files), 0, 0)
 }
 
-// adaptTable adapts a fit. It returns the table, or nil if that must be made anew.
+// adaptTable applies the adapt functions to the fitted manifest. It returns t if the table is still valid afterwards,
+// and nil if the records must be encoded again.
 func (p *preparation) adaptTable(t *core.Table, fitted *shard.Manifest) (*core.Table, error) {
 	classes := fitted.Fit.Classes
 	err := p.adaptFit(fitted)
 	if t != nil && (err != nil || !slices.Equal(classes, fitted.Fit.Classes)) {
-		return nil, errors.Join(err, t.Close()) // its classes have other numbers
+		return nil, errors.Join(err, t.Close()) // The table was encoded with the old class indexes, so it cannot be used.
 	}
 	return t, err
 }
 
-// complete completes the manifest of a split. Its table is made if there is none yet.
+// complete divides a split into shards, and fills in the rest of its manifest m. If t is nil, it first loads the split.
+// It closes the table.
 func (p *preparation) complete(ctx context.Context, from core.Split, t *core.Table, m *shard.Manifest, order Preshuffle) (err error) {
 	if t == nil {
 		announce(ctx, from)
@@ -182,7 +188,7 @@ func (p *preparation) complete(ctx context.Context, from core.Split, t *core.Tab
 	return errors.Join(err, t.Close())
 }
 
-// cutShards completes the manifest of a table, except for the checksums.
+// cutShards divides the records of t into shards, and records the layout in m. The checksums are added later, by seal.
 func cutShards(s core.Split, t *core.Table, m *shard.Manifest, order Preshuffle) error {
 	if t.Records == 0 && s.Part.Validation.Fraction > 0 {
 		return &Error{Path: "data.validation.fraction", File: core.MainFile(s.Files), Msg: fmt.Sprintf(
@@ -209,7 +215,8 @@ func cutShards(s core.Split, t *core.Table, m *shard.Manifest, order Preshuffle)
 	return nil
 }
 
-// seal makes the shards that cutShards has laid out, and adds their checksums to m. It reports whether the cache has them.
+// seal produces the shards that cutShards has laid out, and adds their checksums to m. It reports whether the shards
+// were stored in the cache.
 func seal(ctx context.Context, s core.Split, t *core.Table, m *shard.Manifest, to recordstore.Target) (stored bool, err error) {
 	if stored, err = t.Save(ctx, m, to); err != nil {
 		return false, err
@@ -220,7 +227,8 @@ func seal(ctx context.Context, s core.Split, t *core.Table, m *shard.Manifest, t
 	return stored, nil
 }
 
-// checkManifest refuses a manifest that the loader could not decode.
+// checkManifest returns an error if m is invalid, has another format than the spec, or has columns that the loader
+// cannot decode.
 func checkManifest(spec Spec, m *shard.Manifest) error {
 	if err := m.Validate(); err != nil {
 		return fmt.Errorf("dataset: %w", err)
@@ -231,7 +239,7 @@ func checkManifest(spec Spec, m *shard.Manifest) error {
 	return checkPlanes(m)
 }
 
-// checkPlanes refuses columns that a batch has no place for.
+// checkPlanes returns an error if m has a stored column that cannot be decoded into a batch.
 func checkPlanes(m *shard.Manifest) error {
 	for _, p := range m.Planes {
 		if newDecode(m, p) == nil {
@@ -241,14 +249,16 @@ func checkPlanes(m *shard.Manifest) error {
 	return nil
 }
 
-// watch describes the records of a table in a split while their checksums are made: how many
-// each class has, and which inputs are there.
+// watch installs a callback on t that collects statistics for the split summary p while the shards are being hashed. It
+// counts the records of each class, and fingerprints the inputs so that duplicates between splits can be found.
 func watch(p *Part, t *core.Table, m *shard.Manifest) {
 	if d := m.Input.Shape; m.Format == idx.Format().Name && len(d) == 3 {
-		p.Pictures = &PartPictures{Heights: [2]int{d[1], d[1]}, Widths: [2]int{d[2], d[2]}} // all are alike
+		// All images of an IDX file have the same size.
+		p.Pictures = &PartPictures{Heights: [2]int{d[1], d[1]}, Widths: [2]int{d[2], d[2]}}
 	}
 	class := slices.IndexFunc(m.Planes, func(p shard.Plane) bool { return p.Role == shard.RoleClass && p.Count == 1 && p.Name == "" })
-	if class >= 0 && (len(m.Input.Target.Shape) == 0 || m.Format == arrays.Format().Name) && !m.Input.Target.Incomplete { // an array may have the shape (N, 1)
+	// In format arrays, one class per record may also be stored with the shape (N, 1).
+	if class >= 0 && (len(m.Input.Target.Shape) == 0 || m.Format == arrays.Format().Name) && !m.Input.Target.Incomplete {
 		p.Classes = make([]Count, m.Input.Target.Classes)
 		for c := range p.Classes {
 			if p.Classes[c].Name = fmt.Sprint(c); c < len(m.Fit.Classes) {
@@ -260,7 +270,7 @@ func watch(p *Part, t *core.Table, m *shard.Manifest) {
 	t.Watch = func(plane int, b []byte) {
 		size := int(t.Columns[plane].Stride)
 		switch {
-		case plane == 0 && len(m.Input.Features) == 0: // package tables adds named inputs
+		case plane == 0 && len(m.Input.Features) == 0: // Package tables fingerprints named inputs itself.
 			for ; len(b) >= size; b = b[size:] {
 				core.NotesOf(p).Inputs.Add(stats.Fingerprint(b[:size]))
 			}

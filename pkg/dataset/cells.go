@@ -17,21 +17,22 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// Cell is one input of a table's record, as the file has it.
+// Cell is one input value of a table record, as it is written in the file.
 type Cell struct {
 	Text string
-	// Missing reports that Text stands for a missing value, or that a series lacks the row.
+	// Missing is true if Text stands for a missing value, or if the row is missing from a time series.
 	Missing bool
-	// Column is the name of its column.
+	// Column is the name of the cell's column.
 	Column string
-	// First and End are, for a word of a text or a column beside it, the positions of its tokens in the input: First to
-	// End, exclusive.
+	// First and End are the range of the cell's token positions in the network input, and End is exclusive. They are
+	// set for a word of a text, and for a column that is encoded as a token next to a text.
 	First, End int
 }
 
-// EachWithCells is Each for callers that show the inputs of a record: one cell per input
-// column, row by row for a window, or one per word of a text. Formats without columns have
-// no cells. spec must be that of the stream.
+// EachWithCells is like Each, but also passes the record's original input values to f, for callers that display them.
+// There is one cell per input column, or one per word for a text column. A window of a time series has the cells of
+// each of its rows in turn. Formats without columns have no cells. spec must be the spec that the stream was created
+// with.
 func (s *Stream) EachWithCells(ctx context.Context, spec Spec, f func(*Record, []Cell) error) error {
 	var table *CSV
 	switch o := spec.Options.(type) {
@@ -42,6 +43,8 @@ func (s *Stream) EachWithCells(ctx context.Context, spec Spec, f func(*Record, [
 	default:
 		return s.Each(ctx, func(r *Record) error { return f(r, nil) })
 	}
+	// Ask the reader to keep the input columns too, after the columns that the caller keeps. They are removed from
+	// Record.Kept again before f is called.
 	keep := slices.Clone(s.Keep)
 	for _, c := range s.m.Fit.Columns {
 		keep = append(keep, c.Name)
@@ -67,7 +70,7 @@ func (s *Stream) EachWithCells(ctx context.Context, spec Spec, f func(*Record, [
 // appendCells appends the cells of one row. The row is empty for a gap in a series.
 func (s *Stream) appendCells(cells []Cell, table *CSV, row []string) []Cell {
 	columns := s.m.Fit.Columns
-	first := 0 // token of the column in the only input
+	first := 0 // the position of the current column's first token in the unnamed input
 	for i := 0; i < len(columns); i++ {
 		c := columns[i]
 		input := tables.InputOfColumn(table, c.Name)
@@ -102,8 +105,8 @@ func (s *Stream) appendCells(cells []Cell, table *CSV, row []string) []Cell {
 	return cells
 }
 
-// words returns the words of a text, or of a pair, as they are written. It joins the tokens that a
-// pretrained tokenizer makes of one word, and leaves out those that it adds.
+// words returns one cell for each word of a text or a pair of texts, in its original spelling. It merges the subword
+// tokens that a pretrained tokenizer makes from one word, and omits the special tokens that the tokenizer adds.
 func words(t *shard.Tokenizer, columns, texts []string) (cells []Cell) {
 	var e tokenizer.Encoding
 	texts = slices.Concat([]string{t.Prompt + texts[0]}, texts[1:])
@@ -128,7 +131,7 @@ func words(t *shard.Tokenizer, columns, texts []string) (cells []Cell) {
 	return cells
 }
 
-// sameWord reports whether a token continues a word. White space belongs to a neighbor.
+// sameWord reports whether token continues word. A token that is only white space is joined with its neighbor.
 func sameWord(text string, word, token tokenizer.Span) bool {
 	before, after := text[word.Start:word.End], text[token.Start:token.End]
 	if token.Start < word.End || strings.TrimSpace(before) == "" || strings.TrimSpace(after) == "" {
@@ -139,7 +142,8 @@ func sameWord(text string, word, token tokenizer.Span) bool {
 	return token.Start == word.End && inWord(last) && inWord(first)
 }
 
-// inWord reports whether a character is part of a word. In scripts without spaces, every token is a word.
+// inWord reports whether r can be part of a word of several tokens. It is false for scripts that are written without
+// spaces, so that each of their tokens becomes a word of its own.
 func inWord(r rune) bool {
 	return r == '\'' || r == '’' || unicode.In(r, unicode15.L, unicode15.M, unicode15.Nd) &&
 		!unicode.In(r, unicode15.Han, unicode15.Hiragana, unicode15.Katakana, unicode15.Thai)

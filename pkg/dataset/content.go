@@ -12,17 +12,19 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/images"
 )
 
-// content identifies the data files of a spec, wherever they lie.
+// content identifies the data files of a spec by their names and contents, independent of the directory that they are
+// in.
 type content struct {
-	key string // of the names and the bytes of the files
+	key string // a cache key computed from the files' names and digests
 	inventory.Listing
 }
 
-// content finds or computes the digests of the data files, on all cores.
+// content lists the data files of the spec and returns their identity. It takes the files' digests from the cache if it
+// can, and otherwise computes them on all cores.
 func (s *Spec) content(ctx context.Context, root string) (*content, error) {
 	c := &content{Listing: inventory.Listing{Scope: s.Scope, Threads: s.Decoding.threads()}}
 	e := core.NewEnv(root, s.Scope)
-	var parts []string // of the key
+	var parts []string // the inputs of the cache key
 	for _, set := range s.sets() {
 		for _, name := range fileNames(set.Files) {
 			progress.Report(ctx, "listing the files of "+name, 0, 0)
@@ -50,8 +52,8 @@ func (s *Spec) content(ctx context.Context, root string) (*content, error) {
 	return c, nil
 }
 
-// filesRead returns the paths of the files that a split is read from. Of a folder of images it also
-// returns the hidden names, which the summary counts.
+// filesRead returns the paths of the files from which a split is read. For a folder of images it also returns the names
+// of the hidden files. They are not read, but they affect the result, because the summary counts them.
 func (s *Spec) filesRead(ctx context.Context, e *core.Env, set core.Split, name string) (paths, hidden []string, err error) {
 	ignoredUnder := s.hooks().Ignored
 	if ignoredUnder == nil {
@@ -71,14 +73,15 @@ func (s *Spec) filesRead(ctx context.Context, e *core.Env, set core.Split, name 
 	})
 	for _, path := range all {
 		inner := within(e.Resolve(name), path)
-		if _, ok := images.NameUnder(inner, set.Files.Under); ok || inner == "." { // "." is an archive
+		// The relative path is "." if the split is a single file, such as an archive.
+		if _, ok := images.NameUnder(inner, set.Files.Under); ok || inner == "." {
 			paths = append(paths, path)
 		}
 	}
 	return paths, hidden, err
 }
 
-// within returns a path relative to base, if it has such a form.
+// within returns path relative to base, with forward slashes. If no relative path exists, it returns path itself.
 func within(base, path string) string {
 	if rel, err := filepath.Rel(base, path); err == nil {
 		path = rel

@@ -12,18 +12,19 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Continue encodes the data of m, the manifest of a training split, as those of an earlier
-// training were, so that its weights keep their meaning. Words and classes that are new come
-// after the old ones. If inputs is false the new data alone say how inputs are encoded, if
-// targets is false how targets are. Where the old coding does not fit the data, the error
-// says why.
+// Continue adapts m, the manifest of a training split, to the preprocessing of an earlier model, so that the model's
+// weights keep their meaning. old is that model's manifest. New words and classes are numbered after the old ones.
+//
+// If inputs is false, the inputs keep the encoding that was fitted on the new data. If targets is false, the targets
+// do. Continue returns an error that explains the mismatch if the old encoding cannot be applied to the new data.
 func (s Spec) Continue(m, old *shard.Manifest, inputs, targets bool) error {
 	if m.Fit.Interactions != nil {
 		return continueInteractions(m, old, inputs || targets)
 	}
 	hooks := s.hooks()
 	m.Fit.Target, m.Planes = slices.Clone(m.Fit.Target), slices.Clone(m.Planes)
-	running := m.Input.Target.Kind == shard.Class && len(m.Input.Target.Shape) > 0 && m.Fit.Forecast == nil // each token is a target, too
+	// In next-token prediction the targets are tokens too, so they depend on the vocabulary.
+	running := m.Input.Target.Kind == shard.Class && len(m.Input.Target.Shape) > 0 && m.Fit.Forecast == nil
 	if len(old.Fit.Vocabulary) > 0 && len(m.Fit.Vocabulary) > 0 && (inputs || running && targets) {
 		if before, now := max(old.Fit.Tokenizer, encoder.FirstSplitter), max(m.Fit.Tokenizer, encoder.FirstSplitter); before != now {
 			return &Error{Path: "data.tokenizer", Msg: fmt.Sprintf("is %d, but the text of the start weights was cut by version %d; use %s",
@@ -36,7 +37,7 @@ func (s Spec) Continue(m, old *shard.Manifest, inputs, targets bool) error {
 		m.Fit.Vocabulary = joinVocabulary(old.Fit.Vocabulary, m.Fit.Vocabulary, most)
 	}
 	if inputs && len(old.Fit.Columns) > 0 {
-		m.Fit.Padded = m.Fit.Padded && old.Fit.Padded // the weights expect what they were trained with
+		m.Fit.Padded = m.Fit.Padded && old.Fit.Padded // Ignore padding only if the earlier model was trained that way too.
 		if err := s.continueColumns(&m.Fit, old.Fit.Columns); err != nil {
 			return err
 		}
@@ -57,7 +58,8 @@ func (s Spec) Continue(m, old *shard.Manifest, inputs, targets bool) error {
 	return hooks.LayOut(m)
 }
 
-// joinVocabulary adds new tokens, the most frequent first, until there are most.
+// joinVocabulary returns the old vocabulary followed by the tokens that are new, most frequent first. It stops adding
+// tokens when the vocabulary reaches the size most, and never removes an old token.
 func joinVocabulary(old, now []string, most int) []string {
 	known := make(map[string]bool, len(old))
 	for _, token := range old {
@@ -67,8 +69,8 @@ func joinVocabulary(old, now []string, most int) []string {
 	return all[:min(len(all), max(len(old), most))]
 }
 
-// joinCategories returns the old categories and then those that are new. One that the new data only
-// spell differently, such as True for true, is not new: predictions take it for the old one too.
+// joinCategories returns the old categories followed by the new ones. A different spelling of an old category, such as
+// True for true, does not count as new, because prediction maps it to the old category too.
 func joinCategories(old, now []string) []string {
 	before, written := encoder.NewCategories(old), make(map[string]bool, len(now))
 	for _, w := range now {
@@ -80,11 +82,13 @@ func joinCategories(old, now []string) []string {
 			return false
 		}
 		match := cell.Key(old[i])
-		return match == cell.Key(w) || !written[match] // data with both spellings tell them apart
+		// If the new data contains both spellings, they are different categories.
+		return match == cell.Key(w) || !written[match]
 	}))
 }
 
-// continueColumns gives the columns the order, the scales and the words that they had.
+// continueColumns gives the input columns of fit the order, the scaling and the categories that they had in the earlier
+// model.
 func (s Spec) continueColumns(fit *shard.Fit, old []shard.Column) error {
 	if s.hooks().FixedScales {
 		return nil
@@ -100,6 +104,8 @@ func (s Spec) continueColumns(fit *shard.Fit, old []shard.Column) error {
 		return &Error{Path: "data.columns", Msg: fmt.Sprintf("the start weights are for the inputs %s, but the data have %s; correct columns, or add the first layer to start.skip",
 			wording.ClipList(before), wording.ClipList(now))}
 	}
+	// Start from the newly fitted columns, and restore everything that the weights depend on. The recorded range of
+	// values grows to cover both the old and the new data.
 	columns, fresh := make([]shard.Column, len(old)), columnsByName(fit.Columns)
 	for i, c := range old {
 		columns[i] = *fresh[c.Name]
@@ -116,21 +122,24 @@ func (s Spec) continueColumns(fit *shard.Fit, old []shard.Column) error {
 		columns[i].Optional = columns[i].Optional || c.Optional
 		columns[i].Indicator, columns[i].Other = c.Indicator, c.Other || columns[i].Other
 		if columns[i].Categories = joinCategories(c.Categories, columns[i].Categories); c.Other {
-			columns[i].Categories = c.Categories // new words are rare ones
+			// The column has a shared feature for rare categories, and new categories use that feature.
+			columns[i].Categories = c.Categories
 		}
 	}
 	fit.Columns = columns
 	return nil
 }
 
-// continueUnit keeps the unit of a column of quantities, so that times are converted to it and other units are refused.
+// continueUnit keeps the earlier model's unit for a column of quantities. Durations in the new data are then converted
+// to that unit, and other units are rejected.
 func continueUnit(c *shard.Column, old shard.Column) {
 	if cell.IsMeasure(c.Unit) && cell.IsMeasure(old.Unit) {
 		c.Unit = old.Unit
 	}
 }
 
-// continueTarget gives the classes the order that they had, or numbers their scale.
+// continueTarget gives the targets of m the encoding that they had in the earlier model: the order of the classes, or
+// the scaling of numbers.
 func (s Spec) continueTarget(m, old *shard.Manifest) error {
 	m.Input.Targets = slices.Clone(m.Input.Targets)
 	single := len(m.Fit.Target) == 1 && len(old.Fit.Target) == 1
@@ -163,10 +172,12 @@ func (s Spec) continueTarget(m, old *shard.Manifest) error {
 	return nil
 }
 
-// Given returns how records are encoded if the spec alone says so and nothing is learned from
-// training data, as for a network that another program trained: a manifest with the inputs
-// in Input and Fit alone. Records are images (format images), or rows of a table with
-// these columns of numbers or with the texts of pretrained tokenizers (format csv).
+// Given returns the record encoding that follows from the spec alone, without any training data. It is meant for a
+// network that another program has trained. Only Input and Fit are set in the returned manifest, and they describe only
+// the inputs.
+//
+// Format images is supported, and so is format csv. The inputs of a table are the given numeric columns, or texts that
+// pretrained tokenizers encode.
 func (s Spec) Given(columns []string) (m *shard.Manifest, err error) {
 	given := s.hooks().Given
 	if given == nil {
@@ -179,8 +190,8 @@ func (s Spec) Given(columns []string) (m *shard.Manifest, err error) {
 	return m, given(m, columns)
 }
 
-// As returns s for data that are to be encoded as those of a fit were: of the options that an
-// earlier version lacked, it has those by which that version worked.
+// As returns a copy of s that reads data in the same way as the release that produced fit. Options that were added
+// after that release get the values that reproduce its behavior.
 func (s Spec) As(fit shard.Fit) Spec {
 	s.Splitter = max(fit.Splitter, core.FirstSplitter)
 	if as := s.hooks().As; as != nil {

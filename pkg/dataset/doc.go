@@ -1,83 +1,92 @@
-// Package dataset turns data files into batches: formats -> records -> batches.
+// Package dataset reads data files, encodes their records, and loads them as batches.
 //
 // # Terms
 //
-//	format   how files hold records: csv, table, series, interactions, images,
-//	         idx, text, language, tagged, arrays
-//	split    the training, validation or test records
-//	fit      what is learned from the training split before training: means,
-//	         deviations, categories, classes. It is applied unchanged to the rest
-//	column   one stored part of every record (shard.Plane): an input, a target or a mask
-//	table    the columns of all records of a split
-//	shard    a run of records of a table, stored as one file and named by its SHA-256
+//	format    how files hold records: csv, table, series, interactions, images,
+//	          idx, text, language, tagged or arrays
+//	split     the training, validation or test records
+//	fit       the preprocessing that is learned from the training split: means, standard
+//	          deviations, categories and classes. It is applied unchanged to other records
+//	column    one stored part of every record (shard.Plane): an input, a target or a mask
+//	table     the encoded columns of all records of a split
+//	shard     consecutive records of a table, stored as one file and named by its SHA-256
+//	manifest  the description of a split: its fit, its columns and the checksums of its shards
+//	lane      one of the fixed slices into which a job divides every global batch
 //
-// # Readers and encoders
+// # Formats
 //
-// A reader turns files into named values; an encoder for each type of feature turns the values
-// into numbers. Each kind of data connects them in a package of its own in internal: tables, series,
-// images, idx, text, language, tagged, interactions and arrays. Their options, such as CSV, have aliases here; `go doc` shows the
-// fields under the aliased name, as in `go doc ./pkg/dataset/internal/tables CSV`. The kinds share:
+// Each kind of data has a package of its own in pkg/dataset/internal: tables, series, images, idx, text, language,
+// tagged, interactions and arrays. Such a package parses files into named values, and passes each value to the encoder
+// for its feature type, which turns it into numbers.
 //
-//	core        errors, splits, records, and the interface and hooks of a kind
-//	datafile    files, gzip, text encodings, folders and archives
-//	tablefile   the rows of tables, parsed once; sums finds their totals, and timeaxis orders them in time
-//	partition   which record belongs to which split
-//	encoder     number, category, date, list, id and text; the Tokenizer interface
-//	recordstore tables and their shards, with columns of variable length
-//	corpus      documents and conversations as token sequences
-//	imagecache  decoded images of an earlier preparation
-//	augment     random changes to batches
-//	stats       column statistics and sketches for the Summary
+// These packages build on package core, which depends on none of them. Package dataset lists the formats. It prepares
+// and loads all of them through the functions of a core.Reader, and a format customizes the shared steps through its
+// core.Hooks. To add a format, write such a package and add it to the function formats in spec.go.
 //
-// Profile infers the types of the columns of a table, with package profile.
+// The types that users need, such as the options CSV, have aliases in this package. To see the fields of such a type,
+// ask `go doc` for the original, as in `go doc ./pkg/dataset/internal/tables CSV`.
+//
+// The formats share these internal packages:
+//
+//	core        errors, splits, records, and the interface and hooks of a format
+//	datafile    opens files, folders and archives, and handles compression and text encodings
+//	tablefile   reads the rows of tables, and parses each table only once
+//	sums        finds the rows of a table that are totals of other rows
+//	timeaxis    orders the rows of a table in time
+//	partition   assigns each record to a split
+//	encoder     encodes numbers, categories, dates, lists, ids and text
+//	recordstore holds encoded records as tables and shards, also with columns of variable length
+//	imagecache  finds images that an earlier run has already decoded
+//	augment     applies random changes to batches
+//	stats       computes the column statistics and sketches for the Summary
+//
+// Profile infers the types of a table's columns, using package profile.
 //
 // # From files to batches
 //
-// Build prepares a dataset: it reads and checks everything, fits, and makes the manifests. It runs
-// where a job is submitted. Inspect is Build that also returns a Summary of what it read, with
-// warnings. Images are decoded and texts tokenized on all cores, and on other machines if the
-// context has a pool (internal/input/offload); the result does not depend on either.
+// Build prepares a dataset on the machine where the job is submitted. It reads and checks every record, learns the fit,
+// and returns the manifests. Inspect does the same, and also returns a Summary of the data with warnings. Images are
+// decoded and texts are tokenized on all cores, and also on other machines if the context carries a pool of them
+// (internal/input/offload). The result is the same however that work is divided.
 //
-// OpenShards makes a Set of a manifest and a source of its shards, without the data files. Open
-// takes the shards from a cache directory, or else reads the files again with the manifest's fit.
-// A Loader then asks the sampler of pkg/shard which records come next, and reads and decodes them
-// ahead of use. It holds open only the shards of its lanes' present shuffle windows.
+// OpenShards opens a Set from a manifest and a source of shards, without the data files. Open takes the shards from a
+// cache directory if it can, and otherwise reads the data files again with the manifest's fit. A Loader then asks the
+// sampler of pkg/shard which records come next, and reads and decodes them in the background. The sampler shuffles
+// records within windows of a few shards, and a Loader keeps open only the shards of its lanes' current windows.
 //
-// The checksums of a manifest are over the records as the table holds them, not
-// over the files: a compressed copy of a file has the same manifest. A shard is
-// verified before any of its records is used.
+// The checksums in a manifest cover the encoded records and not the data files, so a compressed copy of a file has the
+// same manifest. Each shard is verified before any of its records is used.
 //
-// To apply a model, records are read as a Stream instead: one after the other, each with
-// its place in the file. A bad one does not stop the others. Values makes a Stream of
-// records that are Go values.
+// To apply a trained model, read the records as a Stream instead. A Stream yields one record at a time, with its
+// location in the file, and continues after an invalid record. Values creates a Stream from records that are Go values.
 //
 // # Augmentation
 //
-// A Set with Augment varies its records while a Loader makes batches of them, ahead
-// of their use: the table, its checksums and the fit are those of the records as
-// they are. What is random in it is drawn by internal/numerics/philox for (seed, number of
-// the augmentation, epoch, step, lane, row of the lane), with arithmetic that is
-// the same on every machine. So a lane's records do not depend on who loads it.
+// After Set.Augment, a Loader applies random changes to the records of each batch that it reads. The table, its
+// checksums and the fit always describe the unchanged records. Each random number comes from internal/numerics/philox,
+// as a function of (seed, index of the augmentation, epoch, step, lane, row within the lane), and the arithmetic is
+// bit-identical on every machine. The augmented records of a lane therefore do not depend on which worker loads it.
 //
-// # Reuse
+// # Caching
 //
-// With Decoding.Cache (internal/storage/datacache), each of these results is stored, and found by the
-// names and contents of the data files, the build, and
+// If Decoding.Cache is set, intermediate results are stored in that directory (internal/storage/datacache). The key of
+// a result consists of the names and contents of the data files, the build of the program, and the following:
 //
-//	parsed cells of a table            how it is written: separator, encoding, …
+//	parsed cells of a table            the file's dialect: separator, encoding, …
 //	inferred types, the fit            the data section of the job
-//	manifests and summary              the same, and what start weights make of the fit
-//	where each decoded image is        the size and filters of the images
-//	shards                             nothing else: their checksums are their names
+//	manifests and summary              the data section, and the fit as adapted to the start weights
+//	location of each decoded image     the size and the filters of the images
+//	shards                             nothing else, because they are named by their checksums
 //
-// So the same job parses nothing, and another split, fold or normalization only encodes again.
-//
-// While a table is made, it is in memory if it takes at most 64 MiB, and otherwise in temporary files.
-// A Set of at most that size stays in memory too. Memory is bounded by that limit, the batches of
-// the loaders, and what a fit remembers (words, not records).
+// Running the same job again therefore parses nothing. A job with another split, fold or normalization only has to
+// encode the records again.
 //
 // # Cost
 //
-// Preparing takes time in proportion to the size of the files. bench/results/table-start.md
-// and datasets.md have measurements.
+// While a table is being built, it stays in memory up to 64 MiB, and moves to temporary files beyond that. A Set of at
+// most that size stays in memory too. Memory use is bounded by this limit, by the loaders' batches, and by the state of
+// the fit, which grows with the number of distinct words but not with the number of records.
+//
+// Preparing a dataset takes time proportional to the size of its files. For measurements, see table-start.md and
+// datasets.md in bench/results.
 package dataset

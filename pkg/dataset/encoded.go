@@ -6,8 +6,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 )
 
-// Encoded returns a Stream of records that are encoded already: clones of new records from any
-// streams for the model of v.
+// Encoded returns a Stream over records that are already encoded. The records must be clones (see Record.Clone) of
+// unlabelled records from any streams for the same model as v.
 func (v *Values) Encoded(records []*Record) *Stream {
 	return newStream(v.m, func(_ context.Context, _ []string, f func(*Record) error) error {
 		for _, r := range records {
@@ -19,7 +19,7 @@ func (v *Values) Encoded(records []*Record) *Stream {
 	})
 }
 
-// Tokens returns the number of tokens in the inputs of variable length of a record without an error.
+// Tokens returns the total number of tokens in the variable-length inputs of r. The record must not have an error.
 func (s *Stream) Tokens(r *Record) (n int) {
 	for i, p := range s.m.Planes {
 		if p.Variable {

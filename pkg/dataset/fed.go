@@ -12,8 +12,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// FedReader decodes the batches of a job with the field feed. Their records go to the lanes as with "shuffle: none".
-// It is for the workers of this module.
+// FedReader decodes the batches that a client sends to a job with the field feed. The records of a batch are assigned
+// to the lanes (the fixed slices of a global batch) in the same way as with "shuffle: none". FedReader is intended only
+// for lockstep's own workers.
 type FedReader struct {
 	lanes, globalBatch int
 
@@ -24,7 +25,8 @@ type FedReader struct {
 	firsts  []uint32
 }
 
-// NewFedReader returns a reader of batches that look like the records of a sample.
+// NewFedReader returns a reader for batches whose records have the same layout as the records that the manifest sample
+// describes.
 func NewFedReader(data Spec, sample *shard.Manifest, lanes, globalBatch int) (*FedReader, error) {
 	options, ok := data.Options.(*arrays.Arrays)
 	if !ok {
@@ -33,8 +35,11 @@ func NewFedReader(data Spec, sample *shard.Manifest, lanes, globalBatch int) (*F
 	return &FedReader{lanes: lanes, globalBatch: globalBatch, encoder: arrays.NewFed(options, sample), batcher: newBatcher(sample)}, nil
 }
 
-// Read returns some lanes of a step, which are valid until the next call, and the digest of its whole batch. open
-// gets the first record of each lane, and returns the output of batchfile.CopyLanes.
+// Read decodes the records of the given lanes for one step. It returns them as a batch that is valid until the next
+// call, along with the digest of the step's whole global batch.
+//
+// Read calls open with the index of each lane's first record in the global batch. open must return the bytes that
+// batchfile.CopyLanes writes for those lanes.
 func (r *FedReader) Read(lanes []int, epoch, step int, open func(firsts []uint32) (io.Reader, error)) (*nn.Batch, batchfile.Digest, error) {
 	position := int64(step) * int64(r.globalBatch)
 	r.firsts = r.firsts[:0]
@@ -76,7 +81,8 @@ func (r *FedReader) readHeader(from io.Reader) error {
 	return nil
 }
 
-// arrange gives the batch its lanes and rows. Records are numbered from position on.
+// arrange sets the lanes, the row offsets and the record numbers of r.batch, and allocates the batch if necessary.
+// position is the number of the global batch's first record.
 func (r *FedReader) arrange(lanes []int, position int64) {
 	if r.batch == nil || cap(r.batch.Lanes) < len(lanes) {
 		perLane := (r.globalBatch + r.lanes - 1) / r.lanes

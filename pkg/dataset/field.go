@@ -7,17 +7,16 @@ import "github.com/lockstep-ml/lockstep/pkg/nn"
 // Deprecated: Catalogue describes formats with nn.Field.
 type Field struct {
 	Name string `json:"name"`
-	// Type is text, integer, number, boolean, texts (one text or a list), integers,
-	// numbers (one number or a list), map (text to text) or files.
+	// Type is one of text, integer, number, boolean, texts (a string or a list of strings), integers, numbers (a number
+	// or a list of numbers), map (from string to string) and files.
 	Type     string `json:"type"`
 	Default  any    `json:"default,omitempty"`
 	Required bool   `json:"required,omitempty"`
-	// Choices are the valid words of a text or of the values of a map; empty if
-	// any will do.
+	// Choices lists the valid values of a text field, or of the entries of a map. If it is empty, any value is valid.
 	Choices []string `json:"choices,omitempty"`
-	// Keys are the valid words within files.
+	// Keys lists the valid keys of a field of type files.
 	Keys []string `json:"keys,omitempty"`
-	// Min and Max bound an integer or a number, if Min < Max.
+	// Min and Max are the bounds of an integer or a number. They apply only if Min < Max.
 	Min     float64 `json:"min,omitempty"`
 	Max     float64 `json:"max,omitempty"`
 	Summary string  `json:"summary"`

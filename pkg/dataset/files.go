@@ -15,14 +15,14 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// filesOf returns the files of a split.
+// filesOf converts the job's settings for one split to Files.
 func filesOf(a nn.Args) Files {
 	return Files{Path: a.Text("path"), Under: pathscope.ToSlash(a.Text("under")), Images: a.Text("images"), Labels: a.Text("labels"),
 		Skip: int64(a.Int("skip")), Take: int64(a.Int("take")), Fraction: a.Float("fraction"), Seed: a.Uint64("seed"), Stratify: a.Bool("stratify"), Group: a.Text("group"),
 		Last: int64(a.Int("last")), From: a.Text("from"), Time: a.Text("time"), Folds: a.Int("folds"), Fold: a.Int("fold")}
 }
 
-// checkFiles checks which fields of the splits go together.
+// checkFiles reports conflicting or missing settings in the train, test and validation sections of a job.
 func checkFiles(s Spec, given nn.Args, bad core.Reporter) {
 	if core.MainFile(s.Train) == "" {
 		bad("train", "names no file")
@@ -42,7 +42,8 @@ func checkFiles(s Spec, given nn.Args, bad core.Reporter) {
 	}
 }
 
-// checkSplitColumn checks the columns that the field group or time names in the two sets.
+// checkSplitColumn validates the setting key, which is "group" or "time". test and validation are its values in those
+// two splits. They must refer to the same column, and neither split may be stratified.
 func checkSplitColumn(s Spec, key, test, validation string, bad core.Reporter) {
 	const conflict = "cannot be combined with %s, which keeps the rows of a %[1]s together; remove one of them"
 	switch {
@@ -56,7 +57,7 @@ func checkSplitColumn(s Spec, key, test, validation string, bad core.Reporter) {
 	}
 }
 
-// checkHeldOut checks the files of a test or validation set.
+// checkHeldOut reports conflicting or missing settings of a test or validation split.
 func checkHeldOut(split string, f Files, bad core.Reporter) {
 	switch named := core.MainFile(f) != "" || f.Labels != ""; {
 	case named && f.Fraction != 0:
@@ -84,7 +85,8 @@ func checkHeldOut(split string, f Files, bad core.Reporter) {
 	}
 }
 
-// Fields yields the fields that name files or folders, such as "data.train", and those names.
+// Fields yields each file or folder name in the spec, together with the job field that contains it, such as
+// "data.train".
 func (s *Spec) Fields() iter.Seq2[string, string] {
 	return func(yield func(field, name string) bool) {
 		for _, set := range s.sets() {
@@ -97,7 +99,8 @@ func (s *Spec) Fields() iter.Seq2[string, string] {
 	}
 }
 
-// sets returns the splits with what the job says of them.
+// sets returns the training, test and validation splits, in that order. Only their field paths and their Files are
+// filled in.
 func (s *Spec) sets() []core.Split {
 	return []core.Split{{Path: "data.train", Files: s.Train}, {Path: "data.test", Files: s.Test}, {Path: "data.validation", Files: s.Validation}}
 }
@@ -107,7 +110,7 @@ func fileNames(f Files) []string {
 	return slices.DeleteFunc([]string{f.Path, f.Images, f.Labels}, func(name string) bool { return name == "" })
 }
 
-// Named returns the files and folders that the spec names, as it gives them.
+// Named returns the file and folder names in the spec, as they are written there, without duplicates.
 func (s *Spec) Named() []string {
 	var all []string
 	for _, name := range s.Fields() {
@@ -118,7 +121,8 @@ func (s *Spec) Named() []string {
 	return all
 }
 
-// checkName checks the name of a dataset, and that the files can lie within it.
+// checkName validates data.name, which refers to a dataset that is stored on a cluster. It also checks that all file
+// paths stay inside that dataset.
 func checkName(s Spec, bad core.Reporter) {
 	if _, _, err := pathscope.ParseData(s.Name); err != nil {
 		bad("name", "%v", err)
@@ -131,7 +135,8 @@ func checkName(s Spec, bad core.Reporter) {
 	}
 }
 
-// Local returns an error if the files are those of a named dataset, which only a cluster has.
+// Local returns an error if the data files cannot be read on this machine, because they belong to a named dataset that
+// exists only on a cluster.
 func (s *Spec) Local() error {
 	if s.Name == "" || s.Scope.Sent() {
 		return nil
@@ -140,8 +145,8 @@ func (s *Spec) Local() error {
 		"train with `lockstep submit`, or read a copy here with %s and --data-root DIR", s.Name, remedy.Set("data.name", nil))}
 }
 
-// FilesBelow returns the paths of all files that the dataset is read from, in order: those
-// that the spec names, those in the folders that it names, and the images that its tables name. root is the job's data root.
+// FilesBelow returns the sorted paths of all files from which the dataset is read. These are the files in the spec, the
+// files inside its folders, and the images that its tables refer to. root is the job's data root.
 func (s *Spec) FilesBelow(ctx context.Context, root string) ([]string, error) {
 	if err := s.Local(); err != nil {
 		return nil, err
@@ -158,7 +163,7 @@ func (s *Spec) FilesBelow(ctx context.Context, root string) ([]string, error) {
 	return slices.Compact(all), nil
 }
 
-// FilesOf is FilesBelow for one field and name that Fields yields.
+// FilesOf is like [Spec.FilesBelow], but for a single field and name that [Spec.Fields] yields.
 func (s *Spec) FilesOf(ctx context.Context, root, field, name string) ([]string, error) {
 	for _, from := range s.sets() {
 		if from.Path == field {
@@ -186,7 +191,8 @@ func (s *Spec) filesOf(ctx context.Context, e *core.Env, from core.Split, name s
 	return append(files, named...), err
 }
 
-// parts calls the hook of that name, if the format has it.
+// parts returns the paths of a split's archives, using the format's Parts hook. It returns nil if the format has no
+// such hook.
 func (s *Spec) parts(ctx context.Context, e *core.Env, from core.Split) ([]string, error) {
 	if parts := s.hooks().Parts; parts != nil {
 		return parts(ctx, e, from)
@@ -198,7 +204,7 @@ func (s *Spec) parts(ctx context.Context, e *core.Env, from core.Split) ([]strin
 func tableFiles(ctx context.Context, e *core.Env, field, name string) (all []string, err error) {
 	files, err := e.TableFiles(ctx, field, name)
 	for _, f := range files {
-		src, err := e.Open(field, f.Name) // says what is wrong with it
+		src, err := e.Open(field, f.Name) // Open the file only to get a descriptive error if it cannot be read.
 		if err != nil {
 			return nil, err
 		}
@@ -210,11 +216,11 @@ func tableFiles(ctx context.Context, e *core.Env, field, name string) (all []str
 	return all, err
 }
 
-// filesAt returns the path of a file, or those of the files in a folder.
+// filesAt returns the path of name if it is a file, and the paths of the files inside it if it is a folder.
 func filesAt(ctx context.Context, e *core.Env, s core.Split, name string, ignored func(string) bool) ([]string, error) {
 	full := e.Resolve(name)
 	if !e.IsFolder(name) {
-		src, err := e.Open(s.Path, name) // says what is wrong with it
+		src, err := e.Open(s.Path, name) // Open the file only to get a descriptive error if it cannot be read.
 		if err != nil {
 			return nil, err
 		}

@@ -10,8 +10,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Grow is Continue for the inputs of a job with start.grow. The columns of a table with a target keep their old
-// features, and get further ones for what those cannot express: see [Spec.NewValues].
+// Grow is like [Spec.Continue], for a job with start.grow, which lets the network gain input features. The input
+// columns of a table with a target keep their old features. They get additional features for new values that the old
+// ones cannot represent. [Spec.NewValues] lists the columns that need them.
 func (s Spec) Grow(m, old *shard.Manifest, targets bool) error {
 	fresh := m.Fit
 	o, ok := s.Options.(*CSV)
@@ -25,7 +26,7 @@ func (s Spec) Grow(m, old *shard.Manifest, targets bool) error {
 	}
 
 	now := columnsByName(fresh.Columns)
-	for i, then := range old.Fit.Columns { // Continue has given m their order
+	for i, then := range old.Fit.Columns { // Continue has already put the columns of m in the same order as the old ones.
 		if !then.Token {
 			addFeatures(&m.Fit.Columns[i], &then, now[then.Name])
 		}
@@ -33,7 +34,8 @@ func (s Spec) Grow(m, old *shard.Manifest, targets bool) error {
 	return tables.LayOut(o, m)
 }
 
-// WithColumnsOf returns s with data.other_columns standing only for the columns of an earlier training.
+// WithColumnsOf returns a copy of s in which data.other_columns applies only to the columns that the earlier model old
+// was trained on.
 func (s Spec) WithColumnsOf(old *shard.Manifest) Spec {
 	if o, ok := s.Options.(*CSV); ok && o.OtherColumns != "" {
 		s.Options = tables.WithOthers(*o, old.Fit)
@@ -41,8 +43,11 @@ func (s Spec) WithColumnsOf(old *shard.Manifest) Spec {
 	return s
 }
 
-// NewValues returns the input columns of a table that need Grow to learn their values: those with numbers and dates
-// in another range, the first gaps, and in named inputs also new words and categories. m has the fit of the new data alone.
+// NewValues returns the input columns of a table whose new values the model can learn only after [Spec.Grow]. These are
+// columns with numbers or dates in a different range, and columns that have missing values for the first time. If the
+// inputs are named, columns with new words or categories are included too.
+//
+// m must hold the fit of the new data alone, and old is the manifest of the earlier model.
 func (s Spec) NewValues(m, old *shard.Manifest) (columns []string) {
 	o, ok := s.Options.(*CSV)
 	if !ok || o.Target == "" {
@@ -77,7 +82,8 @@ func columnsByName(columns []shard.Column) map[string]*shard.Column {
 	return byName
 }
 
-// addFeatures gives c the features that the fit now needs and the fit then lacks, and reports whether there are any.
+// addFeatures adds to c the features that the new data needs and the earlier model lacks, and reports whether it added
+// any. then is the column in the earlier model, and now is the column as fitted on the new data.
 func addFeatures(c, then, now *shard.Column) (added bool) {
 	if now.Indicator && !then.Indicator {
 		c.Indicator, added = true, true
@@ -93,12 +99,14 @@ func addFeatures(c, then, now *shard.Column) (added bool) {
 	return added
 }
 
-// extension returns the quantiles for a further rank of a column, or nil if its features resolve the new values.
-// Changing the old rank instead would change predictions, and extending only its ends would not resolve values
-// that crowd within one of its steps.
+// extension returns the quantiles for an additional rank feature of a numeric or date column. It returns nil if the
+// existing features can already distinguish the new values.
+//
+// Replacing the old quantiles instead would change the model's predictions. Extending only their ends would not
+// separate new values that are crowded between two old quantiles.
 func extension(then, now *shard.Column) []float64 {
 	switch {
-	case then.Tails || now.Low == 0 && now.High == 0: // unbounded, or without values
+	case then.Tails || now.Low == 0 && now.High == 0: // Either the old encoding is unbounded, or the new data has no values.
 		return nil
 	case len(then.Quantiles) > 0 && len(now.Quantiles) > 0:
 		resolves := func(old []float64) bool { return resolves(old, now.Quantiles) }
@@ -107,20 +115,24 @@ func extension(then, now *shard.Column) []float64 {
 		}
 	case then.Clip != 0 && exceeds(now.Low, now.High, then.Low, then.High):
 		return []float64{now.Low, now.High}
-	case outlasts(now, then): // with room for as long again, or each further day would need a feature
+	// Double the covered time span. Otherwise every further day of data would need another feature.
+	case outlasts(now, then):
 		return []float64{now.Low, now.High + (now.High - then.Low)}
 	}
 	return nil
 }
 
 const (
-	// chanceQuantiles is the number of quantiles at each end that a new sample of the same numbers may have outside the old range.
+	// chanceQuantiles is how many of the lowest and of the highest quantiles may fall outside the old range by chance,
+	// if the new data comes from the same distribution.
 	chanceQuantiles = 3
-	// maxRankChange is the largest Kolmogorov-Smirnov distance between numbers that share a rank.
+	// maxRankChange is the largest Kolmogorov-Smirnov distance between the old and the new distribution at which the
+	// old rank feature is still good enough.
 	maxRankChange = 0.2
 )
 
-// resolves reports whether ranks among old quantiles suit numbers with the quantiles now.
+// resolves reports whether a rank feature with the quantiles old is still adequate for new data that has the quantiles
+// now.
 func resolves(old, now []float64) bool {
 	low, high := old[0], old[len(old)-1]
 	chance := min(chanceQuantiles, len(now)/2)
@@ -132,8 +144,9 @@ func resolves(old, now []float64) bool {
 	return !slices.ContainsFunc(now, func(v float64) bool { return math.Abs(before.Rank(v)-after.Rank(v)) > maxRankChange })
 }
 
-// outlasts reports whether new dates are later than the features of a column resolve. That happens without
-// exceeding the recorded range if a model continues every month, as each training widens the range.
+// outlasts reports whether the new data has dates later than any that the column's features can distinguish. Checking
+// the recorded range is not enough. Each training widens that range, so a model that is retrained every month never
+// exceeds it by much.
 func outlasts(now, then *shard.Column) bool {
 	end := then.Shift + float64(then.Clip*then.Scale)
 	for _, e := range then.Extensions {
@@ -142,7 +155,8 @@ func outlasts(now, then *shard.Column) bool {
 	return now.Type == core.ColDate && now.High > max(end, then.High)
 }
 
-// exceeds reports whether a range goes so far beyond an old one that predictions would warn of it.
+// exceeds reports whether the range from low to high extends so far beyond the old range that prediction would warn
+// about its values.
 func exceeds(low, high, oldLow, oldHigh float64) bool {
 	margin := float64(tables.RangeMargin * (oldHigh - oldLow))
 	return low < oldLow-margin || high > oldHigh+margin

@@ -10,14 +10,17 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/images"
 )
 
-// HasImageParts reports whether the training files of format images are parts, unlike a folder of loose images or a single archive.
+// HasImageParts reports whether the training data of format images consists of parts: a folder or a
+// pattern of archives, or one or more Parquet files. It is false for a folder of image files and
+// for a single archive.
 func HasImageParts(ctx context.Context, spec Spec, root string) (bool, error) {
 	train, _, _ := spec.splits()
 	has, err := images.HasParts(ctx, spec.env(root), train)
 	return has, core.Public(err)
 }
 
-// CountImages counts the images in the training files of format images, with those that a fraction would hold out. It decodes none.
+// CountImages returns the number of images in the training files of format images, including any that would be held
+// out. It does not decode them.
 func CountImages(ctx context.Context, spec Spec, root string) (int64, error) {
 	train, _, _ := spec.splits()
 	o, _ := spec.Options.(*Images)
@@ -25,14 +28,17 @@ func CountImages(ctx context.Context, spec Spec, root string) (int64, error) {
 	return int64(n), core.Public(err)
 }
 
-// NeededByLabels returns the data.decoder that reads all classes of format images in one Unicode form, or 0 if they are so already;
-// whether a class occurs in two forms; and whether some images have no label. It decodes no image, and leaves its errors to Build.
+// NeededByLabels examines the class labels of format images, without decoding any image.
+//
+// decoder is the value of data.decoder that normalizes all class names to one Unicode form, or 0 if they are normalized
+// already. twoForms is true if some class occurs in two Unicode forms, and unlabeled is true if some images have no
+// label. Errors are ignored here, because Build reports them later.
 func NeededByLabels(ctx context.Context, spec Spec, root string) (decoder int, twoForms, unlabeled bool) {
 	if _, ok := spec.Options.(*Images); !ok || spec.Local() != nil {
 		return 0, false, false
 	}
 
-	spec.Options = new(Images) // the other fields change no label
+	spec.Options = new(Images) // Use the default options, because none of the options changes a label.
 	needs, err := remember(ctx, spec, root, "labels", func() (*images.Needs, error) {
 		return images.Needed(images.WithListings(ctx), spec.env(root), spec.sets())
 	})
@@ -45,13 +51,15 @@ func NeededByLabels(ctx context.Context, spec Spec, root string) (decoder int, t
 	return decoder, needs.TwoForms, needs.Unlabeled
 }
 
-// concludeBitDepth finds the depth of the 16-bit images of each split, and warns if the job reads them with another.
+// concludeBitDepth works out which bit depth and black level suit the 16-bit images of each split, and stores them in
+// the summary. It adds a warning if the job's settings would lose contrast or clip values.
 func concludeBitDepth(s *Summary, spec Spec) {
-	const maxDim, outliers = 14, 100 // one image in a hundred may be overexposed
+	// Images of at most 14 bits count as dim. One image in 100 may be overexposed, and is ignored.
+	const maxDim, outliers = 14, 100
 	h := spec.hooks()
 	for name, p := range s.Parts() {
 		if p == s.Train {
-			name = "train" // as the job names it
+			name = "train" // The warning needs the name of the job field, which is data.train.
 		}
 		counts := &core.NotesOf(p).Bits
 		all := counts.Above(0)
@@ -59,6 +67,7 @@ func concludeBitDepth(s *Summary, spec Spec) {
 			p.BitDepth = depth
 		}
 
+		// Recommend a black level only if subtracting it saves at least two bits.
 		low, high := core.NotesOf(p).Levels.Range(all / outliers)
 		offsetDepth := max(bits.Len(uint(high-low)), 8)
 		gains := func(depth int) bool { return offsetDepth <= cmp.Or(depth, 16)-(16-maxDim) }

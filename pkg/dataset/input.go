@@ -9,7 +9,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// InputOf returns what a network needs to know of the records of a manifest.
+// InputOf returns the description of a manifest's inputs and targets that is needed to build a network for them.
 func InputOf(m *shard.Manifest) nn.Input {
 	in := unnamedInput(m)
 	for _, f := range m.Input.Features {
@@ -22,13 +22,15 @@ func InputOf(m *shard.Manifest) nn.Input {
 	return in
 }
 
-// unknownTokens returns the token by which an input marks text outside its vocabulary, if it has one.
+// unknownTokens returns the id of the unknown token, which replaces text outside the vocabulary of input f. It returns
+// nil if the input has no such token.
 func unknownTokens(fit shard.Fit, f shard.Feature) []int32 {
 	switch t := fit.TokenizerOf(f.Name); {
 	case t == nil && f.Variable && len(fit.Vocabulary) > 0:
 		return []int32{encoder.UnknownToken}
 	case t != nil && t.Loaded != nil:
-		// Byte-level tokenizers know every text, and give this role to a token that has another too.
+		// A byte-level tokenizer can encode any text. It declares another special token, such as the end or padding
+		// token, as its unknown token, which must not count here.
 		if s := t.Loaded.Special(); s.Unknown >= 0 && s.Unknown != s.EOS && s.Unknown != s.Pad {
 			return []int32{s.Unknown}
 		}
@@ -36,7 +38,7 @@ func unknownTokens(fit shard.Fit, f shard.Feature) []int32 {
 	return nil
 }
 
-// withLabels replaces a list target by a column of 0 and 1 for each of its labels.
+// withLabels expands a multi-label target into one numeric 0/1 column per label. Other targets are returned unchanged.
 func withLabels(target []shard.Column) []shard.Column {
 	if len(target) != 1 || target[0].Type != core.ColList {
 		return target
@@ -53,7 +55,7 @@ func networkTarget(m *shard.Manifest, t shard.Target) nn.Target {
 	out := nn.Target{Name: t.Name, Kind: nn.TargetKind(t.Kind), Classes: t.Classes, Names: classes, Shape: t.Shape, Along: t.Along,
 		Scaled: t.Scaled, Incomplete: t.Incomplete}
 	low, high := math.Inf(1), math.Inf(-1)
-	for _, c := range numbers { // they share their scale
+	for _, c := range numbers { // All columns of a target have the same scale.
 		out.Scale = c.Scale
 		low, high = min(low, (c.Low-c.Shift)/c.Scale), max(high, (c.High-c.Shift)/c.Scale)
 	}
@@ -63,26 +65,28 @@ func networkTarget(m *shard.Manifest, t shard.Target) nn.Target {
 	return out
 }
 
-// TargetDecoder turns the numbers of a network into the class names and units of one target.
+// TargetDecoder converts a network's outputs for one target back to class names, or to numbers in the units of the
+// data.
 type TargetDecoder struct {
 	classes encoder.Categories
 	numbers []shard.Column
 }
 
-// NewTargetDecoder returns the decoder of the target with a name, or of the only, unnamed one.
+// NewTargetDecoder returns the decoder for the named target. If the manifest has a single target without a name, name
+// is ignored.
 func NewTargetDecoder(m *shard.Manifest, name string) TargetDecoder {
 	numbers, classes := targetFit(m, name)
 	if len(classes) == 0 && len(numbers) == 0 {
-		classes = m.Fit.Vocabulary // the next token
+		classes = m.Fit.Vocabulary // The model predicts the next token, so its classes are the vocabulary.
 	}
 	return TargetDecoder{encoder.NewCategories(classes), numbers}
 }
 
-// Class returns the name of class i. A class without a name is called by its number.
+// Class returns the name of class i. If the class has no name, it returns the index as a string.
 func (d TargetDecoder) Class(i int) string { return d.classes.Decode(i) }
 
-// Values returns y in the units of the data. The zero TargetDecoder does not scale them. The steps of a
-// forecast each have all columns.
+// Values converts the outputs y to the units of the data. For a forecast, y holds all target columns of the first step,
+// then all columns of the next step, and so on. The zero TargetDecoder returns the values unscaled.
 func (d TargetDecoder) Values(y []float32) []float64 {
 	out := make([]float64, len(y))
 	for i, v := range y {

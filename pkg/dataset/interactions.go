@@ -9,7 +9,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// The indexes in Batch.Inputs of the liked and the owned items of a user, in format interactions.
+// In format interactions, ItemsInput is the index in Batch.Inputs of the items that a user likes, and OwnedInput is the
+// index of the items that the user already has.
 const (
 	ItemsInput = interactions.ItemsInput
 	OwnedInput = interactions.OwnedInput
@@ -18,7 +19,7 @@ const (
 // PopularItems is the Answer of the Baseline for recommendations.
 const PopularItems = "the most popular items"
 
-// FitInteractions returns the fit of data of format interactions, without the histories.
+// FitInteractions fits the preprocessing for data of format interactions, and returns it without the users' histories.
 func FitInteractions(ctx context.Context, spec Spec, root string) (*shard.Fit, error) {
 	if err := spec.Local(); err != nil {
 		return nil, core.Public(err)
@@ -34,8 +35,8 @@ func FitInteractions(ctx context.Context, spec Spec, root string) (*shard.Fit, e
 	})
 }
 
-// withoutHistories returns the fit for a held-out set. The histories of users take megabytes, so only
-// the manifest of the training set, from which the model file gets them, has them.
+// withoutHistories returns fit without the users' interaction histories, for use in the manifest of a held-out split.
+// The histories take megabytes, so only the training manifest has them. The model file gets them from there.
 func withoutHistories(fit shard.Fit) shard.Fit {
 	if x := fit.Interactions; x != nil {
 		fit.Interactions = &shard.Interactions{MinRating: x.MinRating, Likes: x.Likes}
@@ -43,7 +44,8 @@ func withoutHistories(fit shard.Fit) shard.Fit {
 	return fit
 }
 
-// continueInteractions refuses start weights whose items are numbered differently.
+// continueInteractions returns an error if a recommender would reuse weights from a model that numbers its items
+// differently.
 func continueInteractions(m, old *shard.Manifest, reused bool) error {
 	if !reused || slices.Equal(m.Fit.Classes, old.Fit.Classes) {
 		return nil

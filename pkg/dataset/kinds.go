@@ -12,9 +12,10 @@ import (
 //go:generate go run ../../internal/gen/aliasgen internal/arrays:Arrays internal/core:Count,Error,Errors,Files,Forecast,Options,Part,PartColumn,PartPictures,PartText,Piece,Record,Sentence,Skipped,Tokenizer,Tokens,Warning,WarningLog,Window,Word internal/idx:IDX internal/images:ImageFile,Images,Pixels internal/interactions:Interactions internal/language:Language,Prompter internal/series:Series,SeriesProfile,SeriesTargets internal/tables:CSV,Output internal/tagged:Tagged internal/text:Coder,Text
 
 const (
-	// FirstText is the first token of a Coder that stands for text.
+	// FirstText is the lowest token id of a Coder that represents text. Lower ids are special tokens.
 	FirstText = text.FirstText
-	// NoTemplate, as Language.Template, makes a completion follow its prompt directly.
+	// NoTemplate is the value of Language.Template that disables the chat template, so that a completion directly
+	// follows its prompt.
 	NoTemplate = language.NoTemplate
 	// LanguageInput is the name of the input of format language.
 	LanguageInput = language.LanguageInput
@@ -26,15 +27,17 @@ var ErrGenerates = language.ErrGenerates
 // IsJSONLines reports whether format language reads a file of this name as JSON Lines.
 func IsJSONLines(name string) bool { return filekind.Holds(name, filekind.AnyJSON) }
 
-// HasExamples reports whether format language reads a file of this name as documents and conversations
-// whatever its options are. Language.HasExamples also knows about CSV files.
+// HasExamples reports whether format language reads a file with this name as separate documents or conversations,
+// regardless of its options. For CSV files the answer depends on the options, so use Language.HasExamples.
 func HasExamples(name string) bool { return new(Language).HasExamples(name) }
 
-// Frequent lists the first words with their counts. More may exist than are given.
+// Frequent formats the first five words and their counts as a list. exist is the total number of distinct words, which
+// may exceed len(words). If it is more than five, the list ends with an ellipsis.
 func Frequent(words []Count, exist int) string { return core.Frequent(words, exist) }
 
-// HoldsChats reports whether the training file of format language is CSV with the columns of conversations, such as
-// prompt and completion; if it is not CSV, whether a held-out file is. Language.Table reads them.
+// HoldsChats reports whether the training file of format language is a CSV file with conversation columns, such as
+// prompt and completion. If the training file is not CSV, it checks the test and validation files instead. Set
+// Language.Table to read such files.
 func (s Spec) HoldsChats(ctx context.Context, root string) bool {
 	o, ok := s.Options.(*Language)
 	train, _, _ := s.splits()

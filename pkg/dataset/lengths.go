@@ -7,14 +7,15 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Tokens returns, for each lane, the number of tokens that its inputs of variable length have in a
-// step. It reads only their lengths. The result is valid until the next call.
+// Tokens returns, for each lane, the total number of tokens in the variable-length inputs of that lane's records in the
+// given step. It reads only the records' lengths. The result is valid until the next call.
 func (r *BatchReader) Tokens(epoch, step int) ([]float64, error) {
 	r.feed.epoch, r.feed.step = epoch, step
 	return r.feed.countTokens()
 }
 
-// countTokens is BatchReader.Tokens for the step at the cursor.
+// countTokens returns the number of tokens of each lane in the current step (f.epoch, f.step). It implements
+// [BatchReader.Tokens].
 func (f *feed) countTokens() ([]float64, error) {
 	f.tokens, f.expected.allLanes = f.tokens[:0], true
 	f.followWindows()

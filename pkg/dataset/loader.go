@@ -14,57 +14,58 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Loader reads batches ahead of their use. It owns one goroutine and depth+1
-// batches, which it uses again and again.
+// Loader prefetches batches in a background goroutine. It allocates depth+1 batches and reuses them, where depth is the
+// argument of [Set.Loader].
 type Loader struct {
-	ready  chan *nn.Batch // batches in order; closed when err holds the reason
-	free   chan *nn.Batch // batches to fill
-	last   *nn.Batch      // what Next returned last
+	ready  chan *nn.Batch // filled batches, in order; closed after err is set
+	free   chan *nn.Batch // empty batches that are waiting to be filled
+	last   *nn.Batch      // the batch that Next returned most recently
 	err    error          // why there are no further batches; set before ready is closed
 	cancel context.CancelFunc
 	done   sync.WaitGroup
 }
 
-// feed holds the data of a Loader's goroutine.
+// feed holds the state of reading successive batches. It belongs to a Loader's goroutine or to a BatchReader.
 type feed struct {
 	loader   *Loader
 	reader   *reader
 	sampler  *shard.Sampler
 	lanes    []int
-	choose   func(tokens []float64) []int // sets lanes in every step; may be nil
-	tokens   []float64                    // by lane
+	choose   func(tokens []float64) []int // if not nil, selects the lanes to read in every step
+	tokens   []float64                    // the number of tokens of each lane in the current step
 	epoch    int
 	step     int
 	ids      []int64
-	varied   *augment.Workspace // what augmentation works on
+	varied   *augment.Workspace // scratch space for augmentation
 	expected expected
-	end      int // as Set.end
+	end      int // the step at which to stop, copied from Set.end
 }
 
-// Loader starts to read the micro-batches of lanes from (epoch, step) on: step
-// after step, epoch after epoch without end, or to the end of the one pass of a
-// sequential sampler. lanes must ascend; depth (at least 1) is how many batches
-// are read ahead. The loader must be closed; the end of ctx stops it too.
+// Loader starts a Loader that reads the micro-batches of the given lanes, beginning at (epoch, step). A lane is one of
+// the fixed slices of a global batch. The loader continues through the epochs indefinitely, except that it stops after
+// one pass with a sequential sampler.
 //
-// The sampler must be made from the manifest of the set.
+// lanes must be in ascending order, and the sampler must have been created from the set's manifest. depth is the number
+// of batches to read ahead, and is at least 1. The caller must close the loader. Canceling ctx also stops it.
 func (s *Set) Loader(ctx context.Context, sampler *shard.Sampler, lanes []int, epoch, step, depth int) *Loader {
 	return s.start(ctx, &feed{sampler: sampler, lanes: slices.Clone(lanes), epoch: epoch, step: step}, len(lanes), depth)
 }
 
-// LoaderFunc is Loader for lanes that change from step to step. The loader's goroutine calls choose
-// with the tokens of each lane, as BatchReader.Tokens counts them, and reads the lanes that it
-// returns: at most room, ascending.
+// LoaderFunc is like [Set.Loader], but the lanes to read can change from step to step. In every step, the loader's
+// goroutine calls choose with the token count of each lane, as BatchReader.Tokens returns it. choose returns the lanes
+// to read, in ascending order. room is the maximum number of lanes that it may return.
 func (s *Set) LoaderFunc(ctx context.Context, sampler *shard.Sampler, choose func(tokens []float64) []int, room, epoch, step, depth int) *Loader {
 	return s.start(ctx, &feed{sampler: sampler, choose: choose, epoch: epoch, step: step}, room, depth)
 }
 
-// start returns the loader of a feed, whose batches have room for a number of lanes.
+// start allocates batches that can each hold maxLanes lanes, and starts the goroutine that fills them from f.
 func (s *Set) start(ctx context.Context, f *feed, room, depth int) *Loader {
 	depth = max(depth, 1)
 	ctx, cancel := context.WithCancel(ctx)
+	// Each channel can hold all of the batches, so sending never blocks.
 	l := &Loader{
-		ready:  make(chan *nn.Batch, depth+1), // both have room for all batches:
-		free:   make(chan *nn.Batch, depth+1), // to send never waits
+		ready:  make(chan *nn.Batch, depth+1),
+		free:   make(chan *nn.Batch, depth+1),
 		cancel: cancel,
 	}
 	f.loader, f.reader, f.end = l, s.newReader(), s.end
@@ -85,10 +86,11 @@ func (s *Set) start(ctx context.Context, f *feed, room, depth int) *Loader {
 	return l
 }
 
-// Next returns the batch of the next step; it is valid until Next or Close is
-// called. A batch may have no records if the last step of an epoch is short. Next
-// returns io.EOF after the last batch of a sequential sampler, and an error of
-// reading or of ctx otherwise.
+// Next returns the batch of the next step, which is valid until Next or Close is called. The batch may be empty if the
+// last step of an epoch has few records.
+//
+// Next returns io.EOF after the last batch of a sequential sampler. It also returns an error if reading fails or ctx is
+// canceled.
 func (l *Loader) Next(ctx context.Context) (*nn.Batch, error) {
 	if l.last != nil {
 		l.free <- l.last
@@ -117,7 +119,8 @@ func (l *Loader) Close() {
 	l.done.Wait()
 }
 
-// check refuses what cannot be read.
+// check returns an error if the sampler does not match the set, or if the lanes, the epoch or the step are out of
+// range.
 func (f *feed) check() error {
 	if f.sampler.Records() != f.reader.set.m.Records {
 		return fmt.Errorf("dataset: the sampler has %d records, the set has %d", f.sampler.Records(), f.reader.set.m.Records)
@@ -152,7 +155,7 @@ func (f *feed) run(ctx context.Context) {
 	}
 }
 
-// fill reads the batch at the cursor and moves the cursor.
+// fill reads the records of the current step (f.epoch, f.step) into b, and advances to the next step.
 func (f *feed) fill(b *nn.Batch) (err error) {
 	defer panics.Catch(&err)
 	if f.step == f.sampler.StepsPerEpoch() {
@@ -171,6 +174,7 @@ func (f *feed) fill(b *nn.Batch) (err error) {
 		}
 		f.lanes = f.choose(tokens)
 	}
+	// Make sure that the shards for this step are being fetched. Then ask the sampler which records each lane gets.
 	f.followWindows()
 	b.Epoch, b.Step = f.epoch, f.step
 	b.EpochOffset, b.StepOffset = f.sampler.Start()
@@ -193,22 +197,22 @@ func (f *feed) fill(b *nn.Batch) (err error) {
 	return nil
 }
 
-// BatchReader reads the batches of any lanes and steps, without reading ahead. One goroutine at a
-// time may use it. It holds the shards of its last windows until the Set is closed.
+// BatchReader reads the batch for any lanes and any step on demand, without reading ahead. It is not safe for
+// concurrent use. It keeps the shards of the shuffle windows that it read last open until the Set is closed.
 type BatchReader struct {
 	feed  feed
 	batch *nn.Batch
-	width int // the number of lanes that batch has room for
+	width int // the number of lanes that batch can hold
 }
 
-// BatchReader returns a reader of the batches that a Loader with this sampler gives.
+// BatchReader returns a reader that produces the same batches as a Loader with this sampler.
 func (s *Set) BatchReader(sampler *shard.Sampler) *BatchReader {
 	r := &BatchReader{feed: feed{reader: s.newReader(), sampler: sampler}}
 	r.feed.varied = augment.NewWorkspace(s.m.RecordBytes())
 	return r
 }
 
-// Read returns the batch of some lanes, which must ascend. It is valid until the next call.
+// Read returns the batch for the given lanes, which must be in ascending order. The batch is valid until the next call.
 func (r *BatchReader) Read(lanes []int, epoch, step int) (*nn.Batch, error) {
 	f, set := &r.feed, r.feed.reader.set
 	f.lanes, f.epoch, f.step = lanes, epoch, step

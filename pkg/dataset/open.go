@@ -12,11 +12,15 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Open makes the records of a manifest that Build returned readable at random.
-// It is given the same spec; root and the files may be copies. If Decoding.Cache or cacheDir has
-// the manifest's shards, no data file is read until a shard is found damaged. Otherwise they are stored in the first of the two
-// that is not "", for later runs. A table that differs from the manifest is an error at once, other data when
-// they are read. The Set must be closed.
+// Open opens the records of a manifest for random access. m must be a result of Build for the same spec, but root and
+// the files may be copies. The caller must close the Set.
+//
+// If Decoding.Cache or cacheDir contains the manifest's shards, Open reads no data file unless a shard turns out to be
+// damaged. Otherwise it reads the files, and stores the shards for later runs in the first of those two directories
+// that is set.
+//
+// If a table differs from the manifest, Open returns an error. For other data, the error appears when the records are
+// read.
 func Open(ctx context.Context, spec Spec, root string, m *shard.Manifest, cacheDir string) (*Set, error) {
 	if err := checkManifest(spec, m); err != nil {
 		return nil, err
@@ -34,14 +38,16 @@ func Open(ctx context.Context, spec Spec, root string, m *shard.Manifest, cacheD
 	return set, core.Public(err)
 }
 
-// openFiles is Open for shards that no cache has.
+// openFiles opens a set by reading the data files. Open calls it if no cache has the shards.
 func (s *Spec) openFiles(ctx context.Context, root string, m *shard.Manifest) (*Set, error) {
 	t, err := s.loadSplit(ctx, root, m)
 	if err != nil {
 		return nil, err
 	}
 
-	// Other rules may be needed, or the first step would wait for reads of the whole table.
+	// Verify all checksums now instead of on first use in two cases. If the format has versioned parsing rules, a
+	// mismatch may mean that the caller needs another version. If the records are preshuffled or have a large shuffle
+	// window, the first step would have to wait for reads of the whole table.
 	checkNow := s.Rules() != 0 || m.Preshuffled || m.Window > shard.WindowFor(m.RecordBytes())
 	dir := s.Decoding.dir()
 	if !checkNow && dir == "" {
@@ -49,7 +55,9 @@ func (s *Spec) openFiles(ctx context.Context, root string, m *shard.Manifest) (*
 	}
 
 	stored, err := t.Save(ctx, m, recordstore.Target{Cache: dir, Spill: s.Decoding.spill()})
-	if errors.Is(err, recordstore.ErrWrite) && s.Rules() == 0 { // no room to preshuffle: gather the records as they are read
+	// There is not enough disk space to write the preshuffled shards, so gather their records from the table as they
+	// are read.
+	if errors.Is(err, recordstore.ErrWrite) && s.Rules() == 0 {
 		return tableSet(m, t, true), nil
 	}
 	if err != nil && checkNow {
@@ -58,17 +66,20 @@ func (s *Spec) openFiles(ctx context.Context, root string, m *shard.Manifest) (*
 	if stored {
 		s.noteRead(dir, m)
 		if set := s.openCached(ctx, dir, root, m); set != nil {
-			_ = t.Close() // it is not needed any more
+			_ = t.Close() // Ignore the error: the set reads from the cache, so the table is no longer needed.
 			return set, nil
 		}
 	}
 	return tableSet(m, t, err != nil), nil
 }
 
-// openCached returns the set of a manifest if a cache has all its shards, and otherwise nil.
+// openCached returns a set that reads the shards of m from the cache dir, or nil if the cache lacks any of them. If a
+// shard turns out to be damaged later, the set reads the data files instead.
 func (s Spec) openCached(opening context.Context, dir datacache.Dir, root string, m *shard.Manifest) *Set {
 	shards := recordstore.Held(dir, m, func(reading context.Context) (*recordstore.Table, error) {
-		ctx, cancel := context.WithCancel(context.WithoutCancel(opening)) // it reports progress to the caller of Open
+		// Keep the values of Open's context, so that progress is reported to its caller, but take the cancellation from
+		// the reader's context.
+		ctx, cancel := context.WithCancel(context.WithoutCancel(opening))
 		defer cancel()
 		defer context.AfterFunc(reading, cancel)()
 
@@ -84,7 +95,7 @@ func (s Spec) openCached(opening context.Context, dir datacache.Dir, root string
 	return &Set{m: m, shards: shards}
 }
 
-// loadSplit reads the split that a manifest is of from the data files.
+// loadSplit reads the data files of the split that m describes, and encodes them with the fit in m.
 func (s *Spec) loadSplit(ctx context.Context, root string, m *shard.Manifest) (*core.Table, error) {
 	which, err := s.splitOf(m)
 	if err != nil {
@@ -92,7 +103,7 @@ func (s *Spec) loadSplit(ctx context.Context, root string, m *shard.Manifest) (*
 	}
 	e := s.env(root)
 	if m.Records*m.RecordBytes() > recordstore.MemoryLimit {
-		e.Limit = 0 // all columns go to files at once
+		e.Limit = 0 // The table will not fit in memory, so write all columns to temporary files from the start.
 	}
 	t, err := s.Options.Reader().Load(ctx, e, which, m)
 	if err != nil {

@@ -13,14 +13,16 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Preshuffle says when the training records are stored in a random order: see shard.Manifest.Preshuffled.
+// Preshuffle specifies whether the training records are shuffled once before they are stored in shards. See
+// shard.Manifest.Preshuffled.
 type Preshuffle int
 
 // These are the values of Preshuffle.
 const (
 	PreshuffleNever Preshuffle = iota
 	PreshuffleAlways
-	// PreshuffleLarge applies to records that exceed one shuffle window.
+	// PreshuffleLarge preshuffles only if the records do not fit in one shuffle window, which is the number of records
+	// that are shuffled together during training.
 	PreshuffleLarge
 )
 
@@ -29,12 +31,12 @@ func (p Preshuffle) appliesTo(m *shard.Manifest) bool {
 }
 
 const (
-	orderSamples = 2048 // records that isSorted looks at
-	orderNumbers = 256  // of each column
+	orderSamples = 2048 // the number of samples that isSorted draws
+	orderNumbers = 256  // how many of a column's leading values isSorted compares
 )
 
-// isSorted reports whether a table exceeds its shuffle window, and is sorted or grouped by its class or by one of its
-// first numbers. It does not notice an order of texts or pixels.
+// isSorted reports whether a table is too large to be shuffled in one window, and is also sorted or grouped by its
+// class or by one of its leading numeric features. It does not detect an order in texts or pixels.
 func isSorted(ctx context.Context, t *core.Table, m *shard.Manifest) bool {
 	if m.Preshuffled || m.Records <= m.Window {
 		return false
@@ -49,15 +51,17 @@ func isSorted(ctx context.Context, t *core.Table, m *shard.Manifest) bool {
 	return false
 }
 
-// isSortedBy is a sign test: in random order, a near record and a random one are equally often the more similar.
+// isSortedBy reports whether the records are ordered by one of the values in column, using a sign test. It compares
+// sampled records with a nearby record and with a random one. If the order is random, each of the two is the more
+// similar one equally often.
 func isSortedBy(ctx context.Context, column recordstore.Column, p shard.Plane, m *shard.Manifest) bool {
 	lag := int64(1)
-	if p.Type == shard.F32 { // neighbors in any series are similar
+	if p.Type == shard.F32 { // Adjacent records of any time series are similar, so compare records that are further apart.
 		lag = m.Window / 16
 	}
 
 	size, count := p.Type.Size(), min(p.Count, orderNumbers)
-	column.Stride = int64(size) // to read only the first numbers
+	column.Stride = int64(size) // Address single values instead of whole records, so that only the leading values are read.
 	buffers, records := make([]byte, 3*count*size), make([][]byte, 3)
 	nearer, farther := make([]int, count), make([]int, count)
 	for sample := range uint64(min(orderSamples, m.Records/4)) {
@@ -67,7 +71,7 @@ func isSortedBy(ctx context.Context, column recordstore.Column, p shard.Plane, m
 		for i, record := range []int64{first, first + lag, int64(random[1]) % m.Records} {
 			var err error
 			if records[i], err = column.View(buffers[i*count*size:], record*int64(p.Count), int64(count)); err != nil {
-				return false // writing the shards reports it
+				return false // Ignore the error here. It is reported when the shards are written.
 			}
 		}
 
@@ -82,14 +86,15 @@ func isSortedBy(ctx context.Context, column recordstore.Column, p shard.Plane, m
 	}
 
 	for k := range count {
-		if nearer[k] >= 3*farther[k]+32 { // by chance in less than one of ten million columns
+		if nearer[k] >= 3*farther[k]+32 { // In random order, this happens for fewer than one in ten million columns.
 			return true
 		}
 	}
 	return false
 }
 
-// distance compares the first numbers of a and b. Integers are categories.
+// distance returns the distance between the first values of a and b. Integers are treated as categories, so their
+// distance is 0 or 1.
 func distance(t shard.Type, a, b []byte) float64 {
 	switch {
 	case t == shard.F32:

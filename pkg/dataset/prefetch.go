@@ -2,20 +2,22 @@ package dataset
 
 import "slices"
 
-// expected says for which steps and lanes a feed's cursor knows the shards to expect.
+// expected records the lanes and the range of steps for which a feed has already requested shards. The feed requests
+// shards again only when it leaves that range or its lanes change.
 type expected struct {
-	allLanes           bool // the feed reads the lengths of the records of all lanes
+	allLanes           bool // true if the feed reads the record lengths of all lanes, not only of its own
 	lanes              []int
-	epoch, first, last int // the steps first to last-1 of the epoch
+	epoch, first, last int // the range covers steps first to last-1 of this epoch
 }
 
-// ended reports whether the feed stops before a step.
+// ended reports whether the given step is at or beyond the limit that Set.EndAt has set.
 func (f *feed) ended(epoch, step int) bool {
 	return f.end > 0 && epoch*f.sampler.StepsPerEpoch()+step >= f.end
 }
 
-// followWindows tells the cursor which shards to expect, whenever a lane enters another window.
-// A Loader also names those of each lane's next window.
+// followWindows keeps the shard reader informed of which shards the lanes need, so that it can fetch those and release
+// the others. Each lane reads from a shuffle window of a few shards, so the list changes only when a lane enters a new
+// window. A Loader also prefetches the shards of each lane's next window.
 func (f *feed) followWindows() {
 	w, lanes := &f.expected, f.lanes
 	known := w.allLanes && len(w.lanes) == f.sampler.Lanes() || !w.allLanes && slices.Equal(w.lanes, lanes)
@@ -42,7 +44,8 @@ func (f *feed) followWindows() {
 	f.reader.cursor.Expect(now, next)
 }
 
-// shardsAhead returns the shards of a lane's windows at a later step, if a Loader will get there.
+// shardsAhead returns the shards that a lane will need at a later step. It returns nil for a BatchReader, which does
+// not prefetch, and if the Loader stops before that step.
 func (f *feed) shardsAhead(step, lane int) []int {
 	epoch := f.epoch
 	if step == f.sampler.StepsPerEpoch() && f.sampler.Endless() {

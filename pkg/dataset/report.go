@@ -19,15 +19,16 @@ type Summary struct {
 	Test       *Part `json:"test,omitempty"`
 	// Baseline is the result that a model has to beat, or nil.
 	Baseline *Baseline `json:"baseline,omitempty"`
-	// Baselines replace it if the targets are named or several: one for each column.
+	// Baselines has one baseline per target column. It is used instead of Baseline if the targets are named, or if
+	// there are several.
 	Baselines []*Baseline `json:"baselines,omitempty"`
 	// Forecast is nil unless the data is a series.
 	Forecast *ForecastSummary `json:"forecast,omitempty"`
-	// Warnings name what is suspicious, each with a remedy.
+	// Warnings lists anything suspicious in the data. Each warning suggests a fix.
 	Warnings []Warning `json:"warnings"`
 }
 
-// Parts returns the splits and their names.
+// Parts yields the name and the summary of each split that exists, in the order training, validation, test.
 func (s *Summary) Parts() iter.Seq2[string, *Part] {
 	return func(yield func(string, *Part) bool) {
 		if !yield("training", s.Train) || s.Validation != nil && !yield("validation", s.Validation) {
@@ -39,17 +40,18 @@ func (s *Summary) Parts() iter.Seq2[string, *Part] {
 	}
 }
 
-// ForecastSummary describes how the windows of series are made.
+// ForecastSummary describes how the input windows of a time series are prepared.
 type ForecastSummary struct {
-	// Season is the number of rows after which the targets repeat; 1 if they do not.
+	// Season is the seasonal period of the targets, in rows. It is 1 if they have no seasonality.
 	Season int `json:"season"`
-	// Scaling is that of numeric targets: global or window.
+	// Scaling is "global" if numeric targets are scaled over the whole training set, and "window" if they are scaled
+	// for each input window.
 	Scaling string `json:"scaling"`
-	// Ahead names the inputs that are known in advance.
+	// Ahead lists the inputs whose future values are known in advance.
 	Ahead []string `json:"ahead,omitempty"`
 }
 
-// summarizeForecast returns nil unless m is of a series.
+// summarizeForecast returns the ForecastSummary of m, or nil if m does not describe a time series.
 func summarizeForecast(m *shard.Manifest) *ForecastSummary {
 	f := m.Fit.Forecast
 	if f == nil {

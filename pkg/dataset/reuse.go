@@ -16,11 +16,11 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Decoding says how this process prepares data. It never affects the records.
+// Decoding holds this process's settings for preparing data. They never affect the resulting records.
 type Decoding struct {
-	// Cache is a directory that keeps prepared datasets for later jobs and for other processes; ""
-	// means none. A dataset is found by the names and contents of its files and by its settings. If
-	// the cache is damaged, full or read-only, the files are read again.
+	// Cache is a directory in which prepared datasets are kept for later jobs and for other processes. If it is empty,
+	// nothing is cached. Entries are keyed by the names and contents of the data files and by the dataset's settings.
+	// If the cache is damaged, full or read-only, the files are simply read again.
 	Cache string
 	// Threads is the largest number of threads that decode images or tokenize; 0 means GOMAXPROCS.
 	Threads int
@@ -30,8 +30,9 @@ func (d Decoding) dir() datacache.Dir { return datacache.Dir(d.Cache) }
 
 func (d Decoding) threads() int { return cmp.Or(max(d.Threads, 0), runtime.GOMAXPROCS(0)) }
 
-// spill returns the directory for large tables: the cache if it can be written, since the system's
-// temporary files are often in memory.
+// spill returns the directory for the temporary files of large tables. It prefers the cache, because the system's
+// temporary directory is often backed by memory. If the cache is not writable it returns "", which selects the system's
+// directory.
 func (d Decoding) spill() string {
 	probe, err := d.dir().Create()
 	if err != nil {
@@ -41,7 +42,8 @@ func (d Decoding) spill() string {
 	return d.Cache
 }
 
-// withSpill calls read, and once more without the spec's cache if that had no room for a table.
+// withSpill calls read. If that fails because a table could not be written to the cache directory, it disables the
+// cache in spec and calls read again.
 func withSpill[T any](spec *Spec, read func() (T, error)) (T, error) {
 	result, err := read()
 	if !errors.Is(err, recordstore.ErrWrite) || spec.Decoding.Cache == "" {
@@ -51,18 +53,21 @@ func withSpill[T any](spec *Spec, read func() (T, error)) (T, error) {
 	return read()
 }
 
-// settings returns what determines the records besides the files and the pretrained tokenizers.
+// settings returns the part of the spec that goes into cache keys. It clears the fields that do not affect the records,
+// and the pretrained tokenizers, which callers add to a key separately.
 func (s Spec) settings() Spec {
 	s.Name, s.TokenizerFile, s.Scope, s.Decoding, s.Splitter = "", "", nil, Decoding{}, s.splitter()
-	s.Preshuffle = PreshuffleNever                              // resolving changes the value but not its effect, which adaptedKey has
-	if without := s.hooks().WithoutTokenizers; without != nil { // resolving a job adds their checksums
+	// Resolving a job can change this value without changing its effect. adaptedKey includes the effect instead.
+	s.Preshuffle = PreshuffleNever
+	// Resolving a job adds the tokenizers' checksums, which would change the key.
+	if without := s.hooks().WithoutTokenizers; without != nil {
 		s.Options = without()
 	}
 	return s
 }
 
-// cachedContent returns the content of the data files, or nil if there is no cache or a file cannot
-// be read. Parsing then reports the latter.
+// cachedContent identifies the data files for cache lookups. It returns nil if there is no cache, or if a file cannot
+// be read. In the second case the error is reported later, when the file is parsed.
 func (s *Spec) cachedContent(ctx context.Context, root string) *content {
 	if s.Decoding.Cache == "" || s.Options == nil || s.Local() != nil {
 		return nil
@@ -71,8 +76,8 @@ func (s *Spec) cachedContent(ctx context.Context, root string) *content {
 	return c
 }
 
-// remember returns what compute returned earlier for the same kind of result, data and settings. If the
-// cache lacks that, it calls compute and stores the result. JSON must hold all of a T.
+// remember memoizes compute in the cache directory. The key consists of kind, the contents of the data files and the
+// spec's settings. T must survive a round trip through JSON.
 func remember[T any](ctx context.Context, spec Spec, root, kind string, compute func() (*T, error)) (*T, error) {
 	c := spec.cachedContent(ctx, root)
 	if c == nil {
@@ -88,20 +93,21 @@ func remember[T any](ctx context.Context, spec Spec, root, kind string, compute 
 
 	result, err := compute()
 	if err == nil && result != nil && c.Unchanged(ctx) && dir.MakeRoom(0, nil) == nil {
-		_ = dir.Put(key, result) // a failure only causes a cache miss
+		_ = dir.Put(key, result) // Ignore the error: a failed write only causes a cache miss later.
 	}
 	return result, err
 }
 
-// prepared is the cache's entry for a dataset.
+// prepared is the cache entry that holds the result of Inspect.
 type prepared struct {
 	Manifests Manifests `json:"manifests"`
 	Summary   *Summary  `json:"summary"`
-	Sample    []Piece   `json:"sample,omitempty"` // of Summary.Train, whose JSON lacks it
+	Sample    []Piece   `json:"sample,omitempty"` // Summary.Train.Sample, which the summary's JSON omits
 }
 
-// withColumns returns a copy whose manifests have these fitted columns. An entry has none: all splits
-// share those of the fit, which has an entry of its own, and they may take megabytes.
+// withColumns returns a copy of r in which every manifest has the given fitted columns. The columns are removed before
+// an entry is stored, and restored after it is loaded. They can take megabytes, are the same for all splits, and are
+// already in the fit's own cache entry.
 func (r prepared) withColumns(columns []shard.Column) prepared {
 	for _, m := range []**shard.Manifest{&r.Manifests.Train, &r.Manifests.Test, &r.Manifests.Validation} {
 		if *m != nil {
@@ -112,8 +118,10 @@ func (r prepared) withColumns(columns []shard.Column) prepared {
 	return r
 }
 
-// reuseOrRun is run, unless the cache has its result. That takes two entries: the fit is found by data and
-// settings, and the prepared dataset by those and by what adapt makes of the fit.
+// reuseOrRun returns the prepared dataset from the cache if it is there. Otherwise it calls run and stores the result.
+//
+// The cache has two entries for a dataset, because the adapt functions may change the fit. The first entry is the fit,
+// keyed by the data and the settings. The second is the prepared dataset, whose key also includes the adapted fit.
 func (p *preparation) reuseOrRun(ctx context.Context) (Manifests, *Summary, error) {
 	c, dir := p.spec.cachedContent(ctx, p.root), p.spec.Decoding.dir()
 	var key string
@@ -129,7 +137,8 @@ func (p *preparation) reuseOrRun(ctx context.Context) (Manifests, *Summary, erro
 			return Manifests{}, nil, err
 		}
 		if open := p.spec.hooks().OpenDecoded; open != nil {
-			paths := []string{p.spec.Train.Path, p.spec.Test.Path, p.spec.Validation.Path} // which identify an image
+			// The ID of a cached image includes its split's path, so the paths are part of the key.
+			paths := []string{p.spec.Train.Path, p.spec.Test.Path, p.spec.Validation.Path}
 			p.images = open(ctx, dir, c.key, paths)
 		}
 		defer p.images.Close()
@@ -140,19 +149,23 @@ func (p *preparation) reuseOrRun(ctx context.Context) (Manifests, *Summary, erro
 		}
 		return r, err
 	})
+	// Store the result only if the data files did not change while they were being read.
 	if err == nil && c != nil && p.fitted != nil && c.Unchanged(ctx) && dir.Put(key, p.fitted) == nil {
-		_ = dir.Put(p.adaptedKey(key, result.Manifests.Train.Preshuffled), result.withColumns(nil)) // a failure only causes a cache miss
+		// Ignore the error: a failed write only causes a cache miss later.
+		_ = dir.Put(p.adaptedKey(key, result.Manifests.Train.Preshuffled), result.withColumns(nil))
 		p.images.Publish()
 	}
 	return result.Manifests, result.Summary, err
 }
 
 func (p *preparation) adaptedKey(key string, preshuffled bool) string {
-	text, _ := json.Marshal(p.adapted) // a fit that JSON cannot hold makes no valid manifest
+	// Ignore the error: a fit that cannot be encoded as JSON does not make a valid manifest anyway.
+	text, _ := json.Marshal(p.adapted)
 	return datacache.Key("prepared", key, sha256.Sum256(text), preshuffled)
 }
 
-// find returns the prepared dataset if the cache has it and all its shards, and otherwise nil. Those are verified when they are read.
+// find returns the prepared dataset if the cache has its entry and all of its shards, and nil otherwise. It does not
+// verify the shards, because that happens when they are read.
 func (p *preparation) find(key string) (*prepared, error) {
 	dir := p.spec.Decoding.dir()
 	var fitted shard.Manifest
@@ -163,6 +176,8 @@ func (p *preparation) find(key string) (*prepared, error) {
 	if err := p.adaptFit(&fitted); err != nil {
 		return nil, err
 	}
+	// Whether the records are preshuffled can depend on their number, which is only known from the entry. So try both
+	// keys, and accept the entry that agrees with the spec.
 	var found prepared
 	has := func(preshuffled bool) bool {
 		found = prepared{}
@@ -193,9 +208,10 @@ func (p *preparation) attachTokenizers(manifests ...*shard.Manifest) {
 	}
 }
 
-// adaptFit calls the functions of adapt with a fit, unless they have already seen the same one.
+// adaptFit applies the adapt functions to the fitted manifest m. If they have already been applied to an identical
+// manifest, it reuses that result.
 func (p *preparation) adaptFit(m *shard.Manifest) (err error) {
-	before, _ := json.Marshal(m) // nil if JSON cannot hold the fit
+	before, _ := json.Marshal(m) // before is nil if the manifest cannot be encoded as JSON.
 	if before != nil && bytes.Equal(before, p.fitted) {
 		*m = *p.adapted
 		return nil
@@ -208,16 +224,20 @@ func (p *preparation) adaptFit(m *shard.Manifest) (err error) {
 	return err
 }
 
-// store seals a split, and adds its shards to the cache if that has room. It uses up the table.
+// store computes the checksums of a split's shards, and writes the shards to the cache if there is enough disk space.
+// Afterwards the table can only be closed.
 func (p *preparation) store(ctx context.Context, from core.Split, t *core.Table, m *shard.Manifest) error {
-	const copies = 3 // buckets, shards, and as much again for others
+	// Allow one copy of the data for the shuffle buckets, one for the shards, and one for other users of the disk.
+	const copies = 3
 
 	dir := p.spec.Decoding.dir()
 	tight := dir.FreeBytes() < copies*m.Records*m.RecordBytes()
 	stored, err := seal(ctx, from, t, m, recordstore.Target{Cache: dir, Keep: p.stored, Spill: p.spec.Decoding.spill(), Consume: tight})
 	if stored {
 		p.stored = slices.Concat(p.stored, recordstore.Names(m))
-		dir.MarkUsed(p.stored) // the first may be hours old, and the next entry would evict them
+		// Mark the earlier shards as used too. They may have been written hours ago, and the next entry would evict
+		// them.
+		dir.MarkUsed(p.stored)
 		p.images.Stored(m)
 		p.spec.noteRead(dir, m)
 	}

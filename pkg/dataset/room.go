@@ -7,9 +7,11 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
 )
 
-// ShardBytes estimates the size of a dataset's shards before any file is read, from the number of its data files and
-// their total size. An archive counts as its members, if those are known. The estimate errs low, since it is a reason to
-// refuse a job, and is 0 if the files say too little, as those of a table do: see TableBytes.
+// ShardBytes estimates the total size of a dataset's shards before any file is read, from the number and the total size
+// of its data files. For an archive, files should count its members if their number is known.
+//
+// The estimate errs on the low side, because it is used to reject jobs. It is 0 if the file sizes are not informative,
+// as for tables. Use [TableBytes] for those.
 func (s Spec) ShardBytes(files, bytes int64) int64 {
 	estimate := s.hooks().ShardBytes
 	for _, f := range []Files{s.Train, s.Test, s.Validation} {
@@ -20,9 +22,12 @@ func (s Spec) ShardBytes(files, bytes int64) int64 {
 	return estimate(files, bytes)
 }
 
-// TableBytes returns a low estimate of the size of the shards that the training files of format csv make, or 0: four bytes
-// for each column that is not ignored, so complete an automatic job first. It counts the rows of CSV, TSV and Parquet files,
-// and parses only the first ones, unless the job skips rows with missing values.
+// TableBytes returns a low estimate of the size of the shards for the training files of format csv, or 0 if it cannot
+// estimate it. It assumes four bytes per row for each column that is not ignored, so the column types of an automatic
+// job must be filled in first.
+//
+// TableBytes counts the rows of CSV, TSV and Parquet files. It parses only the first rows, unless the job skips rows
+// with missing values.
 func TableBytes(ctx context.Context, spec Spec, root string) (int64, error) {
 	o, ok := spec.Options.(*CSV)
 	if !ok || spec.Train.Skip > 0 || spec.Train.Take > 0 {

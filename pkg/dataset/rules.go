@@ -14,7 +14,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Rules returns the version of the rules by which the data are read, data.rules. It is 0 if the format has no versions.
+// Rules returns the version of the parsing rules for the data, which the job sets with data.rules. It returns 0 if the
+// format's rules are not versioned.
 func (s Spec) Rules() int {
 	if h := s.hooks(); h.WithRules != nil {
 		return cmp.Or(h.Rules, int(rules.Default))
@@ -22,8 +23,11 @@ func (s Spec) Rules() int {
 	return 0
 }
 
-// NeededRules returns the data.rules for a new job: the newest version that reads its files differently, and otherwise
-// the default, which earlier releases know too. It reads the keys of a JSON table, and leaves its errors to Build.
+// NeededRules chooses data.rules, the version of the parsing rules, for a new job. It returns the newest version that
+// would read the job's files differently. If there is none, it returns the default version, which older releases
+// support too.
+//
+// It reads only the keys of a JSON table. Errors are ignored here, because Build reports them later.
 func NeededRules(ctx context.Context, spec Spec, root string) int {
 	table, _ := spec.Options.(*CSV)
 	if series, ok := spec.Options.(*Series); ok {
@@ -40,11 +44,12 @@ func NeededRules(ctx context.Context, spec Spec, root string) int {
 	return int(tables.NeededRules(ctx, table, spec.env(root), train))
 }
 
-// NeededByChats returns data.rules and data.length for a new job of format language that has its tokenizer. It reads each
-// file at most once, and leaves its errors to Build.
+// NeededByChats chooses data.rules and data.length for a new job of format language whose tokenizer is already set. It
+// reads each file at most once. Errors are ignored here, because Build reports them later.
 //
-// The rules become the newest if maxRules allows that, and earlier releases misread or refuse some record. The length is doubled,
-// up to maxLength, until a sample of the training conversations keeps 99% of the answer tokens that maxLength keeps.
+// It selects the newest parsing rules if maxRules allows them, and if older releases would misread or reject some
+// record. It doubles the length, up to maxLength, until a sample of the training conversations keeps 99% of the answer
+// tokens that it would keep with maxLength.
 func NeededByChats(ctx context.Context, spec Spec, root string, maxRules, maxLength int) (version, length int) {
 	o, ok := spec.Options.(*Language)
 	if !ok || len(o.Tokenizers) == 0 {
@@ -59,18 +64,20 @@ func NeededByChats(ctx context.Context, spec Spec, root string, maxRules, maxLen
 	limit := language.Needs{Rules: maxRules, Length: maxLength}
 	load := func() ([]shard.Tokenizer, error) { return spec.LoadTokenizers(root, nil) }
 	kind := fmt.Sprint("needs", limit, o.Tokenizers[0].Length, o.Tokenizers[0].SHA256)
-	needs, _ := remember(ctx, spec, root, kind, func() (*language.Needs, error) { // an error only keeps it from the cache
+	// Ignore the error. It only prevents the result from being cached.
+	needs, _ := remember(ctx, spec, root, kind, func() (*language.Needs, error) {
 		needs, err := language.Needed(ctx, o, spec.env(root), splits, limit, load)
 		return &needs, err
 	})
-	if needs == nil { // an upload is damaged
+	if needs == nil { // This happens if an uploaded file is damaged.
 		return spec.Rules(), o.Tokenizers[0].Length
 	}
 	return needs.Rules, needs.Length
 }
 
-// TrainedBy returns s, the data of a model file's job, with the rules by which they were read in training.
-// edition is that of the model's provenance, or 0 if it has none.
+// TrainedBy returns s with the version of the parsing rules that was used in training. s is the data section of the job
+// that is stored in a model file. edition is the numerics version that the model's provenance records, or 0 if it
+// records none.
 func (s Spec) TrainedBy(edition int) Spec {
 	if h := s.hooks(); h.WithRules != nil {
 		s.Options = h.WithRules(int(rules.Stored(rules.Version(h.Rules), edition)))
@@ -78,24 +85,29 @@ func (s Spec) TrainedBy(edition int) Spec {
 	return s
 }
 
-// readKey names the note in a cache that the spec's rules give the records of m. The shards alone do not tell:
-// durations in two units are the same after normalization, but a model knows only the unit of its fit.
+// readKey returns the key of a cache marker which confirms that the spec's parsing rules produce the records and the
+// fit of m.
+//
+// Matching shards alone do not prove that. For example, durations that are read in two different units are identical
+// after normalization, but a model can only use the unit of its own fit.
 func (s Spec) readKey(m *shard.Manifest) string {
 	return datacache.Key("read", s.Rules(), recordstore.Names(m), m.Fit.Columns, m.Fit.Target)
 }
 
-// needsNote reports whether the rules decide more than the shards: the fit of columns.
+// needsNote reports whether cached shards of m may be used only if the cache also has the marker of readKey. That is
+// the case if the parsing rules are versioned and m has fitted columns, which the rules can affect.
 func (s Spec) needsNote(m *shard.Manifest) bool {
 	return s.Rules() != 0 && len(m.Fit.Columns)+len(m.Fit.Target) > 0
 }
 
 func (s Spec) noteRead(dir datacache.Dir, m *shard.Manifest) {
 	if s.needsNote(m) {
-		_ = dir.Put(s.readKey(m), true) // a failure only causes a cache miss
+		_ = dir.Put(s.readKey(m), true) // Ignore the error: a failed write only causes a cache miss later.
 	}
 }
 
-// wasRead reports whether cached shards may stand for the data files.
+// wasRead reports whether shards in the cache dir may be used instead of reading the data files with the spec's parsing
+// rules.
 func (s Spec) wasRead(dir datacache.Dir, m *shard.Manifest) bool {
 	return !s.needsNote(m) || dir != "" && dir.Get(s.readKey(m), new(bool))
 }

@@ -13,20 +13,20 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Set is an open dataset: the records of one manifest, readable at random. It is
-// safe for concurrent use by several Loaders.
+// Set is an open split of a dataset. It gives random access to the records of one manifest, and is safe for concurrent
+// use by several Loaders.
 type Set struct {
 	m       *shard.Manifest
 	shards  *recordstore.Shards
-	t       *core.Table       // has all records; nil if they come from stored shards
-	seen    *Part             // what OpenLabelled read, or nil
-	augment *augment.Pipeline // nil: records are as they are
-	end     int               // the step at which Loaders stop, counted over all epochs; 0: none
+	t       *core.Table       // holds all records; nil if they are read from stored shards
+	seen    *Part             // the summary of the records, if OpenLabelled opened the set
+	augment *augment.Pipeline // nil if the records are not augmented
+	end     int               // the step at which Loaders stop, counted across epochs; 0 means no limit
 }
 
-// OpenShards opens the records of a manifest from its stored shards, without the data files. A shard
-// is named by its checksum, and is opened when one of its records is first read. Loaders tell the source
-// ahead of need which shards their lanes will read. The Set must be closed.
+// OpenShards opens the records of a manifest from stored shards, without the data files. Shards are identified by their
+// checksums, and each is opened when one of its records is first read. Loaders ask the source to prefetch the shards
+// that they will need soon. The caller must close the Set.
 func OpenShards(m *shard.Manifest, from datacache.Source) (*Set, error) {
 	if err := m.Validate(); err != nil {
 		return nil, fmt.Errorf("dataset: %w", err)
@@ -37,20 +37,21 @@ func OpenShards(m *shard.Manifest, from datacache.Source) (*Set, error) {
 	return &Set{m: m, shards: recordstore.Stored(m, from)}, nil
 }
 
-// tableSet returns the set of a table. With check, its shards are compared with m when they are first read.
+// tableSet returns a set that reads its records from t. If check is true, each shard is verified against the checksum
+// in m when it is first read.
 func tableSet(m *shard.Manifest, t *core.Table, check bool) *Set {
 	return &Set{m: m, t: t, shards: t.Shards(m, check)}
 }
 
-// EndAt makes the Loaders that are opened from now on return io.EOF after a number of steps, counted
-// from the start of the first epoch. They then fetch no shard that only later steps would read.
+// EndAt limits the Loaders that are opened after this call. They return io.EOF after the given number of steps, counted
+// from the start of the first epoch, and do not fetch shards that only later steps would need.
 func (s *Set) EndAt(steps int) { s.end = steps }
 
 // Manifest returns the manifest that the set was opened with.
 func (s *Set) Manifest() *shard.Manifest { return s.m }
 
-// Name returns the file of a new record that has one of its own, within the folder or
-// archive that was opened, or "".
+// Name returns the file name of a record that was opened for prediction and is a file of its own, such as an image. The
+// name is relative to the opened folder or archive. For other records it returns "".
 func (s *Set) Name(record int64) string {
 	if s.t != nil && record < int64(len(s.t.Names)) {
 		return s.t.Names[record]
@@ -58,7 +59,8 @@ func (s *Set) Name(record int64) string {
 	return ""
 }
 
-// Skipped returns what OpenLabelled found in the files that made no record.
+// Skipped returns the counts of the rows or files that OpenLabelled skipped. It returns nil for sets that were opened
+// in another way.
 func (s *Set) Skipped() []Skipped {
 	if s.seen == nil {
 		return nil
@@ -66,8 +68,8 @@ func (s *Set) Skipped() []Skipped {
 	return s.seen.Skipped
 }
 
-// Warnings returns the first warnings of the records, as a WarningLog does: see Record.Warnings.
-// There are none for a training set, or for records from stored shards.
+// Warnings returns the warnings of the set's records (see Record.Warnings), limited to the first few as in a
+// WarningLog. A training set has no warnings, and neither does a set that reads stored shards.
 func (s *Set) Warnings() []Warning {
 	if s.t == nil {
 		return nil
@@ -75,7 +77,7 @@ func (s *Set) Warnings() []Warning {
 	return s.t.Warnings
 }
 
-// Close closes the files. No Loader may be open.
+// Close closes the set's files. All of its Loaders must have been closed first.
 func (s *Set) Close() error {
 	if s.t == nil {
 		return s.shards.Close()
@@ -87,9 +89,9 @@ func (s *Set) Close() error {
 type reader struct {
 	set *Set
 	*batcher
-	scratch []byte // one record of the largest column
+	scratch []byte // large enough for one record of the largest column
 	cursor  *recordstore.Cursor
-	ctx     context.Context // ends the wait for a shard
+	ctx     context.Context // cancels waiting for a shard
 }
 
 func (s *Set) newReader() *reader {
@@ -121,9 +123,8 @@ func (r *reader) read(b *nn.Batch, row int, id int64) error {
 	return nil
 }
 
-// Tidy bounds what a cache directory keeps. The shards of the sets in use stay, and
-// count as used now. Of the other files those go that were not used for longest, until
-// they take limit bytes at most.
+// Tidy limits the size of a cache directory. The shards of the sets in inUse are kept, and are marked as used at the
+// time now. Other files are deleted, least recently used first, until they take at most limit bytes.
 func Tidy(cacheDir string, limit int64, now time.Time, inUse ...*Set) error {
 	var keep []string
 	for _, s := range inUse {
@@ -132,20 +133,20 @@ func Tidy(cacheDir string, limit int64, now time.Time, inUse ...*Set) error {
 	return datacache.Dir(cacheDir).Trim(limit, now, keep)
 }
 
-// Augmentations lists the ways in which a job can vary its training records, in the order of the
-// documentation.
+// Augmentations lists the data augmentations that a job can use, in the order of the documentation.
 func Augmentations() []nn.Entry { return augment.Catalogue() }
 
-// CheckAugment reports what does not fit records of the form in, as nn.Errors, and whether
-// records become mixtures of two.
+// CheckAugment validates a list of augmentations for records with the inputs and targets in, and returns any problems
+// as nn.Errors. mixed is true if the list includes mixup, which blends pairs of records.
 func CheckAugment(nodes []nn.Node, in nn.Input) (mixed bool, err error) {
 	return augment.Check(nodes, in)
 }
 
-// Augment makes all Loaders that are opened from now on vary the records as nodes
-// say, one augmentation after the other. It is meant for the training set only.
-// seed is the job's; the same (seed, epoch, step, lane) always gives the same
-// records, whatever other lanes are loaded.
+// Augment makes all Loaders that are opened after this call apply the augmentations in nodes, in order. It is meant
+// only for the training set.
+//
+// seed is the job's seed. The same (seed, epoch, step, lane) always produces the same augmented records, regardless of
+// which other lanes are loaded.
 func (s *Set) Augment(nodes []nn.Node, seed uint64) error {
 	in := InputOf(s.m)
 	a, err := augment.New(nodes, seed, in, core.ChannelsOf(s.m, shard.Plane{Name: in.AllFeatures()[0].Name}))

@@ -23,33 +23,35 @@ import (
 type Spec struct {
 	// Format is the name of a format of the Catalogue.
 	Format string
-	// Name refers to a named dataset of a cluster, such as "clothes" or "clothes@2", within
-	// which the files lie. If it is empty, they are files of the user's own.
+	// Name refers to a dataset that is stored on a cluster, such as "clothes" or "clothes@2". File paths are then
+	// relative to that dataset. If Name is empty, the paths refer to the user's own files.
 	Name string
-	// Train and Test say where the records are. The zero Test means that there is
-	// no test set.
+	// Train and Test specify where the training and test records come from. If Test is the zero value, there is no test
+	// set.
 	Train, Test Files
-	// Validation records, if there are any, are evaluated after every epoch, and decide on
-	// early stopping and the learning rate. The test set is then measured once, at the end.
+	// Validation specifies the optional validation records. They are evaluated after every epoch, and control early
+	// stopping and the learning rate. The test set is then evaluated only once, at the end.
 	Validation Files
-	// Refit means that the job ends by training on all records of Train. It is false if none are held out.
+	// Refit means that the job ends by training again on all records of Train, including the held-out ones. It is false
+	// if no records are held out.
 	Refit bool
-	// Splitter is the version of the rules by which records are held out at random; 0 is the newest.
+	// Splitter is the version of the algorithm that holds out records at random. Zero selects the newest version.
 	Splitter int
-	// Preshuffle applies to the records that are trained on. Held-out ones keep the order of their files.
+	// Preshuffle controls whether the training records are shuffled before they are stored. Held-out records always
+	// keep the order of their files.
 	Preshuffle Preshuffle
 	// Options are the settings of the format: *IDX, *CSV, …
 	Options Options
-	// TokenizerFile names a model file that holds the pretrained tokenizers. If it is "", they are read
-	// from the files of their models.
+	// TokenizerFile is the path of a model file that contains the pretrained tokenizers. If it is empty, each tokenizer
+	// is read from the files of its pretrained model.
 	TokenizerFile string
-	// Scope says which files may be read, and where they lie; nil allows all.
+	// Scope restricts which files may be read, and maps their names to locations. A nil Scope allows all files.
 	Scope *pathscope.Scope
-	// Decoding holds this machine's settings for format images.
+	// Decoding holds this machine's cache directory and thread limit for preparing the data.
 	Decoding Decoding
 }
 
-// hooks returns those of the format. A spec without options has none.
+// hooks returns the hooks of the spec's format. They are all zero if the spec has no options.
 func (s *Spec) hooks() core.Hooks {
 	if s.Options == nil {
 		return core.Hooks{}
@@ -57,17 +59,17 @@ func (s *Spec) hooks() core.Hooks {
 	return s.Options.Reader().Hooks
 }
 
-// classFormat is the class of the entries for formats.
+// classFormat is the nn.Entry.Class of the formats in the Catalogue.
 const classFormat = "format"
 
-// formats returns the table of formats, by name. A new format is a package in internal
-// and an entry here.
+// formats returns all data formats, sorted by name. To add a format, create a package in pkg/dataset/internal and list
+// it here.
 func formats() []core.Format {
 	return []core.Format{arrays.Format(), tables.Format(), idx.Format(), images.Format(), interactions.Format(), language.Format(), series.Format(), tables.TableFormat(), tagged.Format(), text.Format()}
 }
 
-// sharedFormats is the table for lookups, of which decoding one job makes several. It is read-only, so
-// functions that return parts of the table call formats instead.
+// sharedFormats caches the result of formats, because decoding a single job looks up formats several times. The result
+// must not be modified, so functions that return parts of it to their callers use formats instead.
 var sharedFormats = sync.OnceValue(formats)
 
 // Catalogue lists the formats and the augmentations that a job file can name, in
@@ -81,16 +83,15 @@ func Catalogue() []nn.Entry {
 	return append(all, Augmentations()...)
 }
 
-// Has reports whether the format of that name has a field.
+// Has reports whether the named format accepts the given job field.
 func Has(name, field string) bool {
 	return slices.ContainsFunc(sharedFormats(), func(f core.Format) bool {
 		return f.Name == name && slices.ContainsFunc(f.Fields, func(f nn.Field) bool { return f.Name == field })
 	})
 }
 
-// Decode makes a Spec of the data section of a job, as YAML or JSON decode it. A
-// field that is nil counts as not given. It reports all that is wrong, as Errors;
-// the paths begin with "data".
+// Decode converts the data section of a job, as decoded from YAML or JSON, to a Spec. A field whose value is nil counts
+// as not set. All problems are returned together as Errors, with paths that begin with "data".
 func Decode(section map[string]any) (Spec, error) {
 	given := map[string]any{}
 	for key, value := range section {
@@ -106,8 +107,8 @@ func Decode(section map[string]any) (Spec, error) {
 	return NewSpec(args.Node(data.Name))
 }
 
-// NewSpec makes a Spec of a node whose kind is a format of the Catalogue. It
-// reports all that is wrong, as Errors.
+// NewSpec converts a node to a Spec. The node's kind must be one of the formats in the Catalogue. All problems are
+// returned together as Errors.
 func NewSpec(n nn.Node) (Spec, error) {
 	all := sharedFormats()
 	i := slices.IndexFunc(all, func(f core.Format) bool { return f.Name == n.Kind })
@@ -144,7 +145,7 @@ func NewSpec(n nn.Node) (Spec, error) {
 	return spec, nil
 }
 
-// errorsOf returns what nn.Check found as Errors.
+// errorsOf converts the validation errors from nn.Check to Errors.
 func errorsOf(errs nn.Errors) Errors {
 	var out Errors
 	for _, e := range errs {

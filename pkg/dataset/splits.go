@@ -39,6 +39,8 @@ func (s *Spec) splits() (train, test core.Split, ok bool) {
 	if s.Test.IsZero() {
 		return train, test, false
 	}
+	// The test split either has files of its own, or is held out from the training file. In the second case, both
+	// splits read that file and select different records.
 	if !core.HeldOut(s.Test) {
 		test = core.Split{Path: "data.test", Files: s.Test, Part: partition.Part{Skip: s.Test.Skip, Take: s.Test.Take}, Fitted: s.Test.Path == s.Train.Path}
 		test.Earlier = slices.DeleteFunc(s.sets(), func(e core.Split) bool { return e.Path == test.Path || e.Files.Path == "" })
@@ -50,7 +52,8 @@ func (s *Spec) splits() (train, test core.Split, ok bool) {
 	return train, test, true
 }
 
-// splitOf returns the split that a manifest is of, by the splitter that made it.
+// splitOf returns the split that m describes. It uses the version of the random split that m records, so that the same
+// records are selected again.
 func (s Spec) splitOf(m *shard.Manifest) (core.Split, error) {
 	s.Splitter = max(m.Fit.Splitter, core.FirstSplitter)
 	train, test, hasTest := s.splits()
@@ -78,12 +81,13 @@ func (s *Spec) env(root string) *core.Env {
 	return e
 }
 
-// tailOf returns the rows that a split holds out of each series.
+// tailOf describes the rows that a split holds out at the end of each time series.
 func tailOf(f Files, field string) timeaxis.Tail {
 	return timeaxis.Tail{Field: field, Fraction: f.Fraction, Last: f.Last, From: f.From}
 }
 
-// splitter returns the value of shard.Fit.Splitter for the spec: 0 unless it has a split of exact size.
+// splitter returns the value to record in shard.Fit.Splitter. It is core.ExactSplitter if the spec holds out a split of
+// exact size, and 0 otherwise.
 func (s *Spec) splitter() int {
 	choose, given := s.hooks().Splitter, core.ExactSplitter
 	if choose == nil || !core.HeldOut(s.Test) && !core.HeldOut(s.Validation) {
@@ -98,7 +102,7 @@ func (s *Spec) splitter() int {
 	return core.ExactSplitter
 }
 
-// needsExactSplit reports whether the spec asks for a split that the first splitter lacks.
+// needsExactSplit reports whether the spec requests a kind of split that core.FirstSplitter does not support.
 func (s *Spec) needsExactSplit() bool {
 	numeric := s.hooks().NumericStrata
 	return s.Test.Folds > 0 || s.Test.Time+s.Validation.Time != "" || s.Validation.Stratify || s.Test.Stratify && numeric != nil && numeric()

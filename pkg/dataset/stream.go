@@ -16,12 +16,13 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Stream reads records one after the other, in their order. Other than a Set it holds one
-// record at a time, knows where each is from, and goes on after a bad one.
+// Stream reads records sequentially. Unlike a Set, it holds only one record at a time, reports where each record comes
+// from, and continues after an invalid record.
 type Stream struct {
-	// Keep names columns of a table whose fields come along, whatever the network reads.
+	// Keep lists table columns whose unparsed values are returned in Record.Kept. They need not be inputs of the
+	// network.
 	Keep []string
-	// Limit, unless it is 0, is the number of records after which Each ends.
+	// Limit is the maximum number of records that Each yields. Zero means no limit.
 	Limit int64
 
 	m       *shard.Manifest
@@ -29,8 +30,8 @@ type Stream struct {
 	each    each
 }
 
-// StreamSplit returns the records of a manifest that Build returned for the same spec
-// and root.
+// StreamSplit returns a Stream over the records of one split. m must be a manifest that Build returned for the same
+// spec and root.
 func StreamSplit(spec Spec, root string, m *shard.Manifest) (*Stream, error) {
 	if err := checkManifest(spec, m); err != nil {
 		return nil, err
@@ -48,15 +49,16 @@ func StreamSplit(spec Spec, root string, m *shard.Manifest) (*Stream, error) {
 	return newStream(m, fromFiles(spec, root, from, m)), nil
 }
 
-// Stream returns the records of a set, without augmentation. They have no place in a file: Number
-// counts them from 0 in the order of the files, and Keep has no effect. A preshuffled set of OpenShards gives them in the order of its shards.
+// Stream returns a Stream over the records of the set, without augmentation. The records carry no file locations, and
+// Keep has no effect. Record.Number counts them from 0 in the order of the data files. If the set is preshuffled and
+// was opened with OpenShards, the records arrive in the order of the shards instead.
 func (s *Set) Stream() *Stream {
 	return newStream(s.m, func(ctx context.Context, _ []string, f func(*Record) error) error {
 		return core.EachStored(ctx, s.m, s.shards, f)
 	})
 }
 
-// StreamRecords returns the new records of a file, as OpenRecords does.
+// StreamRecords is like [OpenRecords], but returns the records to predict as a Stream.
 func StreamRecords(spec Spec, file string, fitted *shard.Manifest) (*Stream, error) {
 	m, err := newRecords(spec, fitted, false)
 	if err != nil {
@@ -65,7 +67,7 @@ func StreamRecords(spec Spec, file string, fitted *shard.Manifest) (*Stream, err
 	return newStream(m, fromFiles(spec, "", unlabelled(spec, file), m)), nil
 }
 
-// StreamLabelled returns new records with their targets, as OpenLabelled does.
+// StreamLabelled is like [OpenLabelled], but returns the records and their targets as a Stream.
 func StreamLabelled(spec Spec, files Files, fitted *shard.Manifest) (*Stream, error) {
 	m, err := newRecords(spec, fitted, true)
 	if err != nil {
@@ -74,8 +76,9 @@ func StreamLabelled(spec Spec, files Files, fitted *shard.Manifest) (*Stream, er
 	return newStream(m, fromFiles(spec, "", labelled(files), m)), nil
 }
 
-// StreamHeldOut returns the test records of series, or without any their validation records, encoded
-// as fitted says. Unlike StreamSplit it needs no manifest of theirs.
+// StreamHeldOut returns a Stream over the test records of a time series, or over its validation records if there is no
+// test set. They are encoded with the preprocessing in fitted. Unlike StreamSplit, it does not need the split's own
+// manifest.
 func StreamHeldOut(spec Spec, root string, fitted *shard.Manifest) (*Stream, error) {
 	m, err := newRecords(spec, fitted, true)
 	if err != nil {
@@ -91,8 +94,8 @@ func StreamHeldOut(spec Spec, root string, fitted *shard.Manifest) (*Stream, err
 	return newStream(m, fromFiles(spec, root, from, m)), nil
 }
 
-// StreamInput returns the new records that r gives, as if they were in a file; name is what
-// errors call it. They can be read once.
+// StreamInput returns a Stream over the records to predict in r, which has the same format as a data file. name is used
+// as the file name in errors. The Stream can be read only once.
 func StreamInput(spec Spec, r io.Reader, name string, fitted *shard.Manifest) (*Stream, error) {
 	m, err := newRecords(spec, fitted, false)
 	if err != nil {
@@ -112,8 +115,8 @@ func StreamInput(spec Spec, r io.Reader, name string, fitted *shard.Manifest) (*
 	}), nil
 }
 
-// spool copies all of r to a temporary file and returns its name: formats look at a file
-// more than once. It does not wait for r after ctx has ended.
+// spool copies all of r to a temporary file, and returns the file's name. A copy is needed because formats read their
+// input more than once. If ctx is canceled, spool returns without waiting for r.
 func spool(ctx context.Context, r io.Reader) (string, error) {
 	type result struct {
 		name string
@@ -126,7 +129,7 @@ func spool(ctx context.Context, r io.Reader) (string, error) {
 		case done <- result{name, err}:
 		case <-ctx.Done():
 			if err == nil {
-				_ = os.Remove(name) // nobody is left to tell
+				_ = os.Remove(name) // Ignore the error: spool has already returned, so there is no caller to report it to.
 			}
 		}
 	}()
@@ -151,7 +154,8 @@ func copyToTemp(r io.Reader) (string, error) {
 	return f.Name(), nil
 }
 
-// each passes over the records of a Stream.
+// each is a function that iterates over the records of a Stream, and calls f for each one. keep lists the columns to
+// return in Record.Kept.
 type each = func(ctx context.Context, keep []string, f func(*Record) error) error
 
 func newStream(m *shard.Manifest, records each) *Stream {
@@ -163,7 +167,8 @@ func newStream(m *shard.Manifest, records each) *Stream {
 func fromFiles(spec Spec, root string, from core.Split, m *shard.Manifest) each {
 	return func(ctx context.Context, keep []string, f func(*Record) error) error {
 		from.Keep = keep
-		if from.Fitted { // a split of the training file takes several passes over it
+		// Reading a split of the training file takes several passes, so parse the file only once and cache the result.
+		if from.Fitted {
 			var end func()
 			ctx, end = parsecache.With(ctx)
 			defer end()
@@ -172,8 +177,8 @@ func fromFiles(spec Spec, root string, from core.Split, m *shard.Manifest) each 
 	}
 }
 
-// Each calls f with every record. A record holds until f returns; an error of f ends
-// the pass and is returned.
+// Each calls f for every record. A record is valid only until f returns. If f returns an error, Each stops and returns
+// that error.
 func (s *Stream) Each(ctx context.Context, f func(*Record) error) error {
 	left, enough := s.Limit, errors.New("the limit is reached")
 	err := s.each(ctx, s.Keep, func(r *Record) error {
@@ -189,31 +194,31 @@ func (s *Stream) Each(ctx context.Context, f func(*Record) error) error {
 	return err
 }
 
-// NewBatch returns a batch with room for rows records.
+// NewBatch allocates a batch with capacity for the given number of records.
 func (s *Stream) NewBatch(rows int) *nn.Batch {
 	b := s.batcher.newBatch(rows, 1)
 	b.Lanes, b.Rows = append(b.Lanes, 0), append(b.Rows, 0, 0)
 	return b
 }
 
-// Put decodes a record into a row of a batch of NewBatch. Rows must be put in order, from 0.
+// Put decodes r into the given row of a batch that NewBatch returned. Rows must be filled in order, starting at 0.
 func (s *Stream) Put(b *nn.Batch, row int, r *Record) {
 	for i, decode := range s.batcher.decodes {
 		decode(b, row, core.DataOf(r).Planes[i])
 	}
 }
 
-// OpenRecords makes new records readable, to apply a model to them. Their file has the
-// format of spec, and they are encoded as the records that the input and the fit of fitted
-// describe. Targets need not be in the file and are not read. The path is relative to the
-// working directory. A bad record is an error, but an empty row that cannot be encoded is left out
-// with a warning; StreamRecords keeps the place of both. The Set must be closed.
+// OpenRecords opens a file of records for prediction. The file has the format of spec, and its path is relative to the
+// working directory. The records are encoded with the Input and the Fit of fitted, like the model's training records.
+// The file need not contain targets, and they are not read. The caller must close the Set.
+//
+// An invalid record is an error, except that an empty row that cannot be encoded is skipped with a warning. Use
+// StreamRecords to get an entry for every record, including those two kinds.
 func OpenRecords(ctx context.Context, spec Spec, file string, fitted *shard.Manifest) (*Set, error) {
 	return openNew(ctx, spec, unlabelled(spec, file), fitted)
 }
 
-// OpenLabelled makes new records and their targets readable, to evaluate a model on them.
-// It is otherwise like OpenRecords.
+// OpenLabelled is like [OpenRecords], but also reads the targets, so that a model can be evaluated on the records.
 func OpenLabelled(ctx context.Context, spec Spec, files Files, fitted *shard.Manifest) (*Set, error) {
 	return openNew(ctx, spec, labelled(files), fitted)
 }
@@ -246,8 +251,8 @@ func openNew(ctx context.Context, spec Spec, s core.Split, fitted *shard.Manifes
 	return set, nil
 }
 
-// newRecords returns the manifest, without records, of new ones that are encoded as those
-// of fitted.
+// newRecords returns a manifest for reading new data with the preprocessing in fitted. The manifest has no records or
+// shards yet.
 func newRecords(spec Spec, fitted *shard.Manifest, labelled bool) (*shard.Manifest, error) {
 	if spec.Options == nil {
 		return nil, &Error{Path: "data.format", Msg: "the spec has no format"}
@@ -260,12 +265,12 @@ func newRecords(spec Spec, fitted *shard.Manifest, labelled bool) (*shard.Manife
 	return m, checkPlanes(m)
 }
 
-// labelled returns the split of new records with their targets.
+// labelled returns the split for reading new records together with their targets.
 func labelled(files Files) core.Split {
 	return core.Split{Path: datafile.NewRecords, Files: files, Part: partition.Part{Skip: files.Skip, Take: files.Take}}
 }
 
-// unlabelled returns the split of the new records in a file.
+// unlabelled returns the split for reading the records in file without targets, for prediction.
 func unlabelled(spec Spec, file string) core.Split {
 	s := core.Split{Path: datafile.NewRecords, Unlabelled: true, Files: Files{Path: file}}
 	if files := spec.hooks().NewRecords; files != nil {

@@ -16,8 +16,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// WithOutputs returns s for a job with these outputs, or with none if it has a single loss. It
-// reports what does not fit as Errors.
+// WithOutputs returns a copy of s for a job with the given named outputs. A job with a single loss has no outputs.
+// Outputs that do not match the data are reported as Errors.
 func (s Spec) WithOutputs(outputs []Output) (Spec, error) {
 	var errs Errors
 	bad := func(path, format string, args ...any) {
@@ -36,9 +36,9 @@ func (s Spec) WithOutputs(outputs []Output) (Spec, error) {
 	return s, nil
 }
 
-// Profile reads the training table of a spec of format csv or series once, with the rows that a
-// fraction would hold out, and infers the types of its columns. The header and the separator are
-// detected. Columns that the spec gives a type keep it; targets are optional. Errors are *Error or Errors.
+// Profile infers the column types of the training table of a spec in format csv or series. It reads the table once,
+// including the rows that would be held out, and detects the header and the separator. Columns whose type the spec sets
+// keep that type. The spec need not have a target. Errors are *Error or Errors.
 func Profile(ctx context.Context, spec Spec, root string) (*profile.Table, error) {
 	var o CSV
 	_, ordered := spec.Options.(*Series)
@@ -60,27 +60,34 @@ func Profile(ctx context.Context, spec Spec, root string) (*profile.Table, error
 	known, err := remember(ctx, spec, root, "profile", func() (_ *profile.Table, err error) {
 		var namesFiles bool
 		if t, namesFiles, err = tables.Profile(ctx, o, ordered, spec.env(root), train); namesFiles {
-			return nil, err // the result depends on whether they exist
+			// Return nil so that the profile is not cached. The table refers to other files, and the profile depends on
+			// whether they exist.
+			return nil, err
 		}
 		return t, err
 	})
 	return cmp.Or(known, t), core.Public(err)
 }
 
-// ReviewInputs tests the columns of t, the result of Profile, against the targets on the training rows, as an automatic job does.
-// Beyond ReviewIdentifiers, it finds the leaks anew, makes texts of phrases with recurring words, and ignores paths of files and
-// the inferred categories that a network would only memorize. It holds up to 8 million fields in memory. Errors are *Error or Errors.
+// ReviewInputs refines the column types in t, a result of Profile, by testing the columns against the targets on the
+// training rows. Automatic jobs use it.
+//
+// In addition to what ReviewIdentifiers does, it searches for target leakage again, and treats phrases with recurring
+// words as text. It ignores file paths, and inferred categories that a network would only memorize. It holds up to 8
+// million fields in memory. Errors are *Error or Errors.
 func ReviewInputs(ctx context.Context, spec Spec, root string, t *profile.Table) error {
 	return reviewWith(ctx, spec, root, t, tables.KeepPhrases)
 }
 
-// ReviewPhrases is [ReviewInputs] from version 0.10 on: a category of phrases with recurring words becomes a text instead of being ignored.
+// ReviewPhrases is the variant of [ReviewInputs] for jobs of version 0.10 and later. A categorical column of phrases
+// with recurring words becomes a text column instead of being ignored.
 func ReviewPhrases(ctx context.Context, spec Spec, root string, t *profile.Table) error {
 	return reviewWith(ctx, spec, root, t, tables.KeepRepeatedPhrases)
 }
 
-// ReviewColumns is [ReviewInputs] for a job of version 0.8, or with a text encoder. A phrase becomes a text only if it predicts a target,
-// and an inferred text that does not is ignored, unless keepTexts is set, as suits an encoder.
+// ReviewColumns is the variant of [ReviewInputs] for jobs of version 0.8, and for jobs with a text encoder. A column of
+// phrases becomes text only if it predicts a target. A column that was inferred as text is ignored if it predicts no
+// target, unless keepTexts is true. Set keepTexts if the model has a text encoder.
 func ReviewColumns(ctx context.Context, spec Spec, root string, t *profile.Table, keepTexts bool) error {
 	if keepTexts {
 		return reviewWith(ctx, spec, root, t, tables.KeepTexts)
@@ -97,17 +104,20 @@ func reviewWith(ctx context.Context, spec Spec, root string, t *profile.Table, t
 	})
 }
 
-// ReviewIdentifiers tests whether the columns that look like identifiers in t, the result of Profile, predict a target
-// beyond the other inputs. Such a column becomes a text in t, or gets a warning there. The test holds a sample of about
-// 5,000 training rows in memory, and learns from no held-out targets. Errors are *Error or Errors.
+// ReviewIdentifiers checks the columns that look like identifiers in t, a result of Profile. It tests whether each of
+// them helps to predict a target, given the other inputs. If so, the column becomes text in t, or t gets a warning
+// about it.
+//
+// The test holds a sample of about 5,000 training rows in memory, and does not learn from held-out targets. Errors are
+// *Error or Errors.
 func ReviewIdentifiers(ctx context.Context, spec Spec, root string, t *profile.Table) error {
 	return review(ctx, spec, root, t, "identifiers", func(ctx context.Context, o CSV, train core.Split) error {
 		return tables.Review(ctx, o, spec.env(root), train, t)
 	})
 }
 
-// review calls test with the training split that a table has with the types of t, unless the cache has what
-// this kind of test has made of t.
+// review runs test, which updates the profile t, on the training split of a table whose columns have the types in t.
+// The updated profile is cached, and kind distinguishes the different tests in the cache key.
 func review(ctx context.Context, spec Spec, root string, t *profile.Table, kind string, test func(context.Context, CSV, core.Split) error) error {
 	o, ok := spec.Options.(*CSV)
 	if !ok {
@@ -117,26 +127,30 @@ func review(ctx context.Context, spec Spec, root string, t *profile.Table, kind 
 		return err
 	}
 	given := spec
-	spec.Options = tables.Typed(*o, t) // the split depends on the type of the target
+	spec.Options = tables.Typed(*o, t) // A stratified split depends on the type of the target, so apply the types first.
 	train, _, _ := spec.splits()
 	ctx, end := parsecache.With(ctx)
 	defer end()
 
-	tables.WarnOfImageIDs(o, spec.env(root), train, t) // it looks at files that are not in the key
+	// This check looks at image files that the cache key does not cover, so it runs every time.
+	tables.WarnOfImageIDs(o, spec.env(root), train, t)
 	profiled, err := json.Marshal(t)
-	if err != nil || slices.ContainsFunc(t.Columns, func(c profile.Column) bool { return c.Type == core.ColImage }) { // nor are the images
+	// The cache key does not cover the images of an image column, so do not cache the result for such a table.
+	if err != nil || slices.ContainsFunc(t.Columns, func(c profile.Column) bool { return c.Type == core.ColImage }) {
 		return core.Public(test(ctx, *o, train))
 	}
 	reviewed, err := remember(ctx, given, root, "review "+kind+string(profiled), func() (*profile.Table, error) { return t, test(ctx, *o, train) })
 	if err == nil {
-		reviewed.Columns = append(t.Columns[:0], reviewed.Columns...) // the caller may point to them
+		// Copy into the existing slice, because the caller may hold pointers to its elements.
+		reviewed.Columns = append(t.Columns[:0], reviewed.Columns...)
 		*t = *reviewed
 	}
 	return core.Public(err)
 }
 
-// HFFeatures returns the columns of a training table that are class labels or images of a Hugging Face
-// dataset, with the types that CSV.HFFeatures gives them. It reads no rows. Other data has none.
+// HFFeatures returns the columns of a training table that its Hugging Face metadata declares as class labels or images.
+// The map holds the type that the option CSV.HFFeatures gives to each column. No rows are read. The result is empty for
+// other data.
 func HFFeatures(ctx context.Context, spec Spec, root string) (map[string]string, error) {
 	o, ok := spec.Options.(*CSV)
 	if !ok || spec.Local() != nil {
@@ -147,9 +161,9 @@ func HFFeatures(ctx context.Context, spec Spec, root string) (map[string]string,
 	return types, core.Public(err)
 }
 
-// Uninformative returns the given category or id columns of a table that explain nothing of its
-// targets, which are numbers or classes, beyond an additive model of the other inputs. It holds the training
-// rows in memory, and reads no held-out targets.
+// Uninformative returns those of the given category or id columns that do not help to predict the table's targets,
+// compared with an additive model of the other inputs. The targets must be numbers or classes. It holds the training
+// rows in memory, and does not read held-out targets.
 func Uninformative(ctx context.Context, spec Spec, root string, columns []string) ([]string, error) {
 	o, ok := spec.Options.(*CSV)
 	if !ok {
@@ -171,8 +185,8 @@ func Uninformative(ctx context.Context, spec Spec, root string, columns []string
 	return *found, nil
 }
 
-// ProfileSeries reads the times of the training file of a spec of format series, with the rows that
-// a split would hold out. The window and the horizon do not matter.
+// ProfileSeries analyzes the timestamps in the training file of a spec in format series, including the rows that would
+// be held out. The spec's window and horizon do not affect the result.
 func ProfileSeries(ctx context.Context, spec Spec, root string) (p *SeriesProfile, err error) {
 	defer func() { err = core.Public(err) }()
 	o, err := profiledSeries(spec)
@@ -185,7 +199,7 @@ func ProfileSeries(ctx context.Context, spec Spec, root string) (p *SeriesProfil
 	return series.Profile(ctx, o, spec.env(root), s)
 }
 
-// ProfileSeriesTargets reads the targets of the training split of a spec of format series.
+// ProfileSeriesTargets analyzes the target values in the training split of a spec in format series.
 func ProfileSeriesTargets(ctx context.Context, spec Spec, root string) (t *SeriesTargets, err error) {
 	defer func() { err = core.Public(err) }()
 	o, err := profiledSeries(spec)
@@ -198,7 +212,8 @@ func ProfileSeriesTargets(ctx context.Context, spec Spec, root string) (t *Serie
 	return series.ProfileTargets(ctx, o, spec.env(root), train)
 }
 
-// profiledSeries returns the options of a spec, changed to allow gaps and rows of the future.
+// profiledSeries returns the series options of a spec, relaxed for profiling so that missing values and future rows are
+// not errors.
 func profiledSeries(spec Spec) (*Series, error) {
 	given, err := localSeries(spec)
 	if err != nil {
@@ -209,8 +224,8 @@ func profiledSeries(spec Spec) (*Series, error) {
 	return &o, nil
 }
 
-// FitSeries fits the training rows of a spec of format series without making their windows. The
-// manifest has Input and Fit.
+// FitSeries fits the preprocessing on the training rows of a spec in format series, without building the input windows.
+// The returned manifest has Input and Fit, but no records.
 func FitSeries(ctx context.Context, spec Spec, root string) (*shard.Manifest, error) {
 	o, err := localSeries(spec)
 	if err != nil {
@@ -224,7 +239,8 @@ func FitSeries(ctx context.Context, spec Spec, root string) (*shard.Manifest, er
 	return m, core.Public(err)
 }
 
-// localSeries returns the options of a spec of format series whose files are on this machine.
+// localSeries returns the series options of a spec. It returns an error if the spec has another format, or if its files
+// are not on this machine.
 func localSeries(spec Spec) (*Series, error) {
 	o, ok := spec.Options.(*Series)
 	if !ok {

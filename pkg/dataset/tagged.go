@@ -13,8 +13,9 @@ const TaggedInput = tagged.Input
 // IsCoNLL reports whether a file has the name of a CoNLL file, such as train.conll or train.conllu.gz.
 func IsCoNLL(name string) bool { return tagged.IsCoNLL(name) }
 
-// AsTagged returns the options of format tagged for data of another format whose training file below root
-// has a tag for each word. It returns nil for other data, and if the file cannot be read.
+// AsTagged detects token classification data in a spec of format csv or language. If the training file below root has a
+// tag for each word, it returns the options for reading it in format tagged. It returns nil for other data, and if the
+// file cannot be read.
 func (s Spec) AsTagged(ctx context.Context, root string) *Tagged {
 	var given Tagged
 	var types map[string]string
@@ -34,8 +35,8 @@ func (s Spec) AsTagged(ctx context.Context, root string) *Tagged {
 	return tagged.Detect(ctx, given, types, core.NewEnv(root, s.Scope), train)
 }
 
-// Tags returns the tags of data of format tagged: those that the options name, or else those of the
-// training file below root.
+// Tags returns the tags of a spec in format tagged. If the options do not list them, it collects them from the training
+// file below root.
 func (s Spec) Tags(ctx context.Context, root string) ([]string, error) {
 	o, ok := s.Options.(*Tagged)
 	if !ok {

@@ -12,11 +12,12 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// Tokenizers returns the pretrained tokenizers that the data section names.
+// Tokenizers returns the pretrained tokenizers that the job's data section lists.
 func (s *Spec) Tokenizers() []Tokenizer { return s.hooks().Tokenizers }
 
-// LoadTokenizers reads the files of the pretrained tokenizers below root, and returns the
-// Tokenizers of a fit. known are those of an earlier fit, or nil; their checksums must match.
+// LoadTokenizers loads the spec's pretrained tokenizers from their files below root, and returns them in the form of
+// shard.Fit.Tokenizers. known holds the tokenizers of an earlier fit, or is nil. The files must match the checksums in
+// known.
 func (s *Spec) LoadTokenizers(root string, known []shard.Tokenizer) ([]shard.Tokenizer, error) {
 	var all []shard.Tokenizer
 	loaded := map[string]*tokenizer.Tokenizer{}
@@ -28,6 +29,7 @@ func (s *Spec) LoadTokenizers(root string, known []shard.Tokenizer) ([]shard.Tok
 		if i < len(known) {
 			t.Tokenizer = known[i]
 		}
+		// Inputs that use the same model share one loaded tokenizer.
 		if t.Loaded == nil {
 			t.Loaded = loaded[t.Model]
 		}
@@ -55,7 +57,7 @@ func (s *Spec) storedTokenizer(root, input string) (*tokenizer.Tokenizer, error)
 	if err != nil {
 		return nil, err
 	}
-	defer f.Close() // read only: nothing can be lost
+	defer f.Close() // Ignore the error: the file was only read.
 	_, metadata, err := safetensors.ReadHead(f)
 	if err != nil {
 		return nil, err
@@ -82,8 +84,8 @@ func checkTokenizer(t Tokenizer) error {
 	return nil
 }
 
-// hasEmbeddings reports whether the model has an embedding for each token that any text may need. The small Gemma 3
-// lacks one for a special token, which stands for images.
+// hasEmbeddings reports whether the model has an embedding for every token that text can produce. Special tokens that
+// are not added to every text may lack one. For example, the small Gemma 3 model has no embedding for its image token.
 func hasEmbeddings(t Tokenizer) bool {
 	always := append(t.Loaded.EncodePair("", "", tokenizer.Options{}).IDs, t.Loaded.Special().EOS)
 	for id := int32(t.Size); int(id) < t.Loaded.VocabSize(); id++ {
@@ -94,7 +96,7 @@ func hasEmbeddings(t Tokenizer) bool {
 	return true
 }
 
-// positionSize returns the numbers per position of a stored column of variable length.
+// positionSize returns how many values a variable-length column stores for each position of its sequence.
 func positionSize(m *shard.Manifest, p shard.Plane) int {
 	for _, f := range m.Input.Features {
 		if f.Name == p.Name && len(f.Shape) > 0 {
@@ -104,7 +106,7 @@ func positionSize(m *shard.Manifest, p shard.Plane) int {
 	return 1
 }
 
-// Longest returns the positions of the longest record of a named input of variable length.
+// Longest returns the length, in positions, of the longest record of the named variable-length input in any split.
 func (all Manifests) Longest(input string) (n int) {
 	for _, m := range []*shard.Manifest{all.Train, all.Test, all.Validation} {
 		if m == nil {

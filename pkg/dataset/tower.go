@@ -7,8 +7,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// OnlyInput returns the spec and the manifest for records that consist of one named input of m.
-// If column is not empty, new records have that input in this column instead.
+// OnlyInput returns a spec and a manifest for reading records that have only one of the named inputs of m. If column is
+// not empty, the input is read from that column instead of the column that was used in training.
 func (s Spec) OnlyInput(m *shard.Manifest, input, column string) (Spec, *shard.Manifest, error) {
 	table, ok := s.Options.(*CSV)
 	i := slices.IndexFunc(m.Input.Features, func(f shard.Feature) bool { return f.Name == input })

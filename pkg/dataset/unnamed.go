@@ -8,10 +8,11 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Manifests store an unnamed input or target in other fields than named ones. This file translates
-// them, so that readers of InputOf and of batches need not ask.
+// A manifest stores a single unnamed input or target in different fields than named inputs and targets. This file
+// converts between the two, so that users of InputOf and of batches do not have to handle both cases.
 
-// unnamedInput describes the input and the target of a manifest, unless they have names.
+// unnamedInput returns an nn.Input with the manifest's unnamed input and target. Named inputs and targets are not
+// included.
 func unnamedInput(m *shard.Manifest) nn.Input {
 	return nn.Input{Shape: m.Input.Shape, Tokens: m.Input.Tokens, Padded: m.Fit.Padded, Target: networkTarget(m, m.Input.Target)}
 }
@@ -26,7 +27,8 @@ func aliasUnnamed(m *shard.Manifest, b *nn.Batch) {
 	}
 }
 
-// targetFit returns the numeric columns of a target, or the names of its classes.
+// targetFit returns the fitted encoding of the named target: its columns if the target is numeric, or its class names
+// otherwise.
 func targetFit(m *shard.Manifest, name string) (numbers []shard.Column, classes []string) {
 	if len(m.Input.Targets) == 0 {
 		return withLabels(m.Fit.Target), m.Fit.Classes

@@ -12,31 +12,34 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Values encodes records that are Go values as those of a file are encoded. It is used by one
-// goroutine at a time.
+// Values encodes records that are given as Go values, in the same way as records from a file. It is not safe for
+// concurrent use.
 type Values struct {
 	m       *shard.Manifest
 	begin   core.ValueEncoder
-	members bool // the members of objects are columns
+	members bool // true if the members of nested objects become separate columns
 }
 
-// NewValues returns the Values for records like those that fitted is of. A record is
+// NewValues returns a Values that encodes records with the preprocessing in fitted. The Go type of a record depends on
+// the format:
 //
-//	csv          a map[string]any from column to number, text, bool, or nil for a missing
-//	             value; a date may be a time.Time, a list a []string or []any. An image is an
-//	             image.Image, the []byte of its file or a data URL, never a path. If the only
-//	             column is text, a string will do. A json.RawMessage of either is decoded when
-//	             its turn comes. A column such as customer.age may be the member of a nested map.
-//	             A column that had gaps in training may be left out
-//	series       a []map[string]any, the rows of a window; rows without targets may follow, with
-//	             the columns that are known in advance
-//	tagged       a string, a []string of words, or a map[string]any with one of them
-//	interactions the id of a user, or a map[string]any with it. The map may add an item or a slice of
-//	             items to the user's history, for all records of the Stream
-//	images, idx  an ImageFile, an image.Image, or a []byte of its pixels: channel after
-//	             channel, row after row
-//	arrays       a map[string]any with the numbers of each input, or those of the only one: slices
-//	             that are nested as its shape says, or one slice in row-major order
+//	csv          A map[string]any from column name to a number, a string, a bool, or nil for
+//	             a missing value. A date may be a time.Time, and a list a []string or []any.
+//	             An image is an image.Image, the []byte of its file or a data URL, but never a
+//	             path. If the only column is text, the record may be a plain string. A
+//	             json.RawMessage that holds either form is decoded when it is reached. A
+//	             column such as customer.age may be given as a member of a nested map. A
+//	             column that had missing values in training may be left out.
+//	series       A []map[string]any with the rows of an input window. Rows without targets may
+//	             follow, to supply the columns that are known in advance.
+//	tagged       A string, a []string of words, or a map[string]any that contains either.
+//	interactions A user's id, or a map[string]any that contains it. The map may add an item or
+//	             a slice of items to the user's history, for all records of the Stream.
+//	images, idx  An ImageFile, an image.Image, or a []byte of pixels in the order (channel,
+//	             row, column).
+//	arrays       A map[string]any with the numbers of each input. If there is only one input,
+//	             its numbers may be given directly. They are either slices that are nested to
+//	             match the input's shape, or one slice in row-major order.
 func NewValues(spec Spec, fitted *shard.Manifest) (*Values, error) {
 	m, err := newRecords(spec, fitted, false)
 	if err != nil {
@@ -47,7 +50,7 @@ func NewValues(spec Spec, fitted *shard.Manifest) (*Values, error) {
 	return &Values{m, begin, !arrays && rules.Version(spec.Rules()).MembersAreColumns()}, err
 }
 
-// Stream returns the records as a Stream, which must not be used beside another one of v.
+// Stream returns a Stream over the given records. Streams from the same Values must not be used at the same time.
 func (v *Values) Stream(records ...any) *Stream {
 	return newStream(v.m, func(ctx context.Context, keep []string, f func(*Record) error) error {
 		encode := v.begin(ctx, func(yield func(any) bool) {
@@ -79,7 +82,8 @@ func (v *Values) Stream(records ...any) *Stream {
 	})
 }
 
-// flat returns a decoded record, in which the members of objects are columns.
+// flat decodes a record that is raw JSON. If v.members is set, it also flattens nested objects, so that each member
+// becomes a column.
 func (v *Values) flat(record any) any {
 	text, _ := record.(json.RawMessage)
 	if record = decoded(record); !v.members {
@@ -98,7 +102,7 @@ func (v *Values) flat(record any) any {
 	return record
 }
 
-// decoded returns the value of a record that is valid JSON, and any other record as it is.
+// decoded unmarshals a record that is a json.RawMessage with valid JSON. Any other record is returned unchanged.
 func decoded(record any) (value any) {
 	text, ok := record.(json.RawMessage)
 	if !ok {

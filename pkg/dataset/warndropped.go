@@ -11,8 +11,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
-// warnDropped states, for each file, how many rows missing: drop leaves out of its splits, and
-// which classes are lost with them.
+// warnDropped adds warnings about the rows that the setting "missing: drop" leaves out. For each file, it reports how
+// many rows are dropped from all splits together, and which classes disappear entirely.
 func warnDropped(s *Summary, o *CSV) {
 	var done []string
 	for _, first := range s.Parts() {

@@ -17,14 +17,14 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// From these shares on, something is suspicious.
+// These are the fractions above which truncated texts and unknown tokens get a warning.
 const (
-	manyCut     = 0.01 // of the texts
-	manyUnknown = 0.2  // of the tokens
+	manyCut     = 0.01 // the fraction of texts that are truncated
+	manyUnknown = 0.2  // the fraction of tokens that are not in the vocabulary
 )
 
-// conclude completes a summary: what a model has to beat, and what is suspicious in each
-// split and between them.
+// conclude completes a summary after all splits have been read. It computes the baselines, and adds the warnings about
+// each split and about differences between the splits.
 func conclude(s *Summary, spec Spec, m *shard.Manifest) {
 	if s.Forecast = summarizeForecast(m); s.Forecast == nil && (len(m.Input.Targets) > 0 || len(m.Fit.Target) > 1) {
 		s.Baselines = columnBaselines(s)
@@ -35,6 +35,8 @@ func conclude(s *Summary, spec Spec, m *shard.Manifest) {
 	for _, p := range s.Parts() {
 		splits = append(splits, p)
 	}
+	// Begin with the warnings that were collected while the splits were read. A warning that several splits have is
+	// listed only once.
 	s.Warnings = append([]Warning{}, language.Warnings(splits)...)
 	once := core.NewSplitWarnings(&s.Warnings)
 	for name, p := range s.Parts() {
@@ -52,6 +54,7 @@ func conclude(s *Summary, spec Spec, m *shard.Manifest) {
 	warnText(s, once, length, m.Fit.Tokenizers)
 	warnClasses(s, spec)
 	warnFew(s, once)
+	// Compare each held-out split with the training split.
 	for name, p := range s.Parts() {
 		if !core.NotesOf(p).Trained {
 			compareColumns(s, once, name, p)
@@ -71,7 +74,8 @@ func warningf(field, file, format string, args ...any) Warning {
 	return Warning{Field: "data." + field, File: file, Message: fmt.Sprintf(format, args...)}
 }
 
-// warnText warns of texts of which a network sees little.
+// warnText adds warnings if the network would see little of the texts, because many tokens are unknown or many texts
+// are truncated.
 func warnText(s *Summary, once *core.SplitWarnings, length int, pretrained []shard.Tokenizer) {
 	var all PartText
 	for name, p := range s.Parts() {
@@ -81,7 +85,8 @@ func warnText(s *Summary, once *core.SplitWarnings, length int, pretrained []sha
 		}
 		all.Texts, all.Cut, all.Longest = all.Texts+t.Texts, all.Cut+t.Cut, max(all.Longest, t.Longest)
 
-		// Held-out names have new words. Nothing helps against that if the vocabulary has all training tokens.
+		// Held-out texts often contain new words, such as names. If the vocabulary already has every training token and
+		// the split comes from the training file, the user can do nothing about that, so do not warn.
 		full := s.Train.Text != nil && s.Train.Text.Unknown > 0
 		if float64(t.Unknown) > manyUnknown*float64(t.Tokens) && (full || p.File != s.Train.File) {
 			advice := "train on texts like these"
@@ -93,7 +98,7 @@ func warnText(s *Summary, once *core.SplitWarnings, length int, pretrained []sha
 				warningf("vocabulary", p.File, "%s are not in the vocabulary; unless they are names, numbers or codes, %s", amount, advice))
 		}
 	}
-	if s.Format == language.Format().Name { // it has its own warnings
+	if s.Format == language.Format().Name { // Format language reports truncated texts itself.
 		return
 	}
 	if len(pretrained) > 0 && all.Cut > 0 {
@@ -105,8 +110,9 @@ func warnText(s *Summary, once *core.SplitWarnings, length int, pretrained []sha
 	}
 }
 
-// warnClasses warns of classes with too few training records to learn from, and of a target
-// that is always the same. A class is not rare just because a stratified validation split took its part.
+// warnClasses adds warnings about classes with too few training records to learn from, and about a constant target.
+// Records that a stratified validation split has taken still count towards their class, so that the split alone does
+// not make a class rare.
 func warnClasses(s *Summary, spec Spec) {
 	heldOut := map[string]int64{}
 	if spec.Validation.Stratify && s.Validation != nil {
@@ -138,7 +144,7 @@ func warnClasses(s *Summary, spec Spec) {
 	addWarning(s, "train", s.Train.File, "few records of a class: %s; add some, or leave the class out", firstThree(rare))
 }
 
-// firstThree lists up to three items, and counts the others.
+// firstThree joins up to three items, and appends the number of the remaining ones.
 func firstThree(items []string) string {
 	if len(items) > 3 {
 		return fmt.Sprintf("%s and %d more", strings.Join(items[:3], ", "), len(items)-3)
@@ -146,7 +152,7 @@ func firstThree(items []string) string {
 	return strings.Join(items, ", ")
 }
 
-// warnFew warns of results that say little, as they are of few records.
+// warnFew adds a warning for each held-out split that has too few records for meaningful metrics.
 func warnFew(s *Summary, once *core.SplitWarnings) {
 	for name, p := range s.Parts() {
 		if !core.NotesOf(p).Trained && p.Records < core.MinRows {
@@ -157,15 +163,15 @@ func warnFew(s *Summary, once *core.SplitWarnings) {
 	}
 }
 
-// The thresholds of the warning about records that are also training records.
+// These thresholds control the warning about held-out records that also occur in the training set.
 const (
-	minShared         = 0.01 // fraction of the split
-	minSharedByChance = 0.05 // the same where inputs can repeat by chance
-	sparseInputs      = 100  // possible inputs per training record, from which they hardly do
+	minShared         = 0.01 // the smallest fraction of shared records that gets a warning
+	minSharedByChance = 0.05 // replaces minShared if inputs can repeat by chance
+	sparseInputs      = 100  // With this many possible inputs per training record, repeats by chance are unlikely.
 )
 
-// compareColumns warns of columns whose data are of another kind in the split called name
-// than in the training data.
+// compareColumns adds warnings about the columns of the held-out split p that do not match the training data. These are
+// columns that the training set lacks, and columns whose values are far outside the training range.
 func compareColumns(s *Summary, once *core.SplitWarnings, name string, p *Part) {
 	trained := map[string]int{}
 	for i, c := range slices.Backward(s.Train.Columns) {
@@ -184,10 +190,12 @@ func compareColumns(s *Summary, once *core.SplitWarnings, name string, p *Part) 
 			continue
 		}
 		span := *train.High - *train.Low
-		if span == 0 && c.Role != "target" && s.Forecast != nil { // it has the warning of a constant column
+		// This column already gets the warning about a constant column.
+		if span == 0 && c.Role != "target" && s.Forecast != nil {
 			continue
 		}
-		if wide && span == 0 { // many genes are rarely expressed
+		// Very wide tables often have columns that are constant in training, such as genes that are rarely expressed.
+		if wide && span == 0 {
 			continue
 		}
 		if *c.Mean > *train.High+span || *c.Mean < *train.Low-span {
@@ -204,7 +212,7 @@ func compareColumns(s *Summary, once *core.SplitWarnings, name string, p *Part) 
 	}
 }
 
-// compareClasses warns of classes that are trained, but not in the split called name.
+// compareClasses adds a warning about classes that occur in the training set, but not in the held-out split p.
 func compareClasses(s *Summary, once *core.SplitWarnings, name string, p *Part, spec Spec) {
 	files := spec.Test
 	if name == "validation" {
@@ -224,13 +232,14 @@ func compareClasses(s *Summary, once *core.SplitWarnings, name string, p *Part, 
 	switch subject = fmt.Sprintf(subject, firstThree(missing)); {
 	case len(missing) == 0:
 	case core.HeldOut(files) && canStratify(spec.Format) && !files.Stratify && h.Group+h.Time == "":
-		addWarning(s, name+".stratify", p.File, "%s not in the %s set; use %s", subject, name, remedy.Set("data."+name+".stratify", true)) // each split needs its setting
+		// Do not merge this warning with the other split's, because each split has its own stratify setting.
+		addWarning(s, name+".stratify", p.File, "%s not in the %s set; use %s", subject, name, remedy.Set("data."+name+".stratify", true))
 	default:
 		once.Add(name, core.Topic{Kind: "absent classes", Amount: firstThree(missing)}, warningf(name, p.File, "%s not in the %s set; add records of %s", subject, name, pronoun))
 	}
 }
 
-// canStratify reports whether a fraction of a format can take the same share of each class.
+// canStratify reports whether the named format supports stratified splits.
 func canStratify(name string) bool {
 	has := func(fields []nn.Field, name string) int {
 		return slices.IndexFunc(fields, func(f nn.Field) bool { return f.Name == name })
@@ -243,9 +252,12 @@ func canStratify(name string) bool {
 	return false
 }
 
-// compareRecords warns of records whose inputs a network has seen in training. In a table whose
-// columns can express few different rows, or whose ignored names tell the records apart, some repeat by chance;
-// the warning then needs more shared records than the repeats within the training set explain.
+// compareRecords adds a warning if records of the held-out split p have the same inputs as training records, because
+// the metrics would then look too good.
+//
+// Some tables have such repeats by chance, because their columns allow only a few distinct rows, or because ignored
+// name columns show that the records differ. For those tables, the overlap must be larger than the repeats within the
+// training set would explain.
 func compareRecords(s *Summary, once *core.SplitWarnings, name string, p *Part, spec Spec) {
 	train, inputs := core.NotesOf(s.Train), &core.NotesOf(p).Inputs
 	shared := inputs.Overlap(&train.Inputs)

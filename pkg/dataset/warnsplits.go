@@ -11,8 +11,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
-// warnSplitFolders warns if the classes of images look like splits, and reports whether they do.
-// One such name among other classes is a class: a train is also a vehicle.
+// warnSplitFolders adds a warning if the class folders of an image dataset have the names of splits, such as train and
+// test. It reports whether it did. A single such name among other classes is accepted, because "train" can also be a
+// vehicle.
 func warnSplitFolders(s *Summary, spec Spec) bool {
 	if !spec.hooks().ClassFolders {
 		return false
