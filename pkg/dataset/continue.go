@@ -30,11 +30,11 @@ func (s Spec) Continue(m, old *shard.Manifest, inputs, targets bool) error {
 			return &Error{Path: "data.tokenizer", Msg: fmt.Sprintf("is %d, but the text of the start weights was cut by version %d; use %s",
 				now, before, remedy.Set("data.tokenizer", before))}
 		}
-		most := 0
+		maxSize := 0
 		if hooks.MaxVocabulary != nil {
-			most = hooks.MaxVocabulary()
+			maxSize = hooks.MaxVocabulary()
 		}
-		m.Fit.Vocabulary = joinVocabulary(old.Fit.Vocabulary, m.Fit.Vocabulary, most)
+		m.Fit.Vocabulary = joinVocabulary(old.Fit.Vocabulary, m.Fit.Vocabulary, maxSize)
 	}
 	if inputs && len(old.Fit.Columns) > 0 {
 		m.Fit.Padded = m.Fit.Padded && old.Fit.Padded // Ignore padding only if the earlier model was trained that way too.
@@ -59,14 +59,14 @@ func (s Spec) Continue(m, old *shard.Manifest, inputs, targets bool) error {
 }
 
 // joinVocabulary returns the old vocabulary followed by the tokens that are new, most frequent first. It stops adding
-// tokens when the vocabulary reaches the size most, and never removes an old token.
-func joinVocabulary(old, now []string, most int) []string {
+// tokens when the vocabulary reaches maxSize, and never removes an old token.
+func joinVocabulary(old, now []string, maxSize int) []string {
 	known := make(map[string]bool, len(old))
 	for _, token := range old {
 		known[token] = true
 	}
 	all := slices.Concat(old, slices.DeleteFunc(slices.Clone(now), func(token string) bool { return known[token] }))
-	return all[:min(len(all), max(len(old), most))]
+	return all[:min(len(all), max(len(old), maxSize))]
 }
 
 // joinCategories returns the old categories followed by the new ones. A different spelling of an old category, such as

@@ -27,18 +27,18 @@ type Loader struct {
 
 // feed holds the state of reading successive batches. It belongs to a Loader's goroutine or to a BatchReader.
 type feed struct {
-	loader   *Loader
-	reader   *reader
-	sampler  *shard.Sampler
-	lanes    []int
-	choose   func(tokens []float64) []int // if not nil, selects the lanes to read in every step
-	tokens   []float64                    // the number of tokens of each lane in the current step
-	epoch    int
-	step     int
-	ids      []int64
-	varied   *augment.Workspace // scratch space for augmentation
-	expected expected
-	end      int // the step at which to stop, copied from Set.end
+	loader    *Loader
+	reader    *reader
+	sampler   *shard.Sampler
+	lanes     []int
+	choose    func(tokens []float64) []int // if not nil, selects the lanes to read in every step
+	tokens    []float64                    // the number of tokens of each lane in the current step
+	epoch     int
+	step      int
+	ids       []int64
+	workspace *augment.Workspace // scratch space for augmentation
+	expected  expected
+	end       int // the step at which to stop, copied from Set.end
 }
 
 // Loader starts a Loader that reads the micro-batches of the given lanes, beginning at (epoch, step). A lane is one of
@@ -59,7 +59,7 @@ func (s *Set) LoaderFunc(ctx context.Context, sampler *shard.Sampler, choose fun
 }
 
 // start allocates batches that can each hold maxLanes lanes, and starts the goroutine that fills them from f.
-func (s *Set) start(ctx context.Context, f *feed, room, depth int) *Loader {
+func (s *Set) start(ctx context.Context, f *feed, maxLanes, depth int) *Loader {
 	depth = max(depth, 1)
 	ctx, cancel := context.WithCancel(ctx)
 	// Each channel can hold all of the batches, so sending never blocks.
@@ -74,13 +74,13 @@ func (s *Set) start(ctx context.Context, f *feed, room, depth int) *Loader {
 		close(l.ready)
 		return l
 	}
-	rows := f.sampler.MaxLaneCount() * room
+	rows := f.sampler.MaxLaneCount() * maxLanes
 	for range cap(l.free) {
-		b := f.reader.newBatch(rows, room)
+		b := f.reader.newBatch(rows, maxLanes)
 		s.augment.Extend(b)
 		l.free <- b
 	}
-	f.varied = augment.NewWorkspace(s.m.RecordBytes())
+	f.workspace = augment.NewWorkspace(s.m.RecordBytes())
 	l.done.Add(1)
 	go f.run(ctx)
 	return l
@@ -192,7 +192,7 @@ func (f *feed) fill(b *nn.Batch) (err error) {
 			return fmt.Errorf("epoch %d step %d: %w", f.epoch, f.step, core.Public(err))
 		}
 	}
-	f.reader.set.augment.Apply(b, f.varied)
+	f.reader.set.augment.Apply(b, f.workspace)
 	f.step++
 	return nil
 }
@@ -208,7 +208,7 @@ type BatchReader struct {
 // BatchReader returns a reader that produces the same batches as a Loader with this sampler.
 func (s *Set) BatchReader(sampler *shard.Sampler) *BatchReader {
 	r := &BatchReader{feed: feed{reader: s.newReader(), sampler: sampler}}
-	r.feed.varied = augment.NewWorkspace(s.m.RecordBytes())
+	r.feed.workspace = augment.NewWorkspace(s.m.RecordBytes())
 	return r
 }
 

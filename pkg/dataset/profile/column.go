@@ -32,7 +32,7 @@ type column struct {
 	*collector // summarize must not use the collector, because Profiler.Add modifies it concurrently.
 	name       string
 	target     bool
-	room       int // the maximum length of values, a power of two
+	capacity   int // the maximum length of values, a power of two
 
 	batch batch
 
@@ -58,18 +58,18 @@ type column struct {
 
 // reserve allocates the index of the column's distinct values. If brief is true, it uses the lower limit briefValues.
 func (c *column) reserve(brief bool) {
-	c.room, c.distinct.Small = maxValues, brief
+	c.capacity, c.distinct.Small = maxValues, brief
 	if brief {
-		c.room = briefValues
+		c.capacity = briefValues
 	}
-	c.index, c.indexed = make([]uint16, 2*c.room), make([]uint64, c.room/4)
+	c.index, c.indexed = make([]uint16, 2*c.capacity), make([]uint64, c.capacity/4)
 }
 
 // value is one distinct value of a column, with its fingerprint and its number of occurrences.
 type value struct {
-	print uint64
-	count int64
-	text  cell.Decimal // a packed number, or else the index of the value in column.words
+	fingerprint uint64
+	count       int64
+	text        cell.Decimal // a packed number, or else the index of the value in column.words
 }
 
 // isPacked reports whether d is a packed number, as opposed to an index into a slice of strings. Packed numbers have
@@ -123,8 +123,8 @@ func (c *column) summarize(row int64) {
 			v := d.Value()
 			c.numbers.AddNumber(v, row+int64(i))
 			c.order.add(v)
-			if print := numberPrint(v); c.count(print) {
-				c.values = append(c.values, value{print, 1, d})
+			if fingerprint := numberFingerprint(v); c.count(fingerprint) {
+				c.values = append(c.values, value{fingerprint, 1, d})
 			}
 			continue
 		}
@@ -149,8 +149,8 @@ func (c *column) summarize(row int64) {
 				c.notDates.add(field)
 			}
 		}
-		if print := e.sampled().Print; c.count(print) {
-			c.values = append(c.values, value{print, 1, c.keep(&e)})
+		if fingerprint := e.sampled().Print; c.count(fingerprint) {
+			c.values = append(c.values, value{fingerprint, 1, c.keep(&e)})
 		}
 	}
 }
@@ -158,7 +158,7 @@ func (c *column) summarize(row int64) {
 // triesDates reports whether the column could still turn out to hold dates. Once too many fields have failed to parse,
 // the profiler stops trying.
 func (c *column) triesDates() bool {
-	return c.notDates.count <= c.dates.count+int64(min(patience, c.room))
+	return c.notDates.count <= c.dates.count+int64(min(patience, c.capacity))
 }
 
 // isCode reports whether a field of digits is more likely a code than a number. That is the case if it has a leading
@@ -177,31 +177,31 @@ func isCode(field string) bool {
 
 // count records one occurrence of the value with the given fingerprint. It returns true if the value is new and should
 // be kept. The caller must then append it to c.values.
-func (c *column) count(print uint64) (add bool) {
+func (c *column) count(fingerprint uint64) (add bool) {
 	c.present++
-	filter, bit := &c.indexed[print/64&uint64(len(c.indexed)-1)], uint64(1)<<(print%64)
-	if *filter&bit == 0 && len(c.values) == c.room {
-		c.distinct.Add(print)
+	filter, bit := &c.indexed[fingerprint/64&uint64(len(c.indexed)-1)], uint64(1)<<(fingerprint%64)
+	if *filter&bit == 0 && len(c.values) == c.capacity {
+		c.distinct.Add(fingerprint)
 		return false
 	}
 	mask := uint64(len(c.index) - 1)
-	slot := print >> 16 & mask
+	slot := fingerprint >> 16 & mask
 	for ; c.index[slot] != 0; slot = (slot + 1) & mask {
-		if v := &c.values[c.index[slot]-1]; v.print == print {
+		if v := &c.values[c.index[slot]-1]; v.fingerprint == fingerprint {
 			// Further repeats would not change the sketch of distinct values, so they are not added.
 			if v.count++; v.count == 2 {
-				c.distinct.Add(print)
+				c.distinct.Add(fingerprint)
 			}
 			return false
 		}
 	}
-	c.distinct.Add(print)
-	if len(c.values) == c.room {
+	c.distinct.Add(fingerprint)
+	if len(c.values) == c.capacity {
 		return false
 	}
 	c.index[slot], *filter = uint16(len(c.values)+1), *filter|bit
-	if len(c.values) == c.room/4 {
-		c.values = slices.Grow(c.values, c.room-len(c.values))
+	if len(c.values) == c.capacity/4 {
+		c.values = slices.Grow(c.values, c.capacity-len(c.values))
 	}
 	return true
 }
@@ -217,9 +217,9 @@ func (c *column) keep(e *entry) cell.Decimal {
 	return cell.Decimal(len(c.words) - 1)
 }
 
-// numberPrint returns the fingerprint of a number. It depends only on the value, so "1.0" and "1" have the same
+// numberFingerprint returns the fingerprint of a number. It depends only on the value, so "1.0" and "1" have the same
 // fingerprint.
-func numberPrint(v float64) uint64 { return stats.FingerprintWord(math.Float64bits(v + 0)) }
+func numberFingerprint(v float64) uint64 { return stats.FingerprintWord(math.Float64bits(v + 0)) }
 
 // sampled returns the entry's fingerprint and numeric value, in the form that the leak checks use.
 func (e *entry) sampled() leak.Cell {
@@ -227,7 +227,7 @@ func (e *entry) sampled() leak.Cell {
 	case missingEntry:
 		return leak.Missing()
 	case numberEntry:
-		return leak.Cell{Print: numberPrint(e.number), Number: e.number}
+		return leak.Cell{Print: numberFingerprint(e.number), Number: e.number}
 	case codeEntry:
 		return leak.Cell{Print: stats.Fingerprint(cell.Visible(e.field)), Number: e.number}
 	}

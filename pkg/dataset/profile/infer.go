@@ -41,7 +41,7 @@ func (c *column) describe() Column {
 	out.Distinct, out.Approximate = distinct, !exact
 	var reason finding.Finding
 	if out.Type, reason, c.doubt = c.choose(distinct); c.config.Types[c.name] != "" {
-		out.Type, reason = c.config.Types[c.name], plainly("set by the job")
+		out.Type, reason = c.config.Types[c.name], plainReason("set by the job")
 	}
 	out.Reason, out.Finding = reason.Problem, reason.Kind
 
@@ -68,7 +68,7 @@ func (c *column) describe() Column {
 		out.Zoned = c.dates.zoned || c.dates.times.IsUnix()
 	case List:
 		examples, _ = c.tags()
-		out.Missing, out.Distinct, out.Approximate = c.missing-c.empty, int64(len(examples)), distinct > int64(c.room)
+		out.Missing, out.Distinct, out.Approximate = c.missing-c.empty, int64(len(examples)), distinct > int64(c.capacity)
 	case Vector:
 		out.Missing, out.Length = c.missing+c.markers+c.vectors.Empty, max(c.vectors.Length, 0)
 	case Text:
@@ -136,45 +136,45 @@ func taskOf(c Column) Task {
 	return Multiclass
 }
 
-func because(kind finding.Kind, reason string) finding.Finding {
+func reasonOfKind(kind finding.Kind, reason string) finding.Finding {
 	return finding.Finding{Kind: kind, Problem: reason}
 }
 
-// plainly returns a reason that is only displayed to the user. It has no Kind, so no code reacts to it.
-func plainly(reason string) finding.Finding { return because("", reason) }
+// plainReason returns a reason that is only displayed to the user. It has no Kind, so no code reacts to it.
+func plainReason(reason string) finding.Finding { return reasonOfKind("", reason) }
 
 // infer returns the first type that fits the column's fields, and the reason for it. If except is not empty, that type
 // is skipped, because an earlier guess of it was rejected or doubtful.
 func (c *column) infer(distinct int64, except string) (kind string, reason finding.Finding) {
 	switch {
 	case c.name == "":
-		return Ignore, plainly("no name")
+		return Ignore, plainReason("no name")
 	case c.present == 0:
-		return Ignore, plainly("empty")
+		return Ignore, plainReason("empty")
 	case distinct == 1 && (c.missing == 0 || c.target):
-		return Ignore, because(finding.Constant, "constant")
+		return Ignore, reasonOfKind(finding.Constant, "constant")
 	case distinct == 1:
-		return Category, plainly("one value or none")
+		return Category, plainReason("one value or none")
 	case c.isImage():
-		return Image, plainly("paths of image files")
+		return Image, plainReason("paths of image files")
 	case except != Date && c.isDate():
-		return Date, plainly("dates")
+		return Date, plainReason("dates")
 	case except != Number && c.isQuantities(distinct) && !c.isNumberedFiles() && (!c.target || distinct > MaxOneHot || c.isUnique(distinct)):
-		return Number, because(finding.Quantities, "numbers in "+cell.UnitName(c.units().Unit()))
+		return Number, reasonOfKind(finding.Quantities, "numbers in "+cell.UnitName(c.units().Unit()))
 	case c.notNumbers.few(c.numbers.Present) && c.numberLists().proven():
-		return List, plainly("lists of numbers")
+		return List, plainReason("lists of numbers")
 	case c.quantities == 0 && c.notNumbers.few(c.numbers.Present) && (c.notNumbers.count == 0 && !c.hasWholeDays() || distinct > fewValues):
 		return c.inferNumbers(distinct)
 	case except != Vector && c.vectors.Length > 0 && c.numbers.Present == 0:
-		return Vector, plainly("vectors of " + wording.Plural(c.vectors.Length, "number"))
+		return Vector, plainReason("vectors of " + wording.Plural(c.vectors.Length, "number"))
 	case c.isList(distinct):
-		return List, plainly("lists of tags")
+		return List, plainReason("lists of tags")
 	case c.isText(distinct):
-		return Text, plainly("free text")
+		return Text, plainReason("free text")
 	case c.isUnique(distinct):
-		return Ignore, plainly("identifier: unique values")
+		return Ignore, plainReason("identifier: unique values")
 	}
-	return Category, plainly(wording.Plural(int(distinct), "value"))
+	return Category, plainReason(wording.Plural(int(distinct), "value"))
 }
 
 // isNumberedFiles reports whether the apparent unit of the column's numbers is really an image file extension, as in
@@ -227,27 +227,27 @@ func (c *column) inferNumbers(distinct int64) (kind string, reason finding.Findi
 	gapless := integers && n.Max-n.Min+1 <= 1.1*float64(distinct) && (n.Min == 0 || n.Min == 1)
 	switch unique := c.isUnique(distinct); {
 	case distinct == 1 && c.target:
-		return Ignore, because(finding.Constant, "constant")
+		return Ignore, reasonOfKind(finding.Constant, "constant")
 	case c.target && distinct == 2:
-		return Category, plainly("two values")
+		return Category, plainReason("two values")
 	case c.target && integers && className.MatchString(c.name) && !unique, c.target && gapless && anyTarget.MatchString(c.name) && distinct <= fewValues && n.Min == 0:
-		return Category, plainly(fmt.Sprintf("%d class numbers", distinct))
+		return Category, plainReason(fmt.Sprintf("%d class numbers", distinct))
 	case c.target && !c.code:
 	case gapless && distinct == c.present && !ageName.MatchString(c.name) && (!n.Uneven && c.present >= minRows || c.present >= 10*minRows || named):
-		return Ignore, plainly("identifier: row numbers")
+		return Ignore, plainReason("identifier: row numbers")
 	case unique && (c.code || integers && named):
-		return Ignore, plainly("identifier: unique codes")
+		return Ignore, plainReason("identifier: unique codes")
 	case c.countsRows():
-		return Ignore, because(finding.RowNumbers, "identifier: row numbers with gaps")
+		return Ignore, reasonOfKind(finding.RowNumbers, "identifier: row numbers with gaps")
 	case c.code:
-		return Category, because(finding.Codes, "codes with leading zeros")
+		return Category, reasonOfKind(finding.Codes, "codes with leading zeros")
 	case integers && idName.MatchString(c.name):
-		return Category, because(finding.Codes, "codes, by the name")
+		return Category, reasonOfKind(finding.Codes, "codes, by the name")
 	}
 	if integers {
-		return Number, plainly("integers")
+		return Number, plainReason("integers")
 	}
-	return Number, plainly("numbers")
+	return Number, plainReason("numbers")
 }
 
 func (c *column) isText(distinct int64) bool {

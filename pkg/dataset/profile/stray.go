@@ -36,9 +36,9 @@ func (c *column) warnSpellings(t *Table, out Column) {
 
 // topField is a field from one of the table's first rows, which are checked for being part of the header.
 type topField struct {
-	text  string
-	print uint64
-	kind  entryKind
+	text        string
+	fingerprint uint64
+	kind        entryKind
 }
 
 // keepTop saves the column's fields from the table's first rows in c.top. It does nothing once it has enough of them.
@@ -51,7 +51,7 @@ func (c *column) keepTop() {
 
 // fitsTop reports whether the field in one of the table's first rows resembles the rest of its column. conclusive is
 // false if the column gives no evidence either way. Only columns of numbers or of frequent categories give evidence.
-func (c *column) fitsTop(row int) (fits, tells bool) {
+func (c *column) fitsTop(row int) (fits, conclusive bool) {
 	switch f := c.top[row]; {
 	case f.kind == missingEntry || f.kind == markerEntry:
 		return false, false
@@ -66,7 +66,7 @@ func (c *column) fitsTop(row int) (fits, tells bool) {
 	single, own := 0, false
 	for _, v := range c.values {
 		if v.count == 1 {
-			single, own = single+1, own || v.print == c.top[row].print
+			single, own = single+1, own || v.fingerprint == c.top[row].fingerprint
 		}
 	}
 	return !own, single <= maxHeaderRows && int64(minRows*(len(c.values)-single)) <= c.present
@@ -78,9 +78,9 @@ func (p *Profiler) headerColumn(row int) (shown *column) {
 	fitting, unfitting := 0, 0
 	for at := range p.columns {
 		c := &p.columns[at]
-		if fits, tells := c.fitsTop(row); tells && fits {
+		if fits, conclusive := c.fitsTop(row); conclusive && fits {
 			fitting++
-		} else if tells {
+		} else if conclusive {
 			if unfitting++; shown == nil || c.target {
 				shown = c
 			}

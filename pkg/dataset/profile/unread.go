@@ -58,7 +58,7 @@ func (c *column) setting(out Column, kind string, valid int64) string {
 // warnDash warns if a numeric column contains "-" but never 0, because the dash may then mean zero instead of missing.
 func (c *column) warnDash(t *Table) {
 	isDash := func(w word) bool { return w.marker && w.text == "-" }
-	if slices.ContainsFunc(c.words, isDash) && !slices.ContainsFunc(c.values, func(v value) bool { return v.print == numberPrint(0) }) {
+	if slices.ContainsFunc(c.words, isDash) && !slices.ContainsFunc(c.values, func(v value) bool { return v.fingerprint == numberFingerprint(0) }) {
 		t.warn(c.name, `"-" counts as missing; if it stands for 0, write 0`)
 	}
 }

@@ -70,7 +70,7 @@ func (s *augmentSite) fail(field, format string, args ...any) {
 }
 
 // requireImage reports whether the records are images, and records an error if they are not.
-func (s *augmentSite) image(kind string) bool {
+func (s *augmentSite) requireImage(kind string) bool {
 	if len(s.in.Shape) != 3 || s.in.Tokens > 0 {
 		s.fail("", "%s works on images (channels, height, width), but the records are %s", kind, recordName(s.in))
 		return false
@@ -80,8 +80,8 @@ func (s *augmentSite) image(kind string) bool {
 
 // requireMovablePixels validates an augmentation that moves pixels, and reports whether the records are images. It
 // records an error if they are not, or if a per-pixel target would have to move together with the input.
-func (s *augmentSite) moves(kind string) bool {
-	if !s.image(kind) {
+func (s *augmentSite) requireMovablePixels(kind string) bool {
+	if !s.requireImage(kind) {
 		return false
 	}
 	if i := slices.IndexFunc(s.targets, func(t nn.Target) bool { return len(t.Shape) > 1 }); i >= 0 {
@@ -92,7 +92,7 @@ func (s *augmentSite) moves(kind string) bool {
 }
 
 // requireFloats records an error if the input consists of tokens instead of floats.
-func (s *augmentSite) floats(kind string) {
+func (s *augmentSite) requireFloats(kind string) {
 	if s.in.Tokens > 0 {
 		s.fail("", "%s works on numbers, but the records are %s", kind, recordName(s.in))
 	}

@@ -23,7 +23,7 @@ func colorKind() augmentKind {
 		fit: func(s *augmentSite) augmenter {
 			v := [3]float64{s.Float("brightness"), s.Float("contrast"), s.Float("saturation")}
 			switch {
-			case s.image("colour") && s.in.Shape[0] != 3 && v[2] > 0:
+			case s.requireImage("colour") && s.in.Shape[0] != 3 && v[2] > 0:
 				s.fail("saturation", "needs red, green and blue, but the images have %s", wording.Plural(s.in.Shape[0], "channel"))
 			case v == [3]float64{}:
 				s.fail("", "colour changes nothing; give brightness, contrast or saturation")
@@ -114,7 +114,7 @@ func eraseKind() augmentKind {
 				probabilityField(0.5),
 			}},
 		fit: func(s *augmentSite) augmenter {
-			s.image("erase")
+			s.requireImage("erase")
 			least, most := s.Float("least"), s.Float("most")
 			if least > most {
 				s.fail("most", "is %v, below least, %v", most, least)
@@ -155,7 +155,7 @@ func noiseKind() augmentKind {
 				{Name: "deviation", Type: "number", Required: true, Short: true, Above: limit(0), Max: limit(1e6), Summary: "standard deviation of the noise"},
 			}},
 		fit: func(s *augmentSite) augmenter {
-			s.floats("noise")
+			s.requireFloats("noise")
 			return noise{float32(s.Float("deviation"))}
 		},
 	}

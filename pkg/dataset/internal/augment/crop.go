@@ -46,7 +46,7 @@ func cropKind() augmentKind {
 			}},
 		fit: func(s *augmentSite) augmenter {
 			pad, fill := s.Int("padding"), s.Text("fill")
-			if s.moves("crop") && pad >= min(s.in.Shape[1], s.in.Shape[2]) {
+			if s.requireMovablePixels("crop") && pad >= min(s.in.Shape[1], s.in.Shape[2]) {
 				s.fail("padding", "is %d, which could shift an image of %d x %d out of sight", pad, s.in.Shape[1], s.in.Shape[2])
 			}
 			return eachImage(func(p *canvas, row int, d draws) {
@@ -115,7 +115,7 @@ func flipKind() augmentKind {
 				probabilityField(0.5),
 			}},
 		fit: func(s *augmentSite) augmenter {
-			s.moves("flip")
+			s.requireMovablePixels("flip")
 			vertical, probability := s.Text("axis") == "vertical", s.Float("probability")
 			return eachImage(func(p *canvas, row int, d draws) {
 				if unit(d.block(row, 0)[0]) < probability {

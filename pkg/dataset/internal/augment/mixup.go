@@ -21,7 +21,7 @@ func mixupKind() augmentKind {
 					Summary: "the weight of the other record, at most 1/2, is drawn from the beta distribution (alpha, alpha): near 0 for a small alpha, uniform for 1"},
 			}},
 		fit: func(s *augmentSite) augmenter {
-			s.floats(mixupName)
+			s.requireFloats(mixupName)
 			return mixup{s.Float("alpha")}
 		},
 	}

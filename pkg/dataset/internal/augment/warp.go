@@ -17,7 +17,7 @@ func rotationKind() augmentKind {
 				fillField(),
 			}},
 		fit: func(s *augmentSite) augmenter {
-			s.moves("rotation")
+			s.requireMovablePixels("rotation")
 			most, fill := s.Float("degrees")/180, s.Text("fill")
 			return eachImage(func(p *canvas, row int, d draws) {
 				sin, cos := sinCosPi(within(d.block(row, 0)[0], -most, most))
@@ -39,7 +39,7 @@ func resizeCropKind() augmentKind {
 				{Name: "ratio", Type: "number", Default: 4.0 / 3, Min: limit(1), Max: limit(100), Summary: "the largest change of the aspect ratio"},
 			}},
 		fit: func(s *augmentSite) augmenter {
-			s.moves("resize_crop")
+			s.requireMovablePixels("resize_crop")
 			area, stretch := s.Float("area"), log(s.Float("ratio"))
 			return eachImage(func(p *canvas, row int, d draws) {
 				w := d.block(row, 0)

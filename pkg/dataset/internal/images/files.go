@@ -287,10 +287,10 @@ var errBroken = errors.New("broken image")
 
 // leftOut counts the broken images that are skipped in a split, and checks that there are not too many.
 type leftOut struct {
-	share  float64 // the largest fraction of the images that may be skipped
-	broken int64
-	first  *core.Error
-	seen   *core.Part // the split's summary, in which each skipped image is counted
+	maxFraction float64 // the largest fraction of the images that may be skipped
+	broken      int64
+	first       *core.Error
+	seen        *core.Part // the split's summary, in which each skipped image is counted
 }
 
 // add handles a record that has an error. It returns nil to skip a broken image, if the job allows that. Otherwise it
@@ -303,7 +303,7 @@ func (l *leftOut) add(r *core.Record) error {
 		l.first = r.Err
 	}
 	skipImage(l.seen, SkipBroken, r.File)
-	if l.broken++; l.share == 0 {
+	if l.broken++; l.maxFraction == 0 {
 		return l.first
 	}
 	return nil
@@ -312,10 +312,10 @@ func (l *leftOut) add(r *core.Record) error {
 // check returns an error if too many images were skipped. read is the number of images that were decoded successfully.
 func (l *leftOut) check(read int64) error {
 	all := read + l.broken
-	if l.broken == 0 || float64(l.broken) <= l.share*float64(all) {
+	if l.broken == 0 || float64(l.broken) <= l.maxFraction*float64(all) {
 		return nil
 	}
-	return (*datafile.Error)(l.first).Append("; %d of %d images cannot be read, more than the fraction %v of data.broken", l.broken, all, l.share)
+	return (*datafile.Error)(l.first).Append("; %d of %d images cannot be read, more than the fraction %v of data.broken", l.broken, all, l.maxFraction)
 }
 
 // explain adds advice to the error about a split's first broken image. If several images are in an unsupported format,

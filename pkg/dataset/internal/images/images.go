@@ -194,7 +194,7 @@ func (o *Images) load(ctx context.Context, e *core.Env, s core.Split, m *shard.M
 
 // decodeTable decodes all images of a split.
 func (o *Images) decodeTable(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest) (*core.Table, error) {
-	left := leftOut{share: o.Broken, seen: s.Seen}
+	left := leftOut{maxFraction: o.Broken, seen: s.Seen}
 	t, err := core.TableOf(ctx, o, e, s, m, left.add)
 	if errors.Is(err, errBroken) {
 		return nil, o.explain(ctx, e, s, (*datafile.Error)(left.first))
