@@ -133,7 +133,8 @@ func slotOf(m *shard.Manifest, p shard.Plane) (s slot, ok bool) {
 	case p.Name != "":
 		i = slices.IndexFunc(m.Input.Targets, func(t shard.Target) bool { return t.Name == p.Name })
 	}
-	switch s.index = i; p.Role {
+	s.index = i
+	switch p.Role {
 	case shard.RoleX:
 		s.f32 = func(b *nn.Batch) *[]float32 { return &b.Inputs[i].F32 }
 	case shard.RoleTokens:

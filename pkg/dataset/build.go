@@ -261,7 +261,8 @@ func watch(p *Part, t *core.Table, m *shard.Manifest) {
 	if class >= 0 && (len(m.Input.Target.Shape) == 0 || m.Format == arrays.Format().Name) && !m.Input.Target.Incomplete {
 		p.Classes = make([]Count, m.Input.Target.Classes)
 		for c := range p.Classes {
-			if p.Classes[c].Name = fmt.Sprint(c); c < len(m.Fit.Classes) {
+			p.Classes[c].Name = fmt.Sprint(c)
+			if c < len(m.Fit.Classes) {
 				p.Classes[c].Name = m.Fit.Classes[c]
 			}
 		}
@@ -277,7 +278,8 @@ func watch(p *Part, t *core.Table, m *shard.Manifest) {
 		case plane == class && p.Classes != nil:
 			decode := integers(m.Planes[class].Type)
 			for ; len(b) >= size; b = b[size:] {
-				if decode(classes, b[:size]); int(classes[0]) < len(p.Classes) {
+				decode(classes, b[:size])
+				if int(classes[0]) < len(p.Classes) {
 					p.Classes[classes[0]].Count++
 				}
 			}

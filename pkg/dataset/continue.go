@@ -121,7 +121,8 @@ func (s Spec) continueColumns(fit *shard.Fit, old []shard.Column) error {
 		columns[i].Clip, columns[i].Quantiles, columns[i].Calendar, columns[i].Channels = c.Clip, c.Quantiles, c.Calendar, c.Channels
 		columns[i].Optional = columns[i].Optional || c.Optional
 		columns[i].Indicator, columns[i].Other = c.Indicator, c.Other || columns[i].Other
-		if columns[i].Categories = joinCategories(c.Categories, columns[i].Categories); c.Other {
+		columns[i].Categories = joinCategories(c.Categories, columns[i].Categories)
+		if c.Other {
 			// The column has a shared feature for rare categories, and new categories use that feature.
 			columns[i].Categories = c.Categories
 		}

@@ -90,7 +90,8 @@ func (d TargetDecoder) Class(i int) string { return d.classes.Decode(i) }
 func (d TargetDecoder) Values(y []float32) []float64 {
 	out := make([]float64, len(y))
 	for i, v := range y {
-		if out[i] = float64(v); len(d.numbers) > 0 {
+		out[i] = float64(v)
+		if len(d.numbers) > 0 {
 			out[i] = encoder.Decode(&d.numbers[i%len(d.numbers)], v)
 		}
 	}

@@ -73,7 +73,8 @@ func (s *ForecastSummary) String() string {
 	if s.Season > 1 {
 		text = "a season of " + wording.Plural(s.Season, "row")
 	}
-	if text = fmt.Sprintf("series: %s, %s scaling", text, s.Scaling); len(s.Ahead) > 0 {
+	text = fmt.Sprintf("series: %s, %s scaling", text, s.Scaling)
+	if len(s.Ahead) > 0 {
 		text += "; known in advance: " + strings.Join(s.Ahead, ", ")
 	}
 	return text

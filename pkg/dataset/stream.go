@@ -183,7 +183,8 @@ func (s *Stream) Each(ctx context.Context, f func(*Record) error) error {
 	left, enough := s.Limit, errors.New("the limit is reached")
 	err := s.each(ctx, s.Keep, func(r *Record) error {
 		err := f(r)
-		if left--; err == nil && left == 0 {
+		left--
+		if err == nil && left == 0 {
 			return enough
 		}
 		return err

@@ -59,7 +59,8 @@ func Profile(ctx context.Context, spec Spec, root string) (*profile.Table, error
 	var t *profile.Table
 	known, err := remember(ctx, spec, root, "profile", func() (_ *profile.Table, err error) {
 		var namesFiles bool
-		if t, namesFiles, err = tables.Profile(ctx, o, ordered, spec.env(root), train); namesFiles {
+		t, namesFiles, err = tables.Profile(ctx, o, ordered, spec.env(root), train)
+		if namesFiles {
 			// Return nil so that the profile is not cached. The table refers to other files, and the profile depends on
 			// whether they exist.
 			return nil, err

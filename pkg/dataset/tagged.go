@@ -25,7 +25,8 @@ func (s Spec) AsTagged(ctx context.Context, root string) *Tagged {
 	case *CSV:
 		types = o.Columns
 		kind := types[o.Target]
-		if given.Target, given.Encoding = o.Target, o.Encoding; len(o.Targets) > 1 || o.Target == "" || kind != "" && kind != core.ColList {
+		given.Target, given.Encoding = o.Target, o.Encoding
+		if len(o.Targets) > 1 || o.Target == "" || kind != "" && kind != core.ColList {
 			return nil
 		}
 	default:

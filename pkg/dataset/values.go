@@ -67,7 +67,8 @@ func (v *Values) Stream(records ...any) *Stream {
 			if len(keep) > 0 {
 				tables.KeepValues(&r, record, keep)
 			}
-			if r.Number = int64(i); err != nil {
+			r.Number = int64(i)
+			if err != nil {
 				r.Warnings = nil
 				r.Err = &Error{Record: r.Number, HasRecord: true, Msg: err.Error(), Err: err}
 				if e, ok := err.(*Error); ok {
@@ -86,7 +87,8 @@ func (v *Values) Stream(records ...any) *Stream {
 // becomes a column.
 func (v *Values) flat(record any) any {
 	text, _ := record.(json.RawMessage)
-	if record = decoded(record); !v.members {
+	record = decoded(record)
+	if !v.members {
 		return record
 	}
 	switch record := record.(type) {
@@ -109,7 +111,8 @@ func decoded(record any) (value any) {
 		return record
 	}
 	d := json.NewDecoder(bytes.NewReader(text))
-	if d.UseNumber(); d.Decode(&value) != nil {
+	d.UseNumber()
+	if d.Decode(&value) != nil {
 		return record
 	}
 	return value

@@ -26,7 +26,8 @@ const (
 // conclude completes a summary after all splits have been read. It computes the baselines, and adds the warnings about
 // each split and about differences between the splits.
 func conclude(s *Summary, spec Spec, m *shard.Manifest) {
-	if s.Forecast = summarizeForecast(m); s.Forecast == nil && (len(m.Input.Targets) > 0 || len(m.Fit.Target) > 1) {
+	s.Forecast = summarizeForecast(m)
+	if s.Forecast == nil && (len(m.Input.Targets) > 0 || len(m.Fit.Target) > 1) {
 		s.Baselines = columnBaselines(s)
 	} else {
 		s.Baseline = baselineOf(s)
@@ -199,7 +200,8 @@ func compareColumns(s *Summary, once *core.SplitWarnings, name string, p *Part) 
 			continue
 		}
 		if *c.Mean > *train.High+span || *c.Mean < *train.Low-span {
-			if outside++; wide && outside > tables.MaxWarnedColumns {
+			outside++
+			if wide && outside > tables.MaxWarnedColumns {
 				continue
 			}
 			values := fmt.Sprintf("from %v to %v", *c.Low, *c.High)
@@ -229,7 +231,8 @@ func compareClasses(s *Summary, once *core.SplitWarnings, name string, p *Part, 
 	if len(missing) > 1 {
 		subject, pronoun = "classes %s are", "them"
 	}
-	switch subject = fmt.Sprintf(subject, firstThree(missing)); {
+	subject = fmt.Sprintf(subject, firstThree(missing))
+	switch {
 	case len(missing) == 0:
 	case core.HeldOut(files) && canStratify(spec.Format) && !files.Stratify && h.Group+h.Time == "":
 		// Do not merge this warning with the other split's, because each split has its own stratify setting.

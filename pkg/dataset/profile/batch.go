@@ -70,7 +70,8 @@ func (c *collector) classify(field string) entry {
 		e.kind = markerEntry
 	case c.triesNumbers():
 		if v, ok := c.config.Parse(c.at, field); ok {
-			if e.kind, e.number = numberEntry, v; isCode(field) {
+			e.kind, e.number = numberEntry, v
+			if isCode(field) {
 				e.kind, c.code = codeEntry, true
 			} else if cell.IsQuantity(field) && (c.quantities > 0 || c.units().Unit() != "") {
 				e.kind, c.quantities = codeEntry, c.quantities+1

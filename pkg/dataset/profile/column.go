@@ -100,7 +100,8 @@ type strays struct {
 }
 
 func (s *strays) add(field string) {
-	if s.count++; len(s.examples) <= maxStrays && !slices.Contains(s.examples, wording.Clip(field)) {
+	s.count++
+	if len(s.examples) <= maxStrays && !slices.Contains(s.examples, wording.Clip(field)) {
 		s.examples = append(s.examples, strings.Clone(wording.Clip(field)))
 	}
 }
@@ -131,7 +132,8 @@ func (c *column) summarize(row int64) {
 		e := c.batch.entry(i)
 		switch e.kind {
 		case missingEntry:
-			if c.missing++; e.field == "" {
+			c.missing++
+			if e.field == "" {
 				c.empty++
 			}
 			continue
@@ -189,7 +191,8 @@ func (c *column) count(fingerprint uint64) (add bool) {
 	for ; c.index[slot] != 0; slot = (slot + 1) & mask {
 		if v := &c.values[c.index[slot]-1]; v.fingerprint == fingerprint {
 			// Further repeats would not change the sketch of distinct values, so they are not added.
-			if v.count++; v.count == 2 {
+			v.count++
+			if v.count == 2 {
 				c.distinct.Add(fingerprint)
 			}
 			return false

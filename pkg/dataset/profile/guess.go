@@ -101,8 +101,10 @@ var objectsShape = regexp.MustCompile(`^\[\s*\{\s*["']`)
 // is recorded in c.notVector for a later warning.
 func (c *column) seeVector(field string, row int64) {
 	length := c.vectors.Length
-	if c.vectors.See(field); length >= 0 && c.vectors.Length < 0 {
-		if c.notVector = fmt.Sprintf("record %d has %q", row+1, wording.Clip(strings.Join(strings.Fields(field), " "))); length > 0 {
+	c.vectors.See(field)
+	if length >= 0 && c.vectors.Length < 0 {
+		c.notVector = fmt.Sprintf("record %d has %q", row+1, wording.Clip(strings.Join(strings.Fields(field), " ")))
+		if length > 0 {
 			c.notVector += " after lists of " + wording.Plural(length, "number")
 		}
 	}

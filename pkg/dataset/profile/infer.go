@@ -40,7 +40,8 @@ func (c *column) describe() Column {
 	distinct, exact := c.distinct.Count(c.present)
 	out.Distinct, out.Approximate = distinct, !exact
 	var reason finding.Finding
-	if out.Type, reason, c.doubt = c.choose(distinct); c.config.Types[c.name] != "" {
+	out.Type, reason, c.doubt = c.choose(distinct)
+	if c.config.Types[c.name] != "" {
 		out.Type, reason = c.config.Types[c.name], plainReason("set by the job")
 	}
 	out.Reason, out.Finding = reason.Problem, reason.Kind
@@ -59,7 +60,8 @@ func (c *column) describe() Column {
 	examples := c.frequent(!typed)
 	switch n := &c.numbers; out.Type {
 	case Number:
-		if c.invalid(&out, c.notNumbers, n.Present); n.Present > 0 {
+		c.invalid(&out, c.notNumbers, n.Present)
+		if n.Present > 0 {
 			out.Numbers = &Numbers{n.Min, n.Max, n.Mean, math.Sqrt(n.M2 / float64(n.Present)), !n.Fraction}
 			out.Unit = c.units().Unit()
 		}

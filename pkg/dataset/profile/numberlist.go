@@ -66,7 +66,8 @@ func (l *numberLists) see(text string, rows int64) {
 		n, _ := strconv.Atoi(item) // Ignore the error: integersShape allows at most nine digits.
 		items = append(items, n)
 	}
-	switch l.first[items[0]] = true; {
+	l.first[items[0]] = true
+	switch {
 	case len(items) == 1:
 		l.singles += rows
 	case slices.Min(items) == slices.Max(items): // A set of labels does not repeat a label.
@@ -74,7 +75,8 @@ func (l *numberLists) see(text string, rows int64) {
 	case strings.ContainsAny(text, " ;|") || len(items) > 2 && !thousandsShape.MatchString(text):
 		l.onlyLists, l.listValues = l.onlyLists+rows, l.listValues+1
 	default:
-		if l.pairs, l.pairValues, l.later[items[1]] = l.pairs+rows, l.pairValues+1, true; l.example == "" {
+		l.pairs, l.pairValues, l.later[items[1]] = l.pairs+rows, l.pairValues+1, true
+		if l.example == "" {
 			l.example = text
 		}
 		if items[1] == 5 || items[1]%25 == 0 {

@@ -183,7 +183,8 @@ func (t *Table) Options() map[string]any {
 			options["max_categories"] = MaxOneHot
 		}
 	}
-	if options["columns"] = columns; !t.Header {
+	options["columns"] = columns
+	if !t.Header {
 		options["header"] = false
 	}
 	if t.Separator != "" && t.Separator != "," {

@@ -98,7 +98,8 @@ func (p *Profiler) Add(field func(column int) string) {
 		b.fields, b.texts = append(b.fields, cell.Decimal(len(b.texts))), append(b.texts, c.classify(f))
 		p.pendingBytes += len(f)
 	}
-	if p.pendingRows++; p.pendingRows >= p.batchRows || p.pendingBytes >= batchBytes {
+	p.pendingRows++
+	if p.pendingRows >= p.batchRows || p.pendingBytes >= batchBytes {
 		p.flush()
 	}
 }
@@ -136,7 +137,8 @@ func (p *Profiler) Table() *Table {
 	p.findLeaks(t)
 	for at, c := range t.Columns {
 		if p.columns[at].target {
-			if t.warnTarget(c); c.Type == Category {
+			t.warnTarget(c)
+			if c.Type == Category {
 				p.columns[at].warnSpellings(t, c)
 			}
 		}
@@ -191,7 +193,8 @@ func (p *Profiler) settleDates(t *Table) {
 			continue
 		}
 		if times := c.dates.times; times.Settle(p.config.Dates, "") != nil {
-			if t.Dates = cmp.Or(order, cell.MonthFirst); order == "" {
+			t.Dates = cmp.Or(order, cell.MonthFirst)
+			if order == "" {
 				t.warn(c.name, "dates such as 01/02/2024 are read with the month first; use %s if the day is", remedy.Set("data.dates", "dmy"))
 			}
 		}

@@ -81,7 +81,8 @@ func (p *Profiler) headerColumn(row int) (shown *column) {
 		if fits, conclusive := c.fitsTop(row); conclusive && fits {
 			fitting++
 		} else if conclusive {
-			if unfitting++; shown == nil || c.target {
+			unfitting++
+			if shown == nil || c.target {
 				shown = c
 			}
 		}
@@ -101,7 +102,8 @@ func (p *Profiler) warnHeaderRows(t *Table) (rows int64) {
 		if c == nil {
 			break
 		}
-		if shown = cmp.Or(shown, c); rows == maxHeaderRows {
+		shown = cmp.Or(shown, c)
+		if rows == maxHeaderRows {
 			return 0
 		}
 	}

@@ -43,7 +43,8 @@ func (c *column) warnUnits(t *Table, out Column) {
 			out.Distinct, remedy.Column(c.name, "number"), cell.UnitName(c.units().Unit()))
 	case len(names) > 1 && len(names) <= maxMixed && !slices.ContainsFunc(names, isCodeLetter):
 		for i, name := range names {
-			if names[i] = cell.UnitName(name); name == "" {
+			names[i] = cell.UnitName(name)
+			if name == "" {
 				names[i] = "none"
 			}
 		}

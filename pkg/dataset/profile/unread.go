@@ -26,7 +26,8 @@ func (c *column) warnUnread(t *Table, out Column) {
 	if c.warnGuess(t, out) {
 		return
 	}
-	if c.warnUnits(t, out); out.Type == Number {
+	c.warnUnits(t, out)
+	if out.Type == Number {
 		c.warnDash(t)
 	}
 	if len(t.Warnings) > before || c.config.Types[c.name] != "" || c.name == "" || out.Type == Number || out.Type == Date || out.Type == Vector {

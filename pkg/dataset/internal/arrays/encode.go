@@ -103,7 +103,8 @@ func (e *encoder) wholeNumbers(values []float64) int {
 	}
 	for i, v := range values {
 		if e.ignore != nil {
-			if e.mask[i] = 1; v == float64(*e.ignore) {
+			e.mask[i] = 1
+			if v == float64(*e.ignore) {
 				v, e.mask[i] = 0, 0
 			}
 		}

@@ -159,7 +159,8 @@ func planes(m *shard.Manifest, labelled bool) (all []shard.Plane, err error) {
 	case labelled && t.Kind == shard.Value:
 		all = append(all, shard.Plane{Role: shard.RoleY, Type: shard.F32, Count: count})
 	case labelled && t.Kind == shard.Class:
-		if all = append(all, shard.Plane{Role: shard.RoleClass, Type: idType(t.Classes), Count: count}); t.Incomplete {
+		all = append(all, shard.Plane{Role: shard.RoleClass, Type: idType(t.Classes), Count: count})
+		if t.Incomplete {
 			all = append(all, shard.Plane{Role: shard.RoleMask, Type: shard.U8, Count: count})
 		}
 	}

@@ -104,7 +104,8 @@ func (r *reader) read(record int64) ([]float64, error) {
 	if err == nil {
 		_, err = io.ReadFull(r.in, r.raw)
 	}
-	if r.next = record + 1; err != nil {
+	r.next = record + 1
+	if err != nil {
 		return nil, r.unreadable(err)
 	}
 	if r.BigEndian {

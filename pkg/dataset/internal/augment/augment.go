@@ -140,8 +140,11 @@ func fitAugment(nodes []nn.Node, in nn.Input) ([]augmenter, error) {
 		} else if n.Kind == mixupName && in.AllTargets()[0].Name != "" {
 			// Named targets can have masks, which mixup cannot blend.
 			site.fail("", "%s does not support named targets; remove it, or remove outputs", n.Kind)
-		} else if site.Args, site.errs = kinds[i].Args(n); len(site.errs) == 0 {
-			fitted = append(fitted, kinds[i].fit(site))
+		} else {
+			site.Args, site.errs = kinds[i].Args(n)
+			if len(site.errs) == 0 {
+				fitted = append(fitted, kinds[i].fit(site))
+			}
 		}
 		if n.Kind == mixupName && slices.ContainsFunc(fitted[:max(len(fitted)-1, 0)], mixes) {
 			site.fail("", "mixup is given twice; once is enough")
@@ -230,7 +233,8 @@ func (a *Pipeline) Apply(b *nn.Batch, m *Workspace) {
 	m.Pipeline = a
 	for i, lane := range b.Lanes {
 		from, to, all := b.Rows[i], b.Rows[i+1], b.Len()
-		if m.rows = to - from; m.rows == 0 {
+		m.rows = to - from
+		if m.rows == 0 {
 			continue
 		}
 		m.x, m.y, m.weights = rowsOf(b.Inputs[0].F32, from, to, all), rowsOf(b.Targets[0].F32, from, to, all), rowsOf(b.Weights, from, to, all)

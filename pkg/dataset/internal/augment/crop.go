@@ -24,7 +24,8 @@ func outside(fill string, i, n int) int {
 	case fill == "edge":
 		return min(max(i, 0), n-1)
 	case fill == "reflect" && n > 1:
-		if i %= 2 * (n - 1); i < 0 {
+		i %= 2 * (n - 1)
+		if i < 0 {
 			i += 2 * (n - 1)
 		}
 		if i >= n {

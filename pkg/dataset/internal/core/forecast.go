@@ -65,7 +65,8 @@ type errorSums struct{ n, right, absolute, squared float64 }
 func (s *errorSums) add(d float64) {
 	s.n++
 	s.absolute += math.Abs(d)
-	if s.squared += float64(d * d); d == 0 {
+	s.squared += float64(d * d)
+	if d == 0 {
 		s.right++
 	}
 }
@@ -102,7 +103,8 @@ func (e *naiveErrors) metrics() map[string]float64 {
 			out[prefix+"r2"] = 1 - s.squared/spread
 		}
 	}
-	if measure("", e.last); e.m.Fit.Forecast != nil && e.m.Fit.Forecast.Season > 1 {
+	measure("", e.last)
+	if e.m.Fit.Forecast != nil && e.m.Fit.Forecast.Season > 1 {
 		measure(shard.SeasonalPrefix, e.seasonal)
 	}
 	return out

@@ -126,7 +126,9 @@ func EachStored(ctx context.Context, m *shard.Manifest, shards *recordstore.Shar
 			for i := 0; err == nil && i < len(scratch); i++ {
 				DataOf(&r).Planes[i], err = t.Columns[i].Record(scratch[i], at)
 			}
-			if r.Number, err = m.FileIndex(stored), cmp.Or(err, ctx.Err()); err != nil {
+			r.Number = m.FileIndex(stored)
+			err = cmp.Or(err, ctx.Err())
+			if err != nil {
 				return err
 			}
 			if err := f(&r); err != nil {

@@ -60,7 +60,8 @@ func (s *File) ReadIDXHeader(r io.Reader, what string, least, most int) (IDXHead
 			h.Records = v
 			continue
 		}
-		if size *= v; v == 0 || size > maxRecordBytes {
+		size *= v
+		if v == 0 || size > maxRecordBytes {
 			return h, s.Errorf("its header gives dimension %d as %d: the file is damaged; copy it again", i, v)
 		}
 		h.Dims = append(h.Dims, int(v))
@@ -102,7 +103,8 @@ func (s *File) CopyIDX(r io.Reader, h IDXHeader, lo, hi int64, out io.Writer) er
 		n int64
 	}{{io.Discard, lo * size}, {out, (hi - lo) * size}, {io.Discard, (h.Records - hi) * size}} {
 		n, err := io.CopyN(run.w, r, run.n)
-		if done += n; err == io.EOF {
+		done += n
+		if err == io.EOF {
 			return s.RecordErrorf(done/size, "the file ends here: its header gives %d records; copy it again", h.Records)
 		}
 		if err != nil {

@@ -71,7 +71,8 @@ func (e Dir) Open(field, name string) (*File, error) {
 func (s *File) cannotOpen(full string, err error) error {
 	e := s.Errorf("cannot be opened: %v", err)
 	if errors.Is(err, fs.ErrNotExist) {
-		if e.Msg = "no such file"; full != s.Name {
+		e.Msg = "no such file"
+		if full != s.Name {
 			e.Msg += ": " + full + "; paths are relative to the data root, which is the job file's directory unless given"
 		}
 		if _, braced, ok := strings.Cut(s.Name, "{"); ok && strings.Contains(braced, "..") {
@@ -145,7 +146,8 @@ func (s *File) RecordErrorf(record int64, format string, args ...any) *Error {
 // LineErrorf returns an Error about a line.
 func (s *File) LineErrorf(line int, format string, args ...any) *Error {
 	e := s.Errorf(format, args...)
-	if e.Line = line; s.Record != nil {
+	e.Line = line
+	if s.Record != nil {
 		e.Record, e.HasRecord = *s.Record, true
 	}
 	return e

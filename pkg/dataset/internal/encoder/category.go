@@ -170,10 +170,12 @@ func (f *CategoryFitter) Add(v Value) error {
 	word := strings.Clone(v.Text)
 	plain := f.visible(word)
 	n := cmp.Or(f.counts[plain], f.plain[plain], new(int64)) // Values that look the same share one counter.
-	if *n++; plain != word {
+	*n++
+	if plain != word {
 		f.plain[plain] = n
 	}
-	if f.counts[word] = n; f.Limit == 0 && len(f.counts) > f.Max {
+	f.counts[word] = n
+	if f.Limit == 0 && len(f.counts) > f.Max {
 		return ErrTooMany
 	}
 	if f.Limit > 0 && len(f.counts) > maxCounted {

@@ -134,7 +134,8 @@ func (f *DateFitter) Settle() error {
 // Fit implements Fitter.
 func (f *DateFitter) Fit(c *shard.Column, fit *shard.Fit) {
 	seen := &f.dmy
-	if c.Order = f.Times.Order(); c.Order == cell.MonthFirst {
+	c.Order = f.Times.Order()
+	if c.Order == cell.MonthFirst {
 		seen = &f.mdy
 	}
 	if f.Times.IsUnix() {

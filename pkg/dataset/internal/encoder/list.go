@@ -40,7 +40,8 @@ func Tags(field, separator string) []string {
 // splitQuoted splits at commas, and takes what is in single or double quotes as one item.
 func splitQuoted(list string) (items []string) {
 	for {
-		if list = strings.TrimLeft(list, ", "); list == "" {
+		list = strings.TrimLeft(list, ", ")
+		if list == "" {
 			return items
 		}
 		end := ","
@@ -70,7 +71,8 @@ type MultiHot struct {
 
 // Encode implements Encoder. Result.Tokens holds the indexes of the known tags.
 func (e MultiHot) Encode(dst []byte, v Value) (out []byte, r Result) {
-	if out = appendZeros(dst, e.width()); v.Missing {
+	out = appendZeros(dst, e.width())
+	if v.Missing {
 		return out, r
 	}
 	for _, tag := range Tags(v.Text, e.Separator) {
@@ -117,7 +119,8 @@ func (f *ListFitter) chosen() int { return min(f.first, len(ListSeparators)-1) }
 
 // Fit implements Fitter.
 func (f *ListFitter) Fit(c *shard.Column, fit *shard.Fit) {
-	if f.tags[f.chosen()].Fit(c, fit); f.first < len(ListSeparators) {
+	f.tags[f.chosen()].Fit(c, fit)
+	if f.first < len(ListSeparators) {
 		c.Separator = ListSeparators[f.first:][:1]
 	}
 }

@@ -34,7 +34,8 @@ func (n Number) Encode(dst []byte, v Value) ([]byte, Result) {
 // returns false.
 func (n Number) Put(dst []byte, v float64) (valid bool) {
 	x := float32(n.scale(v))
-	if valid = x-x == 0; !valid {
+	valid = x-x == 0
+	if !valid {
 		x = 0
 	}
 	binary.LittleEndian.PutUint32(dst, math.Float32bits(x))
@@ -164,14 +165,16 @@ func (f *NumberFitter) Fit(c *shard.Column, _ *shard.Fit) {
 	case "minmax":
 		c.Shift, c.Scale = f.low, f.high-f.low
 	case "robust":
-		if c.Shift, c.Scale, c.Clip = median, quartile(3)-quartile(1), robustClip; c.Scale == 0 {
+		c.Shift, c.Scale, c.Clip = median, quartile(3)-quartile(1), robustClip
+		if c.Scale == 0 {
 			c.Scale = (f.high - f.low) / 2
 		}
 	case "quantile", QuantileTails:
 		c.Quantiles = cuts
 		// The quantile sketch is approximate and may have lost the extremes, so set them exactly.
 		c.Quantiles[0], c.Quantiles[quantileSteps] = f.low, f.high
-		if c.Tails = f.Normalize == QuantileTails; c.Tails {
+		c.Tails = f.Normalize == QuantileTails
+		if c.Tails {
 			c.Shift, c.Scale = median, trimmedDeviation(cuts)
 		}
 	}

@@ -83,7 +83,8 @@ func (v *Vocabulary) ID(token string) int32 {
 // Encode implements Tokenizer.
 func (v *Vocabulary) Encode(dst []int32, text string, maxLength int) (ids []int32, length int) {
 	v.Each(text, func(token string) bool {
-		if length++; length <= maxLength {
+		length++
+		if length <= maxLength {
 			dst = append(dst, v.ID(token))
 		}
 		return true
@@ -161,7 +162,8 @@ func (f *TextFitter) counter(token string) *int64 {
 	n := f.count[token]
 	if n == nil {
 		n = new(int64)
-		if f.count[strings.Clone(token)] = n; len(token) == 1 {
+		f.count[strings.Clone(token)] = n
+		if len(token) == 1 {
 			f.byteCount[token[0]] = n
 		}
 	}

@@ -39,7 +39,8 @@ type Vector struct {
 
 // Encode implements Encoder.
 func (e *Vector) Encode(dst []byte, v Value) (out []byte, r Result) {
-	if out = appendZeros(dst, len(e.Elements)); v.Missing {
+	out = appendZeros(dst, len(e.Elements))
+	if v.Missing {
 		return out, r
 	}
 	e.numbers, r.Err = parseVector(e.numbers, v.Text, len(e.Elements))
@@ -99,7 +100,8 @@ func (f *VectorFitter) Add(v Value) (err error) {
 func (f *VectorFitter) Fit(c *shard.Column, fit *shard.Fit) {
 	for i := range f.elements {
 		var e shard.Column
-		if f.elements[i].Fit(&e, fit); i == 0 {
+		f.elements[i].Fit(&e, fit)
+		if i == 0 {
 			c.Low, c.High = e.Low, e.High
 		}
 		c.Low, c.High = min(c.Low, e.Low), max(c.High, e.High)

@@ -49,7 +49,8 @@ func listTar(ctx context.Context, src *datafile.File) (members []member, reached
 	var images int64
 	for {
 		name, _, err := archive.Next()
-		if reachedEnd = err == io.EOF; reachedEnd {
+		reachedEnd = err == io.EOF
+		if reachedEnd {
 			members, err = attachLabels(members, samples), archive.CheckEnd()
 		}
 		if bad, ok := errors.AsType[*datafile.Error](err); ok && images > 0 {
@@ -79,7 +80,8 @@ func inspect(file io.Reader, name string, samples map[string]*sample) (isImage b
 	}
 	// Ignore the error: the archive reports the damage when it advances to the next file.
 	content, _ := io.ReadAll(io.LimitReader(file, limit))
-	if isImage = filekind.Sniff(content, filekind.Image).Class != 0; isImage || !isLabelFile(name) {
+	isImage = filekind.Sniff(content, filekind.Image).Class != 0
+	if isImage || !isLabelFile(name) {
 		return isImage
 	}
 

@@ -271,7 +271,8 @@ func (o *Images) sample(ctx context.Context, e *core.Env, s core.Split) (func(Fi
 		addChosen(plan.Add)
 		return nil
 	})
-	if p = s.Part; s.Holdout == nil {
+	p = s.Part
+	if s.Holdout == nil {
 		draws := partition.Stratifier{Part: p, Stratify: p.Stratify}
 		addChosen(draws.Add)
 		p.Thresholds, p.Validation.Thresholds = draws.Thresholds()
@@ -303,7 +304,8 @@ func (l *leftOut) add(r *core.Record) error {
 		l.first = r.Err
 	}
 	skipImage(l.seen, SkipBroken, r.File)
-	if l.broken++; l.maxFraction == 0 {
+	l.broken++
+	if l.maxFraction == 0 {
 		return l.first
 	}
 	return nil
@@ -329,7 +331,8 @@ func (o *Images) explain(ctx context.Context, e *core.Env, s core.Split, first *
 
 	var all, unreadable int
 	err := o.files(ctx, e, s, func(f File) error {
-		if all++; !imagefile.Readable(f.Head()) {
+		all++
+		if !imagefile.Readable(f.Head()) {
 			unreadable++
 		}
 		return nil
