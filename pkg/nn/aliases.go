@@ -12,19 +12,22 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/training"
 )
 
-// Batch holds the micro-batches of some lanes for one step, merged.
+// Batch holds the records that a worker computes together in one step. It concatenates the micro-batches of one or more
+// lanes, which are fixed slices of the global batch.
 //
 //	type Batch struct {
-//		// Epoch and Step are the cursor of the batch.
+//		// Epoch and Step identify the training step that the batch belongs to.
 //		Epoch, Step int
-//		// EpochOffset and StepOffset are added to the cursor for random numbers, in a job that continues another.
+//		// EpochOffset and StepOffset are added to Epoch and Step when random numbers are derived from them. They are set in
+//		// a job that continues an earlier job.
 //		EpochOffset, StepOffset int
 //		// Lanes lists the lanes in the batch, in ascending order.
 //		Lanes []int
 //		// Rows has len(Lanes)+1 entries: the records of Lanes[i] are rows Rows[i] to
 //		// Rows[i+1], exclusive. Rows[0] is 0. A lane may have no records.
 //		Rows []int
-//		// X repeats the numbers of an unnamed input. If it is set, networks read it instead of Inputs[0].
+//		// X holds a second reference to the numbers of an unnamed input. If it is set, networks read it instead of
+//		// Inputs[0].
 //		//
 //		// Deprecated: use Inputs[0].F32.
 //		X []float32
@@ -32,7 +35,8 @@ import (
 //		//
 //		// Deprecated: use Inputs[0].I32.
 //		Tokens []int32
-//		// Classes repeats the classes of an unnamed target. If it is set, losses read it instead of Targets[0].
+//		// Classes holds a second reference to the classes of an unnamed target. If it is set, losses read it instead of
+//		// Targets[0].
 //		//
 //		// Deprecated: use Targets[0].I32.
 //		Classes []int32
@@ -40,21 +44,22 @@ import (
 //		//
 //		// Deprecated: use Targets[0].F32.
 //		Y []float32
-//		// Shares is set if every record is a mixture of two: it holds the share, from 0 to 1,
-//		// of the record whose classes are in Targets[0]. Others, of the same shape, holds the
-//		// classes of the other records.
+//		// Shares and Others are set if every record is a mixture of two records, as in mixup. Targets[0] holds the classes
+//		// of the first record of each pair, and Others, which has the same shape, holds the classes of the second. Shares
+//		// holds the first record's fraction of the mixture, from 0 to 1.
 //		Shares []float32
 //		Others []int32
 //		// Weights holds one weight per record; nil means 1 for each.
 //		Weights []float32
-//		// Scaling (rows, Target.Scaled, 2) holds a scale and a shift for each column of a record's target.
-//		// Metrics compare y*scale + shift; the loss does not read it.
+//		// Scaling holds a scale and a shift for each column of each record's target, with the shape (rows, Target.Scaled,
+//		// 2). Metrics are computed on y*scale + shift. The loss does not use Scaling.
 //		Scaling []float32
 //		// Records holds the record ids, for audits and for KeepFeatures. The network does not
 //		// read them.
 //		Records []int64
 //
-//		// Inputs holds the columns of Input.AllFeatures, Targets those of Input.AllTargets.
+//		// Inputs holds one column per feature in Input.AllFeatures. Targets holds one column per target in
+//		// Input.AllTargets.
 //		Inputs, Targets []Column
 //	}
 //
@@ -71,48 +76,50 @@ import (
 //	func (b *Batch) Target(i int) Column
 type Batch = record.Batch
 
-// Column holds one input or target for all records of a batch: (rows, shape of a record), or
-// (positions of all records, shape of a position) if its length is variable.
+// Column holds one input or target for all records of a batch. Its shape is (records, shape of a record). If the length
+// is variable, the shape is (positions of all records, shape of a position).
 //
 //	type Column struct {
-//		// F32 holds numbers, I32 tokens or classes.
+//		// F32 holds the data of a numeric column. I32 holds token ids or class indices.
 //		F32 []float32
 //		I32 []int32
-//		// Offsets separates the records of an input of variable length: record r has positions
-//		// Offsets[r] to Offsets[r+1], exclusive. Offsets[0] is 0.
+//		// Offsets holds the record boundaries of an input of variable length. Record r has the positions from Offsets[r] up
+//		// to, but not including, Offsets[r+1]. Offsets[0] is 0.
 //		Offsets []int
-//		// Mask holds the weights of a target in its loss and metrics, one for each record or, with
-//		// Target.Along, for each position, or for each class of an Incomplete target. 0 leaves a target
-//		// out; it must still be finite and a valid class. nil means 1 for each.
+//		// Mask holds the weights of a target in the loss and the metrics. There is normally one weight per record. With
+//		// Target.Along there is one per position, and an Incomplete class target has one per class label.
+//		//
+//		// A weight of 0 excludes the target, but the target must still be a finite number or a valid class. If Mask is nil,
+//		// all weights are 1.
 //		Mask []float32
 //	}
 type Column = record.Column
 
-// Feature is a named input of a record. Layers read it with from.
+// Feature is a named input of a record. A layer reads it by listing the name in its "from" field.
 //
 //	type Feature struct {
 //		Name string
 //		Value
-//		// Unpooled is the number of first positions that sequence_pool leaves out, such as those of a prompt.
+//		// Unpooled is the number of leading positions that sequence_pool skips, such as the tokens of a prompt.
 //		Unpooled int
 //		// Unknown lists the tokens that stand for text outside the vocabulary.
 //		Unknown []int32
 //	}
 type Feature = record.Feature
 
-// Input describes the records of a dataset as a network reads them: their named features and
-// targets. Read them with AllFeatures and AllTargets, which also translate the deprecated fields.
+// Input describes the named features and targets of a dataset's records, as a network sees them. Read them with
+// AllFeatures and AllTargets, which also translate the deprecated fields.
 //
 //	type Input struct {
 //		// Shape is the shape of a single, unnamed input.
 //		//
 //		// Deprecated: use Features, which replace it.
 //		Shape []int
-//		// Tokens is the size of the vocabulary of that input, 0 if it is float32.
+//		// Tokens is the vocabulary size of the unnamed input, or 0 if the input is float32.
 //		//
 //		// Deprecated: use Features.
 //		Tokens int
-//		// Padded means that records shorter than Shape end in tokens 0.
+//		// Padded means that records shorter than Shape are padded at the end with token 0.
 //		//
 //		// Deprecated: use a feature of variable length, or one with PaddedTokens as its Padding.
 //		Padded bool
@@ -121,34 +128,37 @@ type Feature = record.Feature
 //		// Deprecated: use Targets, which replace it.
 //		Target Target
 //
-//		// Features are what the network reads. Their data are in Batch.Inputs.
+//		// Features describes the inputs of the network. Their data are in Batch.Inputs.
 //		Features []Feature
-//		// Targets are what it predicts. Their data are in Batch.Targets. A single one needs no name.
+//		// Targets describes what the network predicts. Their data are in Batch.Targets. If there is only one target, it
+//		// needs no name.
 //		Targets []Target
 //	}
 //
 //	// AllFeatures returns Features or, for an unnamed input, one feature called "input".
 //	func (in Input) AllFeatures() []Feature
 //
-//	// AllTargets returns Targets or, if there are none, Target alone.
+//	// AllTargets returns Targets. If that is empty, it returns a list that holds only the deprecated field Target.
 //	func (in Input) AllTargets() []Target
 type Input = record.Input
 
-// Padding says which positions of a value of fixed size are real, if the records are padded: see
-// Input.Padded. The real positions come first.
+// Padding describes which positions of a fixed-size value hold real data when the records are padded (see
+// Input.Padded). The real positions always come before the padding.
 //
 //	type Padding struct {
-//		// Axis is the axis of the positions. It is -1 if a layer has mixed padding with real positions.
+//		// Axis is the axis along which the positions run. It is -1 if a layer has mixed the padding with the real
+//		// positions.
 //		Axis int
-//		// Lengths[n] is the number of real positions for a record with n tokens besides padding.
-//		// Convolutions make it differ from n.
+//		// Lengths[n] is the number of real positions for a record that has n tokens without its padding. It differs from n
+//		// after a convolution that changes the length.
 //		Lengths []int
 //
-//		// MixedBy is the kind of layer that made Axis -1, unless a warning has named it.
+//		// MixedBy is the kind of the layer that mixed the padding with the real positions. It is empty if a warning about
+//		// that layer has already been issued.
 //		MixedBy string
 //	}
 //
-//	// Along returns Lengths if the positions run along an axis, otherwise nil. p may be nil.
+//	// Along returns p.Lengths if the positions run along the given axis, and nil otherwise. p may be nil.
 //	func (p *Padding) Along(axis int) []int
 type Padding = record.Padding
 
@@ -156,32 +166,34 @@ type Padding = record.Padding
 //
 //	type Target struct {
 //		Kind TargetKind
-//		// Classes is the number of classes of TargetClass.
+//		// Classes is the number of classes if Kind is TargetClass.
 //		Classes int
 //		// Names are the names of the classes, nil if they have none.
 //		Names []string
 //		// Shape is the shape of one record's target: empty for one class or one number, (T)
 //		// for a class at each position, (F) for F numbers.
 //		Shape []int
-//		// Mixed means that training records are mixtures of two: see Batch.Shares.
+//		// Mixed means that each training record is a mixture of two records, as in mixup. See Batch.Shares.
 //		Mixed bool
-//		// Scale converts numbers back to the units of the data: a difference of 1 is Scale
-//		// units. 0 counts as 1. Metrics that measure distances use those units.
+//		// Scale converts normalized targets back to the units of the data: a difference of 1 corresponds to Scale units. 0
+//		// is treated as 1. Metrics that measure distances are reported in the units of the data.
 //		Scale float64
-//		// Low and High are the smallest and the largest number, as the network sees them;
-//		// both are 0 if they are unknown.
+//		// Low and High are the smallest and the largest target value after normalization. Both are 0 if the range is
+//		// unknown.
 //		Low, High float64
-//		// Scaled, unless it is 0, is the number of columns that each record scales in its own way: see
-//		// Batch.Scaling. Number i of a record is in column i % Scaled.
+//		// Scaled is the number of target columns that are normalized separately for each record, or 0 if there is no such
+//		// normalization. Element i of a record's target belongs to column i % Scaled. Batch.Scaling holds the scales and
+//		// shifts.
 //		Scaled int
-//		// Incomplete means that numbers may be NaN, which is missing: they add nothing to the loss, and
-//		// metrics leave them out. For classes it means that Column.Mask has a weight for each, which is 0 if it is missing.
+//		// Incomplete means that parts of the target may be missing. A missing number is NaN. It adds nothing to the loss,
+//		// and metrics skip it. For a class target, Column.Mask has one weight per label, which is 0 if the label is
+//		// missing.
 //		Incomplete bool
 //
-//		// Name identifies one of Input.Targets.
+//		// Name identifies the target among Input.Targets.
 //		Name string
-//		// Along names a feature of variable length if the target has a value for each of its
-//		// positions. Shape then begins with the maximum length, as that of the feature does.
+//		// Along is set if the target has one value for each position of a variable-length feature, and holds the name of
+//		// that feature. The first axis of Shape is then the feature's maximum length.
 //		Along string
 //	}
 //
@@ -189,12 +201,12 @@ type Padding = record.Padding
 //	func (t Target) Size() int
 type Target = record.Target
 
-// TargetKind tells classes from numbers.
+// TargetKind specifies whether a target consists of classes or of numbers.
 //
 //	type TargetKind string
 type TargetKind = record.TargetKind
 
-// Value describes the data on one edge of the graph.
+// Value describes a tensor that flows through a network: an input feature or the output of a layer.
 //
 //	type Value struct {
 //		// Shape is the shape of one record.
@@ -203,13 +215,13 @@ type TargetKind = record.TargetKind
 //		Tokens int
 //		// Variable means that records differ in the length of the first axis; Shape[0] is the maximum.
 //		Variable bool
-//		// Padding is set if the value derives from padded records.
+//		// Padding describes which positions are padding. It is nil unless the value is computed from padded records.
 //		Padding *Padding
 //	}
 type Value = record.Value
 
-// Args holds the values of the fields of one mapping after Check, as their Go types and
-// with defaults filled in. A field whose value was wrong is present as nil.
+// Args holds the checked values of one mapping of a job file, keyed by field name. The values have their Go types, and
+// defaults are filled in. A field whose value was invalid is present with the value nil.
 //
 //	type Args map[string]any
 //
@@ -219,7 +231,7 @@ type Value = record.Value
 //	// Float returns a number field.
 //	func (a Args) Float(name string) float64
 //
-//	// Floats returns a numbers field.
+//	// Floats returns a field of TypeNumbers.
 //	func (a Args) Floats(name string) []float64
 //
 //	// Has reports whether a field was given or has a default.
@@ -228,16 +240,16 @@ type Value = record.Value
 //	// Int returns an integer field.
 //	func (a Args) Int(name string) int
 //
-//	// Ints returns an integers field. A single integer becomes a list of one.
+//	// Ints returns a field of TypeIntegers. A single integer is returned as a list with one element.
 //	func (a Args) Ints(name string) []int
 //
-//	// Map returns a map field.
+//	// Map returns a field of TypeMap.
 //	func (a Args) Map(name string) map[string]string
 //
-//	// Mapping returns the fields of a mapping, nil if it is not given.
+//	// Mapping returns the values of a nested mapping, or nil if the mapping was not given.
 //	func (a Args) Mapping(name string) Args
 //
-//	// Mappings returns a list of mappings.
+//	// Mappings returns a field that holds a list of nested mappings.
 //	func (a Args) Mappings(name string) []Args
 //
 //	// Node returns a field that names one entry of the catalogue, or the zero Node if it is
@@ -250,21 +262,20 @@ type Value = record.Value
 //	// Text returns a text field.
 //	func (a Args) Text(name string) string
 //
-//	// Texts returns a texts field.
+//	// Texts returns a field of TypeTexts.
 //	func (a Args) Texts(name string) []string
 //
 //	// TextsMap returns a field of TypeTextsMap.
 //	func (a Args) TextsMap(name string) map[string][]string
 //
-//	// Uint64 returns an integer field that may use all 64 bits; -1 becomes 2^64-1.
+//	// Uint64 returns an integer field that may use all 64 bits. Negative values wrap around, so -1 becomes 2^64-1.
 //	func (a Args) Uint64(name string) uint64
 //
-//	// Weights returns a weights field that was given as a mapping from names to numbers,
-//	// otherwise nil.
+//	// Weights returns a field of TypeWeights if it was given as a mapping from names to numbers. Otherwise it returns nil.
 //	func (a Args) Weights(name string) map[string]float64
 type Args = schema.Args
 
-// Entry describes one thing that a job file can name, such as a layer.
+// Entry describes one item that a job file can refer to by name, such as a kind of layer.
 //
 //	type Entry struct {
 //		Name string `json:"name"`
@@ -277,15 +288,15 @@ type Args = schema.Args
 //		Shapes string `json:"shapes,omitempty"`
 //	}
 //
-//	// Args checks the fields of n against those of e and fills in defaults. The second result
-//	// lists the mistakes. It is for the catalogues of other packages.
+//	// Args validates the fields of node n against the entry's fields, and returns their values with defaults filled in,
+//	// along with any mistakes. It is meant for packages that have their own catalogue of entries.
 //	func (e Entry) Args(n Node) (Args, Errors)
 type Entry = schema.Entry
 
 // Error is one mistake in a Spec.
 //
 //	type Error struct {
-//		// Path is the place: a node's Path, then its field, as in "model[3].units".
+//		// Path locates the mistake in the job. It is a node's Path followed by the field, as in "model[3].units".
 //		Path string
 //		// Key is set if the error is about a key of the mapping at Path, not about a value.
 //		Key string
@@ -301,7 +312,7 @@ type Error = schema.Error
 //
 //	type Errors []Error
 //
-//	// Addf reports a mistake at a path.
+//	// Addf appends a mistake at the given path, with a formatted message.
 //	func (e *Errors) Addf(path, format string, args ...any)
 //
 //	// Error returns the errors, one per line.
@@ -322,17 +333,18 @@ type Errors = schema.Errors
 //		// has no default.
 //		Default  any  `json:"default,omitempty"`
 //		Required bool `json:"required,omitempty"`
-//		// Min and Max are inclusive bounds of a number, Above and Below exclusive ones. An
-//		// integer without bounds must fit 32 bits.
+//		// Min and Max are inclusive bounds of a number, and Above and Below are exclusive bounds. An integer without bounds
+//		// must fit into 32 bits.
 //		Min   *float64 `json:"min,omitempty"`
 //		Max   *float64 `json:"max,omitempty"`
 //		Above *float64 `json:"above,omitempty"`
 //		Below *float64 `json:"below,omitempty"`
-//		// Values lists the allowed words of a text, or of each text of a map; nil allows any.
+//		// Values lists the allowed strings for a text field, or for each value of a map field. If it is nil, any string is
+//		// allowed.
 //		Values []string `json:"values,omitempty"`
 //		// Summary describes the field in a few words, without a full stop.
 //		Summary string `json:"summary"`
-//		// Short marks the field whose name may be omitted: "dense: 128".
+//		// Short marks the field whose name may be omitted, as "units" is in "dense: 128".
 //		Short bool `json:"short,omitempty"`
 //		// Fields lists the fields of a mapping.
 //		Fields []Field `json:"fields,omitempty"`
@@ -344,10 +356,10 @@ type Errors = schema.Errors
 //	// AtMost returns the field with an inclusive upper bound.
 //	func (f Field) AtMost(v float64) Field
 //
-//	// Nameless returns the field as the one whose name may be omitted.
+//	// Nameless returns a copy of the field whose name may be omitted, as "units" is in "dense: 128".
 //	func (f Field) Nameless() Field
 //
-//	// Needed returns the field as one that must be given.
+//	// Needed returns a copy of the field that is required, and has no default.
 //	func (f Field) Needed() Field
 //
 //	// Over returns the field with an exclusive lower bound.
@@ -369,32 +381,33 @@ type Field = schema.Field
 //		LRFactor float64
 //		// DecayFactor multiplies the optimizer's weight_decay and l1.
 //		DecayFactor float64
-//		// Optimizer replaces fields of the optimizer: beta1, beta2, rho, momentum or epsilon.
+//		// Optimizer overrides fields of the optimizer for this group. The keys can be beta1, beta2, rho, momentum and
+//		// epsilon.
 //		Optimizer map[string]float64
 //		// Schedule replaces the schedule of the Spec, unless its Kind is empty.
 //		Schedule Node
-//		// Path is the group's place in the job, for errors: "groups[0]".
+//		// Path is the group's location in the job, such as "groups[0]", for error messages.
 //		Path string
 //	}
 type Group = schema.Group
 
-// Node names an entry of nn.Catalogue in a job: a layer of the model, the loss, the
-// optimizer, the schedule, the recipe or a metric.
+// Node is one use of an entry of nn.Catalogue in a job. It can be a layer of the model, the loss, the optimizer, the
+// schedule, the recipe or a metric.
 //
 //	type Node struct {
 //		// Kind is the name of the catalogue entry, such as "dense".
 //		Kind string
 //		// Name lets other nodes refer to this one. It may be empty.
 //		Name string
-//		// From names the inputs of a layer: earlier layers, or features of the record, where
-//		// "input" is the only one. If it is empty, the layer reads the one before it.
+//		// From lists the inputs of a layer by name. Each is an earlier layer or a feature of the record. If the record has
+//		// only one feature, its name is "input". If From is empty, the layer reads the output of the previous layer.
 //		From []string
-//		// Fields holds the fields that were given: int64, float64, bool, string, or []any of
-//		// these; a Node or []Node for fields that name other entries.
+//		// Fields holds the fields that were given. A value is an int64, float64, bool or string, or an []any of these. A
+//		// field that refers to other catalogue entries holds a Node or a []Node.
 //		Fields map[string]any
-//		// Path is the node's place in the job, for errors: "model[3]", "loss".
+//		// Path is the node's location in the job, such as "model[3]" or "loss", for error messages.
 //		Path string
-//		// Blocks names the blocks whose output this layer computes. Expand sets it.
+//		// Blocks lists the names of the blocks whose output this layer computes. Expand sets it.
 //		Blocks []string
 //	}
 type Node = schema.Node
@@ -402,65 +415,66 @@ type Node = schema.Node
 // Output connects a layer with a target, a loss and metrics.
 //
 //	type Output struct {
-//		// From names a layer or a block, and Target one of Input.Targets. Target may be empty if there is only one.
+//		// From is the name of the layer or block that computes the output. Target is the name of one of Input.Targets, and
+//		// may be empty if there is only one target.
 //		From, Target string
 //		Loss         Node
-//		// Weight multiplies the mean loss; 0 stands for 1.
+//		// Weight multiplies this output's mean loss in the total loss. 0 means 1.
 //		Weight float64
-//		// Metrics are reported as "FROM/accuracy", after "FROM/loss".
+//		// Metrics are computed for this output. They are reported after "FROM/loss", with names such as "FROM/accuracy",
+//		// where FROM is the value of From.
 //		Metrics []Node
-//		// Path is the output's place in the job, for errors: "outputs[1]".
+//		// Path is the output's location in the job, such as "outputs[1]", for error messages.
 //		Path string
 //	}
 type Output = schema.Output
 
-// Choice says how the next token of a text is chosen from the model's output.
+// Choice holds the sampling settings that determine how the next token of a text is chosen from the model's output.
 //
 //	type Choice struct {
-//		// Temperature divides the logarithms of the probabilities. Below 1 it favours likely
-//		// tokens; 0 always takes the likeliest.
+//		// Temperature divides the log-probabilities. Values below 1 favor likely tokens, and 0 always takes the likeliest
+//		// token.
 //		Temperature float64
-//		// TopK considers only that many of the likeliest tokens; 0 considers all.
+//		// TopK restricts the choice to this number of the likeliest tokens. 0 allows all tokens.
 //		TopK int
-//		// Seed decides the random choices.
+//		// Seed determines the random choices.
 //		Seed uint64
-//		// First is the lowest token that may be chosen.
+//		// First is the lowest token id that may be chosen.
 //		First int32
-//		// TopP considers, of the tokens that TopK leaves, only the likeliest that together have this
-//		// probability (nucleus sampling); 0 and 1 consider all.
+//		// TopP enables nucleus sampling. Of the tokens that TopK allows, it keeps only the likeliest ones that together
+//		// have this probability. 0 and 1 keep all tokens.
 //		TopP float64
-//		// RepetitionPenalty divides the positive logits of the tokens in the text so far, and multiplies the
-//		// negative ones, as in transformers; 0 and 1 change nothing.
+//		// RepetitionPenalty discourages tokens that already occur in the text, as in Hugging Face transformers. Their
+//		// positive logits are divided by it, and their negative logits are multiplied by it. 0 and 1 have no effect.
 //		RepetitionPenalty float64
 //	}
 type Choice = exec.Choice
 
-// Targets holds the targets of a batch: Classes or Y, as in Batch.
+// Targets holds the targets of a batch. As in Batch, class targets are in Classes, and numeric targets are in Y.
 //
 //	type Targets struct {
 //		Classes []int32
 //		Y       []float32
-//		// Shares and Others are those of Batch, nil if no records are mixed.
+//		// Shares and Others describe the records that mixup has blended, as in Batch. They are nil if no records are mixed.
 //		Shares []float32
 //		Others []int32
-//		// Mask is that of Column.
+//		// Mask holds the weights of the targets in the loss, as in Column.Mask. It may be nil.
 //		Mask []float32
 //	}
 type Targets = exec.Targets
 
-// ClassRates says how well one class was recognized.
+// ClassRates holds the precision, recall and F1 score of one class.
 //
 //	type ClassRates struct {
 //		// Weight is the total weight of the records of the class.
 //		Weight float64
-//		// Precision is NaN if the class is never predicted, Recall if it has no records, and F1 if
-//		// both hold.
+//		// Precision is NaN if the class was never predicted. Recall is NaN if the class has no records. F1 is NaN if both
+//		// are NaN.
 //		Precision, Recall, F1 float64
 //	}
 type ClassRates = graph.ClassRates
 
-// Confusion counts, for every pair of classes, how often an evaluation took one for the
-// other.
+// Confusion is the confusion matrix of an evaluation. It counts how often each class was predicted as each other class.
 //
 //	type Confusion struct {
 //		// Classes is the number of classes.
@@ -471,22 +485,22 @@ type ClassRates = graph.ClassRates
 //		Weights []float64
 //	}
 //
-//	// Rates returns the rates of a class.
+//	// Rates returns the precision, recall and F1 score of a class.
 //	func (c *Confusion) Rates(class int) ClassRates
 type Confusion = graph.Confusion
 
-// NetworkSpec describes a network that a recipe trains besides the model.
+// NetworkSpec describes a network that a recipe trains in addition to the model, such as a GAN's discriminator.
 //
 //	type NetworkSpec struct {
 //		// Name is the prefix of the names of its tensors.
 //		Name string
-//		// Model lists its layers, Input describes what they read.
+//		// Model lists the network's layers, and Input describes what they read.
 //		Model []schema.Node
 //		Input record.Value
-//		// Optimizer updates its parameters. The schedule is that of the job.
+//		// Optimizer updates the network's parameters. It follows the job's learning rate schedule.
 //		Optimizer schema.Node
-//		// Passes is the largest number of forward passes in a step, and of calls of
-//		// Network.Backward; 0 means 1.
+//		// Passes is the largest number of times that a step may call Network.Forward. The same limit applies to
+//		// Network.Backward. 0 means 1.
 //		Passes int
 //		// InputGradient means that Backward also computes the gradient with respect to the
 //		// input.
@@ -497,10 +511,12 @@ type NetworkSpec = graph.NetworkSpec
 // Stream reads the elements of a tensor from a file. Several goroutines may use it at once.
 //
 //	type Stream interface {
-//		// Pieces calls each with n elements at a time, and then with the rest. They are in the slice of the
-//		// tensor's type, and valid during the call. After an error, no piece must be used.
+//		// Pieces calls each for consecutive pieces of n elements, of which the last may be shorter. A piece is passed in
+//		// the slice that matches the tensor's type, and is valid only during the call. If Pieces returns an error, none of
+//		// the pieces may be used.
 //		Pieces(n int, each func(f32 []float32, bf16 []uint16) error) error
-//		// Checksum identifies the elements, against accidents.
+//		// Checksum returns a checksum of the elements. It guards against accidental changes, but not against deliberate
+//		// ones.
 //		Checksum() uint32
 //	}
 type Stream = graph.Stream
@@ -513,44 +529,46 @@ type Stream = graph.Stream
 //		Shape []int
 //		F32   []float32
 //		I32   []int32
-//		// BF16 holds bfloat16 numbers, the upper halves of float32. A tensor that this package returns
-//		// has it only if it was given as bfloat16.
+//		// BF16 holds bfloat16 numbers, which are the upper halves of float32s. This package returns a tensor in bfloat16
+//		// only if the tensor was passed to it in that type.
 //		BF16 []uint16
-//		// Stream, unless it is nil, has the elements, which are not in memory. F32 or BF16 is then empty, and
-//		// tells their type. Only weights that are computed in int8 stay in their file like this: see Load.
+//		// Stream, if not nil, supplies the elements from a file instead of from memory. Either F32 or BF16 is then an
+//		// empty, non-nil slice that indicates their type. Only weights that are computed in int8 stay in their file like
+//		// this. Load reads the elements into memory.
 //		Stream Stream `json:"-"`
 //	}
 //
 //	// Load returns the tensor with its elements in memory.
 //	func (t Tensor) Load() (Tensor, error)
 //
-//	// Widen returns a bfloat16 tensor as a new float32 tensor of the same numbers, and any other as it is.
+//	// Widen converts a bfloat16 tensor to a new float32 tensor with the same values. It returns any other tensor unchanged.
 //	// A tensor with a Stream must be loaded first.
 //	func (t Tensor) Widen() Tensor
 type Tensor = graph.Tensor
 
-// Bucket is a part of the flat gradient that is handed to the ring at once. Exactly
-// one of its slices is set.
+// Bucket is a contiguous part of the gradient that is passed to the all-reduce in one piece. Exactly one of Int and
+// Float is set.
 //
 //	type Bucket struct {
-//		Int   []int32   // exact arithmetic
-//		Float []float32 // fast arithmetic
-//		// Sparse marks the bucket with the rows of embeddings that the step looks up. Gradient changes
-//		// its length, which is the same on all ranks.
+//		Int   []int32   // used in exact arithmetic
+//		Float []float32 // used in fast arithmetic
+//		// Sparse marks the bucket that holds the gradients of the embedding rows that the step looks up. The length of this
+//		// bucket changes from step to step, but it is always the same on all ranks.
 //		Sparse bool
-//		// Bits, unless it is 0, says that the integers are small or often zero, and that Commit rounds their sum to
-//		// this width. allreduce.Ring.SumPacked then sends fewer bytes than SumInt32, with the same update.
+//		// Bits is nonzero if the integers are small or often zero, and so can be sent in packed form. Commit rounds their
+//		// sum to this number of bits. For such a bucket, allreduce.Ring.SumPacked sends fewer bytes than SumInt32, and
+//		// leads to the same update.
 //		Bits int
 //	}
 type Bucket = training.Bucket
 
-// Verdict is the consequence of an evaluation.
+// Verdict describes how an evaluation affects the training.
 //
 //	type Verdict struct {
-//		// Kept means that the evaluated parameters are now the model, because the job
-//		// restores the best and they are the best so far.
+//		// Kept reports that the evaluated parameters are the best so far, and have been saved as the model. It is only set
+//		// for jobs that restore the best parameters at the end.
 //		Kept bool
-//		// Stop says why training should end now. It is empty if training should continue.
+//		// Stop is the reason why training should end now. It is empty if training should continue.
 //		Stop string
 //	}
 type Verdict = training.Verdict
@@ -564,7 +582,8 @@ type Verdict = training.Verdict
 //	}
 type Buffer = layer.Buffer
 
-// CommitPass is a Committer's view of a step.
+// CommitPass gives a [Committer] access to its buffers and to the statistics that all lanes reported in a completed
+// step.
 //
 //	type CommitPass struct {
 //		// contains filtered or unexported fields
@@ -573,71 +592,74 @@ type Buffer = layer.Buffer
 //	// Buffer returns buffer i of Fitted.Buffers.
 //	func (c *CommitPass) Buffer(i int) []float32
 //
-//	// Lanes returns the number of lanes, local and remote.
+//	// Lanes returns the number of lanes (slices of the global batch) in the job, including those of other workers.
 //	func (c *CommitPass) Lanes() int
 //
 //	// Records returns the number of records in a lane.
 //	func (c *CommitPass) Records(lane int) int
 //
-//	// Words returns the words that the layer left in the stats of a lane.
+//	// Words returns the statistics that the layer wrote to [Pass.Words] for a lane, possibly on another worker.
 //	func (c *CommitPass) Words(lane int) []int32
 type CommitPass = layer.CommitPass
 
-// Committer is a layer with a state, which may change only when a step is committed.
+// Committer is a layer with state, such as running statistics. A step may fail and be repeated, so the state may change
+// only when a step is committed.
 //
 //	type Committer interface {
-//		// Commit updates the buffers from the words that the layer left in the stats of the
-//		// lanes. All ranks call it with the same words.
+//		// Commit updates the layer's buffers from the values that it wrote to [Pass.Words] for each lane. Every worker
+//		// calls Commit with the same values.
 //		Commit(c *CommitPass)
 //	}
 type Committer = layer.Committer
 
-// Fitted lists what a layer needs at its place in a network.
+// Fitted is a layer that has been set up for its inputs in a network. It describes the layer's output, its parameters
+// and the buffers that it needs.
 //
 //	type Fitted struct {
 //		Layer Layer
 //		// Out is the shape of the output for one record.
 //		Out []int
-//		// Alias means that the output is the first input with another shape. Layer is then
-//		// nil.
+//		// Alias means that the output is just a reshaped view of the first input. Layer is then nil.
 //		Alias bool
-//		// Params are the parameters, in the order of Pass.Param.
+//		// Params describes the layer's parameters. [Pass.Param] uses the same indices.
 //		Params []Param
-//		// Keep and KeepInts are sizes, in elements per record, of buffers that last from
-//		// forward to backward: Pass.Keep and Pass.KeepInts.
+//		// Keep and KeepInts list the sizes, in elements per record, of buffers that are preserved from the forward to the
+//		// backward pass. [Pass.Keep] and [Pass.KeepInts] return those buffers.
 //		Keep, KeepInts []int
-//		// KeepLanes are sizes, in elements per lane, of buffers that last from forward to
-//		// backward: Pass.KeepLane.
+//		// KeepLanes is like Keep, but for buffers that exist once per lane instead of once per record. [Pass.KeepLane]
+//		// returns those buffers.
 //		KeepLanes []int
-//		// Scratch is the size, in elements per record, of Pass.Scratch, which lasts for one
-//		// call only.
+//		// Scratch is the size of the temporary buffer [Pass.Scratch], in elements per record. Its contents are not
+//		// preserved between calls.
 //		Scratch int
-//		// Buffers are tensors of the state that are not trained.
+//		// Buffers describes the layer's state that is not trained by gradients, such as running statistics.
 //		Buffers []Buffer
-//		// Words is the number of words that the layer has in the stats of every lane:
-//		// Pass.Words. A layer with words is a Committer.
+//		// Words is the number of int32 values that the layer reports for every lane in a training step, through
+//		// [Pass.Words]. All workers receive them. A layer that sets Words must implement [Committer].
 //		Words int
 //
-//		// Loss means that the layer adds to the loss: Pass.AddLoss.
+//		// Loss means that the layer adds a term of its own to the loss, by calling [Pass.AddLoss].
 //		Loss bool
-//		// Random means that in training the output depends on more than the record, for
-//		// example on Pass.Stream, although the layer has no trained parameters.
+//		// Random means that in training the output is not a function of the record alone, even if the layer has no trained
+//		// parameters. An example is a layer that draws random numbers from [Pass.Stream].
 //		Random bool
-//		// Spends means that Backward destroys what Forward kept. Before a second backward
-//		// pass the network is run forward again.
+//		// Spends means that Backward overwrites the buffers that Forward saved. The forward pass is therefore repeated
+//		// before a second backward pass.
 //		Spends bool
-//		// Drawn means that over the records the output is distributed nearly like normal
-//		// numbers, so that the layers behind it turn such numbers into new records.
+//		// Drawn means that the output is a latent vector with a roughly normal distribution, as in a variational
+//		// autoencoder. New records can be generated by feeding normal random numbers to the layers that follow.
 //		Drawn bool
 //		// MACs is the number of multiply-adds per record in the forward pass, for layers that
 //		// multiply matrices.
 //		MACs int
-//		// Sequence says how the layer treats inputs of variable length.
+//		// Sequence specifies how the layer handles inputs of variable length.
 //		Sequence SequenceMode
 //
-//		// Padding is that of the output. If the layer leaves it nil, it follows from the inputs.
+//		// Padding describes which positions of the output are padding. If the layer leaves it nil, it is derived from the
+//		// inputs.
 //		Padding *record.Padding
-//		// Work is the size of Pass.Work, which lasts for one call and does not grow with the batch.
+//		// Work is the size of the temporary buffer [Pass.Work], in elements. Unlike Scratch, it does not grow with the
+//		// batch. Its contents are not preserved between calls.
 //		Work int
 //		// contains filtered or unexported fields
 //	}
@@ -646,10 +668,11 @@ type Fitted = layer.Fitted
 // Init chooses the initial values of a parameter.
 //
 //	type Init struct {
-//		// Kind is one of initNames, or "ones" or "constant".
+//		// Kind is the name of the initializer. It is "ones", "constant", or one of the values that a job can give in a
+//		// layer's init field, such as "he_normal".
 //		Kind string
-//		// FanIn is the number of inputs that each output sums over, FanOut the number of
-//		// outputs that each input contributes to.
+//		// FanIn is the number of inputs that each output sums over. FanOut is the number of outputs that each input
+//		// contributes to.
 //		FanIn, FanOut int
 //		// Deviation is the standard deviation for "normal"; 0 means 0.02.
 //		Deviation float64
@@ -658,33 +681,32 @@ type Fitted = layer.Fitted
 //	}
 type Init = layer.Init
 
-// Layer computes one node of a network. It holds its settings but no buffers: those come
-// with the Pass.
+// Layer computes one node of a network. A Layer holds only its settings. All buffers are provided by the [Pass].
 //
 //	type Layer interface {
-//		// Forward computes p.Y() from p.X(i), p.Rows() rows of each.
+//		// Forward computes the output p.Y() from the inputs p.X(i), each of which has p.Rows() rows.
 //		Forward(p *Pass)
-//		// Backward reads p.DY(), adds to the parameter gradients p.Grad(j) lane by lane, and
-//		// overwrites every p.DX(i) that is not nil.
+//		// Backward reads the output gradient p.DY() and overwrites every input gradient p.DX(i) that is not nil. It adds
+//		// the parameter gradients to p.Grad(j) separately for each lane (a fixed slice of the batch).
 //		Backward(p *Pass)
 //	}
 type Layer = layer.Layer
 
-// LayerKind describes one layer of the catalogue: what a job can say about it, and how it
-// is fitted into a network.
+// LayerKind describes one type of layer, such as dense or conv2d: the fields that a job file can set, and a function
+// that sets the layer up for given inputs.
 //
 //	type LayerKind struct {
 //		schema.Entry
-//		// Fit checks that the layer fits at s, and returns what it needs there. It reports
-//		// mistakes to s.Fail; the result is then ignored.
+//		// Fit checks the layer's fields and inputs in s, and returns the layer together with its output shape and memory
+//		// needs. It reports errors with s.Fail, in which case the result is ignored.
 //		Fit func(s *Site) Fitted
 //	}
 type LayerKind = layer.LayerKind
 
-// Param is one tensor that is trained.
+// Param describes one trainable tensor of a layer.
 //
 //	type Param struct {
-//		// Name is the name within the layer: "weight".
+//		// Name is the parameter's name within its layer, such as "weight".
 //		Name  string
 //		Shape []int
 //		// Init chooses the initial values.
@@ -700,19 +722,21 @@ type LayerKind = layer.LayerKind
 //	func (p Param) Size() int
 type Param = layer.Param
 
-// Pass is a layer's view of a batch: its inputs, outputs, parameters and gradients for
-// Rows() records, and the lanes that these belong to. The slices belong to the executor. A custom
-// layer's X, Y and Keep are valid until the next forward pass; other slices only during one call.
+// Pass gives a layer access to one batch: the inputs and outputs of Rows() records, the parameters, and the gradients.
+// The records are grouped into lanes, which are fixed slices of the global batch.
+//
+// All slices belong to the executor. For a custom layer, X, Y and Keep stay valid until the next forward pass. Other
+// slices are valid only during the current call.
 //
 //	type Pass struct {
 //		// contains filtered or unexported fields
 //	}
 //
-//	// AddLoss adds to the loss of a record. Only layers with Fitted.Loss may call it; in
-//	// Backward they add the gradient of that loss, weighted.
+//	// AddLoss adds a term to the loss of a record. Only layers that set Fitted.Loss may call it. Their Backward method must
+//	// add the gradient of that term, multiplied by [Pass.Weight].
 //	func (p *Pass) AddLoss(row int, loss float32)
 //
-//	// Buffer returns buffer i of Fitted.Buffers. The layer must not change it here.
+//	// Buffer returns buffer i of Fitted.Buffers. It is read-only during a pass: only [Committer.Commit] may change it.
 //	func (p *Pass) Buffer(i int) []float32
 //
 //	// DX returns the buffer for the gradient with respect to input i, or nil if nothing needs
@@ -722,49 +746,51 @@ type Param = layer.Param
 //	// DY returns the gradient with respect to the output. The layer may change it.
 //	func (p *Pass) DY() []float32
 //
-//	// Drawing reports whether random numbers that belong to the model are drawn, such as the
-//	// code of a variational autoencoder. That is so in training and evaluations, but not in
-//	// predictions.
+//	// Drawing reports whether the layer should sample random variables that are part of the model, such as the latent
+//	// vector of a variational autoencoder. It is true in training and evaluation, and false in prediction.
 //	func (p *Pass) Drawing() bool
 //
-//	// Engine returns the engine that computes.
+//	// Engine returns the engine that runs the tensor kernels.
 //	func (p *Pass) Engine() *tensor.Engine
 //
-//	// Grad returns the sum to which the layer adds the gradient of parameter j, lane by lane. That of
-//	// a frozen parameter is empty, and the engine's operations skip it.
+//	// Grad returns the accumulator to which the layer adds the gradient of parameter j, separately for each lane. A frozen
+//	// parameter has an empty accumulator, which the engine's operations skip.
 //	func (p *Pass) Grad(j int) *tensor.Grad
 //
 //	// Inputs returns the number of inputs of the layer.
 //	func (p *Pass) Inputs() int
 //
-//	// Keep returns buffer i of Fitted.Keep.
+//	// Keep returns buffer i of Fitted.Keep, whose contents are preserved from the forward to the backward pass.
 //	func (p *Pass) Keep(i int) []float32
 //
-//	// KeepInts returns buffer i of Fitted.KeepInts.
+//	// KeepInts returns buffer i of Fitted.KeepInts, whose contents are preserved from the forward to the backward pass.
 //	func (p *Pass) KeepInts(i int) []int32
 //
-//	// KeepLane returns buffer i of Fitted.KeepLanes for local lane l.
+//	// KeepLane returns buffer i of Fitted.KeepLanes for the l-th lane of the batch. Its contents are preserved from the
+//	// forward to the backward pass.
 //	func (p *Pass) KeepLane(i, l int) []float32
 //
-//	// Lane returns the range of the records of lane i: from to to, exclusive.
+//	// Lane returns the half-open range [from, to) of the records that belong to the i-th lane of the batch.
 //	func (p *Pass) Lane(i int) (from, to int)
 //
-//	// LaneCount returns the number of lanes in the batch.
+//	// LaneCount returns the number of lanes (fixed slices of the global batch) whose records are in this batch.
 //	func (p *Pass) LaneCount() int
 //
-//	// LanePositions returns Batch.Rows, counted in the positions of the first input, a sequence of
-//	// fixed or variable length. It is valid until the next call of it or of LaneRows.
+//	// LanePositions returns the boundaries of the lanes in the batch, counted in sequence positions of the first input
+//	// instead of in records. The input may have a fixed or a variable length. The result is valid until the next call of
+//	// LanePositions or LaneRows.
 //	func (p *Pass) LanePositions() []int
 //
-//	// LaneRows returns Batch.Rows for layers with `each` rows per record. It is valid until the
-//	// next call.
+//	// LaneRows returns the boundaries of the lanes in the batch, counted in rows, for a layer that has `each` rows per
+//	// record. The result is valid until the next call.
 //	func (p *Pass) LaneRows(each int) []int
 //
-//	// Offsets separates the records of a first input of variable length, as in Column. It is nil if
-//	// the length is fixed.
+//	// Offsets returns the record boundaries of the first input: record r has the positions from Offsets()[r] up to
+//	// Offsets()[r+1]. It returns nil if the input has a fixed length.
 //	func (p *Pass) Offsets() []int
 //
-//	// Packed returns memory for one packed operand, valid during one call.
+//	// Packed returns reusable memory for one prepacked operand of a matrix product. It is valid only during the current
+//	// call of the layer.
 //	func (p *Pass) Packed() *tensor.Packed
 //
 //	// Param returns parameter j.
@@ -773,95 +799,100 @@ type Param = layer.Param
 //	// Rows returns the number of records in the batch.
 //	func (p *Pass) Rows() int
 //
-//	// Scratch returns the buffer of Fitted.Scratch, which the layers share.
+//	// Scratch returns a temporary buffer with Fitted.Scratch elements per record. Other layers reuse the same memory.
 //	func (p *Pass) Scratch() []float32
 //
-//	// Stream returns the random numbers of this layer for lane i in this step. Each time that
-//	// a network is applied in a step it gets other numbers.
+//	// Stream returns this layer's random number stream for the i-th lane of the batch in the current step. If a network
+//	// runs several times in one step, each run gets a different stream.
 //	func (p *Pass) Stream(i int) philox.Stream
 //
-//	// Tokens returns input 0 if it consists of tokens.
+//	// Tokens returns the token ids of the first input, if that input consists of tokens.
 //	func (p *Pass) Tokens() []int32
 //
-//	// Training reports whether the layer is trained. It is false in inference and in frozen
-//	// layers: dropout then passes everything, and batch_norm uses its running statistics.
+//	// Training reports whether the layer is being trained. It is false in inference and for frozen layers. In that case
+//	// dropout passes its input through, and batch_norm uses its running statistics.
 //	func (p *Pass) Training() bool
 //
 //	// Weight returns the weight of a record in the loss.
 //	func (p *Pass) Weight(row int) float32
 //
-//	// Words returns the layer's words in the stats of local lane l, initially zero.
+//	// Words returns the slots in which the layer reports statistics of the l-th lane of the batch. They start at zero.
+//	// After the step, [Committer.Commit] receives the values of all lanes.
 //	func (p *Pass) Words(l int) []int32
 //
-//	// Work returns the buffer of Fitted.Work, which the layers share.
+//	// Work returns a temporary buffer with Fitted.Work elements. Other layers reuse the same memory.
 //	func (p *Pass) Work() []float32
 //
-//	// X returns input i, (rows, its shape).
+//	// X returns input i. It holds Rows() records, each with the shape of that input.
 //	func (p *Pass) X(i int) []float32
 //
 //	// Y returns the output.
 //	func (p *Pass) Y() []float32
 type Pass = layer.Pass
 
-// SequenceMode says how a layer treats inputs of variable length. Such values are packed: the
-// positions of all records follow each other without padding, and Pass.Offsets separates them.
+// SequenceMode specifies how a layer handles inputs of variable length. Such inputs are packed: the positions of all
+// records are stored one after another without padding, and [Pass.Offsets] gives the record boundaries.
 //
 //	type SequenceMode int
 type SequenceMode = layer.SequenceMode
 
-// Site is the place in a network where a layer is to be fitted.
+// Site holds what [LayerKind.Fit] needs to set up one layer of a network: the layer's fields from the job file, and a
+// description of its inputs.
 //
 //	type Site struct {
 //		// Args holds the layer's fields.
 //		schema.Args
-//		// In describes the inputs, at least one.
+//		// In describes the layer's inputs. There is at least one.
 //		In []record.Value
 //		// contains filtered or unexported fields
 //	}
 //
-//	// Fail reports why the layer does not fit. field may be empty.
+//	// Fail records an error in the layer's configuration. field is the name of the offending field, or empty if the error
+//	// concerns the whole layer.
 //	func (s *Site) Fail(field, format string, args ...any)
 type Site = layer.Site
 
-// Loss is the function that training minimizes. It works on rows: a record has Rows() of
-// them, one for each position with a target.
+// Loss is the function that training minimizes. It is computed per row. A record has one row for each position that has
+// a target.
 //
 //	type Loss interface {
-//		// Rows returns the number of rows per record, Count the number of terms in the loss
-//		// of one row. The loss of a batch is the weighted sum over its rows, divided by the
-//		// weighted sum of Count.
+//		// Rows returns the number of rows per record, and Count returns the number of terms in the loss of one row. The
+//		// loss of a batch is the weighted sum over its rows, divided by the weighted sum of Count.
 //		Rows() int
 //		Count() int
-//		// Compute fills p.Loss and, unless it is nil, p.DX with the derivative of the sum of
-//		// p.Loss with respect to p.X. It may scale p.Weight, which is applied later, and set
-//		// p.Counts to 0 for rows without a target.
+//		// Compute writes the loss of each row to p.Loss. If p.DX is not nil, it also writes the gradient of the summed
+//		// losses with respect to p.X there. Compute may scale p.Weight, which the caller applies afterwards. It may also
+//		// set p.Counts to 0 for rows that have no target.
 //		Compute(p *LossPass)
 //	}
 type Loss = objective.Loss
 
-// LossPass is a loss function's view of a batch with n = records * Rows() rows.
+// LossPass holds the inputs and results of a loss function for one batch. The batch has n rows, where n is the number
+// of records times Loss.Rows().
 //
 //	type LossPass struct {
 //		*layer.Pass
 //		X      []float32 // (n, columns), output of the network
-//		DX     []float32 // like X; nil when only the loss is wanted
+//		DX     []float32 // DX receives the gradient of X. It is nil if only the loss is needed.
 //		Loss   []float32 // (n), not weighted
 //		Weight []float32 // (n), the weights of the records; 1 without weights
-//		Counts []float32 // (n), like Weight, for the metrics
-//		// Classes or Y is the target. Shares and Others are as in Batch.
+//		Counts []float32 // Counts holds the weight of each row in the metrics. It starts as a copy of Weight.
+//		// Classes holds the targets of classification, and Y holds the targets of regression. Shares and Others describe
+//		// mixup, as in Batch.
 //		Classes []int32
 //		Y       []float32
 //		Shares  []float32
 //		Others  []int32
-//		// Scratch is as large as X, except for cross_entropy, which needs none. Work is as large as
-//		// the loss asks. Both are valid during Compute.
+//		// Scratch and Work are temporary buffers that are valid during Compute. Scratch is as large as X, except for
+//		// cross_entropy, which does not need it. Work has the size that the loss requests with its Work method.
 //		Scratch []float32
 //		Work    []float64
 //		// contains filtered or unexported fields
 //	}
 type LossPass = objective.LossPass
 
-// LossSite is the place where a loss or a metric is to be fitted.
+// LossSite holds what is needed to set up a loss or a metric: its fields from the job file, the shape of the network's
+// output, and the target.
 //
 //	type LossSite struct {
 //		schema.Args
@@ -872,9 +903,9 @@ type LossPass = objective.LossPass
 //		// contains filtered or unexported fields
 //	}
 //
-//	// Fail reports why the loss does not fit.
+//	// Fail records an error in the configuration of the loss or metric.
 //	func (s *LossSite) Fail(format string, args ...any)
 //
-//	// FailModel reports that the last layer does not fit the loss.
+//	// FailModel records an error at the network's last layer, for an output that does not match the loss.
 //	func (s *LossSite) FailModel(format string, args ...any)
 type LossSite = objective.LossSite
