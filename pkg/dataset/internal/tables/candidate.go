@@ -19,29 +19,33 @@ import (
 )
 
 const (
-	// A column gets a warning, or is used, if it explains these fractions of the variance that the inputs leave. A
-	// weaker one would do more harm than good, as a network memorizes the rows by its unique words.
+	// These thresholds apply to a column that looks like an identifier. They are fractions of the target's variance
+	// that the other inputs leave unexplained. The column gets a warning if it explains minWarned of that variance, and
+	// becomes an input if it explains minUsed. A weaker column would do more harm than good, because a network
+	// memorizes the rows by the column's unique words.
 	minWarned, minUsed = 0.03, 0.15
-	// minTestedRows is the number of rows below which the test may miss even words that determine the target.
+	// minTestedRows is the number of rows that the statistical test of words needs. With fewer rows, the test may miss
+	// even words that determine the target.
 	minTestedRows = 100
-	// maxReviewedBytes is the length at which values are cut.
+	// maxReviewedBytes is the length to which field values are truncated before they are tested.
 	maxReviewedBytes = 128
 )
 
 var (
-	// keyName matches the name of a column that says that it only identifies rows.
+	// keyName matches column names that denote a row identifier, such as "user_id", "index" or "Unnamed: 0".
 	keyName = regexp.MustCompile(`(?i:^(.*[_ .-])?(id|uuid|guid|key|index|idx|no|nr)\.?$|^(unnamed: 0|#|row[_ .]?(number|num|names?)?)$)|[a-z]I[dD]$`)
 	// hashShape matches hashes and UUIDs.
 	hashShape = regexp.MustCompile(`[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}|\b[0-9a-fA-F]{8,}\b`)
 )
 
-// candidate is a column that looks like an identifier, with its values in some rows, in the order of the file.
+// candidate is a column that looks like an identifier but may still help to predict a target. It holds the column's
+// values in a sample of the rows, in file order.
 type candidate struct {
 	profile.Column
 	at     int
-	rows   int64    // of the table
-	values []string // "" if missing
-	paths  bool     // of files, which count as codes
+	rows   int64    // number of rows in the whole table
+	values []string // one per sampled row; "" if the value is missing
+	paths  bool     // The values are file paths, which are treated as codes rather than phrases.
 }
 
 func (c *candidate) add(rows *tablefile.Rows) {
@@ -52,7 +56,7 @@ func (c *candidate) add(rows *tablefile.Rows) {
 	c.values = append(c.values, strings.Clone(strings.ToValidUTF8(field[:min(len(field), maxReviewedBytes)], "")))
 }
 
-// mostly reports whether a condition holds for more than a fraction of the values.
+// mostly reports whether holds returns true for more than the given fraction of the non-missing values.
 func (c *candidate) mostly(fraction float64, holds func(string) bool) bool {
 	var yes, all float64
 	for _, v := range c.values {
@@ -65,7 +69,7 @@ func (c *candidate) mostly(fraction float64, holds func(string) bool) bool {
 	return yes > fraction*all
 }
 
-// isWorded reports whether the values are phrases, in contrast to codes.
+// isWorded reports whether the column's values are natural-language phrases rather than codes or file paths.
 func (c *candidate) isWorded() bool {
 	return !c.paths && c.mostly(0.3, func(v string) bool {
 		spaced := strings.ContainsFunc(v, func(r rune) bool {
@@ -75,7 +79,8 @@ func (c *candidate) isWorded() bool {
 	})
 }
 
-// isNumbered reports whether the values are names such as "Control 17", which are often given by the target.
+// isNumbered reports whether the column is ignored and holds numbered labels such as "Control 17". Such labels are
+// often derived from the target.
 func (c *candidate) isNumbered() bool {
 	return c.mostly(0.9, func(v string) bool {
 		n, err := strconv.ParseInt(v[len(strings.TrimRight(v, "0123456789")):], 10, 64)
@@ -83,7 +88,8 @@ func (c *candidate) isNumbered() bool {
 	}) && c.Type == core.ColIgnore
 }
 
-// numbers returns the values as numbers, with NaN for missing ones; or nil if they are not numbers.
+// numbers parses the column's values as numbers, using NaN for missing values. It returns nil if any value is not a
+// number.
 func (c *candidate) numbers() (all []float64) {
 	for _, v := range c.values {
 		n, err := strconv.ParseFloat(strings.Replace(v, ",", ".", 1), 64)
@@ -97,7 +103,8 @@ func (c *candidate) numbers() (all []float64) {
 	return all
 }
 
-// followsRows reports whether numbers mostly rise or mostly fall from row to row.
+// followsRows reports whether the numbers mostly increase or mostly decrease from one row to the next, as row numbers
+// do.
 func followsRows(numbers []float64) bool {
 	up, down := 0, 0
 	for i := 1; i < len(numbers); i++ {
@@ -110,14 +117,16 @@ func followsRows(numbers []float64) bool {
 	return 4*min(up, down) <= max(up, down)
 }
 
-// tokens are the features of a candidate in each row, as places in names.
+// tokens holds the features that were extracted from a candidate column. rows[i] lists the tokens of row i as indexes
+// into names.
 type tokens struct {
 	names []string
 	rows  [][]int32
 }
 
-// tokenize splits the values. It passes over repeated ones, unless the column is lost for want of a name: the
-// test must measure how well unseen values predict the target.
+// tokenize splits each of the column's values into tokens. A value that has occurred before gets no tokens, because the
+// test must measure how well unseen values predict the target. Repeated values are kept only in a column that has no
+// name, since that column is ignored for lack of a name.
 func (c *candidate) tokenize(split func(string) []string) tokens {
 	t, index, seen := tokens{rows: make([][]int32, len(c.values))}, map[string]int32{}, map[string]bool{}
 	for row, v := range c.values {
@@ -137,7 +146,7 @@ func (c *candidate) tokenize(split func(string) []string) tokens {
 	return t
 }
 
-// splitWords returns the words and numbers of a value, as the type text reads them.
+// splitWords returns the words and numbers in v, tokenized in the same way as a column of type text.
 func splitWords(v string) (words []string) {
 	encoder.Splitter{Lower: true}.Each(v, func(word string) bool {
 		if strings.ContainsFunc(word, func(r rune) bool { return unicode15.IsLetter(r) || unicode15.IsDigit(r) }) {
@@ -148,12 +157,12 @@ func splitWords(v string) (words []string) {
 	return words
 }
 
-// wordsOf returns the words of a value that have no digits.
+// wordsOf returns the words in v that contain no digits.
 func wordsOf(v string) []string {
 	return slices.DeleteFunc(splitWords(v), func(word string) bool { return strings.ContainsFunc(word, unicode15.IsDigit) })
 }
 
-// prefixesOf returns the letters before the digits of codes such as FUEL4839.
+// prefixesOf returns the letters that precede the digits in each code in v, such as "fuel" for FUEL4839.
 func prefixesOf(v string) (prefixes []string) {
 	for _, word := range splitWords(v) {
 		if i := strings.IndexFunc(word, unicode15.IsDigit); i > 0 {
@@ -163,8 +172,9 @@ func prefixesOf(v string) (prefixes []string) {
 	return prefixes
 }
 
-// parts returns the recurring parts of codes. It leaves out those that fill a run of rows: they only tell
-// the position in the file, which may be sorted by the target.
+// parts splits the column's codes into tokens and keeps the tokens that recur. It drops a token that occurs only in one
+// contiguous run of rows. Such a token merely reflects the position in the file, and the file may be sorted by the
+// target.
 func (c *candidate) parts(split func(string) []string) tokens {
 	t := c.tokenize(func(v string) []string { return split(hashShape.ReplaceAllString(v, " ")) })
 	spans, place := make([]struct{ first, last, count int }, len(t.names)), 0
@@ -186,13 +196,16 @@ func (c *candidate) parts(split func(string) []string) tokens {
 	return t
 }
 
-// reading is a way to use a candidate. finding says what predicts the target, with %q for a token.
+// reading is one way to extract features from a candidate column, together with the text of its warning. finding
+// describes what predicts the target, with %q as a placeholder for the best token. advice tells the user how to use the
+// column.
 type reading struct {
 	tokens
 	finding, advice string
 }
 
-// readings returns the ways to use an ignored column, other than as phrases.
+// readings returns the ways to extract features from an ignored column: whether its value is missing, the parts and
+// prefixes of its codes, or its numbers. The caller tests phrases separately.
 func (c *candidate) readings() (all []reading) {
 	use := func(columnType string) string { return "use " + remedy.Column(c.Name, columnType) }
 	if numbers := c.numbers(); numbers == nil {
@@ -221,14 +234,16 @@ func groupTokens(f stats.Factor) tokens {
 	return t
 }
 
-// mayPredict reports whether the values have anything in common that could predict a target.
+// mayPredict reports whether the column's values share any features, such as words or prefixes. Without shared
+// features, the column cannot predict a target.
 func (c *candidate) mayPredict() bool {
 	return c.isWorded() || c.Type == core.ColIgnore && slices.ContainsFunc(c.readings(), func(r reading) bool {
 		return slices.ContainsFunc(r.rows, func(row []int32) bool { return len(row) > 0 })
 	})
 }
 
-// explains returns the largest fraction of any target's residuals that the reading explains, and its finding.
+// explains tests the reading's tokens against the residuals of each target. It returns the largest fraction of variance
+// that they explain, and a phrase that describes the finding for a warning.
 func (r reading) explains(targets [][][]float64) (fraction float64, finding string) {
 	for _, residuals := range targets {
 		if f, best := stats.Explained(residuals, r.rows, len(r.names)); f > fraction {
@@ -238,8 +253,9 @@ func (r reading) explains(targets [][][]float64) (fraction float64, finding stri
 	return fraction, finding
 }
 
-// judge reports whether the column is to be read as text, and returns its warning or "". Only phrases are used
-// unasked, as a code that predicts the target may well have been made from it.
+// judge tests the column against the residuals of the targets. It reports whether the column should become a text
+// input, and returns a warning or "". Only phrases become inputs automatically, because a code that predicts the target
+// may well have been derived from the target.
 func (c *candidate) judge(targets [][][]float64, usable bool) (used bool, warning string) {
 	var readings []reading
 	if c.isWorded() {
@@ -268,12 +284,14 @@ func (c *candidate) judge(targets [][][]float64, usable bool) (used bool, warnin
 	return false, ""
 }
 
-// mayBeText reports whether the values are phrases, and neither they nor the name suggest a key.
+// mayBeText reports whether the column could be read as text: its values are phrases, and neither the values nor the
+// column's name suggest an identifier.
 func (c *candidate) mayBeText() bool {
 	return c.Name != "" && !keyName.MatchString(c.Name) && c.isWorded() && !c.isNumbered()
 }
 
-// isPhrases reports whether the column may be a text, and has words that a model could learn from.
+// isPhrases reports whether the column could be read as text and has words that a model could learn from. Words qualify
+// if they predict a target or recur across rows.
 func (c *candidate) isPhrases(targets [][][]float64) bool {
 	if !c.mayBeText() {
 		return false
@@ -282,7 +300,8 @@ func (c *candidate) isPhrases(targets [][][]float64) bool {
 	return fraction > 0 || c.sharesWords()
 }
 
-// sharesWords reports whether most values have a word that some other values have too, but not all.
+// sharesWords reports whether most of the column's values contain a word that occurs in some of the other values, but
+// not in all of them.
 func (c *candidate) sharesWords() bool {
 	t := c.tokenize(wordsOf)
 	counts, worded := map[string]int{}, 0

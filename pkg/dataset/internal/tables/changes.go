@@ -16,30 +16,35 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// This file finds the columns that have changed in new records as a whole, such as the year after New Year. A
-// value is new if the training set has nothing like it. A column has changed if one new value fills most
-// rows, or else if new or missing values fill nearly all. Dates have also changed if most are later than the training
-// set, however little: a model that has seen one year takes the time for the month.
+// This file detects drift that affects a whole batch of new records, such as a year column after New Year.
+//
+// A value is "new" if the training set has nothing like it. A column has "changed" if a single new value fills most
+// rows, or if new or missing values fill nearly all rows. A date column has also changed if most of its dates are later
+// than the training set, however slightly, because a model that was trained on one year confuses the passage of time
+// with the month.
 
 const (
-	// minChangeRows is the number of rows from which what they share is not chance.
+	// minChangeRows is the number of rows needed to detect a change. Fewer rows may share a value by chance.
 	minChangeRows = 20
 	nearlyAll     = 0.9
-	// maxNewValues bounds the values of a column that are counted.
+	// maxNewValues limits how many distinct new values are counted per column.
 	maxNewValues = 64
 	yearSeconds  = 366 * 86400
 )
 
-// newValues counts the rows of a column that have a new value, and those that have none.
+// newValues counts, for one input column, the rows whose value is missing or unlike anything in the training set.
 type newValues struct {
-	rows, missing   int64
-	first           string
-	counts          map[string]int64
-	later, nextYear int64 // the dates after the training set, and those within a year of its end
+	rows, missing int64
+	first         string
+	counts        map[string]int64
+	// later counts the dates after the end of the training set. nextYear counts those dates that are at most a year
+	// after it.
+	later, nextYear int64
 }
 
-// change is the Change of an input. Unless value is "", only the rows with that value share it.
-// If it is Later, only the dates after the training set and up to until do.
+// change describes how one input column of the new records has drifted from the training set. If value is not "", the
+// change applies only to rows with that value. If Later is set, it applies only to dates after the training set and no
+// later than until.
 type change struct {
 	drift.Change
 	input      int
@@ -48,7 +53,8 @@ type change struct {
 	isReported bool
 }
 
-// isNew reports whether an input of the row that was just encoded has a new value, which is not missing.
+// isNew reports whether col's value in the row that was just encoded is unlike the training set: an unknown category,
+// or a value outside the training range. The value must not be missing.
 func (c *RowEncoder) isNew(col *csvColumn) bool {
 	switch col.Type {
 	case core.ColCategory:
@@ -62,15 +68,17 @@ func (c *RowEncoder) isNew(col *csvColumn) bool {
 	return false
 }
 
-// hasDateIn reports whether a date of the row that was just encoded is in a year. The year after a long training set
-// is within the margin of its range, but is new all the same.
+// hasDateIn reports whether any date in the row that was just encoded falls in the given year. This identifies a
+// numeric column of years. If the training set spans many years, the following year lies within the margin of the
+// training range, but should still count as new.
 func (c *RowEncoder) hasDateIn(year float64) bool {
 	return slices.ContainsFunc(c.Inputs, func(col csvColumn) bool {
 		return col.Type == core.ColDate && float64(time.Unix(int64(col.latest), 0).UTC().Year()) == year
 	})
 }
 
-// findChanges reads all rows; next makes the next one current and encodes it.
+// findChanges reads all rows and returns the input columns that have drifted from the training set. Each call of next
+// must read and encode one row, or return io.EOF.
 func (c *RowEncoder) findChanges(next func() error) (changes []change) {
 	seen, rows := make([]newValues, len(c.Inputs)), int64(0)
 	for err := next(); err != io.EOF; err = next() {
@@ -91,7 +99,7 @@ func (c *RowEncoder) findChanges(next func() error) (changes []change) {
 	return changes
 }
 
-// see counts an input of the row that was just encoded.
+// see updates the counts with col's value in the row that was just encoded.
 func (n *newValues) see(c *RowEncoder, col *csvColumn) {
 	if isMissing(c.Rows, col.At, col.Type) {
 		n.missing++
@@ -116,10 +124,11 @@ func (n *newValues) add(field string) {
 	}
 }
 
-// change returns the change of a column of that many rows, whose training values end at high. It has no Rows if there is none.
+// change decides from the counts whether the column has changed. rows is the total number of rows, and high is the
+// largest value in the training set. The result's Rows is 0 if the column has not changed.
 func (n *newValues) change(rows int64, high float64) change {
 	for value, count := range n.counts {
-		if 2*count > rows { // true of at most one
+		if 2*count > rows { // At most one value can fill more than half of the rows, so the map order does not matter.
 			return change{Change: drift.Change{Rows: count, Example: wording.Clip(value)}, value: value}
 		}
 	}
@@ -128,7 +137,8 @@ func (n *newValues) change(rows int64, high float64) change {
 		return change{Change: drift.Change{Rows: n.missing}}
 	case float64(n.rows) >= nearlyAll*float64(rows-n.missing) && 2*n.rows > rows:
 		return change{Change: drift.Change{Rows: n.rows, Example: wording.Clip(n.first)}}
-	case 2*n.nextYear > rows && float64(n.nextYear) >= nearlyAll*float64(n.later): // the few others may have a wrong year
+	// The few dates that are even later may have a mistyped year.
+	case 2*n.nextYear > rows && float64(n.nextYear) >= nearlyAll*float64(n.later):
 		return change{Change: drift.Change{Rows: n.nextYear, Later: true}, until: high + yearSeconds}
 	case 2*n.later > rows:
 		return change{Change: drift.Change{Rows: n.later, Later: true}, until: math.Inf(1)}
@@ -136,8 +146,8 @@ func (n *newValues) change(rows int64, high float64) change {
 	return change{}
 }
 
-// rowChanges returns the changes of the row that was just encoded. The first row reports all, as
-// only the first warnings of a stream are shown.
+// rowChanges returns the column changes that affect the row that was just encoded. The first row also reports every
+// change in the batch, because only the first warnings of a stream are shown to the user.
 func (c *RowEncoder) rowChanges() drift.Changes {
 	var shared, reported []drift.Change
 	for i := range c.changes {
@@ -152,7 +162,7 @@ func (c *RowEncoder) rowChanges() drift.Changes {
 	return drift.New(shared, reported)
 }
 
-// shares reports whether the row that was just encoded has a change.
+// shares reports whether the given column change affects the row that was just encoded.
 func (c *RowEncoder) shares(change *change) bool {
 	col := &c.Inputs[change.input]
 	missing := isMissing(c.Rows, col.At, col.Type)
@@ -162,7 +172,9 @@ func (c *RowEncoder) shares(change *change) bool {
 	return missing == change.IsMissing() && (change.value == "" || change.value == c.Rows.Field(col.At))
 }
 
-// changesInFile returns the changes of new records that get anomaly scores. Errors are left to the pass that encodes them.
+// changesInFile makes an extra pass over a file of new records to find the columns that have drifted from the training
+// set. It does so only for a model that computes anomaly scores. It ignores errors, which the encoding pass will
+// report.
 func (s csvSource) changesInFile(ctx context.Context, m *shard.Manifest) []change {
 	if !s.Unlabelled || !s.opts.isScored() {
 		return nil
@@ -187,7 +199,8 @@ func (s csvSource) changesInFile(ctx context.Context, m *shard.Manifest) []chang
 	})
 }
 
-// changesInValues is changesInFile for records that are Go values.
+// changesInValues finds the columns that have drifted from the training set, like changesInFile, but for records that
+// are passed as Go values.
 func (c *RowEncoder) changesInValues(records iter.Seq[any]) []change {
 	if !c.Opts.isScored() {
 		return nil

@@ -15,7 +15,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// SetOutputs sets the outputs of a job, and reports what does not fit the table.
+// SetOutputs stores a job's outputs in o. It calls bad for each output that does not match the table's target columns,
+// and for each target that the outputs cannot predict.
 func SetOutputs(o *CSV, outputs []Output, bad core.Reporter) {
 	targets := TargetNames(o)
 	o.Outputs = slices.Clone(outputs)
@@ -56,13 +57,15 @@ func (o *CSV) checkTargets(bad core.Reporter) {
 	}
 }
 
-// howToLeaveOut says what it takes to ignore a column that an input names.
+// howToLeaveOut returns advice for an error message. It tells the user how to ignore a column that is listed in the
+// given named input.
 func (o *CSV) howToLeaveOut(input, column string) string {
 	edit := "remove it here"
 	if len(o.Inputs[input]) == 1 {
 		edit = "remove this input with its layers and groups"
 	}
-	flag := strings.Trim(remedy.Column(column, core.ColIgnore), "`") // within a command, it stays a flag
+	// Remove the backticks, because the flag is placed inside a command that is already quoted.
+	flag := strings.Trim(remedy.Column(column, core.ColIgnore), "`")
 	return fmt.Sprintf("%s. If init wrote this job, repeat that command: `lockstep init … --force %s`", edit, flag)
 }
 
@@ -89,14 +92,16 @@ func (o *CSV) checkInputs(bad core.Reporter) {
 		}
 		if input == "" || len(o.Inputs[input]) == 0 && input != o.OtherColumns {
 			bad(path, "an input needs a name and at least one column")
-		} else if mix := mixedTypes(columns); mix != "" && (!o.IsText(input) || input == o.OtherColumns) { // features refuses a pair without a tokenizer
+		} else if mix := mixedTypes(columns); mix != "" && (!o.IsText(input) || input == o.OtherColumns) {
+			// A pair of text columns is accepted here. tableFeatures rejects it later unless it has a pretrained
+			// tokenizer.
 			bad(path, "has %s; expected one text, one image, only ids, or numbers, categories, dates, lists and vectors: make several inputs of them", mix)
 		}
 	}
 }
 
-// checkUntargeted checks a table without a target. One model reads all its inputs, so they must be
-// encoded alike.
+// checkUntargeted validates the options of a table that has no target. In that case the same model reads every input,
+// so all inputs must be encoded in the same way.
 func (o *CSV) checkUntargeted(bad core.Reporter) {
 	if o.OtherColumns != "" {
 		bad("other_columns", "needs a target; name one, or list the columns in inputs")
@@ -139,8 +144,9 @@ func (o *CSV) checkZones(bad core.Reporter) {
 	}
 }
 
-// checkSplit checks the columns that splits go by. A group or time is ignored unless it has a type
-// or belongs to a named input.
+// checkSplit validates the columns by which the test and validation sets are stratified, grouped or ordered. It also
+// marks a group or time column as ignored, unless the job gives that column a type, lists it in a named input, or uses
+// it as the weight.
 func (o *CSV) checkSplit(a nn.Args, bad core.Reporter) {
 	for _, set := range []string{"test", "validation"} {
 		if kind := ColumnType(o, ClassTarget(o)); a.Mapping(set).Bool("stratify") && (o.Target == "" || kind != core.ColCategory && kind != core.ColNumber) {

@@ -10,20 +10,21 @@ import (
 )
 
 const (
-	// maxCompared bounds the token sequences that collisions remembers.
+	// maxCompared limits how many token sequences are remembered when looking for texts that tokenize identically.
 	maxCompared = 1 << 18
-	// manyCollisions is the fraction of the texts from which there is a warning.
+	// manyCollisions is the warning threshold for the fraction of texts that have the same tokens as a different text.
 	manyCollisions = 0.01
 )
 
-// collisions counts the texts that get the tokens of an earlier, different text. A model of
-// embeddings cannot tell them apart. Differences in case and spacing do not count.
+// collisions counts the texts that produce the same tokens as an earlier, different text. An embedding model cannot
+// tell such texts apart. Texts that differ only in case or spacing count as the same text.
 type collisions struct {
-	first map[uint64]uint64 // the hash of a text, by the hash of its tokens
+	first map[uint64]uint64 // maps the hash of a token sequence to the hash of the first text that produced it
 	count int64
 }
 
-// seeTokens notes the encoded tokens of a text, if the rows are anchors with their positives.
+// seeTokens records a text and its encoded tokens, to detect different texts that tokenize identically. It does so only
+// for contrastive data, whose rows are pairs of an anchor and a positive.
 func (c *RowEncoder) seeTokens(text string, tokens []byte) {
 	if anchor, _ := c.Opts.roles(); c.Opts.Target == "" && c.Opts.Inputs[anchor] != nil && !c.Opts.unlabelled {
 		c.collisions.add(text, tokens)

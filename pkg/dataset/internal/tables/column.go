@@ -15,28 +15,32 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// csvColumn is a fitted column of an open file, with its encoder.
+// csvColumn is a column of an open table. It combines the parameters that were fitted on the training set, the encoder
+// that applies them, and statistics about the rows encoded so far.
 type csvColumn struct {
 	shard.Column
 	encoder.Encoder
-	At        int           // field of a row
-	Numbers   int           // numbers that encode it
-	plane     int           // the stored column that has them
-	slot      []byte        // their place in it; nil if their number is variable
-	mask      int           // the field that masks a named target, or -1
-	queued    int           // its place in the quantileQueue, or -1
-	similar   *cell.Similar // its categories, or nil until a word is not among them
-	isUnknown bool          // the category of the current row is not in the training set
-	latest    float64       // the last date that was encoded, or the most extreme element of the last vector
+	At        int           // index of the column's field in a row
+	Numbers   int           // how many numbers the encoded value consists of
+	plane     int           // index of the output buffer in RowEncoder.Planes that receives the encoded value
+	slot      []byte        // the column's bytes within that buffer; nil if the encoded length varies
+	mask      int           // for a target, the index of the field that holds its loss mask; -1 if there is none
+	queued    int           // index in quantileQueue.columns, or -1 if the column is encoded immediately
+	similar   *cell.Similar // finds categories by approximate spelling; built when the first unknown word appears
+	isUnknown bool          // The current row's category is not in the training set.
+	latest    float64       // the most recently encoded date, or the most extreme element of the most recent vector
 	stats.Accumulator
-	lookalike cell.Lookalike // of dates
-	otherZone string         // the warning of the first time that contradicts data.zones
+	lookalike cell.Lookalike // detects values that parse as dates but may be something else
+	otherZone string         // warning about the first timestamp whose time zone contradicts data.zones
 
-	item    int // which text of a list of negatives it reads, from 1; 0 for other columns
-	longest int // of those lists
+	// In a column that holds lists of hard negatives, item is the 1-based position of the text to encode. It is 0 in
+	// other columns.
+	item    int
+	longest int // length of the longest list of hard negatives seen so far
 }
 
-// TrainedColumns returns the columns that the training set has, and which the rows must have.
+// TrainedColumns returns the training set's columns that another file must also have. Unlabeled rows need only the
+// inputs. Labeled rows also need the targets, the weight and the masks.
 func TrainedColumns(o *CSV, m *shard.Manifest) []shard.Column {
 	columns := slices.Clone(m.Fit.Columns)
 	if o.unlabelled {
@@ -62,12 +66,13 @@ func fittedTargets(o *CSV, m *shard.Manifest) []shard.Column {
 	return []shard.Column{{Name: o.Target, Type: core.ColCategory, Categories: m.Fit.Classes}}
 }
 
-// unfitted returns a column of weights, of which nothing is fitted.
+// unfitted describes a numeric column that is used without scaling, such as a weight or a mask.
 func unfitted(name string) shard.Column {
 	return shard.Column{Name: name, Type: core.ColNumber, Scale: 1, Decimal: cell.NoDecimals}
 }
 
-// NewRowEncoder finds the fitted columns in a file, which may have them in another order.
+// NewRowEncoder returns an encoder for rows that applies the column encodings fitted in m. It finds the columns by
+// name, so the file may have them in a different order than the training set.
 func NewRowEncoder(o *CSV, rows *tablefile.Rows, m *shard.Manifest) (*RowEncoder, error) {
 	index := rows.Index()
 	for _, col := range TrainedColumns(o, m) {
@@ -88,6 +93,7 @@ func NewRowEncoder(o *CSV, rows *tablefile.Rows, m *shard.Manifest) (*RowEncoder
 		return nil, err
 	}
 	tokenizer := core.VocabularyOf(o.Text, m.Fit)
+	// Give each model input its own output buffer, and choose the encoders for its columns.
 	for _, f := range features {
 		names := slices.Sorted(slices.Values(f.Columns))
 		columns := slices.DeleteFunc(slices.Clone(m.Fit.Columns), func(col shard.Column) bool {
@@ -108,7 +114,8 @@ func NewRowEncoder(o *CSV, rows *tablefile.Rows, m *shard.Manifest) (*RowEncoder
 	return c, nil
 }
 
-// addTargets adds the targets and the weight, and notes which columns a labelled row must have.
+// addTargets sets up the encoding of the target columns and the weight column. It also records the columns in which a
+// missing value causes a labeled row to be dropped.
 func (c *RowEncoder) addTargets(m *shard.Manifest) {
 	o, rows := c.Opts, c.Rows
 	var targets []csvColumn
@@ -139,14 +146,14 @@ func (c *RowEncoder) addTargets(m *shard.Manifest) {
 	c.required = slices.DeleteFunc(c.required, func(col *csvColumn) bool { return !o.skipsRow(col.Name) })
 }
 
-// inputEncoders returns the columns of one input with their encoders.
+// inputEncoders creates an encoder for each column of one model input.
 func inputEncoders(o *CSV, columns []shard.Column, tokenizer *encoder.Vocabulary, variable bool) []csvColumn {
 	out := make([]csvColumn, len(columns))
-	nextID := int32(1) // 0 is unknown
+	nextID := int32(1) // Token 0 is reserved for unknown ids.
 	for i, col := range columns {
 		out[i] = csvColumn{Column: col, Numbers: ColWidth(col, o.Text.Length)}
 		switch {
-		case col.Type == core.ColImage: // encodeImage reads its file
+		case col.Type == core.ColImage: // An image needs no encoder, because encodeImage reads its file.
 		case col.Token:
 			out[i].Encoder = encoder.NewToken(col, tokenizer)
 		case col.Type == core.ColText:
@@ -161,7 +168,8 @@ func inputEncoders(o *CSV, columns []shard.Column, tokenizer *encoder.Vocabulary
 	return out
 }
 
-// codeEncoders is inputEncoders for a compact input.
+// codeEncoders creates the encoders for a compact input, which stores each category as a 16-bit index instead of
+// one-hot.
 func codeEncoders(columns []shard.Column) []csvColumn {
 	out := make([]csvColumn, len(columns))
 	for i, col := range columns {
@@ -170,7 +178,8 @@ func codeEncoders(columns []shard.Column) []csvColumn {
 	return out
 }
 
-// addPlane places columns side by side in a new stored column, and returns them.
+// addPlane appends a new output buffer to c.Planes and lays out the given columns side by side in it. It returns the
+// columns with their positions filled in.
 func (c *RowEncoder) addPlane(columns []csvColumn, variable bool) []csvColumn {
 	var plane []byte
 	size := 4
@@ -199,8 +208,9 @@ func (c *RowEncoder) addPlane(columns []csvColumn, variable bool) []csvColumn {
 	return columns
 }
 
-// nameAll names the columns of a file of new records that has no line of names: it has
-// those of the training set, all of which the fit and the job name.
+// nameAll sets the column names c1, c2, … for a file of new records that has no header. The file is assumed to have the
+// same columns as the training set. Their number is known, because each one is mentioned either in the manifest or in
+// the job.
 func (o *CSV) nameAll(m *shard.Manifest) {
 	if o.Header || len(o.Names) > 0 || len(o.Inputs) > 0 {
 		return
@@ -220,5 +230,5 @@ func (o *CSV) nameAll(m *shard.Manifest) {
 	}
 }
 
-// Unlabelled reports whether the rows are to be predicted, and need no targets.
+// Unlabelled reports whether the rows are being encoded for prediction, in which case they need no targets.
 func (c *RowEncoder) Unlabelled() bool { return c.Opts.unlabelled }

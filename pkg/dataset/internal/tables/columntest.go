@@ -12,23 +12,26 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 )
 
-// TextPolicy says which columns of words must prove that they predict a target.
+// TextPolicy selects which inferred text columns must pass a statistical test, showing that they predict a target,
+// before they are used as inputs.
 type TextPolicy int
 
 const (
-	// TestTexts requires that of all.
+	// TestTexts requires every inferred text column to show that it predicts a target.
 	TestTexts TextPolicy = iota
-	// KeepTexts requires it only of the short phrases that look like identifiers.
+	// KeepTexts keeps text columns without testing them. Only columns of short phrases that look like identifiers must
+	// show that they predict a target.
 	KeepTexts
-	// KeepPhrases also keeps those, if their words recur.
+	// KeepPhrases is like KeepTexts, but also keeps a column of short phrases as text if its words recur across rows.
 	KeepPhrases
-	// KeepRepeatedPhrases also keeps such phrases if they look like a category of rare values.
+	// KeepRepeatedPhrases is like KeepPhrases, but also reads a category with many rare values as text if those values
+	// are phrases that share words.
 	KeepRepeatedPhrases
 )
 
-// ReviewColumns tests the columns of t against its targets, in one pass over the training rows. It finds identifiers that
-// predict a target, inputs that give one away, and inputs that a network would only memorize.
-// Call IgnorePaths and WarnOfImageIDs first.
+// ReviewColumns tests the columns of t against its targets in one pass over the training rows, and updates the types
+// and warnings in t. It looks for identifiers that predict a target, inputs that leak a target, and inputs that a
+// network would only memorize. Call IgnorePaths and WarnOfImageIDs first.
 func ReviewColumns(ctx context.Context, given CSV, e *core.Env, train core.Split, t *profile.Table, texts TextPolicy) error {
 	if !hasTarget(t) {
 		return nil
@@ -42,7 +45,9 @@ func ReviewColumns(ctx context.Context, given CSV, e *core.Env, train core.Split
 	if err != nil {
 		return err
 	}
-	if len(candidates) == 0 && !hasLeak(t) && spareCells(t) < 0 { // not worth two passes over a large table
+	// Only the test for memorized inputs could apply, and the table is too large for it, so save the two passes over
+	// the file.
+	if len(candidates) == 0 && !hasLeak(t) && spareCells(t) < 0 {
 		return nil
 	}
 
@@ -51,7 +56,8 @@ func ReviewColumns(ctx context.Context, given CSV, e *core.Env, train core.Split
 	noise := newNoiseTest(s.opts, t, suspectsOf(&given, t, texts != TestTexts))
 	leaks := newLeakTest(s.opts, namesOf(t))
 	for _, c := range candidates {
-		if c.Type == core.ColIgnore { // it may become an input
+		// Test this ignored column for leaks too, because the review may turn it into a text input.
+		if c.Type == core.ColIgnore {
 			leaks.types[c.at] = core.ColText
 		}
 	}
@@ -72,7 +78,7 @@ func ReviewColumns(ctx context.Context, given CSV, e *core.Env, train core.Split
 		return err
 	}
 	leaks.report(t, WithDefaults(Typed(given, t)))
-	if hasLeak(t) { // beside a leak, every column seems useless
+	if hasLeak(t) { // Skip the test for useless columns. When one column leaks the target, all others appear useless.
 		return ctx.Err()
 	}
 
@@ -89,13 +95,13 @@ func namesOf(t *profile.Table) (names []string) {
 }
 
 var (
-	// pathShape matches a path that begins at a root, or ends in a file with an extension.
+	// pathShape matches a file path that starts at a root directory or ends in a file name with an extension.
 	pathShape = regexp.MustCompile(`^([A-Za-z]:|\.{0,2}|~)[/\\]+[^/\\]+[/\\]|[/\\][^/\\]+\.[A-Za-z][A-Za-z0-9]{0,7}$`)
-	// quotedPath matches a sentence with a path or a URL in it.
+	// quotedPath matches text that is more than a path: a sentence that contains a path or URL, or several lines.
 	quotedPath = regexp.MustCompile(`\s(\w+:)?[/\\]|\n`)
 )
 
-// hasPaths reports whether nearly all examples of a column are paths of files.
+// hasPaths reports whether at least 90% of a column's example values are file paths.
 func hasPaths(c profile.Column) bool {
 	paths := 0
 	for _, e := range c.Examples {
@@ -106,7 +112,8 @@ func hasPaths(c profile.Column) bool {
 	return paths > 0 && 10*paths >= 9*len(c.Examples)
 }
 
-// IgnorePaths ignores the paths that inference took for texts. Their folders often name the class, unlike those of new files.
+// IgnorePaths marks a column as ignored if type inference took it for text although it holds file paths. The folder
+// names in training paths often reveal the class, whereas the paths of new files do not.
 func IgnorePaths(given *CSV, t *profile.Table) {
 	if !hasTarget(t) {
 		return
@@ -124,7 +131,8 @@ func hasTarget(t *profile.Table) bool {
 	return slices.ContainsFunc(t.Columns, func(c profile.Column) bool { return c.Task != "" })
 }
 
-// isInferredInput reports whether the job leaves it open whether and how a column is read.
+// isInferredInput reports whether the job leaves the named column to type inference: it lists no inputs, gives the
+// column no type, and uses it neither as a target nor as a mask.
 func isInferredInput(given *CSV, name string) bool {
 	return len(given.Inputs) == 0 && given.Columns[name] == "" && !IsTarget(given, name) && !given.isMask(name)
 }

@@ -17,120 +17,139 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// CSV is a table in any of the file formats of tables: one record a row, one column a feature.
+// CSV holds the options for reading a table, in which each row is a record and each column is a feature. Despite its
+// name, it applies to every supported table format, including JSON, Parquet and Excel.
 type CSV struct {
-	// Target is the column to predict. A column of type category gives classes, a
-	// number gives values. It is empty for contrastive training and autoencoders.
+	// Target is the column to predict. A column of type category makes the task a classification, and a numeric column
+	// makes it a regression. Target is empty for contrastive training and autoencoders.
 	Target string
-	// Targets lists the columns to predict if there are several; Target is then the first. Without
-	// Outputs they must be numbers, and form one vector.
+	// Targets lists the columns to predict if there is more than one. Target must then be the first of them. Unless
+	// Outputs is set, they must all be numeric, and are predicted as a single vector.
 	Targets []string
-	// Outputs, if not empty, makes each target column a named target, whose missing values are masked.
+	// Outputs describes the outputs of a model that has a separate loss for each. If it is not empty, each target
+	// column becomes a named target, and its missing values are masked out of the loss.
 	Outputs []Output
-	// Inputs names the inputs and their columns: one text, one image, ids, or the other types. Texts
-	// are not padded, and columns that are not listed are ignored. Without it, all columns form one input.
+	// Inputs maps the name of each model input to the columns that it consists of. An input is one text column, one
+	// image column, any number of id columns, or any mix of the remaining types. Texts are not padded, and unlisted
+	// columns are ignored. If Inputs is empty, all columns form a single input.
 	Inputs map[string][]string
-	// OtherColumns names the one of Inputs that also gets the columns that no input lists, or is "". They have OtherType,
-	// number by default. Those that Columns gives another type are left out.
+	// OtherColumns, if not empty, is the name of the input that also receives every column that Inputs does not list.
+	// Those columns have the type OtherType, which defaults to number. A column to which Columns gives a different type
+	// is left out.
 	OtherColumns, OtherType string
-	// Compact stores a named input of categories as their indexes, instead of one-hot.
+	// Compact stores a named input that consists only of categories as category indexes instead of one-hot vectors.
 	Compact bool
-	// Columns gives columns their type: number (the default), category, date, list, vector, id, text, image
-	// or ignore. Without Inputs they form one input: the features of numbers, categories, dates, lists and
-	// vectors; or a token for each id; or Text.Length tokens for each text, and one for each other column.
+	// Columns maps column names to types: number (the default), category, date, list, vector, id, text, image or
+	// ignore.
+	//
+	// If Inputs is empty, the columns form a single input in one of three ways. Numbers, categories, dates, lists and
+	// vectors are concatenated into a feature vector. Ids become one token each. If there are texts, each text becomes
+	// Text.Length tokens and every other column becomes one token.
 	Columns map[string]string
-	// Header says that the first line names the columns. Names names them if not;
-	// empty names are c1, c2, …
+	// Header indicates that the first line holds the column names. If it is false, Names supplies the names. If Names
+	// is empty too, the columns are called c1, c2, …
 	Header bool
 	Names  []string
-	// Separator is between fields. Quotes says that a field may be put in quotes.
+	// Separator is the character between fields. Quotes allows fields to be enclosed in double quotes.
 	Separator rune
 	Quotes    bool
-	// Sheet names the sheet of an Excel workbook; "" takes the first that has the columns.
+	// Sheet is the sheet to read from an Excel workbook. If it is empty, the first sheet that has the required columns
+	// is read.
 	Sheet string
-	// HFFeatures applies the features that Hugging Face datasets store in Parquet files: a ClassLabel
-	// is read as its name, and an Image is one column.
+	// HFFeatures applies the feature metadata that Hugging Face datasets store in Parquet files. A ClassLabel is then
+	// read as its class name, and an Image is read as a single column.
 	HFFeatures bool
-	// SkipUnlabeled takes the class -1 for a missing target, and leaves out the rows without a target.
+	// SkipUnlabeled treats the class -1 as a missing target, and drops the rows that have no target.
 	SkipUnlabeled bool
-	// Encoding names how bytes stand for characters; "" recognizes it.
+	// Encoding is the character encoding of the file. If it is empty, the encoding is detected.
 	Encoding string
-	// Decimal is "." or ",", whichever is before the decimals of numbers that could have
-	// two meanings, as 3.527. With "" they are an error if nothing else tells.
+	// Decimal is the decimal separator, "." or ",", for ambiguous numbers such as 3.527, where the point could also
+	// separate thousands. If Decimal is empty and nothing else in the table resolves the ambiguity, such a number is an
+	// error.
 	Decimal string
-	// Missing says what becomes of a field that is one of MissingWords: error,
-	// drop (the record), mean or median (of the training set) or zero. The last three encode other
-	// types than numbers as zeros, and skip rows without a target.
+	// Missing selects how to handle a field that equals one of MissingWords. "error" fails, and "drop" skips the
+	// record. "mean" and "median" impute that statistic of the training set, and "zero" imputes 0. These three imputing
+	// modes encode a missing non-numeric value as zeros, and skip rows that have no target.
 	Missing      string
 	MissingWords []string
-	// MissingIndicator adds a feature to each column that has missing values in the training set.
+	// MissingIndicator adds a feature that flags missing values to each column that has any in the training set.
 	MissingIndicator bool
-	// Coerce names columns of numbers or dates in which any other field counts as missing.
+	// Coerce lists numeric or date columns in which a field that cannot be parsed counts as missing.
 	Coerce []string
-	// MaxCategories, unless it is 0, limits the features of a category or list: rare words share the last.
+	// MaxCategories limits the number of features of a category or list column. Rare values beyond the limit share the
+	// last feature. 0 disables this pooling.
 	MaxCategories int
 	// Dates is the order of day and month in ambiguous dates: "dmy", "mdy" or "".
 	Dates string
-	// Zones says of columns of dates how their training times were written: "none" without a zone, or "utc".
+	// Zones records, for each date column, how the timestamps in the training set were written: "none" for local times
+	// without a time zone, or "utc" for times with a zone.
 	Zones map[string]string
-	// Image says how the files of image columns become pixels; nil is 64 x 64, from 0 to 1.
+	// Image configures how the files in image columns are decoded and resized. If it is nil, images are 64 x 64 with
+	// pixel values from 0 to 1.
 	Image *images.Images
-	// Unknown says what becomes of a category that the training set has not:
-	// error, or zero, which sets none of its inputs.
+	// Unknown selects how to handle a category that is not in the training set: "error" fails, and "zero" encodes it as
+	// all zeros.
 	Unknown string
-	// Normalise brings numbers to mean 0 and deviation 1 (standard), to the range
-	// from 0 to 1 (minmax), or leaves them (none). NormaliseTarget does so with a
-	// target of numbers. Inputs can also be scaled by median and interquartile range, and clipped
-	// smoothly (robust), or mapped to their rank (quantile), which may keep outliers apart (quantile_tails).
+	// Normalise selects how numeric inputs are scaled, and NormaliseTarget how a numeric target is scaled. "standard"
+	// scales to mean 0 and standard deviation 1, "minmax" scales to the range 0 to 1, and "none" leaves the numbers
+	// unchanged.
+	//
+	// Inputs have three more choices. "robust" scales by the median and the interquartile range, and clips smoothly.
+	// "quantile" maps each number to its rank. "quantile_tails" is like "quantile", but keeps outliers apart.
 	Normalise, NormaliseTarget string
-	// Positive is the class that counts as yes, of a target with two classes; "" is the
-	// last in alphabetical order.
+	// Positive is the positive class of a binary target. If it is empty, the class that comes last in alphabetical
+	// order is positive.
 	Positive string
-	// Weight names a column with the weight of each record in the loss; "" weighs
-	// all alike.
+	// Weight is the column that holds each record's weight in the loss. If it is empty, all records have the same
+	// weight.
 	Weight string
-	// Text says how a text column becomes tokens.
+	// Text configures how text columns are tokenized.
 	Text core.Tokens
-	// Tokenizers replace Text for the inputs that pretrained models read.
+	// Tokenizers holds the tokenizers of pretrained models. An input that has one is tokenized by it, and ignores Text.
 	Tokenizers []core.Tokenizer
-	// Prompts, unless it is nil, replaces the prompts of the Tokenizers: "query" for the anchor, "document"
-	// for the other inputs of a table without a target, and else "default".
+	// Prompts, if not nil, overrides the prefixes that the pretrained Tokenizers put before each text. In a table
+	// without a target, the key "query" applies to the anchor input and "document" to the other inputs. The key
+	// "default" applies in all remaining cases.
 	Prompts map[string]string
-	// Roles names the inputs that are the anchor and the positive of a table without a target; by default
-	// "anchor" and "positive". The others are hard negatives, of whose lists MaxNegatives texts are used; 0 means 7.
+	// Roles holds the names of the anchor input and the positive input for contrastive training. They default to
+	// "anchor" and "positive". All other inputs are hard negatives. If such an input holds lists of texts, only the
+	// first MaxNegatives of each list are used; 0 means 7.
 	Roles        [2]string
 	MaxNegatives int
-	// Negatives names columns of texts that do not match the first text of a pair. A row then becomes
-	// several pairs, whose Target is 0 for these, and 1 for the texts of the pair's second column.
+	// Negatives lists the columns of negative examples for a reranker, whose input is a pair of texts. Each row then
+	// expands into several pairs that share the first text. Target is 1 for the texts from the pair's second column,
+	// and 0 for the texts from these columns.
 	Negatives []string
-	// Totals says what becomes of rows that are sums of others: "keep" or "drop" them. With "" they are dropped unless they look like records.
+	// Totals selects how to handle rows that are sums of other rows: "keep" or "drop". If it is empty, such rows are
+	// dropped unless they look like ordinary records.
 	Totals string
-	// Rules is the version of the rules by which the table is read; 0 is the newest.
+	// Rules is the version of the parsing rules, which lets a model keep reading tables the way it did when it was
+	// trained. 0 selects the default version.
 	Rules int
 
-	echo         bool // the target is an input too: see Series
-	timed        bool // rows have times, so an empty one is not a gap
-	unlabelled   bool // of the split
-	sniff        bool // the header and the separator are unknown
-	usualMissing bool // in columns of numbers more words mean missing than MissingWords
+	echo         bool // The table is a time series, so the target is also an input.
+	timed        bool // The rows of the time series have timestamps, so an empty row is not a gap.
+	unlabelled   bool // The rows are read for prediction, and need no targets.
+	sniff        bool // The header and the separator must be detected from the file.
+	usualMissing bool // Numeric columns accept common markers such as "N/A" in addition to MissingWords.
 
-	inputOf map[string]string // the named input of each column, or nil before WithDefaults
-	others  []string          // the sorted columns to which OtherColumns is limited, or nil
-	fitted  *shard.Manifest   // of the training set, or nil while it is being fitted
+	inputOf map[string]string // maps each column to the named input that lists it; nil until WithDefaults is called
+	others  []string          // if not nil, the sorted names of the only columns that OtherColumns may receive
+	fitted  *shard.Manifest   // the training set's manifest; nil while the encoders are still being fitted
 }
 
-// Reader implements Options. It is for package dataset; programs do not call it.
+// Reader implements Options. It is called by package dataset, and is not meant for other programs.
 func (o *CSV) Reader() core.Reader {
 	return core.Reader{Fit: o.fit, Planes: o.planes, Load: o.load, Each: o.each, Values: o.values, Hooks: o.hooks()}
 }
 
-// The names of Format and TableFormat.
+// These are the two names by which a job file can select this data format.
 const (
 	Name      = "csv"
 	TableName = "table"
 )
 
-// Format returns the catalogue's entry.
+// Format returns the catalog entry of the data format "csv", which describes its job fields and how to decode them.
 func Format() core.Format {
 	fields := append(core.FilesFields("path", "stratify", "group", "time", "folds", "fold"), Fields(core.ColNumber, core.ColCategory, core.ColDate, core.ColList, core.ColVector, core.ColID, core.ColText, core.ColImage, core.ColIgnore)...)
 	extendTableFields(fields)
@@ -170,14 +189,16 @@ func Format() core.Format {
 	}
 }
 
-// TableFormat is Format by its general name. Specs and manifests call both csv.
+// TableFormat returns the catalog entry of the data format "table", which is an alias of "csv". Specs and manifests
+// always use the name "csv".
 func TableFormat() core.Format {
 	f := Format()
 	f.Name, f.Summary = TableName, "another name for `csv`"
 	return f
 }
 
-// extendTableFields adds to Fields what only format csv has.
+// extendTableFields adds the values and descriptions that only the csv format supports to the shared job fields that
+// Fields returns.
 func extendTableFields(fields []nn.Field) {
 	for i := range fields {
 		switch f := &fields[i]; f.Name {
@@ -199,8 +220,8 @@ func extendTableFields(fields []nn.Field) {
 	}
 }
 
-// Fields returns the fields of the formats that read tables with these types of
-// columns. Each format describes the field columns itself.
+// Fields returns the job fields that all table-based data formats share. types lists the column types that the format
+// allows. The caller must fill in the summary of the "columns" field.
 func Fields(types ...string) []nn.Field {
 	normal := []string{"standard", "minmax", "none"}
 	return []nn.Field{
@@ -228,7 +249,7 @@ func Fields(types ...string) []nn.Field {
 	}
 }
 
-// Decode returns the options that the values of Fields give.
+// Decode converts the values of the job's data fields into options, and calls bad for each invalid value.
 func Decode(a nn.Args, bad core.Reporter) *CSV {
 	o := &CSV{
 		Target:           a.Text("target"),
@@ -287,7 +308,7 @@ func Decode(a nn.Args, bad core.Reporter) *CSV {
 		o.Inputs = inputs
 	}
 	o.indexInputs()
-	defer func() { o.inputOf = nil }() // callers may change Inputs
+	defer func() { o.inputOf = nil }() // Drop the index on return, because callers may change Inputs.
 	o.checkTargets(bad)
 	o.checkSplit(a, bad)
 	if o.Weight != "" && (IsTarget(o, o.Weight) || ColumnType(o, o.Weight) != core.ColNumber) {
@@ -309,7 +330,7 @@ func decodeSeparator(sep string, bad core.Reporter) rune {
 	return r
 }
 
-// WithDefaults returns o with what a program left empty set as a job file would.
+// WithDefaults returns a copy of o in which unset options have the same defaults as in a job file.
 func WithDefaults(o *CSV) *CSV {
 	c := *o
 	for _, f := range []struct {
@@ -332,7 +353,7 @@ func WithDefaults(o *CSV) *CSV {
 	return &c
 }
 
-// ReadOptions returns how the files are parsed.
+// ReadOptions converts o into the options with which package tablefile parses the files.
 func ReadOptions(o *CSV) *tablefile.Options {
 	r := &tablefile.Options{Header: o.Header, Quotes: o.Quotes, Names: o.Names, Separator: o.Separator, Encoding: o.Encoding, Decimal: o.Decimal, Sheet: o.Sheet,
 		Ignored: func(name string) bool { return ColumnType(o, name) == core.ColIgnore },
@@ -354,7 +375,8 @@ func ReadOptions(o *CSV) *tablefile.Options {
 	return r
 }
 
-// ForSeries returns the options, with defaults, for the rows of series: their targets are inputs too.
+// ForSeries returns a copy of o, with defaults applied, for reading the rows of a time series. In a time series the
+// targets are also inputs.
 func ForSeries(o *CSV, timed, unlabelled bool) *CSV {
 	t := WithDefaults(o)
 	t.echo, t.timed, t.unlabelled = true, timed, unlabelled
@@ -363,13 +385,13 @@ func ForSeries(o *CSV, timed, unlabelled bool) *CSV {
 
 func (o *CSV) rules() rules.Version { return cmp.Or(rules.Version(o.Rules), rules.Default) }
 
-// WithFit returns o for records that are encoded as a manifest says.
+// WithFit returns a copy of o for reading records with the encoders that were fitted in the training manifest m.
 func WithFit(o CSV, m *shard.Manifest) CSV {
 	o.fitted = m
 	return o
 }
 
-// Sniffing returns o for a table whose header and separator are to be detected.
+// Sniffing returns a copy of o that detects the header and the separator from the file.
 func Sniffing(o CSV) CSV {
 	o.sniff = true
 	return o

@@ -7,17 +7,20 @@ import (
 )
 
 const (
-	// minDeviations is how many standard deviations of the other numbers a dominant one is away from their mean.
+	// minDeviations is how far a value must be from the mean of the column's other values, in their standard
+	// deviations, to count as a dominant outlier.
 	minDeviations = 10
-	// A dominant number makes up this fraction of the variance. Inputs often have long tails, which do less harm.
+	// A single outlier gets a warning if it accounts for this fraction of its column's variance. The threshold is
+	// higher for inputs, which often have long tails and suffer less from them.
 	targetFraction, inputFraction = 0.5, 0.9
 	maxDominatedInputs            = 3
 )
 
-// warnDominant warns of a single number that makes up most of the variance of a target, or of a trained
-// input that is not encoded by its rank.
+// warnDominant warns if a single outlier accounts for most of a column's variance. It checks targets in every split,
+// and inputs only in the training set. Inputs that are encoded by their quantile are exempt.
 func (w *warner) warnDominant(col *csvColumn, trained bool) {
-	if col.Type != core.ColNumber || col.Present < core.MinRows || col.SecondMax <= col.Min { // two values are a flag
+	// Skip columns with only two distinct values, which are flags.
+	if col.Type != core.ColNumber || col.Present < core.MinRows || col.SecondMax <= col.Min {
 		return
 	}
 	v, count := col.Max, col.MaxCount
@@ -25,7 +28,7 @@ func (w *warner) warnDominant(col *csvColumn, trained bool) {
 		v, count = col.Min, col.MinCount
 	}
 	n := float64(col.Present)
-	own := float64(math.Pow(v-col.Mean, 2)*n) / (n - 1) // what M2 loses without v
+	own := float64(math.Pow(v-col.Mean, 2)*n) / (n - 1) // how much the sum of squared deviations, M2, would shrink without v
 	if count > 1 || float64(own*n) < float64(minDeviations*minDeviations*(col.M2-own)) {
 		return
 	}

@@ -19,53 +19,57 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
-// RowEncoder turns rows into columns. Pixels take 1 byte, compact categories 2, and all other numbers 4.
+// RowEncoder encodes the rows of a table into the binary form that shards store. A pixel takes 1 byte, a compact
+// category takes 2 bytes, and every other number takes 4 bytes.
 type RowEncoder struct {
-	ctx         context.Context // of the pass; images are decoded within its budget
+	ctx         context.Context // context of the current pass, which also carries the budget for decoding images
 	Opts        *CSV
 	Rows        *tablefile.Rows
-	index       map[string]int // of its columns
-	fields      []string       // of a row that is given as a value
+	index       map[string]int // maps each column name to its position in a row
+	fields      []string       // buffer for the fields of a row that is passed as a Go value
 	Inputs      []csvColumn
-	pretrained  []pretrainedText // their columns are among inputs, without an Encoder
-	listColumns []string         // the text columns that hold lists
-	negatives   []string         // the list that is being encoded
+	pretrained  []pretrainedText // inputs with a pretrained tokenizer; their columns are also in Inputs, with a nil Encoder
+	listColumns []string         // text columns in which a list was found
+	negatives   []string         // the current row's list of hard negatives
 	targets     []csvColumn
 	weight      *csvColumn
-	required    []*csvColumn   // a row without a value in one of them is left out
-	leaks       *leakTest      // nil unless training rows are described
-	images      *imageReader   // nil if the rows are not from a file, and so cannot name others
-	queue       *rowQueue      // nil if images and texts are encoded at once
-	quantiles   *quantileQueue // nil if numbers are encoded at once
-	masked      bool           // the targets are named, and each is followed by its mask
-	Planes      [][]byte       // of one record, encoded: inputs, targets, weight
+	required    []*csvColumn // A row is dropped if it has no value in one of these columns.
+	// samples training rows to detect target leakage; nil if no summary of the training set is being collected
+	leaks *leakTest
+	// reads the image files that rows refer to; nil if the table is not a local file and may not refer to any
+	images    *imageReader
+	queue     *rowQueue      // decodes images and tokenizes texts in parallel; nil if they are encoded immediately
+	quantiles *quantileQueue // encodes quantile columns in parallel batches; nil if numbers are encoded immediately
+	masked    bool           // Each target has its own buffer in Planes, followed by a buffer for its loss mask.
+	Planes    [][]byte       // the encoded current record: one buffer per input, then the targets, then the weight
 
-	training    bool               // the rows are training rows
-	RowWarnings []core.Warning     // of the current row
-	gapWarnings int                // how many of RowWarnings are from warnOfGap
+	training    bool               // The rows belong to the training set.
+	RowWarnings []core.Warning     // warnings about the current row
+	gapWarnings int                // how many of RowWarnings are about missing values
 	rowsSeen    int64              // number of rows of the current file or stream that were not dropped
-	outside     int                // its numbers of data.other_columns that are outside the training range
-	others      int                // the inputs that data.other_columns stands for
-	exponents   map[[2]string]bool // see hasExponent
-	dateOrders  map[int]string     // of the columns that have had an ambiguous date
-	records     iter.Seq[any]      // of a stream of values, or nil
+	outside     int                // how many of the current row's data.other_columns values are outside the training range
+	others      int                // how many columns data.other_columns covers
+	exponents   map[[2]string]bool // set of (column, category) pairs whose category is written with an exponent, such as 2e+06
+	dateOrders  map[int]string     // day/month order, by field index, of the columns in which an ambiguous date has appeared
+	records     iter.Seq[any]      // all records, if they are passed as Go values; nil for a file
 	given       map[string]any     // the current row, if it is a Go value
-	absent      map[string]string  // the warnings of inputs that it lacks
-	changes     []change           // of the new records as a whole
-	durations   []string           // the columns that WarnOfDurations has seen
+	absent      map[string]string  // warning for each input whose key is absent from the current row
+	changes     []change           // columns in which the new records as a whole have drifted from the training set
+	durations   []string           // columns that WarnOfDurations has already warned about
 
-	Seen           *core.Part // what is read is described there at the end, or nil
-	ignored        []int      // the columns in which seeNames looks
+	Seen           *core.Part // receives a summary of the split after the last row; may be nil
+	ignored        []int      // field indexes of the ignored columns that seeNames searches for names and titles
 	read           core.PartText
-	holdout        *core.Holdout  // that has split the rows, or nil
-	splitTimes     cell.Lookalike // has seen its column of time
+	holdout        *core.Holdout  // how the rows were split off the training file; nil if they were not
+	splitTimes     cell.Lookalike // checks the values of the column by which the rows were split in time
 	collisions     collisions
 	vocabulary     []string
-	tokens         []int64          // how often each was read
-	droppedClasses map[string]int64 // dropped rows by their class
+	tokens         []int64          // number of occurrences of each token in the vocabulary
+	droppedClasses map[string]int64 // number of dropped rows for each class that the training set lacks
 }
 
-// emitAll passes the remaining rows through the queue; kept are the fields for Record.Kept.
+// emitAll encodes the remaining rows and emits them in order through c.queue. kept selects the fields that are copied
+// unchanged into Record.Kept.
 func (c *RowEncoder) emitAll(kept keptColumns) error {
 	defer c.queue.Close()
 	r, rows := new(core.Record), c.Rows
@@ -78,6 +82,8 @@ func (c *RowEncoder) emitAll(kept keptColumns) error {
 			}
 			return err
 		}
+		// An error that affects only this row travels with its record. Any other error ends the pass, after the queued
+		// records have been emitted.
 		if r.Err = nil; err != nil {
 			if r.Err, err = core.OfRow(err); err != nil {
 				return cmp.Or(c.drain(), err)
@@ -92,7 +98,9 @@ func (c *RowEncoder) emitAll(kept keptColumns) error {
 		}
 		empty = false
 		r.Number, r.File, r.Line, r.Kept = rows.Number, rows.FileName(), rows.Line, c.take(kept.at)
-		if r.Warnings = nil; c.Opts.unlabelled { // other records have a summary
+		// Attach the parser's warnings to unlabeled records only. For labeled data they appear in the summary of the
+		// split.
+		if r.Warnings = nil; c.Opts.unlabelled {
 			r.Warnings = core.NewNotes(rows)
 		}
 		core.SetChanges(r, drift.Changes{})
@@ -127,7 +135,8 @@ func (c *RowEncoder) next() (keep bool, err error) {
 	return keep, err
 }
 
-// EncodeRow encodes the row into columns; keep is false if the row is dropped.
+// EncodeRow encodes the current row into c.Planes. keep is false if the row is dropped because a required value is
+// missing.
 func (c *RowEncoder) EncodeRow() (keep bool, err error) {
 	c.RowWarnings, c.outside = nil, 0
 	c.gapWarnings = 0
@@ -214,7 +223,8 @@ func (c *RowEncoder) EncodeInput(col *csvColumn) error {
 		return c.encodeCategory(col, field, missing)
 	case !missing:
 		return c.encodeNumber(col)
-	case c.Opts.echo && c.Opts.Missing == "drop": // no window has the row
+	// No window of the time series will include this row, so its value does not matter.
+	case c.Opts.echo && c.Opts.Missing == "drop":
 		clear(col.slot)
 	case col.Fill == nil:
 		return c.Rows.Source.LineErrorf(c.Rows.Line, "column %q is missing (%q); fill it in: the training set has nothing in its place", col.Name, field)
@@ -224,7 +234,7 @@ func (c *RowEncoder) EncodeInput(col *csvColumn) error {
 	return nil
 }
 
-// encode writes a value to the place of its column in the record.
+// encode encodes v and writes the result to col's position in the current record.
 func (c *RowEncoder) encode(col *csvColumn, v encoder.Value) (r encoder.Result) {
 	if col.slot == nil {
 		c.Planes[col.plane], r = col.Encode(c.Planes[col.plane][:0], v)
@@ -272,7 +282,8 @@ func (c *RowEncoder) encodeCategory(col *csvColumn, field string, missing bool) 
 	return nil
 }
 
-// encodeList encodes a list that is not missing. Unknown tags are never an error.
+// encodeList encodes a non-missing list of tags. A tag that is not in the training set causes a warning, never an
+// error.
 func (c *RowEncoder) encodeList(col *csvColumn, field string) error {
 	r := c.encode(col, encoder.Value{Text: field})
 	if col.AddTags(r.Tokens); r.Invalid {
@@ -306,16 +317,19 @@ func (c *RowEncoder) encodeNumber(col *csvColumn) (err error) {
 	return c.putNumber(col, v)
 }
 
-// encodeNow encodes a number without a queue, and reports whether it is valid.
+// encodeNow encodes a number immediately, bypassing the quantile queue, and reports whether the number could be
+// encoded.
 func (c *RowEncoder) encodeNow(col *csvColumn, v float64) bool {
 	col.Accumulator.AddNumber(v, c.Rows.Number)
-	if n, ok := col.Encoder.(encoder.Number); ok && col.slot != nil { // the usual case, without the cost of Encode
+	// This fast path for the common case avoids the overhead of Encode.
+	if n, ok := col.Encoder.(encoder.Number); ok && col.slot != nil {
 		return n.Put(col.slot, v)
 	}
 	return !c.encode(col, encoder.Value{Number: v}).Invalid
 }
 
-// putNumber encodes the number of a field.
+// putNumber encodes a parsed number, either immediately or through the quantile queue. Outside the training set, it
+// also warns if the number looks wrong.
 func (c *RowEncoder) putNumber(col *csvColumn, v float64) error {
 	if col.queued >= 0 {
 		c.quantiles.put(col, v)
@@ -323,7 +337,8 @@ func (c *RowEncoder) putNumber(col *csvColumn, v float64) error {
 		return c.Rows.Source.LineErrorf(c.Rows.Line, "column %q: %v is too far from the training set's values (%v ± %v); correct it",
 			col.Name, v, col.Shift, col.Scale)
 	}
-	if !c.training && (!c.Opts.echo || col.plane != 1) { // in a series the target is an input too
+	// In a time series the target is also an input, so skip the target's copy to avoid warning twice.
+	if !c.training && (!c.Opts.echo || col.plane != 1) {
 		c.checkNumber(col, v)
 	}
 	return nil
@@ -361,7 +376,7 @@ func (c *RowEncoder) encodeTarget(col *csvColumn) error {
 	return nil
 }
 
-// encodeWeight encodes the weight into its column.
+// encodeWeight encodes the current row's loss weight, which must not be missing or negative.
 func (c *RowEncoder) encodeWeight() error {
 	field := c.Rows.Field(c.weight.At)
 	if c.Rows.Missing(c.weight.At, field) {

@@ -20,12 +20,15 @@ func featuresField() nn.Field {
 			"and an Image is one column. The one-line command sets it"}
 }
 
-// Features returns the types that hf_features gives the columns of a table. It reads no rows.
+// Features returns the column types that follow from the Hugging Face feature metadata of a Parquet table. It reads no
+// rows, and returns nil for other file formats.
 func Features(ctx context.Context, o CSV, e *core.Env, from core.Split) (map[string]string, error) {
-	if is, err := isParquet(ctx, e, from); !is || err != nil { // other formats may be slow to open
+	// Return early for other formats, which have no such metadata and may be slow to open.
+	if is, err := isParquet(ctx, e, from); !is || err != nil {
 		return nil, err
 	}
-	o.HFFeatures, o.sniff, o.unlabelled = true, true, true // unlabelled rows are not searched for sums
+	// Marking the rows as unlabeled skips the pass that searches for total rows.
+	o.HFFeatures, o.sniff, o.unlabelled = true, true, true
 	rows, err := csvSource{WithDefaults(&o), e, from}.rows(ctx, "reading", nil)
 	if err != nil {
 		return nil, err
@@ -56,8 +59,9 @@ func featureTypes(rows *tablefile.Rows) map[string]string {
 	return types
 }
 
-// profiledField is Rows.Field for a Profiler, which keeps many values: a fingerprint stands for an image.
-// A class that is named like a missing value is quoted.
+// profiledField returns a field of the current row in the form that the profiler needs. It replaces an embedded image
+// with its fingerprint, because the profiler keeps many values in memory. It quotes a class name such as NA, which
+// would otherwise be mistaken for a missing value.
 func profiledField(rows *tablefile.Rows, at int) string {
 	switch field, feature := canonicalField(rows, at), rows.Columns[at].Feature; {
 	case field == "" || feature == "":
@@ -71,10 +75,11 @@ func profiledField(rows *tablefile.Rows, at int) string {
 	}
 }
 
-// unlabeled explains a ClassLabel without a value.
+// unlabeled is the explanation that error messages give when a Hugging Face ClassLabel column has no value.
 const unlabeled = "Hugging Face datasets write -1 for labels that they do not publish; use predict for such a split, and evaluate on another"
 
-// checkLabeled explains a split that is empty because its rows have no labels.
+// checkLabeled returns an explanatory error if a split is empty because its Hugging Face ClassLabel column has no
+// labels.
 func (c *RowEncoder) checkLabeled(empty bool) error {
 	for _, col := range c.required {
 		if empty && col.Dropped > 0 && c.Rows.Columns[col.At].Feature == core.ColCategory {
@@ -84,7 +89,8 @@ func (c *RowEncoder) checkLabeled(empty bool) error {
 	return nil
 }
 
-// describeFeatures corrects what a Profiler says of the columns whose type is that of their feature.
+// describeFeatures corrects the profile t for the columns whose type comes from Hugging Face feature metadata rather
+// than from inference.
 func describeFeatures(t *profile.Table, rows *tablefile.Rows, given map[string]string) {
 	for at, own := range rows.Columns {
 		c := &t.Columns[at]

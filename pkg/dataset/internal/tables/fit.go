@@ -17,8 +17,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// The bounds on words: beyond them a column is not a category. Words travel in the
-// manifest.
+// These constants limit the number of distinct values in a category input, a class target and an id column. The limits
+// matter because every value is stored in the manifest.
 const (
 	maxCategories = 10_000
 	maxClasses    = 1 << 16
@@ -34,7 +34,8 @@ func (o *CSV) fit(ctx context.Context, e *core.Env, from core.Split, m *shard.Ma
 	if err != nil {
 		return nil, err
 	}
-	var draws *partition.Stratifier // of the first splitter
+	// Only the first version of the splitter, which draws each row independently, needs a Stratifier.
+	var draws *partition.Stratifier
 	if s.Holdout == nil && (s.Part.Fraction > 0 || s.Part.Validation.Fraction > 0) && ColumnType(o, ClassTarget(o)) == core.ColCategory && !o.echo && s.Part.Group == "" {
 		draws = &partition.Stratifier{Part: s.Part, Stratify: s.Part.Stratify}
 	}
@@ -42,6 +43,8 @@ func (o *CSV) fit(ctx context.Context, e *core.Env, from core.Split, m *shard.Ma
 	if draws == nil || err != nil {
 		return nil, err
 	}
+	// If some classes need their own sampling thresholds, different rows end up in the training set, so fit again on
+	// those rows.
 	s.Part.Thresholds, s.Part.Validation.Thresholds = draws.Thresholds()
 	if len(s.Part.Thresholds)+len(s.Part.Validation.Thresholds) == 0 {
 		return nil, nil
@@ -51,7 +54,8 @@ func (o *CSV) fit(ctx context.Context, e *core.Env, from core.Split, m *shard.Ma
 	return nil, s.learn(ctx, m, nil)
 }
 
-// learn reads a split and makes the fit. It adds all records to draws, if there are any.
+// learn reads a split, fits an encoder to each column, and stores the result in m. If draws is not nil, learn also adds
+// every record to it, including held-out records.
 func (s csvSource) learn(ctx context.Context, m *shard.Manifest, draws *partition.Stratifier) error {
 	o := s.opts
 	rows, err := s.namedRows(ctx, "fitting")
@@ -60,11 +64,13 @@ func (s csvSource) learn(ctx context.Context, m *shard.Manifest, draws *partitio
 	}
 	defer rows.Close()
 	learners := newLearners(o, rows)
-	var classes []*learner // they see held-out rows too: a fold, group or period may have a class to itself
+	// Class targets also learn from held-out rows, because a class may occur in only one fold, group or period.
+	var classes []*learner
 	if s.Holdout != nil {
 		classes = slices.DeleteFunc(slices.Clone(learners), func(l *learner) bool { return !IsTarget(o, l.name) || l.kind != core.ColCategory })
 	}
-	recordsGaps := o.rules().RecordsGaps() // also of held-out rows, so that the split does not decide which keys are required
+	// Record missing values in held-out rows too, so that the split does not decide which keys new records must have.
+	recordsGaps := o.rules().RecordsGaps()
 	rows.IncludeHeldOut = draws != nil || len(classes) > 0 || recordsGaps
 	required := slices.DeleteFunc(slices.Clone(learners), func(l *learner) bool { return !o.skipsRow(l.name) })
 	batch := int64(parallel.BatchRows(len(learners)))
@@ -98,6 +104,8 @@ func (s csvSource) learn(ctx context.Context, m *shard.Manifest, draws *partitio
 			finish = fitPending(learners)
 		}
 		for _, l := range seeing {
+			// If a field is invalid, try to report the problems of all columns at once. Keep the original error for a
+			// time series, or for a row that may not be a record at all.
 			if err := l.see(rows); err != nil && !o.echo && rows.NoRecord() == "" {
 				return s.diagnose(ctx, err)
 			} else if err != nil {
@@ -107,7 +115,8 @@ func (s csvSource) learn(ctx context.Context, m *shard.Manifest, draws *partitio
 	}
 }
 
-// concludeFit turns what was learned into the manifest's fit.
+// concludeFit finishes fitting after the last row. It validates the fitted columns, and stores them in m together with
+// the layout of the inputs and targets.
 func concludeFit(o *CSV, rows *tablefile.Rows, learners []*learner, m *shard.Manifest) error {
 	if rows.Number < 0 {
 		return rows.Source.Errorf("has a header but no records")
@@ -127,7 +136,7 @@ func concludeFit(o *CSV, rows *tablefile.Rows, learners []*learner, m *shard.Man
 		i := slices.Index(names, l.name)
 		if i >= 0 {
 			targets[i] = c
-			targets[i].Fill = nil // an imputed value is not a truth
+			targets[i].Fill = nil // Never impute a target, because an imputed value is not ground truth.
 		}
 		if (i < 0 || o.echo) && l.name != o.Weight {
 			m.Fit.Columns = append(m.Fit.Columns, c)
@@ -151,7 +160,8 @@ func concludeFit(o *CSV, rows *tablefile.Rows, learners []*learner, m *shard.Man
 	return LayOut(o, m)
 }
 
-// orderClasses makes Positive the second class of every target of two classes that has it.
+// orderClasses reorders the classes of each binary target so that o.Positive is the second class. It returns an error
+// if o.Positive is set but is not a class of any binary target.
 func orderClasses(o *CSV, targets []shard.Column) error {
 	found := o.Positive == ""
 	for i, t := range targets {
@@ -172,7 +182,7 @@ func orderClasses(o *CSV, targets []shard.Column) error {
 	return &core.Error{Path: "data.positive", Msg: fmt.Sprintf("%q is not one of two classes; the target %q has %s", o.Positive, t.Name, strings.Join(t.Categories, ", "))}
 }
 
-// setTargets describes the fitted target columns in m.
+// setTargets stores the fitted target columns in m, along with their kinds and shapes.
 func setTargets(o *CSV, m *shard.Manifest, columns []shard.Column) {
 	describe := func(c shard.Column, name string) shard.Target {
 		if c.Type == core.ColCategory {
@@ -191,7 +201,9 @@ func setTargets(o *CSV, m *shard.Manifest, columns []shard.Column) {
 		for _, c := range columns {
 			m.Input.Targets = append(m.Input.Targets, describe(c, c.Name))
 		}
-	case len(columns) > 1: // one scale, so that distances between vectors have the units of the data
+	// Give all components of a vector target the same scale, so that distances between vectors keep the units of the
+	// data.
+	case len(columns) > 1:
 		scale := 0.0
 		for _, c := range columns {
 			if c.Low != c.High {
@@ -209,7 +221,7 @@ func setTargets(o *CSV, m *shard.Manifest, columns []shard.Column) {
 	}
 }
 
-// maskField returns the field of a row that masks a target, or -1.
+// maskField returns the index of the field that holds the loss mask of a target, or -1 if the target has no mask.
 func maskField(o *CSV, rows *tablefile.Rows, target string) int {
 	if mask := o.output(target).Mask; mask != "" {
 		return slices.Index(rows.Names, mask)

@@ -35,16 +35,18 @@ func (o *CSV) hooks() core.Hooks {
 	}
 }
 
-// shardBytes counts only images: the size of a table says little about that of its records.
+// shardBytes returns a low estimate of the dataset's encoded size. It counts only the image files, because the size of
+// a table file is a poor guide to the size of its encoded records.
 func (o *CSV) shardBytes(files, _ int64) int64 {
-	const tables = 3 // one for each split
+	const tables = 3 // Up to three of the files are tables rather than images, one for each split.
 	if o.Image == nil {
 		return 0
 	}
 	return max(files-tables, 0) * images.PixelBytes(o.Image)
 }
 
-// given describes the texts of pretrained tokenizers, or else columns of numbers as they are.
+// given fills in the input description of m without reading any training data. If there are pretrained tokenizers, the
+// inputs are their texts. Otherwise the inputs are the given columns, as unscaled numbers.
 func (o *CSV) given(m *shard.Manifest, columns []string) error {
 	if len(o.Tokenizers) > 0 {
 		return o.givenTexts(m)
@@ -57,7 +59,7 @@ func (o *CSV) given(m *shard.Manifest, columns []string) error {
 }
 
 func (o *CSV) maxVocabulary() int {
-	if len(o.Inputs) > 0 { // the embeddings of named inputs grow only with start.grow
+	if len(o.Inputs) > 0 { // The embedding tables of named inputs only grow if the job sets start.grow.
 		return 0
 	}
 	return WithDefaults(o).Text.Vocabulary

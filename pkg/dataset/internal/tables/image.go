@@ -25,13 +25,14 @@ import (
 )
 
 const (
-	// defaultSide is the height and width of the images of a table, unless the job sets them.
+	// defaultSide is the default height and width, in pixels, to which a table's images are resized.
 	defaultSide = 64
-	// DataURL begins a field that holds an image instead of its path.
+	// DataURL is the prefix of a field that contains the image data itself instead of a path to the image.
 	DataURL = "data:"
 )
 
-// imageField returns the field for image columns. It has the options of format images that need no training data.
+// imageField returns the job field that configures image columns. It reuses those options of the "images" format that
+// do not depend on the training data.
 func imageField() nn.Field {
 	fields := slices.DeleteFunc(images.Format().Fields, func(f nn.Field) bool {
 		return !slices.Contains([]string{"size", "grey", "stretch", "interpolation", "crop_pct", "crop_rounding", "background", "bit_depth", "black_level", "scale", "mean", "std"}, f.Name)
@@ -72,15 +73,17 @@ func InlineImage(file []byte) string {
 	return DataURL + ";base64," + base64.StdEncoding.EncodeToString(file)
 }
 
-// imageReader reads the files that a table names, relative to its folder.
+// imageReader reads the image files that a table refers to. Relative paths start at the folder that contains the table.
 type imageReader struct {
-	dir        datafile.Dir
-	folder     string
-	table      string              // its name, without extensions
-	subfolders map[string][]string // for a column whose files are not in folder, those that may have them
+	dir    datafile.Dir
+	folder string
+	table  string // the table's file name, without extensions
+	// for each column whose files are not directly in folder, the subfolders that may contain them
+	subfolders map[string][]string
 }
 
-// newImageReader returns nil for a table that was piped or sent: its sender may not read this machine's files.
+// newImageReader returns a reader for the image files that a split refers to. It returns nil if the table was piped in
+// or uploaded, because the sender must not be able to read this machine's files.
 func newImageReader(e *core.Env, s core.Split) *imageReader {
 	if e.Copied != "" {
 		return nil
@@ -93,7 +96,7 @@ func newImageReader(e *core.Env, s core.Split) *imageReader {
 	return &imageReader{dir: e.Dir, folder: pathscope.ToSlash(folder), table: table}
 }
 
-// resolve returns the path of the file that a column names.
+// resolve returns the full path of the image file that name refers to in the given column.
 func (r *imageReader) resolve(column, name string) string {
 	if folders := r.subfolders[column]; len(folders) == 1 {
 		return r.resolveIn(folders[0], name)
@@ -113,7 +116,7 @@ func (r *imageReader) isFile(full string) bool {
 	return err == nil && info.Mode().IsRegular()
 }
 
-// read returns the file that a field names or holds.
+// read returns the contents of the image file for a field, which is either a path or a data URL.
 func (r *imageReader) read(column, field string) ([]byte, error) {
 	if _, data, ok := strings.Cut(field, ";base64,"); ok && strings.HasPrefix(field, DataURL) {
 		file, err := base64.StdEncoding.DecodeString(data)
@@ -132,7 +135,8 @@ func (r *imageReader) read(column, field string) ([]byte, error) {
 	return images.File{File: inventory.File{Open: func() (io.ReadCloser, error) { return r.dir.Scope.Open(full) }}}.Read()
 }
 
-// encodeImage encodes the image of a field. A missing one is black.
+// encodeImage reads the image that a field refers to, and schedules it to be decoded into the current record. A missing
+// image is encoded as black.
 func (c *RowEncoder) encodeImage(col *csvColumn, field string, missing bool) error {
 	if missing {
 		clear(col.slot)
@@ -158,7 +162,7 @@ func (c *RowEncoder) encodeImage(col *csvColumn, field string, missing bool) err
 	})
 }
 
-// ImageFiles returns the paths of the existing files that the image columns of a table name.
+// ImageFiles returns the sorted paths of all existing files that a table's image columns refer to.
 func ImageFiles(ctx context.Context, options *CSV, e *core.Env, from core.Split) ([]string, error) {
 	s := csvSource{WithDefaults(options), e, from}
 	o := s.opts

@@ -18,8 +18,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// This file finds the subfolder with the images of a column. The first names of each table decide, so train.csv and
-// test.csv may use the same names for different files. An upload has only the files that were found, and leads to the same choice.
+// This file finds the subfolder that contains a column's images when the table lists only file names. The choice is
+// made separately for each table from its first few names, so train.csv and test.csv may use the same names for
+// different files. An uploaded dataset contains only the files that were found, which leads to the same choice again.
 
 const (
 	probedNames   = 10
@@ -28,13 +29,14 @@ const (
 	pathRemedy    = "write the paths relative to the folder of the table"
 )
 
-// imageColumns returns the inputs of type image.
+// imageColumns returns the names of the input columns of type image.
 func imageColumns(o *CSV) []string {
 	return slices.DeleteFunc(inputColumns(o), func(name string) bool { return ColumnType(o, name) != core.ColImage })
 }
 
-// locateImages returns a reader that knows the subfolders of some columns, or nil as newImageReader does.
-// wanted is as for rows. Errors in the table are left to the pass that follows.
+// locateImages returns an image reader that has searched for the subfolder with each column's images. It returns nil if
+// the table may not refer to local files. wanted lists the columns that the table must have. Errors in the table are
+// ignored here, because the next pass reports them.
 func (s csvSource) locateImages(ctx context.Context, columns []string, wanted []shard.Column) *imageReader {
 	r := newImageReader(s.env, s.Split)
 	if r == nil {
@@ -49,7 +51,8 @@ func (s csvSource) locateImages(ctx context.Context, columns []string, wanted []
 	return r
 }
 
-// firstNames returns the first different paths of a column, or none if it holds the images themselves.
+// firstNames returns the first few distinct image paths in a column. It returns nothing if the column contains embedded
+// images rather than paths.
 func (s csvSource) firstNames(ctx context.Context, column string, wanted []shard.Column) (names []string) {
 	rows, err := s.rows(ctx, "reading", wanted)
 	if err != nil {
@@ -70,7 +73,7 @@ func (s csvSource) firstNames(ctx context.Context, column string, wanted []shard
 	return names
 }
 
-// count returns how many of the names are files in a subfolder.
+// count returns how many of the names exist as files in the given subfolder.
 func (r *imageReader) count(subfolder string, names []string) (n int) {
 	for _, name := range names {
 		if r.isFile(r.resolveIn(subfolder, name)) {
@@ -80,8 +83,9 @@ func (r *imageReader) count(subfolder string, names []string) (n int) {
 	return n
 }
 
-// choose returns the subfolders that suit the names of a column best. One that is named like the table comes first,
-// even if it lacks some files. Others must have nearly all.
+// choose returns the subfolders that most likely contain a column's image files, given a sample of their names. It
+// prefers a subfolder that is named after the table, even if some files are missing there. Any other subfolder must
+// contain at least 80% of the files.
 func (r *imageReader) choose(column string, names []string) (best []string) {
 	var top []int
 	for _, folder := range r.listSubfolders() {
@@ -99,7 +103,7 @@ func (r *imageReader) choose(column string, names []string) (best []string) {
 	return best
 }
 
-// sharedWords counts the words of a name that the path of a folder has too, in the singular or the plural.
+// sharedWords counts the words in name that also occur in the folder's path, ignoring case and a plural "s".
 func sharedWords(folder, name string) (n int) {
 	split := func(s string) []string {
 		return strings.FieldsFunc(unicode15.ToLower(s), func(r rune) bool { return !unicode15.IsLetter(r) && !unicode15.IsDigit(r) })
@@ -112,15 +116,15 @@ func sharedWords(folder, name string) (n int) {
 	return n
 }
 
-// listSubfolders returns the folders up to two levels below that of the table.
+// listSubfolders returns the folders up to two levels below the folder that contains the table.
 func (r *imageReader) listSubfolders() (all []string) {
 	files, done, err := r.dir.Scope.Folder(r.resolveIn(".", "."))
 	if err != nil {
 		return nil
 	}
-	defer func() { _ = done() }() // opened for reading only
+	defer func() { _ = done() }() // Ignore the error, because the folder was only read.
 	list := func(parent string) {
-		entries, _ := fs.ReadDir(files, parent) // what cannot be read has no images for us
+		entries, _ := fs.ReadDir(files, parent) // Ignore the error: an unreadable folder cannot supply images anyway.
 		for _, e := range entries {
 			mayBeFolder := e.IsDir() || e.Type() == fs.ModeSymlink && !filekind.Is(e.Name(), filekind.Image)
 			if mayBeFolder && !strings.HasPrefix(e.Name(), ".") && len(all) < maxSubfolders {
@@ -137,7 +141,8 @@ func (r *imageReader) listSubfolders() (all []string) {
 	return all
 }
 
-// notFound says why a name in a column leads to no file, and what to do.
+// notFound returns the part of an error message that explains why an image of the given column was not found, and how
+// to fix that.
 func (r *imageReader) notFound(column string) string {
 	switch folders := r.subfolders[column]; len(folders) {
 	case 0:
@@ -149,7 +154,8 @@ func (r *imageReader) notFound(column string) string {
 	}
 }
 
-// warnOfFolder warns if a table of other records gets the images of the training set, whose names may just be the same.
+// warnOfFolder warns if a table other than the training file reads its images from a folder named like "train". The
+// files there may be different images that merely have the same names.
 func (c *RowEncoder) warnOfFolder(col *csvColumn) {
 	if c.images == nil || c.Rows.IsTrainingFile() {
 		return
@@ -159,7 +165,8 @@ func (c *RowEncoder) warnOfFolder(col *csvColumn) {
 	}
 }
 
-// findImages gives the type image to the inferred columns that name images in a subfolder, and warns of those whose files are missing.
+// findImages looks for inferred columns that hold the names of image files in a subfolder, and changes their type to
+// image. If some of a column's files do not exist, it adds a warning instead.
 func (s csvSource) findImages(ctx context.Context, t *profile.Table) error {
 	found := map[string]string{}
 	for at, c := range t.Columns {
@@ -170,7 +177,8 @@ func (s csvSource) findImages(ctx context.Context, t *profile.Table) error {
 		}
 		switch r := s.locateImages(ctx, []string{c.Name}, NamedColumns(s.opts)); {
 		case r == nil:
-		case len(r.subfolders[c.Name]) == 1 && s.opts.Missing == "drop" && c.Missing > 0: // the split must stay
+		// Reading the column would drop the rows without an image, and so change the split.
+		case len(r.subfolders[c.Name]) == 1 && s.opts.Missing == "drop" && c.Missing > 0:
 			t.Warnings = append(t.Warnings, profile.Warning{Column: c.Name,
 				Message: fmt.Sprintf("is not read as images, as the rows without one would be dropped; use %s to read it", remedy.Column(c.Name, "image"))})
 		case len(r.subfolders[c.Name]) == 1:
@@ -188,13 +196,14 @@ func (s csvSource) findImages(ctx context.Context, t *profile.Table) error {
 	return s.retype(ctx, t, found, "names of image files in a subfolder")
 }
 
-// notRead returns the warning about a column in which a name leads to no file.
+// notRead returns a warning that a column is not read as images because the file called name was not found.
 func (r *imageReader) notRead(column, name string) profile.Warning {
 	return profile.Warning{Column: column, Message: fmt.Sprintf("is not read as images: %q %s", wording.Clip(name), r.notFound(column))}
 }
 
-// firstAbsent returns the first name in a column that leads to no file, or "". The first names do not
-// show that, as a sorted table may have a folder for each class.
+// firstAbsent scans a whole column and returns the first image name whose file does not exist, or "" if all exist.
+// Checking only the first few names is not enough, because a table that is sorted by class may use a different folder
+// for each class.
 func (s csvSource) firstAbsent(ctx context.Context, t *profile.Table, at int, r *imageReader) (absent string, err error) {
 	s.Split = s.Whole()
 	err = s.scan(ctx, t, func(rows *tablefile.Rows) bool {

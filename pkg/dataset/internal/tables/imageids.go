@@ -12,10 +12,12 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 )
 
-// probedColumns bounds the lookups of files for a wide table.
+// probedColumns limits how many identifier columns are checked for matching image files, to bound the file lookups for
+// a wide table.
 const probedColumns = 8
 
-// WarnOfImageIDs warns of identifiers that are the names of image files without their extension. A review then skips them.
+// WarnOfImageIDs warns about identifier columns whose values are the names of image files without the extension. Review
+// and ReviewColumns skip the columns that have such a warning.
 func WarnOfImageIDs(given *CSV, e *core.Env, train core.Split, t *profile.Table) {
 	candidates := slices.DeleteFunc(candidatesOf(given, t), func(c *candidate) bool { return c.Name == "" })
 	r := newImageReader(e, train)
@@ -35,7 +37,8 @@ func WarnOfImageIDs(given *CSV, e *core.Env, train core.Split, t *profile.Table)
 	}
 	for _, c := range candidates[:min(len(candidates), probedColumns)] {
 		folders := related
-		if slices.ContainsFunc(c.Examples, func(e profile.Count) bool { return len(e.Value) > 3 }) { // any folder may have a 1.png
+		// Search unrelated folders only for longer ids, because any folder may contain a file such as 1.png.
+		if slices.ContainsFunc(c.Examples, func(e profile.Count) bool { return len(e.Value) > 3 }) {
 			folders = slices.Concat(related, others)
 		}
 		if file := r.imageOfIDs(folders, c.Examples); file != "" {
@@ -46,7 +49,8 @@ func WarnOfImageIDs(given *CSV, e *core.Env, train core.Split, t *profile.Table)
 	}
 }
 
-// imageOfIDs returns the path of the first id's image, or "" if more than one id has none.
+// imageOfIDs looks for an image file named after each id, and returns the path of the first one found. It returns "" if
+// more than one id has no image.
 func (r *imageReader) imageOfIDs(folders []string, ids []profile.Count) (first string) {
 	absent := 0
 	for _, id := range ids {
@@ -61,7 +65,8 @@ func (r *imageReader) imageOfIDs(folders []string, ids []profile.Count) (first s
 	return first
 }
 
-// imageOfID returns the path of an image with that name and a usual extension, or "".
+// imageOfID returns the path of an image in one of the folders whose name is id plus a common image extension. It
+// returns "" if there is none.
 func (r *imageReader) imageOfID(folders []string, id string) string {
 	for _, folder := range folders {
 		for _, extension := range filekind.ImageSuffixes() {

@@ -6,17 +6,20 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 )
 
-// rowKey stands for the key of a row in a JSON document, in place of the index of a column.
+// rowKey is a special column index that selects the key under which a row is stored in a JSON document.
 const rowKey = math.MaxInt
 
-// keptColumns locates the fields of Record.Kept.
+// keptColumns holds the positions of the fields that are copied unchanged into Record.Kept, so that they can be shown
+// beside a prediction.
 type keptColumns struct {
 	at []int
-	// withoutKeys is the error if at has rowKey, and the first row has no key.
+	// withoutKeys is the error to return if the user asked to keep the JSON key of each row, but the first row turns
+	// out to have no key.
 	withoutKeys error
 }
 
-// findKept locates the columns to keep. In a table without such a column, "id" names the keys of the rows.
+// findKept returns the positions of the columns that the user wants to keep beside the predictions. If the table has no
+// column called "id", that name selects the JSON key of each row.
 func findKept(rows *tablefile.Rows, names []string) (kept keptColumns, err error) {
 	for _, name := range names {
 		at, err := rows.Find([]string{name})

@@ -16,12 +16,14 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// isDense reports whether a type of column is encoded as features that can stand side by side.
+// isDense reports whether columns of the given type are encoded as numeric features that can be concatenated into one
+// vector.
 func isDense(kind string) bool {
 	return kind == core.ColNumber || kind == core.ColCategory || kind == core.ColDate || kind == core.ColList || kind == core.ColVector
 }
 
-// mixedTypes describes columns that cannot form one input. It returns "" if they can.
+// mixedTypes returns "" if the columns can be combined into one model input. Otherwise it returns a summary of their
+// types for an error message.
 func mixedTypes(columns []shard.Column) string {
 	n, dense := map[string]int{}, 0
 	for _, c := range columns {
@@ -39,7 +41,8 @@ func mixedTypes(columns []shard.Column) string {
 	return strings.Join(counts, ", ")
 }
 
-// checkUnnamed refuses columns that cannot form the only input, and suggests named ones.
+// checkUnnamed returns an error if the columns cannot be combined into a single model input. The error suggests how to
+// divide them into named inputs.
 func checkUnnamed(columns []shard.Column) error {
 	inputs, tokens, images := map[string][]string{}, 0, 0
 	for _, c := range columns {
@@ -63,7 +66,8 @@ func checkUnnamed(columns []shard.Column) error {
 		cmp.Or(mixedTypes(columns), "an image column"), remedy.Set("data.inputs", inputs))}
 }
 
-// tableFeatures returns the inputs that fitted columns form. Without Inputs there is one, without a name.
+// tableFeatures groups the fitted columns into model inputs and computes the shape of each. If o.Inputs is empty, there
+// is a single input with an empty name.
 func tableFeatures(o *CSV, fit shard.Fit) ([]shard.Feature, error) {
 	names := core.SortedKeys(o.Inputs)
 	if len(names) == 0 {
@@ -95,7 +99,7 @@ func tableFeatures(o *CSV, fit shard.Fit) ([]shard.Feature, error) {
 			case c.Type == core.ColImage:
 				f.Shape = c.Shape
 			case c.Type == core.ColID:
-				f.Tokens = max(f.Tokens, 1) + len(c.Categories) // 0 is unknown
+				f.Tokens = max(f.Tokens, 1) + len(c.Categories) // Token 0 is reserved for unknown ids.
 			case c.Type == core.ColText:
 				f.Tokens, f.Variable = len(fit.Vocabulary), name != ""
 			}
@@ -105,7 +109,8 @@ func tableFeatures(o *CSV, fit shard.Fit) ([]shard.Feature, error) {
 	return features, nil
 }
 
-// inputPlanes returns the stored columns and the description of the inputs of a fit.
+// inputPlanes returns how the inputs of the fitted table are stored in shards, with one plane per input, and how they
+// appear to the model.
 func inputPlanes(o *CSV, fit shard.Fit) (planes []shard.Plane, in shard.Input, err error) {
 	features, err := tableFeatures(o, fit)
 	for _, f := range features {
@@ -124,14 +129,15 @@ func inputPlanes(o *CSV, fit shard.Fit) (planes []shard.Plane, in shard.Input, e
 	return planes, shard.Input{Features: features}, err
 }
 
-// isCompact reports whether an input is stored as an encoder.Code for each column.
+// isCompact reports whether an input is stored as one 16-bit category index per column instead of one-hot.
 func (o *CSV) isCompact(f shard.Feature, fit shard.Fit) bool {
 	return o.Compact && f.Name != "" && !slices.ContainsFunc(fit.Columns, func(c shard.Column) bool {
 		return InputOfColumn(o, c.Name) == f.Name && (c.Type != core.ColCategory || c.Width() > math.MaxUint16)
 	})
 }
 
-// LayOut sets the inputs and the stored columns of m from its fit and its targets.
+// LayOut fills in the input shapes and the storage layout of m. The fitted columns and the targets of m must already be
+// set.
 func LayOut(o *CSV, m *shard.Manifest) error {
 	planes, in, err := inputPlanes(o, m.Fit)
 	if err != nil {
@@ -153,7 +159,8 @@ func (o *CSV) planes(m *shard.Manifest, labelled bool) ([]shard.Plane, error) {
 	return planes, errors.Join(err, core.SameInput(m, in.Shape, in.Tokens))
 }
 
-// TargetPlanes returns the stored columns of the targets, each named one with its mask, and of the weight.
+// TargetPlanes returns how the targets and the weight are stored in shards. Each named target is followed by a plane
+// for its loss mask, and the weight comes last.
 func TargetPlanes(o *CSV, m *shard.Manifest) (planes []shard.Plane) {
 	values := func(t shard.Target, n int) shard.Plane {
 		if t.Kind == shard.Value {
@@ -173,7 +180,7 @@ func TargetPlanes(o *CSV, m *shard.Manifest) (planes []shard.Plane) {
 	return planes
 }
 
-// ColWidth returns how many inputs a column makes; text makes length.
+// ColWidth returns the number of values in a column's encoding. A text column is encoded as length tokens.
 func ColWidth(c shard.Column, length int) int {
 	if c.Type == core.ColText {
 		return length
@@ -181,7 +188,8 @@ func ColWidth(c shard.Column, length int) int {
 	return c.Width()
 }
 
-// RowWidth returns how many inputs columns make.
+// RowWidth returns the total number of values in the encodings of the columns. Each text column counts as length
+// tokens.
 func RowWidth(columns []shard.Column, length int) int {
 	n := 0
 	for _, c := range columns {

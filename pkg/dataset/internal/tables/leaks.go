@@ -12,14 +12,14 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 )
 
-// leakTest gives the training rows of a table to package leak.
+// leakTest samples the training rows of a table, so that package leak can find the inputs that reveal a target.
 type leakTest struct {
 	sample          leak.Sample
 	inputs, targets []leak.Column
-	types           []string // of all columns; "" for those that are not read
+	types           []string // type of each column in the table; "" for columns that are not tested
 }
 
-// newLeakTest returns the test for a table with these columns.
+// newLeakTest returns a test for target leakage in a table with the given column names.
 func newLeakTest(o *CSV, names []string) *leakTest {
 	l := &leakTest{types: make([]string, len(names))}
 	for at, name := range names {
@@ -32,7 +32,9 @@ func newLeakTest(o *CSV, names []string) *leakTest {
 		case name == o.Weight || o.isMask(name):
 			continue
 		case o.echo && (column.Type != core.ColCategory || ColumnType(o, o.Target) != core.ColCategory):
-			continue // the numbers of a series often follow from each other, and a window has only their past
+			// The numbers in a time series often follow from each other, but that is not a leak, because the model sees
+			// only their past values.
+			continue
 		default:
 			l.inputs = append(l.inputs, column)
 		}
@@ -52,7 +54,7 @@ func (l *leakTest) add(rows *tablefile.Rows) {
 	}
 }
 
-// cellOf returns a field of the current row.
+// cellOf converts a field of the current row into the representation that package leak compares.
 func cellOf(rows *tablefile.Rows, at int, kind string) leak.Cell {
 	if kind == "" || isMissing(rows, at, kind) {
 		return leak.Missing()
@@ -67,13 +69,14 @@ func cellOf(rows *tablefile.Rows, at int, kind string) leak.Cell {
 	}
 
 	field := rows.Field(at)
-	if field == "" { // an empty list
+	if field == "" { // Treat an empty list as missing.
 		return leak.Missing()
 	}
 	if kind == core.ColCategory {
 		field = cell.Canonical(field)
 	}
-	if field != "" && len(field) < 10 && isDigits(field) && (field[0] != '0' || field == "0") { // a number may copy a class
+	// Convert integer labels to numbers, so that a numeric column that copies a class is recognized as a copy.
+	if field != "" && len(field) < 10 && isDigits(field) && (field[0] != '0' || field == "0") {
 		n, _ := strconv.Atoi(field)
 		return leak.Number(float64(n))
 	}
@@ -83,7 +86,8 @@ func cellOf(rows *tablefile.Rows, at int, kind string) leak.Cell {
 	return leak.Word(field)
 }
 
-// report replaces the leaks that profiling has found in all rows of t. o has the final types of the columns.
+// report stores the leaks found in the training rows in t. They replace the leaks that profiling found earlier, which
+// were based on all rows. o must have the final column types.
 func (l *leakTest) report(t *profile.Table, o *CSV) {
 	for at := range t.Columns {
 		if c := &t.Columns[at]; c.Leak != "" {
@@ -100,7 +104,8 @@ func (l *leakTest) report(t *profile.Table, o *CSV) {
 		}
 
 		name := f.Columns[0].Name
-		t.Warnings = slices.DeleteFunc(t.Warnings, func(w profile.Warning) bool { // one reason to ignore it is enough
+		// Remove earlier warnings about this column, because one reason to ignore it is enough.
+		t.Warnings = slices.DeleteFunc(t.Warnings, func(w profile.Warning) bool {
 			return w.Column == name && (w.Kind == finding.Suspect || w.Kind == finding.Leak)
 		})
 		t.Warnings = append(t.Warnings, profile.Warning{Column: name, Message: f.Warning(), Kind: finding.Leak})
@@ -111,7 +116,7 @@ func hasLeak(t *profile.Table) bool {
 	return slices.ContainsFunc(t.Columns, func(c profile.Column) bool { return c.Leak != "" })
 }
 
-// warnLeaks warns of the inputs that give a target away, and returns their names.
+// warnLeaks warns about the input columns that leak a target, and returns their names.
 func (w *warner) warnLeaks() (names []string) {
 	if w.leaks == nil {
 		return nil

@@ -14,29 +14,29 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// learner feeds the values of a column to its fitter.
+// learner reads one column of the training rows and passes its values to the Fitter that learns the column's encoding.
 type learner struct {
 	encoder.Fitter
 	opts            *CSV
 	at              int
 	name, kind      string
-	masked          bool // a named target
-	mask            int  // the field of its mask, or -1
+	masked          bool // The column is a target whose missing values are masked out of the loss.
+	mask            int  // index of the field that holds the target's loss mask, or -1
 	values, missing int64
-	lists           int64                 // among the values of a text column
-	longest         int                   // of the lists of a column of negatives
-	numbers         *encoder.NumberFitter // the Fitter of a column of numbers
-	pending         []float64             // its values until fitPending
-	fitting         []float64             // those that fitPending has taken
-	optional        bool                  // some row has no value
-	token           bool                  // it is one token beside the texts of the only input
+	lists           int64                 // how many values of a text column were lists
+	longest         int                   // length of the longest list in a column of hard negatives
+	numbers         *encoder.NumberFitter // same as Fitter for a numeric column; nil otherwise
+	pending         []float64             // numbers collected since the last call to fitPending
+	fitting         []float64             // numbers that fitPending is passing to the fitter in the background
+	optional        bool                  // At least one row has no value in this column.
+	token           bool                  // The column is encoded as a single token, because it shares the model's only input with text columns.
 }
 
-// newLearners returns a learner for each column that is read: in the order of the named inputs, or
-// else of the file.
+// newLearners returns a learner for each column that is not ignored. The learners are in the order of the named inputs
+// if there are any, and otherwise in file order.
 func newLearners(o *CSV, rows *tablefile.Rows) []*learner {
 	var all []*learner
-	text := core.TokenFitter(o.Text) // all texts share a vocabulary
+	text := core.TokenFitter(o.Text) // All text columns share one vocabulary.
 	exact, hasTokens := !o.rules().LooseCategories(), o.hasTokens()
 	for at, name := range rows.Names {
 		l := &learner{opts: o, at: at, name: name, kind: ColumnType(o, name), masked: o.output(name).Target != "", mask: maskField(o, rows, name)}
@@ -78,7 +78,7 @@ func newLearners(o *CSV, rows *tablefile.Rows) []*learner {
 
 func newNumberFitter(o *CSV, name string, token bool) *encoder.NumberFitter {
 	f := &encoder.NumberFitter{Normalize: o.Normalise, Impute: o.Missing}
-	if o.Missing == "last" { // the first row of a series has none before it
+	if o.Missing == "last" { // The first row of a time series has no previous value to carry forward, so it gets the mean.
 		f.Impute = "mean"
 	}
 	if o.output(name).Unscaled {
@@ -91,7 +91,7 @@ func newNumberFitter(o *CSV, name string, token bool) *encoder.NumberFitter {
 	return f
 }
 
-// see takes the column's field of a row.
+// see reads the column's field from the current row and adds it to the fit.
 func (l *learner) see(rows *tablefile.Rows) (err error) {
 	if l.numbers != nil && !l.masked {
 		if v, ok := rows.Plain(l.at); ok {
@@ -142,14 +142,16 @@ func (l *learner) see(rows *tablefile.Rows) (err error) {
 		l.name, maxCategories, remedy.Set("data.max_categories", remedy.Verbatim("N")), remedy.Column(l.name, "ignore"))
 }
 
-// seeGaps marks the columns that are missing in the current row, or empty, as an absent list is.
+// seeGaps marks a column as optional if its value in the current row is missing or empty. An empty field counts because
+// that is how an absent list appears.
 func seeGaps(learners []*learner, rows *tablefile.Rows) {
 	for _, l := range learners {
 		l.optional = l.optional || isMissing(rows, l.at, l.kind) || l.kind != core.ColNumber && rows.Field(l.at) == ""
 	}
 }
 
-// fitColumns returns the fitted columns. What they share goes to fit.
+// fitColumns finishes the fit of every learner, and returns one column and one error for each. Results that the columns
+// share, such as the vocabulary, are stored in fit.
 func fitColumns(learners []*learner, rows *tablefile.Rows, fit *shard.Fit) ([]shard.Column, []error) {
 	fitPending(learners)()
 	columns, errs := make([]shard.Column, len(learners)), make([]error, len(learners))
@@ -164,14 +166,16 @@ func fitColumns(learners []*learner, rows *tablefile.Rows, fit *shard.Fit) ([]sh
 	return columns, errs
 }
 
-// complete completes the fit of a column, which so far has only that of its numbers.
+// complete finishes the fit of one column and validates it. On entry, c holds only the fitted scaling of a numeric
+// column, and is otherwise empty.
 func (l *learner) complete(c shard.Column, rows *tablefile.Rows, fit *shard.Fit) (_ shard.Column, err error) {
 	o := l.opts
 	c.Name, c.Type, c.Token = l.name, l.kind, l.token
 	c.Indicator = o.MissingIndicator && (l.missing > 0 || o.isScored()) && isDense(l.kind) && !c.Token
 	c.Optional = l.optional
 	dates, _ := l.Fitter.(*encoder.DateFitter)
-	if dates != nil && dates.Settle() != nil { // rows that are held out may tell
+	// The training rows leave the day/month order ambiguous, but the held-out rows may resolve it.
+	if dates != nil && dates.Settle() != nil {
 		dates.Order = rows.DateOrder(l.at, "")
 	}
 	switch {
@@ -179,7 +183,8 @@ func (l *learner) complete(c shard.Column, rows *tablefile.Rows, fit *shard.Fit)
 		return c, rows.Source.Errorf("target %q is missing or masked in every training row; fill it in, or remove its output", l.name)
 	case l.values == 0 && IsTarget(o, l.name) && !o.echo:
 		return c, rows.Source.Errorf("target %q has no values in the training set; fill it in", l.name)
-	case l.values == 0 && (!c.Indicator || l.kind == core.ColVector): // nothing tells the length of a vector
+	// A missing-value indicator cannot rescue an empty vector column, because the vector's length is unknown.
+	case l.values == 0 && (!c.Indicator || l.kind == core.ColVector):
 		return c, rows.Source.Errorf("column %q has no values in the training set; use %s", l.name, remedy.Column(l.name, "ignore"))
 	case dates != nil && dates.Settle() != nil:
 		return c, rows.Source.Errorf("column %q: dates such as 01/02/2024 may begin with the day or the month; use %s or %s",
@@ -188,7 +193,8 @@ func (l *learner) complete(c shard.Column, rows *tablefile.Rows, fit *shard.Fit)
 	if l.numbers == nil {
 		l.Fit(&c, fit)
 	}
-	if own := rows.Columns[l.at]; own.Feature == l.kind && IsTarget(o, l.name) { // the model numbers the classes as the dataset does
+	// Use the class order from the Hugging Face metadata, so that the model numbers the classes as the dataset does.
+	if own := rows.Columns[l.at]; own.Feature == l.kind && IsTarget(o, l.name) {
 		c.Categories = own.Classes
 	}
 	switch {
@@ -204,7 +210,7 @@ func (l *learner) complete(c shard.Column, rows *tablefile.Rows, fit *shard.Fit)
 	return c, err
 }
 
-// noFitter is the fitter of an image, and of a text whose tokenizer is pretrained.
+// noFitter is the fitter for columns that need no fitting: images, and texts that have a pretrained tokenizer.
 type noFitter struct{}
 
 // Add implements encoder.Fitter.

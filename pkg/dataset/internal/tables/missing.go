@@ -13,12 +13,14 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 )
 
-// noNumber reports whether a field is missing among numbers, dates or vectors, although it is not one of the job's words.
+// noNumber reports whether field is a common marker such as "N/A" that counts as missing in a numeric, date or vector
+// column. These markers apply only if the job keeps the default missing_words.
 func (o *CSV) noNumber(field string) bool {
 	return o.usualMissing && tablefile.NoNumber(field, o.rules())
 }
 
-// isMissing reports whether field at of the row has no value. An empty list is a value, except among vectors.
+// isMissing reports whether the field at index at of the current row is missing. kind is the column's type. An empty
+// list counts as a value, except in a vector column.
 func isMissing(rows *tablefile.Rows, at int, kind string) bool {
 	if kind == core.ColNumber && rows.HasNumber(at) {
 		return false
@@ -30,8 +32,8 @@ func isMissing(rows *tablefile.Rows, at int, kind string) bool {
 	return rows.Missing(at, field) && (field != "" || kind != core.ColList)
 }
 
-// targetWeight returns the weight of a named target in the row: 0 if it is missing, else the value
-// of its mask, which is field mask or -1.
+// targetWeight returns the loss weight of a named target in the current row. The weight is 0 if the target is missing.
+// Otherwise it is the value of the field at index mask, or 1 if mask is -1.
 func targetWeight(rows *tablefile.Rows, at int, kind string, mask int) (float64, error) {
 	if isMissing(rows, at, kind) {
 		return 0, nil
@@ -39,9 +41,11 @@ func targetWeight(rows *tablefile.Rows, at int, kind string, mask int) (float64,
 	return rows.MaskWeight(mask)
 }
 
-// IsInvalid reports whether a field counts as missing because it is not of the type of its column: any
-// such field of a coerced column, and the error of a spreadsheet's formula if the job accepts missing
-// values. A quantity is invalid, unless the caller knows that it is in the unit of the column.
+// IsInvalid reports whether a field should count as missing because it does not match its column's type. This applies
+// to any unparsable field in a column listed in o.Coerce, and to spreadsheet errors such as #DIV/0! if the job accepts
+// missing values.
+//
+// A number with a unit is reported as invalid. A caller that knows the column's unit must check for that case itself.
 func IsInvalid(o *CSV, name, field string) bool {
 	switch {
 	case strings.HasPrefix(field, "#") && o.Missing != "error" && cellError.MatchString(field):
@@ -56,18 +60,19 @@ func IsInvalid(o *CSV, name, field string) bool {
 	return errors.Is(err, cell.ErrNotNumber) || errors.Is(err, cell.ErrRange) || v-v != 0
 }
 
-// skipsRow reports whether a labelled row is left out if a column has no value in it.
+// skipsRow reports whether a labeled row is dropped when it has no value in the named column.
 func (o *CSV) skipsRow(name string) bool {
 	if o.Missing == "error" && !o.SkipUnlabeled || o.unlabelled || o.echo {
 		return false
 	}
 	if IsTarget(o, name) {
-		return o.output(name).Target == "" // named targets are masked instead
+		return o.output(name).Target == "" // A missing named target is masked out of the loss instead of dropping the row.
 	}
 	return o.Missing == "drop"
 }
 
-// incomplete reports whether the row is left out, and counts it for the first column without a value.
+// incomplete reports whether the current row must be dropped because a required value is missing. It attributes the
+// dropped row to the first such column.
 func (c *RowEncoder) incomplete() bool {
 	for _, col := range c.required {
 		if isMissing(c.Rows, col.At, col.Type) {
@@ -78,11 +83,13 @@ func (c *RowEncoder) incomplete() bool {
 	return false
 }
 
-// checkMissing returns an error if the column may not have a missing value.
+// checkMissing is called for a missing value in the named column. It returns nil if the job allows that, and otherwise
+// an error that suggests a remedy.
 func checkMissing(o *CSV, rows *tablefile.Rows, name, field string) error {
 	what, others := "column", remedy.Set("data.missing", "median")+" (or mean, zero or drop)"
 	switch {
-	case len(o.Inputs) > 0 && ColumnType(o, name) == core.ColText: // a text of no tokens
+	// A missing text in a named input is simply a text with no tokens.
+	case len(o.Inputs) > 0 && ColumnType(o, name) == core.ColText:
 		return nil
 	case o.Missing == "error" && rows.NoRecord() != "":
 		return rows.Source.LineErrorf(rows.Line, "column %q is missing (%q); remove the line if it %s", name, field, rows.NoRecord())
@@ -106,17 +113,19 @@ func checkMissing(o *CSV, rows *tablefile.Rows, name, field string) error {
 	return rows.Source.LineErrorf(rows.Line, "%s %q is missing (%q); fill it in, or use %s", what, name, field, others)
 }
 
-// MeansMissing reports whether a field of a column of a type is a word for a missing value.
+// MeansMissing reports whether field denotes a missing value in a column of type typ.
 func MeansMissing(o *CSV, typ, field string) bool {
 	return slices.Contains(o.MissingWords, field) || (typ == core.ColNumber || typ == core.ColDate || typ == core.ColVector) && o.noNumber(field) ||
 		typ == core.ColVector && cell.IsEmptyList(field)
 }
 
-// minEmptiedRows is how many new rows must lack a column for a warning, if the column may always have been sparse.
+// minEmptiedRows is the number of rows that must lack a value before a column gets a warning, if that column may have
+// been sparse in training too. The manifest does not record how many training values were missing.
 const minEmptiedRows = 50
 
-// warnOfGap warns of a missing input in a new record, unless the model has learned from such gaps. Forecasts
-// expect gaps in their future rows, and anomaly scores report them in their own way.
+// warnOfGap warns about a missing input value outside the training set. Unless the manifest proves that the column was
+// always filled in training, it warns only when nearly all rows lack the value. Forecasts are exempt because their
+// future rows are expected to have gaps, and anomaly scores are exempt because they report missing values themselves.
 func (c *RowEncoder) warnOfGap(col *csvColumn) {
 	o := c.Opts
 	if c.training || o.echo || o.isScored() {
@@ -126,7 +135,7 @@ func (c *RowEncoder) warnOfGap(col *csvColumn) {
 	recordsGaps := o.rules().RecordsGaps() || o.MissingIndicator && isDense(col.Type) && !col.Token
 	var kind finding.Kind
 	switch {
-	case recordsGaps && !col.Optional && !col.Indicator: // the fit proves that the column was always filled
+	case recordsGaps && !col.Optional && !col.Indicator: // The column was never missing in training.
 		kind = finding.NewGap
 		c.warnRow(col, "the value is missing, unlike in any training row")
 	case col.Missing >= minEmptiedRows && float64(col.Missing) >= core.MinEmptiedFraction*float64(c.rowsSeen):

@@ -15,31 +15,37 @@ import (
 )
 
 const (
-	// A network memorizes the rows of a category with at least minRareValues values of fewer than maxRareRows
-	// rows each, on average; and the rows of a text by the words that fewer than maxRareWord rows have.
+	// These constants define which inputs a network can memorize. A category is at risk if it has at least
+	// minRareValues values that average fewer than maxRareRows rows each. A text is at risk through its words that
+	// occur in fewer than maxRareWord rows.
 	minRareValues = 20
 	maxRareRows   = 100
 	maxRareWord   = 20
-	// minProseWords is the mean number of words from which a text is prose, and not a name or a title.
+	// minProseWords is the average number of words at which a text column counts as prose rather than as names or
+	// titles.
 	minProseWords = 12
-	// maxHeldCells bounds the fields and words that are held in memory to test such columns.
+	// maxHeldCells limits how many fields and words are kept in memory to test whether columns are useful.
 	maxHeldCells = 8 << 20
-	// maxInteractions bounds the tests of a suspect with a part of another column, for a wide table.
+	// maxInteractions limits the total number of tests for interactions between pairs of columns, which matters for
+	// wide tables.
 	maxInteractions = 8192
 )
 
-// spareCells returns how many words may be held beside the fields of a table. It is negative if those are too many.
+// spareCells returns how many words of text fit within maxHeldCells once all of the table's fields are in memory. It is
+// negative if the fields alone exceed the limit.
 func spareCells(t *profile.Table) int64 { return maxHeldCells - t.Rows*int64(len(t.Columns)) }
 
-// suspect is an input that a network can memorize.
+// suspect is an input column with so many rare values or words that a network could use it to memorize the training
+// rows.
 type suspect struct {
 	profile.Column
 	at    int
-	words [][]int32 // by row; a category has one in each
+	words [][]int32 // token ids in each row; a category column has exactly one per row
 	index map[string]int32
 }
 
-// suspectsOf returns the inferred texts, and the inferred categories of rare values.
+// suspectsOf returns the inferred columns that a network could memorize: categories with many rare values and, unless
+// keepTexts is set, texts. It returns nil if the table cannot be tested.
 func suspectsOf(given *CSV, t *profile.Table, keepTexts bool) (all []*suspect) {
 	spare := spareCells(t)
 	for at, c := range t.Columns {
@@ -48,9 +54,10 @@ func suspectsOf(given *CSV, t *profile.Table, keepTexts bool) (all []*suspect) {
 		case spare < 0, c.Task == profile.Multilabel:
 			return nil
 		case c.Task != "" && len(given.Targets) > 1 && 2*c.Missing > t.Rows/int64(len(given.Targets)):
-			return nil // the test needs all targets in most rows
+			return nil // The test uses only rows that have every target, and too few rows do.
 		case !isInferredInput(given, c.Name):
-		case given.Missing == "drop" && c.Missing > 0: // the split must stay
+		// Ignoring this column would bring back the rows that it drops, and so change the split.
+		case given.Missing == "drop" && c.Missing > 0:
 		case c.Type == core.ColText && !keepTexts && words <= spare:
 			spare -= words
 			all = append(all, &suspect{Column: c, at: at, index: map[string]int32{}})
@@ -62,7 +69,8 @@ func suspectsOf(given *CSV, t *profile.Table, keepTexts bool) (all []*suspect) {
 	return all
 }
 
-// addText adds the different tokens of a text. A gap is a token too.
+// addText appends a row that holds the distinct tokens of text. An empty text gets a special token, so that its absence
+// can predict the target too.
 func (s *suspect) addText(text string, o *CSV) {
 	var row []int32
 	add := func(word string) bool {
@@ -83,12 +91,13 @@ func (s *suspect) addText(text string, o *CSV) {
 	s.words = append(s.words, slices.Compact(row))
 }
 
-// setValues makes the values of a category its words.
+// setValues prepares a category column for the test by treating each row's value as its only word.
 func (s *suspect) setValues(c *heldColumn) {
 	s.words, s.index = slices.Collect(slices.Chunk(c.groups.Of, 1)), c.index
 }
 
-// noiseTest finds the suspects that tell too little about the targets to make up for being memorized.
+// noiseTest finds the input columns that carry too little information about the targets to outweigh the risk that a
+// network memorizes them.
 type noiseTest struct {
 	*heldTable
 	suspects []*suspect
@@ -109,10 +118,12 @@ func (n *noiseTest) add(rows *tablefile.Rows) {
 	}
 }
 
-// report ignores the useless suspects in t, unless no input would be left. With keepsPhrases it spares
-// the categories that may be texts, and returns that type for them.
+// report marks the useless columns as ignored in t, unless that would leave no input at all. If keepsPhrases is set, it
+// spares the category columns whose values are phrases, and returns them in a map from column name to the type text.
 func (n *noiseTest) report(ctx context.Context, t *profile.Table, keepsPhrases bool) (texts map[string]string) {
-	useless := slices.DeleteFunc(n.useless(ctx), func(s *suspect) bool { return t.Columns[s.at].Type != s.Type }) // its words predict
+	// Spare the columns that the identifier test has meanwhile turned into text, because their words predict the
+	// target.
+	useless := slices.DeleteFunc(n.useless(ctx), func(s *suspect) bool { return t.Columns[s.at].Type != s.Type })
 	texts = map[string]string{}
 	for _, s := range useless {
 		if keepsPhrases && s.Type != core.ColText && s.hasPhrases(t) {
@@ -137,22 +148,25 @@ func (n *noiseTest) report(ctx context.Context, t *profile.Table, keepsPhrases b
 		earlier := slices.IndexFunc(t.Warnings, func(w profile.Warning) bool { return w.Column == s.Name })
 		if earlier < 0 {
 			warnings = append(warnings, warning)
-		} else { // its advice stays: as numbers or dates, the values may help
+		} else {
+			// Extend the earlier warning instead of replacing it. Its advice still applies, since the values may help
+			// if they are read as numbers or dates.
 			t.Warnings[earlier].Message += ". For now, the column " + warning.Message
-			t.Warnings[earlier].Kind = "" // no other warning says both
+			t.Warnings[earlier].Kind = "" // Clear the kind, because no other warning covers both parts of this message.
 		}
 	}
 	t.Warnings = append(t.Warnings, grouped(warnings)...)
 	return texts
 }
 
-// hasPhrases reports whether the different values of a category share words.
+// hasPhrases reports whether the distinct values of a category column are phrases that have words in common.
 func (s *suspect) hasPhrases(t *profile.Table) bool {
 	c := &candidate{Column: s.Column, at: s.at, rows: t.Rows, values: core.SortedKeys(s.index)}
 	return c.mayBeText() && c.sharesWords()
 }
 
-// ignore ignores a suspect in t, and returns the warning. Advice on how to read a text no longer applies.
+// ignore marks the column as ignored in t, and returns a warning that explains why. It removes earlier warnings about a
+// text column, because advice on how to read the text no longer applies.
 func (s *suspect) ignore(t *profile.Table) profile.Warning {
 	t.Warnings = slices.DeleteFunc(t.Warnings, func(w profile.Warning) bool { return w.Column == s.Name && s.Type == core.ColText })
 
@@ -170,7 +184,7 @@ func (s *suspect) ignore(t *profile.Table) profile.Warning {
 		"which tell too little about the target beyond the other columns; use %s to use it", rare, remedy.Column(s.Name, kind))}
 }
 
-// grouped makes one warning of many that differ only in their column.
+// grouped merges more than three similar warnings into a single warning that lists all of their columns.
 func grouped(warnings []profile.Warning) []profile.Warning {
 	if len(warnings) <= 3 {
 		return warnings
@@ -184,7 +198,8 @@ func grouped(warnings []profile.Warning) []profile.Warning {
 	return warnings[:1]
 }
 
-// useless returns the suspects that help neither alone nor together with another column.
+// useless returns the suspect columns that do not help to predict any target, either alone or in interaction with
+// another column.
 func (n *noiseTest) useless(ctx context.Context) []*suspect {
 	if n.rows == 0 {
 		return nil
@@ -197,6 +212,7 @@ func (n *noiseTest) useless(ctx context.Context) []*suspect {
 		}
 	}
 
+	// First test each column alone, against the part of the targets that the remaining inputs cannot explain.
 	left := slices.DeleteFunc(slices.Clone(n.suspects), n.isRelatedText)
 	pairs := stats.NewInteractions(n.rows, reviewRows)
 	responses := 0
@@ -209,12 +225,14 @@ func (n *noiseTest) useless(ctx context.Context) []*suspect {
 		responses++
 	}
 
+	// Then test the columns that failed for interactions with other columns.
 	budget := maxInteractions / max(len(left)*responses, 1)
 	return slices.DeleteFunc(left, func(s *suspect) bool { return ctx.Err() != nil || n.helpsTogether(s, pairs, budget) })
 }
 
-// isRelatedText reports whether a text stays whatever the residuals show. A network gains from prose that predicts a target by
-// itself, as from a review beside its rating. Small classes can show no more than that, and only together.
+// isRelatedText reports whether a text column should be kept even if it adds nothing beyond the other columns. A
+// network benefits from prose that predicts a target by itself, such as a review next to its rating. If the target's
+// classes are small, the data cannot support a stricter test than that, and the classes must be tested together.
 func (n *noiseTest) isRelatedText(s *suspect) bool {
 	if s.Type != core.ColText {
 		return false
@@ -238,14 +256,15 @@ func (n *noiseTest) isRelatedText(s *suspect) bool {
 	})
 }
 
-// explained returns the fraction of some residuals that the words of a suspect predict.
+// explained returns the fraction of the variance of residuals that the column's words predict.
 func (s *suspect) explained(residuals []float64) float64 {
 	fraction, _ := stats.Explained([][]float64{residuals}, s.words, len(s.index))
 	return fraction
 }
 
-// worth returns the fraction of the residuals that a suspect must explain. The harm grows with the rare words of a text,
-// and with the values of a category that occur once: as many new rows have an unknown one.
+// worth returns the fraction of the residual variance that the column must explain to be worth keeping. The threshold
+// grows with the harm that memorization can do. For a text, that depends on how many of its words are rare. For a
+// category, it depends on how many rows have a unique value, because about as many new rows will have an unknown value.
 func (s *suspect) worth() float64 {
 	var rare, all float64
 	for _, count := range stats.CountTokens(s.words, len(s.index)) {
@@ -257,21 +276,23 @@ func (s *suspect) worth() float64 {
 	return minUsed * rare / max(all, 1)
 }
 
-// helpsAlone reports whether a suspect explains enough of some residuals. Memorizing it cannot cost more than
-// the fraction that the other columns explain.
+// helpsAlone reports whether column s by itself explains enough of the residuals to be kept. byOthers is the fraction
+// of the target's variance that the other columns explain. Memorizing s cannot cost more than that, so explaining more
+// than byOthers is always enough.
 func (n *noiseTest) helpsAlone(s *suspect, residuals []float64, byOthers float64) bool {
 	fraction := s.explained(residuals)
 	if s.Type != core.ColText {
 		if !n.column(s.Name).groups.Explains(residuals) {
 			return false
 		}
-		fraction = max(fraction, stats.MinExplained(n.rows)) // that test is the more sensitive one
+		// The test above is more sensitive than s.explained, which may have returned 0 for a real effect.
+		fraction = max(fraction, stats.MinExplained(n.rows))
 	}
 	return fraction >= s.worth() || fraction > max(byOthers, 0)
 }
 
-// helpsTogether reports whether the effect of another column depends on a suspect. It makes about budget tests of
-// each response, on a sample of the rows.
+// helpsTogether reports whether column s interacts with another column, that is, whether the other column's effect on a
+// target depends on s. It runs about budget tests per target response, on a sample of the rows.
 func (n *noiseTest) helpsTogether(s *suspect, pairs *stats.Interactions, budget int) bool {
 	own, worth := pairs.Tokens(s.words, len(s.index)), s.worth()
 
@@ -291,7 +312,7 @@ func (n *noiseTest) helpsTogether(s *suspect, pairs *stats.Interactions, budget 
 			if s.Type != core.ColText && pairs.ExplainedByBoth(own, groups, worth) {
 				return true
 			}
-			budget-- // also if its values are too rare for an indicator
+			budget-- // Charge the budget for the test above, even if the column's values are too rare to yield indicators.
 			partners = append(partners, groups.Indicators()...)
 		}
 	}

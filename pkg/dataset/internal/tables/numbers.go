@@ -10,12 +10,12 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/stats"
 )
 
-// Rows are read and checked in order, by one goroutine. What is costly about a number and cannot fail
-// is left to all cores: fitting it, and encoding it by its quantile. Each column sees its numbers in
-// the order of the rows, so results do not depend on the cores.
+// This file parallelizes the processing of numeric columns. A single goroutine reads and validates the rows in order.
+// The two expensive steps that cannot fail, fitting and quantile encoding, run on all cores. Each column still receives
+// its numbers in row order, so the results do not depend on the number of cores.
 
-// fitPending starts to pass the numbers that the learners have collected to their fitters. The learners
-// can collect more meanwhile. Call finish before the next call, and before using the fitters.
+// fitPending passes the numbers that the learners have collected to their fitters, in the background. The learners can
+// keep collecting in the meantime. Call finish before calling fitPending again, and before using the fitters.
 func fitPending(learners []*learner) (finish func()) {
 	for _, l := range learners {
 		l.fitting, l.pending = l.pending, l.fitting[:0]
@@ -27,36 +27,39 @@ func fitPending(learners []*learner) (finish func()) {
 	})
 }
 
-// maxQueuedBytes bounds the encoded records in a batch of a quantileQueue.
+// maxQueuedBytes limits the total size of the encoded records in one batch of a quantileQueue.
 const maxQueuedBytes = 8 << 20
 
-// quantileQueue collects records whose quantile columns are not encoded yet, completes them in
-// batches while it collects the next, and emits them in order.
+// quantileQueue encodes quantile-normalized columns in parallel. It collects records whose other columns are already
+// encoded, and completes one batch in the background while it collects the next. Records are emitted in their original
+// order.
 type quantileQueue struct {
 	emit    func(*core.Record) error
-	own     [][]byte // the planes of the RowEncoder
+	own     [][]byte // the RowEncoder's output buffers
 	columns []quantileColumn
-	rows    int // of a full batch
+	rows    int // number of records in a full batch
 
 	next, encoding quantileBatch
-	finish         func() // encoding
+	finish         func() // waits until the batch in the background is encoded
 }
 
 type quantileBatch struct {
 	records []core.Record
-	planes  [][]byte  // of the records, one after the other
-	values  []float64 // (records+1, columns); NaN for none. The last are those of the current row
+	planes  [][]byte // for each output buffer, the bytes of all records concatenated
+	// shape (records+1, columns), with NaN for a missing value; the extra row belongs to the record being read
+	values []float64
 }
 
 type quantileColumn struct {
 	*csvColumn
 	quantile encoder.Quantile
-	offset   int               // of its slot in its plane
-	numbers  stats.Accumulator // of the batches, until drain
+	offset   int               // byte offset of the column's value within its output buffer
+	numbers  stats.Accumulator // statistics of all batches so far; drain copies them to the column
 }
 
-// newQuantileQueue takes over the quantile columns of c. It returns nil if there are none, or if
-// records have texts or images, which cost far more.
+// newQuantileQueue returns a queue that takes over the encoding of c's quantile-normalized columns. It returns nil if
+// there are no such columns, or if the records contain texts or images, which cost far more to encode than quantiles
+// do.
 func newQuantileQueue(c *RowEncoder, emit func(*core.Record) error) *quantileQueue {
 	q := &quantileQueue{emit: emit, own: c.Planes, finish: func() {}}
 	q.next.planes, q.encoding.planes = make([][]byte, len(c.Planes)), make([][]byte, len(c.Planes))
@@ -89,7 +92,7 @@ func (q *quantileQueue) beginRow() {
 	}
 }
 
-// put takes the number of a column in the current row.
+// put stores col's value in the current row, to be encoded later with its batch.
 func (q *quantileQueue) put(col *csvColumn, v float64) {
 	q.next.values[len(q.next.records)*len(q.columns)+col.queued] = v
 	if col.Indicator {
@@ -111,11 +114,12 @@ func (q *quantileQueue) add(r *core.Record) error {
 	return nil
 }
 
-// advance starts to complete the collected records, and emits those of the batch before.
+// advance starts to encode the collected batch in the background, and then emits the records of the previous batch.
 func (q *quantileQueue) advance() error {
 	q.finish()
 	q.next, q.encoding = q.encoding, q.next
-	const tile = encoder.QuantileBatch // records that one goroutine encodes, so that no two write to one cache line
+	// Each task encodes this many consecutive records, so that two goroutines do not write to the same cache line.
+	const tile = encoder.QuantileBatch
 	b, done := q.encoding, &q.next
 	q.finish = parallel.Start(len(q.columns)+(len(b.records)+tile-1)/tile, func(i int) {
 		if i < len(q.columns) {
@@ -141,7 +145,7 @@ func (q *quantileQueue) advance() error {
 	return nil
 }
 
-// drain emits all records, and completes the statistics of the columns.
+// drain encodes and emits all remaining records, and then copies the collected statistics to the columns.
 func (q *quantileQueue) drain() error {
 	for range 2 {
 		if err := q.advance(); err != nil {
@@ -155,7 +159,7 @@ func (q *quantileQueue) drain() error {
 	return nil
 }
 
-// summarize adds the numbers of a column to its statistics.
+// summarize adds one column's values in batch b to the statistics of that column.
 func (q *quantileQueue) summarize(b *quantileBatch, column int) {
 	statistics, width := q.columns[column].numbers, len(q.columns)
 	for n := range b.records {
@@ -166,7 +170,7 @@ func (q *quantileQueue) summarize(b *quantileBatch, column int) {
 	q.columns[column].numbers = statistics
 }
 
-// encode encodes the numbers of some records.
+// encode quantile-encodes the values of the records in the range [from, to) of batch b.
 func (q *quantileQueue) encode(b *quantileBatch, from, to int) {
 	width := len(q.columns)
 	var values [encoder.QuantileBatch]float64

@@ -9,17 +9,20 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// maxUnknownKeys bounds the keys of a record that are compared with the name of an absent input.
+// maxUnknownKeys limits how many of a record's unknown keys are checked for being a misspelling of an absent input.
 const maxUnknownKeys = 100
 
-// optionalKeys decides which inputs a JSON record or a map may leave out, for files and requests alike. An absent
-// key is a null in training, so it is one in a new record too. An input is optional if the fit shows that it had gaps, and
-// otherwise required. If a job fills gaps without recording them, an absent key gets a warning.
+// optionalKeys decides which inputs a JSON record or a Go map may omit. The same rules apply to files and to prediction
+// requests.
+//
+// An absent key is read as null in training, so it is read as null in a new record too. An input is optional if the
+// manifest shows that it had missing values in training, and is required otherwise. If the job imputes missing values
+// without recording them in the manifest, an absent key is accepted with a warning.
 type optionalKeys struct {
 	opts    *CSV
 	inputs  map[string]*shard.Column
-	columns map[string]bool // all that the job or the fit names
-	parents map[string]bool // the objects that hold them
+	columns map[string]bool // every column that the job or the manifest mentions
+	parents map[string]bool // paths of the JSON objects that contain those columns
 }
 
 func newOptionalKeys(o *CSV, m *shard.Manifest) *optionalKeys {
@@ -37,12 +40,15 @@ func newOptionalKeys(o *CSV, m *shard.Manifest) *optionalKeys {
 	return k
 }
 
-// accept implements tablefile.Options.Optional.
+// accept implements tablefile.Options.Optional. Given the columns that a record lacks and the keys that it has, it
+// returns the absent columns that may be treated as missing, each with a warning or "".
 func (k *optionalKeys) accept(absent, keys []string) map[string]string {
 	o := k.opts
 	unknown := k.unknown(keys)
 	hasInput := len(absent) < len(k.inputs)
-	if o.echo || !hasInput && len(unknown) > 0 { // the last is a record of another table
+	// Accept nothing for a time series, or for a record that has unknown keys but none of the inputs. Such a record
+	// belongs to a different table.
+	if o.echo || !hasInput && len(unknown) > 0 {
 		return nil
 	}
 
@@ -62,7 +68,7 @@ func (k *optionalKeys) accept(absent, keys []string) map[string]string {
 			accepted[name] = ""
 		case hadGaps:
 			accepted[name] = warning
-		case hasParent(keys, name): // the caller knows whether that is an object
+		case hasParent(keys, name): // Leave this case to the caller, which can see whether the parent key holds an object.
 		case unrecorded && hint == "" && len(keys) > 0:
 			accepted[name] = warning
 		}
@@ -70,7 +76,8 @@ func (k *optionalKeys) accept(absent, keys []string) map[string]string {
 	return accepted
 }
 
-// misspelling returns the end of a message that names the key which resembles an absent column, or "".
+// misspelling looks for a key that resembles the name of an absent column. It returns a hint to append to an error
+// message, or "" if no key is similar.
 func misspelling(column string, keys []string) string {
 	if key := suggest.Word(column, keys); key != "" {
 		return fmt.Sprintf("; rename %q if it is a misspelling", key)
@@ -78,7 +85,7 @@ func misspelling(column string, keys []string) string {
 	return ""
 }
 
-// hasParent reports whether a member lies within one of the keys.
+// hasParent reports whether one of the keys is an ancestor of the dotted path member, as "a" is of "a.b".
 func hasParent(keys []string, member string) bool {
 	for parent := range textfile.Parents(member) {
 		if slices.Contains(keys, parent) {
@@ -88,7 +95,8 @@ func hasParent(keys []string, member string) bool {
 	return false
 }
 
-// unknown returns the first keys that neither are columns, nor hold any, nor lie within one.
+// unknown returns up to maxUnknownKeys keys that are unrelated to the table. A key is related if it is a column,
+// contains a column, or is nested inside a column.
 func (k *optionalKeys) unknown(keys []string) (unknown []string) {
 	for _, key := range keys {
 		known := k.columns[key] || k.parents[key]

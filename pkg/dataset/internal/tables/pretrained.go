@@ -11,21 +11,22 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// isPretrained reports whether a pretrained tokenizer encodes a named input.
+// isPretrained reports whether the named input is encoded by a pretrained tokenizer.
 func (o *CSV) isPretrained(input string) bool {
 	return slices.ContainsFunc(o.Tokenizers, func(t core.Tokenizer) bool { return t.Input == input })
 }
 
-// IsText reports whether a named input is one text column or a pair, as a pretrained model reads.
+// IsText reports whether the named input consists of one or two text columns, which is the form that a pretrained model
+// can read.
 func (o *CSV) IsText(input string) bool {
 	columns := o.Inputs[input]
 	return len(columns) > 0 && len(columns) <= 2 && !slices.ContainsFunc(columns, func(name string) bool { return ColumnType(o, name) != core.ColText })
 }
 
-// pretrainedText is an input of a row that a pretrained tokenizer encodes.
+// pretrainedText is a model input that is encoded by a pretrained tokenizer.
 type pretrainedText struct {
 	*shard.Tokenizer
-	columns []csvColumn // one, or a pair
+	columns []csvColumn // one text column, or two for a text pair
 }
 
 func (c *RowEncoder) addPretrained(t *shard.Tokenizer, columns []shard.Column) error {
@@ -40,7 +41,8 @@ func (c *RowEncoder) addPretrained(t *shard.Tokenizer, columns []shard.Column) e
 	return nil
 }
 
-// take returns fields of the row for Record.Kept. The text of a pretrained tokenizer is as that reads it.
+// take copies the given fields of the current row for Record.Kept. A column that a pretrained tokenizer reads is copied
+// as the tokenizer receives it, which may include surrounding white space.
 func (c *RowEncoder) take(kept []int) []string {
 	fields := c.Rows.Take(kept)
 	for i, at := range kept {
@@ -56,10 +58,11 @@ func (c *RowEncoder) take(kept []int) []string {
 	return fields
 }
 
-// textToRead returns the text of a column, but of a new record only as much as can matter: tokenizing
-// takes 70 times the size of a text, and a server gets any.
+// textToRead returns the part of text that needs to be tokenized. It truncates a very long text in a new record,
+// because tokenizing uses about 70 times the text's size in memory, and a server can receive texts of any size. Labeled
+// texts are never truncated here.
 func (c *RowEncoder) textToRead(t pretrainedText, col *csvColumn, text string) string {
-	const bytesPerToken = 256 // far more than any real text has
+	const bytesPerToken = 256 // This is far more than any real text needs per token.
 	limit := max(bytesPerToken*t.Length, 32<<10)
 	if !c.Opts.unlabelled || len(text) <= limit {
 		return text
@@ -71,12 +74,13 @@ func (c *RowEncoder) textToRead(t pretrainedText, col *csvColumn, text string) s
 	return text[:limit]
 }
 
-// encodePretrained tokenizes input number n of those of the current row that have pretrained tokenizers.
+// encodePretrained schedules the tokenization of the input c.pretrained[n] for the current row.
 func (c *RowEncoder) encodePretrained(n int) error {
 	t := c.pretrained[n]
 	first := &t.columns[0]
 	field := c.textOf(first)
-	if field == "" && first.item > 0 { // a negative that the row lacks has no tokens
+	// This row has too few hard negatives to fill this input, so the input gets no tokens.
+	if field == "" && first.item > 0 {
 		return nil
 	}
 	text := &offload.Text{Tokenizer: n, First: t.Prompt + strings.Clone(c.textToRead(t, first, field)), MaxLength: t.Length, TruncateLeft: t.TruncateLeft}
@@ -109,7 +113,7 @@ func (c *RowEncoder) encodePretrained(n int) error {
 	})
 }
 
-// givenTexts sets the inputs of m to the texts that the tokenizers encode.
+// givenTexts describes the inputs of m as the text columns that the pretrained tokenizers encode. It reads no data.
 func (o *CSV) givenTexts(m *shard.Manifest) (err error) {
 	for _, name := range inputColumns(o) {
 		m.Fit.Columns = append(m.Fit.Columns, shard.Column{Name: name, Type: core.ColText})

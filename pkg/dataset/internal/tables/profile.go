@@ -19,8 +19,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 )
 
-// Profile infers the types of the columns, the header and the separator. It also reports whether it
-// looked for files that the table names.
+// Profile reads a table and infers its column types, header and separator. namesFiles reports whether it checked for
+// the existence of files that the table refers to, in which case the result depends on more than the table itself.
 func Profile(ctx context.Context, given CSV, series bool, e *core.Env, from core.Split) (_ *profile.Table, namesFiles bool, err error) {
 	given = Sniffing(given)
 	s := csvSource{WithDefaults(&given), e, from}
@@ -31,7 +31,7 @@ func Profile(ctx context.Context, given CSV, series bool, e *core.Env, from core
 	return t, namesFiles, err
 }
 
-// maxProfiledColumns is the largest number of columns whose types are inferred.
+// maxProfiledColumns is the maximum number of columns in a table whose types are inferred.
 const maxProfiledColumns = 100_000
 
 func (s csvSource) profile(ctx context.Context, series bool) (_ *profile.Table, namesFiles bool, err error) {
@@ -72,7 +72,8 @@ func (s csvSource) profile(ctx context.Context, series bool) (_ *profile.Table, 
 	t.File, t.Encoding, t.Separator, t.Header = s.Files.Path, rows.Encoding(), rows.Separator(), rows.Options.Header
 	t.Skipped = core.SkippedRows(rows)
 	for _, n := range rows.Notes {
-		if finding.Kind(n.Kind()) == finding.Unlabeled { // it says why the targets are missing
+		// This note explains why the targets are missing, so it replaces the general warning about missing targets.
+		if finding.Kind(n.Kind()) == finding.Unlabeled {
 			t.Warnings = slices.DeleteFunc(t.Warnings, func(w profile.Warning) bool { return w.Kind == finding.NoTarget })
 		}
 		t.Warnings = append(t.Warnings, profile.Warning{Message: (&core.Error{File: n.File, Line: n.Line, Msg: n.Message}).Error(), Kind: finding.Kind(n.Kind())})
@@ -82,13 +83,15 @@ func (s csvSource) profile(ctx context.Context, series bool) (_ *profile.Table, 
 	return t, namesFiles, nil
 }
 
-// numberSniffer reads fields that may not be numbers.
+// numberSniffer tries to parse fields as numbers during type inference. Instead of failing on an ambiguous number such
+// as 3.527, it assumes a decimal separator and remembers to warn about that.
 type numberSniffer struct {
 	rows      *tablefile.Rows
-	ambiguous map[int]string // the first number of a column, such as 3.527, whose notation is ambiguous
+	ambiguous map[int]string // for each column, the first number whose decimal separator was ambiguous, such as 3.527
 }
 
-// decimal returns the decimal separator that is usual beside the field separator.
+// decimal returns the decimal separator that usually goes with the file's field separator: a comma in
+// semicolon-separated files, and a point otherwise.
 func (n *numberSniffer) decimal() string {
 	if n.rows.Reader.Format().Separator == ';' {
 		return ","
@@ -103,7 +106,8 @@ func (n *numberSniffer) parse(at int, field string) (float64, bool) {
 	v, err := n.rows.Read(at, field)
 	if errors.Is(err, cell.ErrDoubt) {
 		if n.ambiguous[at] == "" {
-			if v, err := n.rows.Parse(at, field); err == nil { // other rows tell
+			// Parse scans the whole table, whose other rows may resolve the ambiguity.
+			if v, err := n.rows.Parse(at, field); err == nil {
 				return v, true
 			}
 			if n.ambiguous == nil {
@@ -120,7 +124,7 @@ func (n *numberSniffer) parse(at int, field string) (float64, bool) {
 	return v, err == nil && math.Abs(v) <= math.MaxFloat32
 }
 
-// warn notes the notation that was assumed.
+// warn adds a warning to t for each numeric column whose decimal separator had to be assumed.
 func (n *numberSniffer) warn(t *profile.Table) {
 	for at, c := range t.Columns {
 		if field := n.ambiguous[at]; field != "" && c.Type == core.ColNumber {
@@ -131,8 +135,9 @@ func (n *numberSniffer) warn(t *profile.Table) {
 	}
 }
 
-// diagnose replaces the error of a field of the training table by one that lists the problems of
-// all columns, with the options that solve them. It returns first if there is no other problem.
+// diagnose is called when a field of the training table fails with the error first. It profiles the table and returns
+// an error that lists the problems of all columns, along with the job options that solve them. If it finds no other
+// problem, it returns first.
 func (s csvSource) diagnose(ctx context.Context, first error) error {
 	t, _, err := s.profile(ctx, false)
 	if err != nil {
@@ -147,14 +152,16 @@ func (s csvSource) diagnose(ctx context.Context, first error) error {
 	if t.Dates != "" {
 		d.problem("dates such as 01/02/2024 may begin with the day (dmy) or the month (mdy)")
 	}
-	if len(d.problems) < 2 && (!d.mistyped || t.Rows < core.MinRows) { // a few rows do not tell a type from a typo
+	// With only a few rows, a wrong column type cannot be distinguished from a typo.
+	if len(d.problems) < 2 && (!d.mistyped || t.Rows < core.MinRows) {
 		return first
 	}
 	return &core.Error{Path: "data.columns", File: s.Files.Path, Msg: fmt.Sprintf("the columns do not fit the job:\n  %s\nset in the data section:\n  %s",
 		strings.Join(d.problems, "\n  "), strings.Join(d.options(t), "\n  "))}
 }
 
-// diagnosis collects what keeps the columns of a table from being read as a job says.
+// diagnosis collects the problems that prevent a table's columns from being read as the job specifies, and the options
+// that would fix them.
 type diagnosis struct {
 	opts                    *CSV
 	problems, types, coerce []string
@@ -165,7 +172,8 @@ func (d *diagnosis) problem(format string, args ...any) {
 	d.problems = append(d.problems, fmt.Sprintf(format, args...))
 }
 
-// add checks a column whose type is the job's, or else inferred.
+// add records the problems of one profiled column. c.Type is the type from the job, or the inferred type if the job
+// gives none.
 func (d *diagnosis) add(c profile.Column) {
 	o, name := d.opts, wording.YAML(c.Name)
 	untyped := o.Columns[c.Name] == ""
@@ -195,7 +203,8 @@ func (d *diagnosis) add(c profile.Column) {
 	if c.HighCardinality && c.Task == "" && o.MaxCategories == 0 && (untyped || c.Distinct > maxCategories) {
 		d.many = true
 	}
-	if c.Task != "" && c.Type != core.ColList && word < 0 { // numbers, which the job may mean as such
+	// The target holds only numbers, so the user may really intend a regression.
+	if c.Task != "" && c.Type != core.ColList && word < 0 {
 		if c.Task == profile.Binary && !slices.ContainsFunc(c.Examples, func(v profile.Count) bool { return cell.Canonical(v.Value) == "1" }) {
 			return
 		}
@@ -206,7 +215,7 @@ func (d *diagnosis) add(c profile.Column) {
 	}
 }
 
-// options returns the lines of YAML that solve the problems.
+// options returns the lines of YAML that the user should add to the job's data section to solve the problems.
 func (d *diagnosis) options(t *profile.Table) (lines []string) {
 	if len(d.types) > 0 {
 		lines = append(lines, "columns:")

@@ -17,12 +17,13 @@ type rowQueue struct {
 	doing   string
 	emitted int64
 
-	// Of the current row:
+	// These fields collect the current row's images and texts, and the functions that store their results.
 	items []offload.Item
 	puts  []putResult
 }
 
-// putResult writes a result to the encoder's planes, and may add to the warnings of its row.
+// putResult writes a decoded image or a tokenized text into the RowEncoder's output buffers. It may append to the
+// warnings of the row.
 type putResult func(r offload.Result, warnings *[]core.Warning) error
 
 func (c *RowEncoder) newQueue(threads int, emit func(*core.Record) error) *rowQueue {
@@ -36,7 +37,8 @@ func (c *RowEncoder) tokenizers() (all offload.Encoder) {
 	return all
 }
 
-// schedule encodes an item of the current row: with the row in the queue, or at once if there is none.
+// schedule arranges for an image or text of the current row to be encoded, and for put to receive the result. If c has
+// a queue, the work is deferred until the row is queued. Otherwise it is done immediately.
 func (c *RowEncoder) schedule(item offload.Item, put putResult) error {
 	if q := c.queue; q != nil {
 		q.items, q.puts = append(q.items, item), append(q.puts, put)
@@ -49,7 +51,8 @@ func (c *RowEncoder) schedule(item offload.Item, put putResult) error {
 	return put(r, &c.RowWarnings)
 }
 
-// add queues the record of the current row. A row without items waits only for those before it.
+// add queues the record of the current row. A row without images or texts waits only for the rows ahead of it, and is
+// emitted immediately if the queue is idle.
 func (q *rowQueue) add(r *core.Record) error {
 	items, puts := q.items, q.puts
 	if q.items, q.puts = nil, nil; r.Err != nil {
@@ -66,7 +69,8 @@ func (q *rowQueue) add(r *core.Record) error {
 	return q.Add(func(results []offload.Result) error { return q.complete(&row, puts, results) }, items...)
 }
 
-// complete emits a record. It passes through the encoder's planes.
+// complete stores the decoded images and tokenized texts in a queued record, and emits the record. It first copies the
+// record back into the RowEncoder's output buffers, because that is where the put functions write.
 func (q *rowQueue) complete(row *core.Record, puts []putResult, results []offload.Result) (err error) {
 	planes := q.encoder.Planes
 	for i, plane := range core.DataOf(row).Planes {

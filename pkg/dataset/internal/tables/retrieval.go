@@ -15,13 +15,16 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Retrieval data have a query, its positives and its negatives in a row; the last two may be lists.
+// This file handles retrieval data, in which each row holds a query, its positive texts and its negative texts. The
+// positives and negatives may be lists.
 //
-// For the contrastive loss, each positive gives a record. A column of negatives becomes as many inputs as
-// its longest list has texts, NAME, NAME#2, …, and the inputs that a row does not fill have no tokens.
-// For a reranker, each positive and each negative gives a record: see tablefile.Unnest.
+// For the contrastive loss, each positive produces one record. A column of negatives expands into one input per list
+// position, called NAME, NAME#2, and so on. If a row's list is too short, the remaining inputs get no tokens.
+//
+// For a reranker, each positive and each negative produces one record, as described at tablefile.Unnest.
 
-// defaultNegatives makes groups of 8 documents, as the bge models are trained with.
+// defaultNegatives is the default number of hard negatives per query. Together with the positive, it gives groups of 8
+// documents, as used to train the BGE models.
 const defaultNegatives = 7
 
 func retrievalFields() []nn.Field {
@@ -35,12 +38,13 @@ func retrievalFields() []nn.Field {
 	}
 }
 
-// roles returns the inputs that are the anchor and the positive.
+// roles returns the names of the anchor input and the positive input for contrastive training.
 func (o *CSV) roles() (anchor, positive string) {
 	return cmp.Or(o.Roles[0], "anchor"), cmp.Or(o.Roles[1], "positive")
 }
 
-// decodePrompts returns the field prompts, with "document" if it has another name of that.
+// decodePrompts returns the value of the job field "prompts". It accepts the keys "passage" and "corpus" as synonyms of
+// "document".
 func decodePrompts(a nn.Args) map[string]string {
 	prompts := maps.Clone(a.Map("prompts"))
 	if _, ok := prompts["document"]; !ok {
@@ -51,7 +55,8 @@ func decodePrompts(a nn.Args) map[string]string {
 	return prompts
 }
 
-// promptOf returns the prompt of the input of a tokenizer.
+// promptOf returns the prompt to put before each text that tokenizer t encodes. The job's prompts take precedence over
+// the tokenizer's own.
 func (o *CSV) promptOf(t shard.Tokenizer) string {
 	if o.Prompts == nil {
 		return t.Prompt
@@ -73,7 +78,7 @@ func (o *CSV) isNegative(name string) bool {
 	return o.Target == "" && o.Inputs[anchor] != nil && input != anchor && input != positive && len(o.Inputs[input]) == 1 && o.IsText(input)
 }
 
-// unnest says which lists of the table are several records.
+// unnest returns the settings that make the table reader expand lists of positives and negatives into separate records.
 func (o *CSV) unnest() (u tablefile.Unnest) {
 	_, positive := o.roles()
 	switch columns := inputColumns(o); {
@@ -104,7 +109,8 @@ func (o *CSV) checkRetrieval(bad core.Reporter) {
 	}
 }
 
-// seeText counts the lists of a text column, and returns the text to learn words from.
+// seeText updates the statistics about lists in a text column, and returns the text from which the vocabulary is
+// learned. A list of hard negatives is joined into a single text.
 func (l *learner) seeText(field string) string {
 	if l.opts.isNegative(l.name) {
 		if texts, isList := cell.TextList(field); isList {
@@ -121,8 +127,9 @@ func (l *learner) seeText(field string) string {
 	return field
 }
 
-// completeText notes the number of negatives of a text column. It refuses other lists in retrieval data;
-// elsewhere, a list such as that of a recipe's ingredients may well serve as a text.
+// completeText finishes the fit of a text column. For a column of hard negatives, it records how many are used per row.
+// In retrieval data, it rejects any other column that holds mostly lists. Other data may contain lists, because a list
+// such as a recipe's ingredients works well as a text.
 func (l *learner) completeText(c *shard.Column, rows *tablefile.Rows) error {
 	if n := min(l.longest, cmp.Or(l.opts.MaxNegatives, defaultNegatives)); n > 1 {
 		c.Shape = []int{n}
@@ -135,22 +142,23 @@ func (l *learner) completeText(c *shard.Column, rows *tablefile.Rows) error {
 		"The positives and negatives of a job without a target may be lists of strings, written as in JSON", l.name, remedy.Set("data.format", "tagged"))
 }
 
-// withItems returns the feature of an input, followed by one for each further text of a list of negatives.
+// withItems returns the input f. If f holds lists of hard negatives, it is followed by one more input for each
+// additional list position.
 func withItems(f shard.Feature, fit shard.Fit) []shard.Feature {
 	all := []shard.Feature{f}
 	i := slices.IndexFunc(fit.Columns, func(c shard.Column) bool {
 		return c.Type == core.ColText && len(c.Shape) == 1 && c.Name == f.Columns[0]
 	})
 	for name := f.Name; i >= 0 && len(all) < min(fit.Columns[i].Shape[0], 64); {
-		f.Name = fmt.Sprintf("%s#%d", name, len(all)+1) // Fit.TokenizerOf knows this form
+		f.Name = fmt.Sprintf("%s#%d", name, len(all)+1) // Fit.TokenizerOf parses names of this form.
 		all = append(all, f)
 	}
 	return all
 }
 
-// numberItems tells the columns of negatives which text of their list each reads.
+// numberItems assigns each hard-negative input the position in the list from which it reads its text.
 func (c *RowEncoder) numberItems() {
-	items := map[int]int{} // by plane
+	items := map[int]int{} // list position, keyed by the index of the output buffer
 	for i := range c.Inputs {
 		if col := &c.Inputs[i]; c.Opts.isNegative(col.Name) {
 			if col.item = 1; i > 0 && c.Inputs[i-1].Name == col.Name {
@@ -164,8 +172,9 @@ func (c *RowEncoder) numberItems() {
 	}
 }
 
-// textOf returns the text of a column in the current row; "" for a negative that the row lacks. The items
-// of a list must be asked for in their order.
+// textOf returns col's text in the current row. For a list of hard negatives, it returns the text at col's position, or
+// "" if the list is too short. The positions must be requested in order, because the list is parsed when the first one
+// is requested.
 func (c *RowEncoder) textOf(col *csvColumn) string {
 	switch field := c.Rows.Text(col.At); col.item {
 	case 0:
@@ -182,7 +191,8 @@ func (c *RowEncoder) textOf(col *csvColumn) string {
 	return c.negatives[col.item-1]
 }
 
-// encodeNegative encodes one text of a column of negatives, unless a pretrained tokenizer does.
+// encodeNegative encodes the text at col's position in a list of hard negatives. If the column has a pretrained
+// tokenizer, it only counts and validates the text, and encodePretrained does the encoding.
 func (c *RowEncoder) encodeNegative(col *csvColumn) error {
 	text := strings.TrimSpace(c.textOf(col))
 	if col.item == 1 && text == "" {
@@ -196,7 +206,8 @@ func (c *RowEncoder) encodeNegative(col *csvColumn) error {
 	return c.Rows.CheckText(col.Name, text)
 }
 
-// noteList warns of a list in a text column.
+// noteList warns if a field of a text column contains a list, which would be read as one text including its brackets
+// and quotes.
 func (c *RowEncoder) noteList(col *csvColumn, text string) {
 	if !cell.IsList(text) || len(c.pretrained) == 0 && !hasPlainItems(text) {
 		return
@@ -208,7 +219,8 @@ func (c *RowEncoder) noteList(col *csvColumn, text string) {
 	}
 }
 
-// hasPlainItems reports whether a list begins with anything but an object. Lists of objects are read as words on purpose.
+// hasPlainItems reports whether a JSON list is not empty and its first item is not an object. Lists of objects need no
+// warning, because they are deliberately read as text.
 func hasPlainItems(list string) bool {
 	items := strings.TrimLeft(list, "[ \t\r\n")
 	return !strings.HasPrefix(items, "{") && !strings.HasPrefix(items, "]")

@@ -16,18 +16,20 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 )
 
-// This file tests whether the columns that look like identifiers predict a target.
+// This file tests whether columns that look like identifiers actually help to predict a target.
 
-// The test samples about reviewRows rows, or reviewCells fields of a wide table. The first previewRows rows show
-// whether a column is worth the passes over the file that this takes.
+// The identifier test samples about reviewRows rows, or about reviewCells fields if the table is wide. Because sampling
+// takes extra passes over the file, the first previewRows rows are checked first to see whether any column is worth
+// testing.
 const (
 	reviewRows      = 5000
 	reviewCells     = 1 << 19
 	previewRows     = 1000
-	reviewResponses = 64 // of all targets
+	reviewResponses = 64 // maximum number of response vectors tested, summed over all targets
 )
 
-// Typed returns the options by which an automatic job reads a table with this profile.
+// Typed returns a copy of o with the column types and parsing settings that were inferred in the profile t. An
+// automatically configured job reads the table with these options.
 func Typed(o CSV, t *profile.Table) *CSV {
 	o.Columns, o.Coerce = map[string]string{}, slices.Clone(o.Coerce)
 	for _, c := range t.Columns {
@@ -48,8 +50,8 @@ func Typed(o CSV, t *profile.Table) *CSV {
 	return &o
 }
 
-// Review tests the columns of t whose values hardly repeat, and gives those that predict a target the type text or a warning.
-// Call WarnOfImageIDs first.
+// Review tests the columns of t whose values rarely repeat, and which therefore look like identifiers. If such a column
+// predicts a target, Review changes its type to text or adds a warning. Call WarnOfImageIDs first.
 func Review(ctx context.Context, given CSV, e *core.Env, train core.Split, t *profile.Table) error {
 	s := csvSource{WithDefaults(Typed(given, t)), e, train}
 	candidates, err := s.preview(ctx, t, candidatesOf(&given, t))
@@ -64,13 +66,14 @@ func Review(ctx context.Context, given CSV, e *core.Env, train core.Split, t *pr
 	return test.report(ctx, given, s, t)
 }
 
-// identifierTest holds the candidates, the inputs and the targets in a sample of the training rows.
+// identifierTest tests whether identifier-like columns predict a target better than the other inputs alone. It holds
+// those columns, the inputs and the targets for a sample of the training rows.
 type identifierTest struct {
 	candidates      []*candidate
 	inputs          []*heldColumn
 	targets         []*sampledTarget
 	dates           string
-	wanted, labeled uint64 // rows
+	wanted, labeled uint64 // the desired sample size, and the number of labeled rows that it is drawn from
 	keepsPhrases    bool
 }
 
@@ -97,13 +100,15 @@ func (test *identifierTest) add(rows *tablefile.Rows) {
 	}
 }
 
-// report gives the candidates that predict a target the type text or a warning in t.
+// report runs the test on the sampled rows and updates t. A column that predicts a target either becomes a text input
+// or gets a warning.
 func (test *identifierTest) report(ctx context.Context, given CSV, s csvSource, t *profile.Table) error {
 	targets := residualsOf(test.targets, test.inputs)
 	texts := map[string]string{}
 	var warnings []profile.Warning
 	for _, c := range test.candidates {
-		usable := s.opts.rules().ReviewsColumns() && (given.Missing != "drop" || c.Missing == 0) // the split must stay
+		// Do not use a column whose missing values would drop rows, because that would change the split.
+		usable := s.opts.rules().ReviewsColumns() && (given.Missing != "drop" || c.Missing == 0)
 		used, message := c.judge(targets, usable)
 		if !used && usable && test.keepsPhrases && c.isPhrases(targets) {
 			used, message = true, ""
@@ -126,8 +131,9 @@ func (test *identifierTest) report(ctx context.Context, given CSV, s csvSource, 
 	return err
 }
 
-// candidatesOf returns the inferred columns that are ignored although they vary, and the categories in
-// which most values occur once. A column that has a warning is not lost in silence.
+// candidatesOf returns the inferred columns that look like identifiers: ignored columns that are not constant, and
+// categories in which most values occur only once. It skips a column that already has a warning, because the user will
+// hear about that column anyway.
 func candidatesOf(given *CSV, t *profile.Table) (all []*candidate) {
 	if len(given.Inputs) > 0 || !hasTarget(t) {
 		return nil
@@ -144,12 +150,14 @@ func candidatesOf(given *CSV, t *profile.Table) (all []*candidate) {
 	return all
 }
 
-// isWarnedOf reports whether a column has a warning. Leaks do not count, because held-out rows have a part in them.
+// isWarnedOf reports whether t already has a warning about column c. Leak warnings do not count, because they are
+// partly based on held-out rows.
 func isWarnedOf(t *profile.Table, c profile.Column) bool {
 	return slices.ContainsFunc(t.Warnings, func(w profile.Warning) bool { return w.Column == c.Name && w.Kind != finding.Leak })
 }
 
-// preview returns the candidates whose first values have something to learn from. It reads no targets.
+// preview reads the first rows of the table, and returns only the candidates whose values share features that a model
+// could learn from. It does not look at the targets.
 func (s csvSource) preview(ctx context.Context, t *profile.Table, candidates []*candidate) ([]*candidate, error) {
 	if len(candidates) == 0 {
 		return nil, nil
@@ -168,7 +176,7 @@ func (s csvSource) preview(ctx context.Context, t *profile.Table, candidates []*
 	}), err
 }
 
-// scan calls f for the rows of the split, until it returns false.
+// scan calls f for each row of the split, and stops early if f returns false.
 func (s csvSource) scan(ctx context.Context, t *profile.Table, f func(*tablefile.Rows) bool) error {
 	rows, err := s.namedRows(ctx, "screening")
 	if err != nil {
@@ -187,7 +195,7 @@ func (s csvSource) scan(ctx context.Context, t *profile.Table, f func(*tablefile
 	return err
 }
 
-// scanTraining draws the split, and calls f for its rows.
+// scanTraining decides which rows are held out, and then calls f for each training row.
 func (s csvSource) scanTraining(ctx context.Context, t *profile.Table, f func(*tablefile.Rows)) error {
 	s, err := s.assign(ctx)
 	if err != nil {
@@ -199,10 +207,10 @@ func (s csvSource) scanTraining(ctx context.Context, t *profile.Table, f func(*t
 	})
 }
 
-// labeledRows returns an upper bound of the number of rows that have a target. It is at least 1.
+// labeledRows returns an upper bound on the number of rows that have a target. The result is at least 1.
 func labeledRows(t *profile.Table) (n int64) {
 	for _, c := range t.Columns {
-		if c.Task == profile.Multilabel { // an empty list is a target
+		if c.Task == profile.Multilabel { // In a multi-label target, even an empty list is a valid label set.
 			return t.Rows
 		} else if c.Task != "" {
 			n += t.Rows - c.Missing
@@ -211,7 +219,8 @@ func labeledRows(t *profile.Table) (n int64) {
 	return max(min(n, t.Rows), 1)
 }
 
-// sampledColumns returns the inputs of an additive model, and the targets.
+// sampledColumns returns empty containers for the sampled values of the targets, and of the inputs that a simple
+// additive model can use: numbers, dates, and categories whose values repeat.
 func sampledColumns(t *profile.Table, weight string) (inputs []*heldColumn, targets []*sampledTarget) {
 	for at, c := range t.Columns {
 		switch held := (heldColumn{at: at, name: c.Name, kind: c.Type}); {
@@ -228,13 +237,15 @@ func sampledColumns(t *profile.Table, weight string) (inputs []*heldColumn, targ
 	return inputs, targets
 }
 
-// residualsOf returns the residuals of the targets that the inputs do not determine: (target, response, row).
+// residualsOf fits an additive model of the inputs to each target, and returns the residuals with shape (target,
+// response, row). It omits targets that the inputs already predict almost perfectly.
 func residualsOf(targets []*sampledTarget, inputs []*heldColumn) (all [][][]float64) {
 	var factors []stats.Factor
 	for _, c := range inputs {
 		if c.index != nil {
 			factors = append(factors, c.groups)
-		} else if len(inputs) > 1 || !followsRows(c.numbers) { // row numbers stay an input for want of others
+		} else if len(inputs) > 1 || !followsRows(c.numbers) {
+			// Skip a sole input that looks like row numbers. It was only kept because there was no other input.
 			factors = append(factors, stats.Bins(c.numbers))
 		}
 	}
@@ -255,11 +266,11 @@ func residualsOf(targets []*sampledTarget, inputs []*heldColumn) (all [][][]floa
 	return all
 }
 
-// sampledTarget holds a target of the sampled rows.
+// sampledTarget holds the values of one target column in the sampled rows.
 type sampledTarget struct {
 	heldColumn
 	missing []bool
-	rowsOf  map[uint64][]int32 // by the fingerprint of a class or label
+	rowsOf  map[uint64][]int32 // maps the fingerprint of a class or label to the rows that have it
 }
 
 func (t *sampledTarget) add(rows *tablefile.Rows) {
@@ -279,8 +290,9 @@ func (t *sampledTarget) add(rows *tablefile.Rows) {
 	}
 }
 
-// responses returns the ranks of numbers, or 0 and 1 for each of the n most frequent classes or labels. They
-// are centered, and 0 where the target is missing.
+// responses converts the target into numeric vectors for regression. A numeric target yields its ranks. A class or
+// multi-label target yields a 0/1 indicator for each of its n most frequent labels. Each vector is centered, and is 0
+// in the rows where the target is missing.
 func (t *sampledTarget) responses(n int) (all [][]float64) {
 	if t.kind == core.ColNumber {
 		all = append(all, stats.Ranks(t.numbers))
@@ -313,7 +325,8 @@ func errChanged(t *profile.Table) error {
 	return &core.Error{Path: "data.train", File: t.File, Msg: "has other columns than when it was profiled; try again once it no longer changes"}
 }
 
-// retype gives columns of a profile other types. Row numbers that were the only input are then ignored.
+// retype changes the types of some columns in the profile t, and profiles the table again to update their statistics
+// and warnings. A column of row numbers that was kept only because there was no other input then becomes ignored.
 func (s csvSource) retype(ctx context.Context, t *profile.Table, types map[string]string, reason string) error {
 	if len(types) == 0 {
 		return nil

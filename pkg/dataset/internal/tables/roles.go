@@ -10,7 +10,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// ColumnType returns the type of a column.
+// ColumnType returns the type with which the named column is read. It is "ignore" for a column that the job does not
+// use, and defaults to "number".
 func ColumnType(o *CSV, name string) string {
 	if len(o.Inputs) > 0 && InputOfColumn(o, name) == "" && !IsTarget(o, name) && name != o.Weight {
 		return core.ColIgnore
@@ -27,17 +28,17 @@ func ColumnType(o *CSV, name string) string {
 	return core.ColNumber
 }
 
-// Output says how an output of a job uses a target column.
+// Output describes how one output of a model uses a target column.
 type Output struct {
-	// Target is the column; it may be empty if there is only one.
+	// Target is the name of the target column. It may be empty if the table has only one target.
 	Target string
-	// Mask names a column with the weight of the target in each row, usually 0 or 1; or is empty.
+	// Mask, if not empty, is the name of a column that holds the target's loss weight in each row, usually 0 or 1.
 	Mask string
-	// Unscaled leaves the numbers of the target as they are, as probabilities must be.
+	// Unscaled disables normalization of the target, which is necessary if its values are probabilities.
 	Unscaled bool
 }
 
-// output returns the first output of a target, or the zero Output.
+// output returns the first output that predicts the given target, or the zero Output if there is none.
 func (o *CSV) output(target string) Output {
 	if i := slices.IndexFunc(o.Outputs, func(out Output) bool { return out.Target == target }); i >= 0 {
 		return o.Outputs[i]
@@ -58,12 +59,13 @@ func IsTarget(o *CSV, name string) bool {
 	return name != "" && name == o.Target || slices.Contains(o.Targets, name)
 }
 
-// isScored reports whether the rows are their own target. Unusual values are then what the model reports.
+// isScored reports whether the model reconstructs its own input, as an autoencoder does. Such a model computes anomaly
+// scores, so finding unusual values is its purpose.
 func (o *CSV) isScored() bool { return o.Target == "" && len(o.Inputs) == 0 }
 
 func (o *CSV) isMask(name string) bool { return slices.Contains(o.masks(), name) }
 
-// masks returns the columns that mask targets.
+// masks returns the names of the columns that hold loss masks for the targets.
 func (o *CSV) masks() (names []string) {
 	for _, out := range o.Outputs {
 		if out.Mask != "" {
@@ -79,7 +81,8 @@ func (o *CSV) isNumeric(name string) bool {
 	return name != "" && (kind == core.ColNumber || kind == core.ColIgnore && o.isMask(name))
 }
 
-// ClassTarget returns the target by which splits are stratified: the first with classes, if any has.
+// ClassTarget returns the target column by which splits are stratified. This is the first target of type category, or
+// the first target if none has that type.
 func ClassTarget(o *CSV) string {
 	for _, name := range o.Targets {
 		if ColumnType(o, name) == core.ColCategory {
@@ -89,7 +92,7 @@ func ClassTarget(o *CSV) string {
 	return o.Target
 }
 
-// inputColumns returns the columns of the named inputs, in the order of a record.
+// inputColumns returns the columns that the named inputs list, in the order in which they are stored in a record.
 func inputColumns(o *CSV) (names []string) {
 	for _, input := range core.SortedKeys(o.Inputs) {
 		names = append(names, o.Inputs[input]...)
@@ -97,7 +100,7 @@ func inputColumns(o *CSV) (names []string) {
 	return names
 }
 
-// InputOfColumn returns the named input that has a column, or "".
+// InputOfColumn returns the name of the input that the given column belongs to, or "" if it belongs to no named input.
 func InputOfColumn(o *CSV, name string) string {
 	input := o.listedInput(name)
 	if input != "" || o.OtherColumns == "" {
@@ -112,14 +115,15 @@ func InputOfColumn(o *CSV, name string) string {
 	return o.OtherColumns
 }
 
-// isOther reports whether a column is one that OtherColumns stands for.
+// isOther reports whether a column belongs to the catch-all input o.OtherColumns without being listed in o.Inputs.
 func (o *CSV) isOther(name string) bool {
 	return o.OtherColumns != "" && o.listedInput(name) == "" && InputOfColumn(o, name) != ""
 }
 
 func (o *CSV) otherType() string { return cmp.Or(o.OtherType, core.ColNumber) }
 
-// WithOthers returns options in which OtherColumns stands only for the columns of a fit.
+// WithOthers returns a copy of o whose catch-all input, OtherColumns, receives only the columns in fit. Any additional
+// columns in a file are then ignored.
 func WithOthers(o CSV, fit shard.Fit) *CSV {
 	o.others = nil
 	for _, c := range fit.Columns {
@@ -141,7 +145,7 @@ func (o *CSV) listedInput(name string) string {
 	return ""
 }
 
-// indexInputs makes InputOfColumn take constant time, for as long as Inputs stay as they are.
+// indexInputs builds an index that makes InputOfColumn take constant time. The index becomes stale if o.Inputs changes.
 func (o *CSV) indexInputs() {
 	o.inputOf = map[string]string{}
 	for input, columns := range o.Inputs {
@@ -151,19 +155,21 @@ func (o *CSV) indexInputs() {
 	}
 }
 
-// hasTokens reports whether the only input has texts, and so one token for each of its other columns.
+// hasTokens reports whether the model has a single unnamed input that includes text columns. In that case each of the
+// other columns is encoded as one token.
 func (o *CSV) hasTokens() bool {
 	return len(o.Inputs) == 0 && slices.Contains(slices.Collect(maps.Values(o.Columns)), core.ColText)
 }
 
-// mayBeToken reports whether a column is one token in such an input.
+// mayBeToken reports whether a column can be encoded as a single token when it shares the model's only input with text
+// columns.
 func (o *CSV) mayBeToken(name string) bool {
 	kind := ColumnType(o, name)
 	return !IsTarget(o, name) && name != o.Weight && (kind == core.ColNumber || kind == core.ColCategory || kind == core.ColID)
 }
 
-// NamedColumns returns the columns that the job names. How their numbers are written is not
-// known yet.
+// NamedColumns returns every column that the job mentions by name. The columns are not fitted, so their decimal
+// separator is marked as unknown.
 func NamedColumns(o *CSV) []shard.Column {
 	names := slices.Concat(core.SortedKeys(o.Columns), TargetNames(o), inputColumns(o), o.masks(), o.Coerce)
 	if o.Weight != "" {
@@ -176,7 +182,8 @@ func NamedColumns(o *CSV) []shard.Column {
 	return columns
 }
 
-// ofUnknown says how the model treats an unknown category.
+// ofUnknown returns a phrase for warnings that describes how the model treats a category that is not in the training
+// set.
 func (o *CSV) ofUnknown() string {
 	if o.isScored() {
 		return "it counts as unusual"

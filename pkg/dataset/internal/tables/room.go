@@ -15,7 +15,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 )
 
-// EstimateBytes implements dataset.TableBytes.
+// EstimateBytes returns a low estimate of the size of the shards that a table will produce, assuming four bytes per
+// column. It implements dataset.TableBytes.
 func EstimateBytes(ctx context.Context, o CSV, e *core.Env, s core.Split) (int64, error) {
 	files, err := e.Dir.TableFiles(ctx, s.Path, s.Files.Path)
 	files = slices.DeleteFunc(files, func(f inventory.TableFile) bool { return filekind.TableGrowth(f.Name) == 0 })
@@ -24,7 +25,7 @@ func EstimateBytes(ctx context.Context, o CSV, e *core.Env, s core.Split) (int64
 	}
 
 	o = Sniffing(o)
-	o.Totals = tablefile.KeepTotals // finding them takes a pass
+	o.Totals = tablefile.KeepTotals // Do not search for total rows, which would take an extra pass over the file.
 	s.Part = partition.Part{}
 	filled := WithDefaults(&o)
 	rows, err := csvSource{filled, e, s}.namedRows(ctx, "counting")
@@ -35,7 +36,7 @@ func EstimateBytes(ctx context.Context, o CSV, e *core.Env, s core.Split) (int64
 
 	const numberBytes = 4
 	var recordBytes int64
-	var required []int // the columns that a record must have
+	var required []int // A row is dropped if it has no value in one of these columns.
 	for at, name := range rows.Names {
 		if name == "" || ColumnType(filled, name) == core.ColIgnore {
 			continue
@@ -47,7 +48,8 @@ func EstimateBytes(ctx context.Context, o CSV, e *core.Env, s core.Split) (int64
 	}
 
 	var records int64
-	if len(required) > 0 { // a sample would miss unlabeled rows at the end
+	// Count the complete rows exactly. A sample from the start of the file would miss unlabeled rows at the end.
+	if len(required) > 0 {
 		records, err = countComplete(filled, rows, required)
 	} else {
 		records, err = estimateRows(ctx, e.Dir, s.Path, files, rows)
@@ -55,7 +57,7 @@ func EstimateBytes(ctx context.Context, o CSV, e *core.Env, s core.Split) (int64
 	return records * recordBytes, err
 }
 
-// countComplete counts the rows that have a value in each of some columns.
+// countComplete counts the rows that have a value in all of the given columns.
 func countComplete(o *CSV, rows *tablefile.Rows, columns []int) (records int64, _ error) {
 	kinds := make([]string, len(rows.Names))
 	for _, at := range columns {
@@ -74,7 +76,8 @@ func countComplete(o *CSV, rows *tablefile.Rows, columns []int) (records int64, 
 	return records, nil
 }
 
-// estimateRows counts the lines of some files, and scales them by the rows per line at the start of the first.
+// estimateRows estimates the number of rows in the files without parsing them all. A row can span several lines, so it
+// counts the lines and multiplies by the ratio of rows to lines at the start of the first file.
 func estimateRows(ctx context.Context, dir datafile.Dir, field string, files []inventory.TableFile, rows *tablefile.Rows) (int64, error) {
 	const sampleRows = 1000
 
@@ -101,13 +104,13 @@ func estimateRows(ctx context.Context, dir datafile.Dir, field string, files []i
 	return lines * int64(sampled) / int64(max(sampledLines, 1)), nil
 }
 
-// countLines counts the lines of a text, or the rows of a Parquet file.
+// countLines returns the number of lines in a text file, or the number of rows in a Parquet file.
 func countLines(ctx context.Context, dir datafile.Dir, field, name string) (int64, error) {
 	f, err := dir.Open(field, name)
 	if err != nil {
 		return 0, err
 	}
-	defer f.Close() // opened for reading only
+	defer f.Close()
 
 	if table, err := parquetfile.Open(f.OS, f.Size); err == nil {
 		return table.Rows(), nil

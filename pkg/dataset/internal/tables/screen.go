@@ -14,10 +14,11 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 )
 
-// screenedClasses is the number of classes of a target, the most frequent, against which columns are tested.
+// screenedClasses limits the test of whether a column is informative to this many of a target's most frequent classes.
 const screenedClasses = 16
 
-// heldColumn holds a column of all training rows: numbers, with NaN for a missing one, or groups.
+// heldColumn holds one column of the training rows in memory. A numeric or date column uses numbers, with NaN for
+// missing values. A category or id column uses groups and index.
 type heldColumn struct {
 	at         int
 	name, kind string
@@ -26,9 +27,9 @@ type heldColumn struct {
 	index      map[string]int32
 }
 
-// Uninformative returns the given category or id columns that explain nothing of any target beyond an
-// additive model of the other numbers, dates and categories. It holds the training rows in memory.
-// The targets must be numbers or classes.
+// Uninformative returns those of the given category or id columns that do not help to predict any target. A column
+// helps if it explains some of the residuals of an additive model of the other numeric, date and category columns. The
+// function loads the training rows into memory. The targets must be numbers or classes.
 func Uninformative(ctx context.Context, o *CSV, e *core.Env, train core.Split, columns []string) ([]string, error) {
 	s, err := csvSource{WithDefaults(o), e, train}.assign(ctx)
 	if err != nil {
@@ -61,7 +62,8 @@ func Uninformative(ctx context.Context, o *CSV, e *core.Env, train core.Split, c
 	return left, ctx.Err()
 }
 
-// heldTable holds the numbers, dates, categories and ids of the rows that have all targets.
+// heldTable holds the numeric, date, category and id columns of a table in memory. It includes only the rows that have
+// a value for every target.
 type heldTable struct {
 	opts            *CSV
 	inputs, targets []*heldColumn
@@ -87,7 +89,7 @@ func newHeldTable(o *CSV, names []string) *heldTable {
 	return h
 }
 
-// hold adds the current row if it has all targets, and reports whether it does.
+// hold stores the current row if it has a value for every target, and reports whether it stored the row.
 func (h *heldTable) hold(rows *tablefile.Rows) bool {
 	if slices.ContainsFunc(h.targets, func(c *heldColumn) bool { return isMissing(rows, c.at, c.kind) }) {
 		return false
@@ -102,7 +104,7 @@ func (h *heldTable) hold(rows *tablefile.Rows) bool {
 	return true
 }
 
-// column returns the input with a name, or nil.
+// column returns the input column with the given name, or nil if there is none.
 func (h *heldTable) column(name string) *heldColumn {
 	for _, c := range h.inputs {
 		if c.name == name {
@@ -112,8 +114,8 @@ func (h *heldTable) column(name string) *heldColumn {
 	return nil
 }
 
-// residuals yields what an additive model of the inputs, without some, leaves of each response of the targets,
-// and the fraction of its variance that the model explains.
+// residuals fits an additive model of the inputs, excluding the columns in without, to each response vector of the
+// targets. For each vector, it yields the residuals and the fraction of the variance that the model explains.
 func (h *heldTable) residuals(without []string) iter.Seq2[[]float64, float64] {
 	var factors []stats.Factor
 	for _, c := range h.inputs {
@@ -138,7 +140,8 @@ func (h *heldTable) residuals(without []string) iter.Seq2[[]float64, float64] {
 	}
 }
 
-// add adds the field of the current row. Encoding reports a bad value later.
+// add appends the column's value in the current row. An invalid value is stored as NaN, because the encoding pass
+// reports it later.
 func (c *heldColumn) add(rows *tablefile.Rows, dates string) {
 	if c.index != nil {
 		word := cell.Canonical(rows.Field(c.at))
@@ -164,7 +167,8 @@ func (c *heldColumn) add(rows *tablefile.Rows, dates string) {
 	c.numbers = append(c.numbers, v)
 }
 
-// hasSmallClasses reports whether a target has too few rows in all classes but one for a strict test of words.
+// hasSmallClasses reports whether c is a class target in which at most one class has enough rows for a strict
+// statistical test of words.
 func (c *heldColumn) hasSmallClasses() bool {
 	large := 0
 	for _, rows := range stats.CountTokens([][]int32{c.groups.Of}, c.groups.Groups) {
@@ -175,8 +179,8 @@ func (c *heldColumn) hasSmallClasses() bool {
 	return c.index != nil && large < 2
 }
 
-// responses returns the numbers that stand for a target: itself and, against outliers, its ranks; or 0
-// and 1 for each of its classes.
+// responses converts a target column into numeric vectors for regression. A numeric target yields its values and also
+// its ranks, which are robust to outliers. A class target yields a 0/1 indicator for each of its most frequent classes.
 func (c *heldColumn) responses() (all [][]float64) {
 	if c.index == nil {
 		return [][]float64{c.numbers, stats.Ranks(c.numbers)}

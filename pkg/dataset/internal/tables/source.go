@@ -18,15 +18,16 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// csvSource is a split of a table, with the options that read it. Its methods are the passes over its
-// rows; within a parsecache session only the first of them parses the file.
+// csvSource is one split of a table together with the options for reading it. Each of its methods makes a pass over the
+// rows. Within a parsecache session, only the first pass parses the file, and later passes read the cached result.
 type csvSource struct {
-	opts *CSV // with their defaults
+	opts *CSV // with defaults applied
 	env  *core.Env
 	core.Split
 }
 
-// rows opens the split and reads its header. The wanted columns must be there.
+// rows opens the split and reads its header. wanted lists the columns that the caller expects, and doing labels the
+// pass in progress reports.
 func (s csvSource) rows(ctx context.Context, doing string, wanted []shard.Column) (*tablefile.Rows, error) {
 	if s.Derived != nil {
 		return s.Derived.Open(ctx, doing, s.Part), nil
@@ -40,32 +41,34 @@ func (s csvSource) rows(ctx context.Context, doing string, wanted []shard.Column
 	return tablefile.Open(ctx, s.env.Dir, file, o, wanted)
 }
 
-// OpenRows opens the rows of a split; doing is for progress reports.
+// OpenRows opens a split for reading row by row. doing labels the pass in progress reports, for example "fitting".
 func OpenRows(ctx context.Context, o *CSV, e *core.Env, s core.Split, doing string, wanted []shard.Column) (*tablefile.Rows, error) {
 	return csvSource{o, e, s}.rows(ctx, doing, wanted)
 }
 
-// NeededRules implements dataset.NeededRules for the training split of a table.
+// NeededRules returns the version of the parsing rules that a new job needs for this training table. It implements
+// dataset.NeededRules.
 func NeededRules(ctx context.Context, o *CSV, e *core.Env, s core.Split) rules.Version {
 	o = WithDefaults(o)
 	file := tablefile.File{Field: s.Path, Name: s.Files.Path, Training: true}
 	return tablefile.NeededRules(ctx, e.Dir, file, *ReadOptions(o), NamedColumns(o))
 }
 
-// namedRows is rows for a table that is not fitted yet. It must have the columns that the job names.
+// namedRows opens the split for a pass that runs before the encoders are fitted. It returns an error unless the table
+// has every column that the job mentions.
 func (s csvSource) namedRows(ctx context.Context, doing string) (*tablefile.Rows, error) {
 	rows, err := s.rows(ctx, doing, NamedColumns(s.opts))
 	if err != nil {
 		return nil, err
 	}
 	if err := s.checkNames(rows); err != nil {
-		_ = rows.Close() // opened for reading only
+		_ = rows.Close() // Ignore the error, because the file was only read.
 		return nil, err
 	}
 	return rows, nil
 }
 
-// checkNames compares the columns that the job names with those of the file.
+// checkNames returns an error for each column that the job mentions but the file does not have.
 func (s csvSource) checkNames(rows *tablefile.Rows) error {
 	o := s.opts
 	var errs core.Errors
@@ -83,6 +86,7 @@ func (s csvSource) checkNames(rows *tablefile.Rows) error {
 	for _, name := range TargetNames(o) {
 		unknown("data.target", name)
 	}
+	// The user may have meant a single column whose name contains commas.
 	if whole := strings.Join(o.Targets, ","); len(errs) > 0 && whole != "" && slices.Contains(rows.Names, whole) {
 		return &core.Error{Path: "data.target", Msg: fmt.Sprintf("is read as a list of columns; for the column %q, add %s",
 			whole, remedy.Set("data.target", whole))}
@@ -123,7 +127,9 @@ func (o *CSV) each(ctx context.Context, e *core.Env, from core.Split, m *shard.M
 	if err != nil {
 		return err
 	}
-	if s.Holdout != nil { // the seed decides whether a rare category is trained
+	// When rows are held out of the training file, the seed decides whether a rare category is in the training set, so
+	// an unknown category must not be an error.
+	if s.Holdout != nil {
 		o.Unknown = "zero"
 	}
 	o.fitted = m
@@ -150,6 +156,7 @@ func (o *CSV) each(ctx context.Context, e *core.Env, from core.Split, m *shard.M
 	}
 	var inputs []byte
 	c.queue = c.newQueue(e.Threads, func(r *core.Record) error {
+		// Fingerprint each record's inputs, so that the summary can report duplicates and overlap between splits.
 		if n := len(m.Input.Features); n > 0 && s.Seen != nil && r.Err == nil {
 			inputs = inputs[:0]
 			for _, plane := range core.DataOf(r).Planes[:n] {
@@ -165,7 +172,8 @@ func (o *CSV) each(ctx context.Context, e *core.Env, from core.Split, m *shard.M
 	return c.emitAll(kept)
 }
 
-// headerRemedy returns the advice for an unknown name that a column would have without the header, or "".
+// headerRemedy returns advice to set data.header to false if name is a default column name such as "c3", which suggests
+// that the file has no header. Otherwise it returns "".
 func headerRemedy(rows *tablefile.Rows, name string) string {
 	for at := range rows.Names {
 		if rows.Options.Header && rows.Separator() != "" && name == fmt.Sprint("c", at+1) {

@@ -16,10 +16,11 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
-// This file reads the categories, dates and vectors of records that are not written like the training set.
+// This file encodes categories, dates and vectors, and handles values that are written differently than in the training
+// set.
 
-// encodeWord encodes a category, an id or a class. Outside the training set, an unknown word is the
-// only known one that differs from it just by case and spaces.
+// encodeWord encodes a category, an id or a class label. Outside the training set, it corrects an unknown word, with a
+// warning, if exactly one known word differs from it only in case and spacing.
 func (c *RowEncoder) encodeWord(col *csvColumn, v encoder.Value) encoder.Result {
 	r := c.encode(col, v)
 	if c.training || v.Missing || !r.Invalid && int(r.Index) < len(col.Categories) {
@@ -50,8 +51,8 @@ func (c *RowEncoder) encodeVector(col *csvColumn, field string) error {
 	return nil
 }
 
-// parseDate returns a date in seconds since 1970. The dates of its column tell the order of day and
-// month, or else the training set, or else the job.
+// parseDate parses field and returns the date in seconds since 1970. The order of day and month comes from the other
+// dates in the same column if they reveal it, otherwise from the training set, and otherwise from the job.
 func (c *RowEncoder) parseDate(col *csvColumn, field string) (float64, error) {
 	expected := cmp.Or(col.Order, c.Opts.Dates)
 	order, known := c.dateOrders[col.At]
@@ -73,16 +74,18 @@ func (c *RowEncoder) parseDate(col *csvColumn, field string) (float64, error) {
 	return 0, c.Rows.Source.LineErrorf(c.Rows.Line, "column %q: %q %v; %s", col.Name, wording.Clip(field), err, advice)
 }
 
-// The values of data.zones.
+// These are the allowed values of the job field data.zones.
 const (
 	NoZone = "none"
 	UTC    = "utc"
 )
 
-// inTrainedZone returns a time, which is given in UTC, as the training set would have it.
+// inTrainedZone converts a Unix time to the time zone convention of the training set. If the training times were local,
+// it returns the wall-clock time of the field. It warns if the field does not follow the training set's convention.
 func (c *RowEncoder) inTrainedZone(col *csvColumn, field string, seconds float64, zone cell.Zone) float64 {
 	switch trained := c.Opts.Zones[col.Name]; {
-	case trained == NoZone && zone.Given && zone.Offset == 0 && slices.Contains(col.Calendar, "hour_sin"): // plain dates of Go are in UTC
+	// Warn only if the model uses the hour, because Go represents a plain date as midnight UTC.
+	case trained == NoZone && zone.Given && zone.Offset == 0 && slices.Contains(col.Calendar, "hour_sin"):
 		c.warnZone(col, field, "is in UTC, but the model has learned local times; unless UTC is the local time, write the local one")
 	case trained == NoZone:
 		return seconds + float64(zone.Offset)
@@ -92,7 +95,8 @@ func (c *RowEncoder) inTrainedZone(col *csvColumn, field string, seconds float64
 	return seconds
 }
 
-// warnZone warns of a time in a new record, and once of those in a split.
+// warnZone adds a time zone warning to the current row. It also remembers the column's first such warning for the
+// summary of the split.
 func (c *RowEncoder) warnZone(col *csvColumn, field, problem string) {
 	c.warnRow(col, "%q %s", wording.Clip(field), problem)
 	if col.otherZone == "" {
@@ -100,14 +104,16 @@ func (c *RowEncoder) warnZone(col *csvColumn, field, problem string) {
 	}
 }
 
-// dependsOnOrder reports whether a field is a date like 01/02/2024 or 31/01/2024.
+// dependsOnOrder reports whether field is a date whose meaning or validity depends on the order of day and month, such
+// as 01/02/2024 or 31/01/2024.
 func dependsOnOrder(field string) bool {
 	var t cell.Times
 	_, err := t.Read(field)
 	return err == nil && (t.Settle("", "") != nil || t.Order() != "")
 }
 
-// settleDates finds the order of day and month in a column, and remembers it.
+// settleDates scans a column to determine the order of day and month, and caches the result. It warns if the order
+// differs from the expected one.
 func (c *RowEncoder) settleDates(col *csvColumn, expected string) (order string) {
 	if c.records == nil {
 		order = c.Rows.DateOrder(col.At, expected)
@@ -124,7 +130,8 @@ func (c *RowEncoder) settleDates(col *csvColumn, expected string) (order string)
 	return order
 }
 
-// dateOrderOfValues is Rows.DateOrder for a stream of values.
+// dateOrderOfValues determines the order of day and month in the named column when the records are Go values. It
+// returns expected if the dates do not reveal the order.
 func (c *RowEncoder) dateOrderOfValues(name, expected string) string {
 	var order cell.DateOrder
 	for record := range c.records {
@@ -136,7 +143,7 @@ func (c *RowEncoder) dateOrderOfValues(name, expected string) string {
 	return order.Settle(expected)
 }
 
-// typeName names the type of a column for a message, with its unit.
+// typeName returns a description of a column's type for use in messages. It includes the column's unit if there is one.
 func typeName(kind, unit string) string {
 	if cell.IsMeasure(unit) {
 		return kind + " in " + cell.UnitName(unit)
@@ -144,7 +151,8 @@ func typeName(kind, unit string) string {
 	return kind
 }
 
-// canonicalField returns field at of the row, with one spelling for the JSON objects of an input.
+// canonicalField returns the field at index at of the current row. If the field holds a JSON object and is not a
+// target, the object is normalized, for example by sorting its keys, so that equal objects have equal text.
 func canonicalField(rows *tablefile.Rows, at int) string {
 	field := rows.Field(at)
 	if rows.Options.Rules.MembersAreColumns() {

@@ -14,7 +14,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 )
 
-// assign returns the split with the roles of its rows, if it is one of exact size.
+// assign decides which rows of the training file go to the training, validation and test sets, and returns s with that
+// assignment. It returns s unchanged unless the job holds out an exact number of rows.
 func (s csvSource) assign(ctx context.Context) (_ csvSource, err error) {
 	s.Split, err = s.Assigned(func(plan *partition.Plan, whole core.Split) error {
 		h, all := s.Holdout, csvSource{s.opts, s.env, whole}
@@ -31,7 +32,8 @@ func (s csvSource) assign(ctx context.Context) (_ csvSource, err error) {
 		case target != "" && (plan.Test.Stratify || plan.Validation.Stratify):
 			plan.Key = partition.ByTarget
 			return all.eachKey(ctx, "data.target", target, func(rows *tablefile.Rows, at int) error {
-				value, _ := rows.Parse(at, rows.Field(at)) // encoding reports a bad value
+				// Ignore the error, because the encoding pass reports invalid values.
+				value, _ := rows.Parse(at, rows.Field(at))
 				plan.AddValue(rows.Number, value)
 				return nil
 			})
@@ -45,7 +47,8 @@ func (s csvSource) assign(ctx context.Context) (_ csvSource, err error) {
 	return s, err
 }
 
-// addName returns a function that adds a row with the name in one of its fields.
+// addName returns a callback that adds the current row to plan, using the field at index at as the row's class or
+// group.
 func addName(plan *partition.Plan) func(rows *tablefile.Rows, at int) error {
 	return func(rows *tablefile.Rows, at int) error {
 		plan.Expect(rows.Expected())
@@ -54,7 +57,8 @@ func addName(plan *partition.Plan) func(rows *tablefile.Rows, at int) error {
 	}
 }
 
-// addTimes adds the rows that have a time. The first pass finds the order of day and month.
+// addTimes adds each row that has a timestamp to plan, for a split by time. It makes two passes, because the first one
+// must determine the order of day and month.
 func (s csvSource) addTimes(ctx context.Context, plan *partition.Plan, h *core.Holdout) error {
 	times := cell.Dates(s.opts.rules())
 	pass := func(f func(row int64, t cell.Time)) error {
@@ -81,7 +85,8 @@ func (s csvSource) addTimes(ctx context.Context, plan *partition.Plan, h *core.H
 	return pass(func(row int64, t cell.Time) { plan.AddValue(row, times.Value(t)) })
 }
 
-// eachKey is eachCounted with the position of the column that a field of the job names.
+// eachKey calls f for each row that takes part in the split, passing the index of the given column. field is the job
+// field that refers to the column, for error messages.
 func (s csvSource) eachKey(ctx context.Context, field, column string, f func(rows *tablefile.Rows, at int) error) error {
 	var at []int
 	return s.eachCounted(ctx, func(rows *tablefile.Rows) (err error) {
@@ -94,7 +99,8 @@ func (s csvSource) eachKey(ctx context.Context, field, column string, f func(row
 	})
 }
 
-// eachCounted calls f for the rows that count for a split: those that have a target and are not dropped.
+// eachCounted calls f for each row that counts toward the sizes of the splits. It skips rows that have no target, rows
+// that are dropped for a missing value, and the repeated copies of a row whose lists were expanded.
 func (s csvSource) eachCounted(ctx context.Context, f func(*tablefile.Rows) error) error {
 	o := s.opts
 	rows, err := s.namedRows(ctx, "splitting")
@@ -121,7 +127,8 @@ func (s csvSource) eachCounted(ctx context.Context, f func(*tablefile.Rows) erro
 	return err
 }
 
-// seeSplitTime takes the time by which the current row was split, unless that is a column of dates, which has its own warning.
+// seeSplitTime records the current row's value in the column by which the data were split in time, for warnSplitTime.
+// It skips a column of type date, which gets its own warning.
 func (c *RowEncoder) seeSplitTime() {
 	if h := c.holdout; h != nil && h.Time != "" && c.training && ColumnType(c.Opts, h.Time) != core.ColDate {
 		if at, ok := c.index[h.Time]; ok && !isMissing(c.Rows, at, core.ColDate) {
@@ -130,7 +137,7 @@ func (c *RowEncoder) seeSplitTime() {
 	}
 }
 
-// warnSplitTime warns of a split by times that seem to lack a year.
+// warnSplitTime warns if the data were split by a time column whose values appear to lack a year.
 func (w *warner) warnSplitTime() {
 	if w.splitTimes.CheckYears().Rejected {
 		w.warn(strings.TrimPrefix(w.holdout.Field("time"), "data."), "%s", cell.MayBeDays)

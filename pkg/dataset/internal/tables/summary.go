@@ -16,10 +16,11 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
-// Names are sought in the first maxNameColumns ignored columns.
+// maxNameColumns limits how many ignored columns are searched for names and titles, which help to tell duplicate rows
+// from distinct ones.
 const maxNameColumns = 32
 
-// Observe makes c collect what Describe needs for p, which may be nil.
+// Observe makes c collect the statistics that Describe later writes to p. If p is nil, nothing extra is collected.
 func (c *RowEncoder) Observe(p *core.Part) {
 	c.Seen = p
 	if p == nil || c.Opts.unlabelled {
@@ -36,8 +37,9 @@ func (c *RowEncoder) Observe(p *core.Part) {
 	}
 }
 
-// seeNames notes the ignored names and titles of the current row: words with a space. Ids and times do not count, because a
-// duplicate often has its own.
+// seeNames fingerprints the names and titles in the ignored columns of the current row, for the detection of duplicate
+// rows. A name is a short field that starts with a letter and contains a space. Ids and timestamps are excluded,
+// because a duplicate row often has its own.
 func (c *RowEncoder) seeNames() {
 	if c.ignored == nil {
 		return
@@ -57,7 +59,8 @@ func (c *RowEncoder) seeNames() {
 	core.NotesOf(c.Seen).Names.Add(fingerprint)
 }
 
-// Describe says what was read of a split, after its last row.
+// Describe fills in p with a summary of the split, including column statistics and warnings. Call it after the last row
+// has been encoded.
 func (c *RowEncoder) Describe(p *core.Part) {
 	r := c.Rows
 	p.Encoding, p.Separator = r.Encoding(), r.Separator()
@@ -79,6 +82,7 @@ func (c *RowEncoder) Describe(p *core.Part) {
 			core.NotesOf(p).Dropped = append(core.NotesOf(p).Dropped, core.Count{Name: col.Name, Count: col.Dropped})
 		}
 	}
+	// List the columns in file order, including those that were not encoded.
 	read := slices.Repeat([]int{-1}, len(r.Names))
 	for i := len(columns) - 1; i >= 0; i-- {
 		read[columns[i].At] = i
@@ -104,7 +108,7 @@ func (c *RowEncoder) Describe(p *core.Part) {
 	core.NotesOf(p).Warnings = c.warnings(p, columns)
 }
 
-// labelCounts returns how many records have each label of the multi-label targets.
+// labelCounts returns, for each multi-label target, how many records have each label.
 func (c *RowEncoder) labelCounts() map[string][]core.Count {
 	labels := map[string][]core.Count{}
 	for _, col := range c.targets {
@@ -142,7 +146,8 @@ func (c *RowEncoder) describeColumn(col *csvColumn) core.PartColumn {
 	return d
 }
 
-// dropClass counts the current row, which is dropped, for its class.
+// dropClass is called when the current row is dropped. If the row's class is not in the training set, it counts the
+// row, so that the summary can report classes that were lost entirely.
 func (c *RowEncoder) dropClass() {
 	if len(c.targets) == 0 {
 		return
@@ -161,7 +166,7 @@ func (c *RowEncoder) dropClass() {
 	c.droppedClasses[strings.Clone(class)]++
 }
 
-// ByCount returns the most frequent names, the most frequent first.
+// ByCount returns the names with the highest counts, in descending order of count.
 func ByCount(counts map[string]int64) []core.Count {
 	names := core.SortedKeys(counts)
 	numbers := make([]int64, len(names))
@@ -171,7 +176,7 @@ func ByCount(counts map[string]int64) []core.Count {
 	return core.MostFrequent(names, numbers)
 }
 
-// ListCounts lists names with their numbers of rows.
+// ListCounts formats names and their row counts as a comma-separated list for a message.
 func ListCounts(counts []core.Count) string {
 	list := make([]string, len(counts))
 	for i, c := range counts {
@@ -183,7 +188,7 @@ func ListCounts(counts []core.Count) string {
 	return strings.Join(list, ", ")
 }
 
-// distinctInputs estimates how many different rows the input columns can express.
+// distinctInputs estimates how many distinct combinations of values the input columns can take.
 func (c *RowEncoder) distinctInputs() float64 {
 	n := 1.0
 	for _, col := range c.Inputs {

@@ -47,7 +47,8 @@ func (o *CSV) values(m *shard.Manifest) (core.ValueEncoder, error) {
 	}, nil
 }
 
-// Restarting returns a ValueEncoder that makes c forget the units and notations of earlier streams.
+// Restarting wraps encode in a ValueEncoder that resets c at the start of each stream of records. Units and number
+// formats that were detected in one stream then do not affect the next.
 func (c *RowEncoder) Restarting(encode core.EncodeValue) core.ValueEncoder {
 	initial := slices.Clone(c.Rows.Columns)
 	return func(ctx context.Context, records iter.Seq[any]) core.EncodeValue {
@@ -61,7 +62,7 @@ func (c *RowEncoder) Restarting(encode core.EncodeValue) core.ValueEncoder {
 	}
 }
 
-// NewValueEncoder encodes rows that are given as maps from column to value.
+// NewValueEncoder returns a RowEncoder for unlabeled rows that are passed as maps from column name to Go value.
 func NewValueEncoder(o *CSV, m *shard.Manifest) (*RowEncoder, error) {
 	o.unlabelled = true
 	options := ReadOptions(o)
@@ -69,7 +70,7 @@ func NewValueEncoder(o *CSV, m *shard.Manifest) (*RowEncoder, error) {
 	return NewRowEncoder(o, tablefile.InMemory(options, m.Fit.Columns), m)
 }
 
-// value encodes one row.
+// value encodes one row that is passed as a map from column name to Go value.
 func (c *RowEncoder) value(record any) error {
 	if err := c.SetFields(record); err != nil {
 		return err
@@ -83,7 +84,8 @@ func (c *RowEncoder) value(record any) error {
 	return err
 }
 
-// findAbsent sets c.absent for a flattened row, and refuses one that lacks a required column.
+// findAbsent handles the columns that are absent from row, whose nested objects must already be flattened. It returns
+// an error if a required column is absent, and stores warnings about the others in c.absent.
 func (c *RowEncoder) findAbsent(row map[string]any) error {
 	c.absent = nil
 	var names []string
@@ -117,7 +119,8 @@ func (c *RowEncoder) findAbsent(row map[string]any) error {
 	return nil
 }
 
-// parentOf reports whether a flattened row has an object that could have a member, or a blank value in its place.
+// parentOf examines the closest ancestor of the dotted path member that is present in a flattened row. blank reports
+// that the ancestor is null or empty, and object reports that it is a JSON object.
 func parentOf(row map[string]any, member string) (blank, object bool) {
 	for path := range textfile.Parents(member) {
 		if v, given := row[path]; given {
@@ -129,7 +132,7 @@ func parentOf(row map[string]any, member string) (blank, object bool) {
 	return false, false
 }
 
-// SetFields makes a map from column to value the current row.
+// SetFields makes record the current row. record must be a map from column name to value.
 func (c *RowEncoder) SetFields(record any) error {
 	row, ok := record.(map[string]any)
 	if !ok {
@@ -156,8 +159,9 @@ func (c *RowEncoder) SetFields(record any) error {
 	return nil
 }
 
-// asTrained writes a time.Time with its zone for a column of data.zones, and a float with an exponent if a category of the
-// training set has that. It returns other values as they are.
+// asTrained converts v to text in the two cases where the default formatting would not match the training set. A
+// time.Time keeps its time zone if the column is listed in data.zones. A float is written with an exponent if the
+// training set has a category that is spelled that way. Other values are returned unchanged.
 func (c *RowEncoder) asTrained(name string, v any) any {
 	switch v := v.(type) {
 	case time.Time:
@@ -180,7 +184,8 @@ func (c *RowEncoder) asTrained(name string, v any) any {
 	return v
 }
 
-// hasExponent reports whether a column has a category such as 2e+06.
+// hasExponent reports whether the named column has the given category and that category is written with an exponent,
+// such as 2e+06.
 func (c *RowEncoder) hasExponent(name, category string) bool {
 	if c.exponents == nil {
 		c.exponents = map[[2]string]bool{}
@@ -195,8 +200,8 @@ func (c *RowEncoder) hasExponent(name, category string) bool {
 	return c.exponents[[2]string{name, category}]
 }
 
-// warnAmbiguous warns of a text such as "1.500" that was read as v, unless the decimal separator of
-// the job or of the training set confirms that.
+// warnAmbiguous warns if text is an ambiguous number, such as "1.500", that was parsed as v. It does not warn if the
+// decimal separator of the job or of the training set confirms that interpretation.
 func (c *RowEncoder) warnAmbiguous(col *csvColumn, text string, v float64) {
 	alone := cell.Numbers{Rules: c.Opts.rules(), Unit: col.Unit}
 	text = strings.TrimSpace(text)
@@ -210,7 +215,7 @@ func (c *RowEncoder) warnAmbiguous(col *csvColumn, text string, v float64) {
 	c.warnRow(col, "%q may be %v or %v, and is read as %v; give a number instead of a text", text, point, comma, v)
 }
 
-// KindOf names the type of a value for a message.
+// KindOf returns a description of v's type for use in error messages.
 func KindOf(v any) string {
 	if _, ok := v.(textfile.Nested); ok {
 		return "an object or a list of objects"
@@ -218,7 +223,8 @@ func KindOf(v any) string {
 	return fmt.Sprintf("a %T", v)
 }
 
-// fitsType reports whether a column of a type takes a value; all take numbers, texts and bools.
+// fitsType reports whether the Go value v is allowed in a column of the given type. Numbers, strings and bools are
+// allowed in every column.
 func fitsType(v any, kind string) bool {
 	holdsJSON := kind == core.ColText || kind == core.ColCategory || kind == core.ColID || kind == core.ColList
 	switch v := v.(type) {
@@ -236,7 +242,7 @@ func fitsType(v any, kind string) bool {
 	return true
 }
 
-// FieldOf writes a value as the files of the job do.
+// FieldOf formats a Go value as the text that a field in the job's data files would contain.
 func FieldOf(o *CSV, v any) (string, error) {
 	switch v := v.(type) {
 	case nil:
@@ -275,7 +281,8 @@ func FieldOf(o *CSV, v any) (string, error) {
 	return "", fmt.Errorf("is a %T; expected a number, text, a bool or nil", v)
 }
 
-// formatFloat writes a number as the fields of a Parquet file are written, so that an id or a Unix time has its digits.
+// formatFloat formats a number in the same way as the Parquet reader does, so that an id or a Unix time keeps all of
+// its digits.
 func formatFloat(v float64, bits int) string {
 	if math.IsNaN(v) {
 		return "NaN"
@@ -283,7 +290,7 @@ func formatFloat(v float64, bits int) string {
 	return string(cell.AppendFloat(nil, v, bits))
 }
 
-// formatFloats writes a list, which unlike one of JSON may have NaN.
+// formatFloats formats a list of numbers like a JSON array, except that it allows NaN.
 func formatFloats[F float32 | float64](list []F, bits int) string {
 	items := make([]string, len(list))
 	for i, v := range list {
@@ -292,11 +299,11 @@ func formatFloats[F float32 | float64](list []F, bits int) string {
 	return "[" + strings.Join(items, ",") + "]"
 }
 
-// KeepValues sets the kept fields of r from a record that is a Go value.
+// KeepValues copies the columns listed in keep from record, which is a Go value, into r.Kept.
 func KeepValues(r *core.Record, record any, keep []string) {
 	var rows []map[string]any
 	switch v := record.(type) {
-	case string: // the only column
+	case string: // A plain string is the value of the table's only column.
 		r.Kept = slices.Repeat([]string{v}, len(keep))
 	case map[string]any:
 		rows = append(rows, v)
@@ -313,7 +320,7 @@ func KeepValues(r *core.Record, record any, keep []string) {
 			case []byte, image.Image:
 				r.Kept[i] = DataURL
 			case []string, []any, []float32, []float64, map[string]any:
-				text, _ := json.Marshal(v) // what JSON cannot hold is kept as ""
+				text, _ := json.Marshal(v) // Ignore the error: a value that JSON cannot represent is kept as "".
 				r.Kept[i] = string(text)
 			default:
 				r.Kept[i] = fmt.Sprint(v)

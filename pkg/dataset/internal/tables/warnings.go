@@ -20,20 +20,21 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
-// From these shares and counts on, something in a column is suspicious.
+// These are the thresholds at which a column gets a warning.
 const (
-	manyMissing = 0.2 // of the rows
-	// rowsPerWord is the average number of rows per word of a column that is a category.
+	manyMissing = 0.2 // fraction of the rows in which the value is missing
+	// rowsPerWord is the minimum average number of rows per distinct value that a category column needs to be
+	// learnable.
 	rowsPerWord = 2
 )
 
-// warner makes warnings of a table.
+// warner collects the warnings about one split of a table, based on the statistics that a RowEncoder has gathered.
 type warner struct {
 	*RowEncoder
 	part      *core.Part
 	out       []core.Warning
-	constant  []string // columns with one value
-	dominated int      // inputs that warnDominant has named
+	constant  []string // columns that have the same value in every row
+	dominated int      // number of inputs that warnDominant has warned about
 }
 
 func (w *warner) warn(field, format string, args ...any) { w.warnOf("", field, format, args...) }
@@ -42,16 +43,18 @@ func (w *warner) warnOf(kind finding.Kind, field, format string, args ...any) {
 	w.out = append(w.out, core.Warning{Field: "data." + field, File: w.Rows.Source.Name, Message: fmt.Sprintf(format, args...), Kind: kind})
 }
 
-// warnAbout is warn for a message that may differ between the splits.
+// warnAbout adds a warning whose exact text may differ between splits. The topic identifies warnings from different
+// splits that are about the same problem.
 func (w *warner) warnAbout(topic core.Topic, field, format string, args ...any) {
 	w.warn(field, format, args...)
 	core.About(w.part, topic, w.out[len(w.out)-1])
 }
 
-// MaxWarnedColumns is the number of a wide table's columns that get warnings of their own.
+// MaxWarnedColumns limits how many of the columns covered by data.other_columns get individual warnings, so that a wide
+// table does not flood the output.
 const MaxWarnedColumns = 3
 
-// warnings lists what is suspicious in the rows of a table.
+// warnings returns all warnings about the split that c has encoded.
 func (c *RowEncoder) warnings(p *core.Part, columns []csvColumn) []core.Warning {
 	w := &warner{RowEncoder: c, part: p}
 	if c.Opts.Encoding == "" && c.Rows.Encoding() == textfile.Windows1252 {
@@ -59,7 +62,9 @@ func (c *RowEncoder) warnings(p *core.Part, columns []csvColumn) []core.Warning 
 	}
 	masks := slices.ContainsFunc(TargetNames(c.Opts), func(name string) bool { return c.Opts.output(name).Target != "" })
 	for _, n := range c.Rows.Notes {
-		if masks || finding.Kind(n.Kind()) != finding.Unlabeled { // otherwise the warning of dropped rows counts them
+		// Unless targets are masked, omit the note about unlabeled rows, because the warning about dropped rows already
+		// counts them.
+		if masks || finding.Kind(n.Kind()) != finding.Unlabeled {
 			w.out = append(w.out, core.NoteWarning(p, c.Rows, n))
 		}
 	}
@@ -68,7 +73,8 @@ func (c *RowEncoder) warnings(p *core.Part, columns []csvColumn) []core.Warning 
 	for i := range columns {
 		col, before := &columns[i], len(w.out)
 		w.warnColumn(col, leaking)
-		if len(w.out) == before || !c.Opts.isOther(col.Name) || c.Rows.Columns[col.At].Bare != "" { // a unit is always worth its line
+		// A warning about a missing unit is always shown, so it does not count toward the limit.
+		if len(w.out) == before || !c.Opts.isOther(col.Name) || c.Rows.Columns[col.At].Bare != "" {
 			continue
 		}
 		if warned = append(warned, col.Name); len(warned) > MaxWarnedColumns {
@@ -88,7 +94,7 @@ func (c *RowEncoder) warnings(p *core.Part, columns []csvColumn) []core.Warning 
 	return w.out
 }
 
-// warnColumn warns of the values of one column.
+// warnColumn adds the warnings about one column's values. leaking lists the columns that already have a leak warning.
 func (w *warner) warnColumn(col *csvColumn, leaking []string) {
 	written := &w.Rows.Columns[col.At]
 	if written.Assumed != "" && w.Rows.Reader.Format().Separator != ',' {
@@ -97,7 +103,7 @@ func (w *warner) warnColumn(col *csvColumn, leaking []string) {
 	}
 	w.warnDominant(col, core.NotesOf(w.part).Trained)
 	if !core.NotesOf(w.part).Trained {
-		return // the rest is about what a network learns
+		return // The remaining warnings concern what the model learns, so they apply only to training data.
 	}
 	if col.otherZone != "" {
 		w.warn("zones."+col.Name, "%s", col.otherZone)
@@ -116,11 +122,13 @@ func (w *warner) warnColumn(col *csvColumn, leaking []string) {
 	}
 }
 
-// warnConstant warns of columns with one value, in one line if there are many, as in tables
-// of pixels.
+// warnConstant warns about columns that have the same value in every training row. If there are many, as in tables of
+// pixels, it combines them into a single warning.
 func (w *warner) warnConstant() {
 	if n := len(w.constant); n > 3 {
-		if 2*n < w.others { // as usual among genes, and too many to name
+		// Stay silent if only a minority of a wide table's columns are constant. That is normal in gene expression
+		// data, and there would be too many to list.
+		if 2*n < w.others {
 			return
 		}
 		w.warnOf(finding.Constant, "columns", "%d columns have the same value in all training rows, which tells nothing: %s, …; set them to ignore", n, strings.Join(w.constant[:3], ", "))
@@ -136,10 +144,11 @@ func (w *warner) warnConstant() {
 	}
 }
 
-// cellError matches the text that a spreadsheet shows for a formula that fails.
+// cellError matches the error text that a spreadsheet shows for a failed formula, such as #DIV/0!.
 var cellError = unicode15.MustCompile(`^#[¡¿]?[\p{Lu}0-9/]+[!?]$`)
 
-// warnWords warns of words of a column that can hardly be meant.
+// warnWords warns about categories that are probably unintended: markers for missing values, spreadsheet errors, values
+// with control characters, and different spellings of one category.
 func (w *warner) warnWords(col *csvColumn) {
 	kind := "a " + col.Type
 	if col.Type == core.ColID {
@@ -148,7 +157,9 @@ func (w *warner) warnWords(col *csvColumn) {
 
 	folded := map[string]string{}
 	for _, word := range col.Categories {
-		if word == cell.NullOfSQL || cell.MissingNumber(word) && !slices.Contains(cell.DefaultMissing(), word) { // the job has removed those on purpose
+		// Do not warn about the default markers. If one of them is a category, the job deliberately removed it from
+		// missing_words.
+		if word == cell.NullOfSQL || cell.MissingNumber(word) && !slices.Contains(cell.DefaultMissing(), word) {
 			w.warn("missing_words", "column %q: %q is %s of its own; add it to missing_words if it means that there is no value", col.Name, word, kind)
 		}
 		if cellError.MatchString(word) || strings.ContainsFunc(word, unicode.IsControl) {
@@ -162,10 +173,10 @@ func (w *warner) warnWords(col *csvColumn) {
 	}
 }
 
-// nines are numbers that stand for a missing value: -99, 999, -9999.
+// nines matches sentinel numbers that often stand for a missing value, such as -99, 999 and -9999.
 var nines = regexp.MustCompile(`^(-99+|999+)$`)
 
-// warnValues warns of numbers that mean that there is none.
+// warnValues warns if a numeric column contains an extreme value such as -999 that probably stands for a missing value.
 func (w *warner) warnValues(col *csvColumn) {
 	if col.Type != core.ColNumber || col.Present < core.MinRows {
 		return
@@ -183,9 +194,9 @@ func (w *warner) warnValues(col *csvColumn) {
 	}
 }
 
-// warnClassNumbers warns of a target without a type that may number classes. A job with a
-// pretrained model need not name its loss, so it would silently become a regression. A target that
-// is not normalized belongs to a loss or a published head that says what it is.
+// warnClassNumbers warns if a target has no declared type and its values look like class numbers. A job with a
+// pretrained model does not have to specify a loss, so it would silently train a regression. An unnormalized target
+// gets no warning, because its loss or the model's published head already determines the task.
 func (w *warner) warnClassNumbers(col *csvColumn) {
 	untyped := len(w.Opts.Tokenizers) > 0 && col.Name == w.Opts.Target && w.Opts.Columns[col.Name] == "" && w.Opts.NormaliseTarget != "none"
 	if !untyped || col.Type != core.ColNumber || col.Fraction || col.Min < -1 || col.Min > 1 || col.Max <= col.Min {
@@ -198,8 +209,8 @@ func (w *warner) warnClassNumbers(col *csvColumn) {
 	w.warn("columns."+col.Name, "has integers from %v to %v, and is trained as a regression; %s", col.Min, col.Max, advice)
 }
 
-// warnUnlisted warns of the columns that a job without a target does not mention. A label or a score
-// among them would say that some rows do not match.
+// warnUnlisted warns about columns that a job without a target does not mention. Such a job treats every row as a
+// matching pair, but an unmentioned label or score column may indicate that some rows do not match.
 func (w *warner) warnUnlisted() {
 	for _, name := range w.Rows.Names {
 		if w.Opts.Target == "" && ColumnType(w.Opts, name) == core.ColIgnore && w.Opts.Columns[name] != core.ColIgnore && name != "" && !idName.MatchString(name) {
@@ -209,10 +220,11 @@ func (w *warner) warnUnlisted() {
 	}
 }
 
-// idName is the name of a column that tells records apart.
+// idName matches the names of identifier columns, such as "id", "user_id" and "orderID".
 var idName = regexp.MustCompile(`(?i)^(.*[_ -])?(id|uuid|guid)$|[a-z]I[dD]$`)
 
-// warnInput warns of an input that cannot help.
+// warnInput warns if an input column is unlikely to help the model, for example because it is constant, mostly missing,
+// or an identifier.
 func (w *warner) warnInput(col *csvColumn) {
 	rows := col.Present + col.Missing
 	field := "columns." + col.Name
@@ -249,13 +261,14 @@ func (w *warner) warnInput(col *csvColumn) {
 }
 
 var (
-	// splitFlagName is the name of a column that marks the training rows or the test rows. It does not match is_valid,
-	// which usually means something else.
+	// splitFlagName matches the name of a column that flags training rows or test rows, such as "is_train". It does not
+	// match "is_valid", which usually means something else.
 	splitFlagName = regexp.MustCompile(`(?i)^(is[_ .-]?(train|training|test)|train)$`)
 	splitName     = regexp.MustCompile(`(?i)^((data|dataset|train[_ .-]?test)[_ .-]?)?split$`)
 )
 
-// namesSplits reports whether a column seems to give the split of each row, by its name or by its categories.
+// namesSplits reports whether a column appears to record which split each row belongs to, judging by the column's name
+// or its categories.
 func namesSplits(col *csvColumn) bool {
 	values := len(col.Categories)
 	if col.Type == core.ColNumber && !col.Fraction && col.Min >= 0 && col.Max <= 3 {
@@ -267,7 +280,8 @@ func namesSplits(col *csvColumn) bool {
 		return true
 	}
 
-	// Beside "bus" or "sales", the words "train" and "test" mean other things. COCO has the split "restval".
+	// Require every category to be the name of a split, because "train" and "test" mean something else next to "bus" or
+	// "sales". The prefix "rest" is removed because COCO has a split called "restval".
 	counts := map[string]int{}
 	for _, category := range col.Categories {
 		counts[inventory.SplitOf(strings.TrimPrefix(category, "rest"))]++
@@ -275,8 +289,8 @@ func namesSplits(col *csvColumn) bool {
 	return counts[inventory.Train] > 0 && counts[inventory.Validation]+counts[inventory.Test] > 0 && counts[""] == 0
 }
 
-// warnRow adds a warning about a column of the current row. Training records get none: the fit
-// is made of them.
+// warnRow adds a warning about one column of the current row. It does nothing for training rows, because these warnings
+// describe deviations from the training set.
 func (c *RowEncoder) warnRow(col *csvColumn, format string, args ...any) {
 	if c.training {
 		return
@@ -286,7 +300,8 @@ func (c *RowEncoder) warnRow(col *csvColumn, format string, args ...any) {
 	c.RowWarnings = append(c.RowWarnings, w)
 }
 
-// warnOfEmptyRow warns of a new record that lacks all of several inputs, such as a row of units or a remark.
+// warnOfEmptyRow warns if a new record has more than two input columns and all of them are missing. Such a row is
+// probably a remark or a line of units.
 func (c *RowEncoder) warnOfEmptyRow() {
 	for i := range c.Inputs {
 		if !isMissing(c.Rows, c.Inputs[i].At, c.Inputs[i].Type) {
@@ -299,8 +314,8 @@ func (c *RowEncoder) warnOfEmptyRow() {
 	}
 }
 
-// checkNumber warns of a number that is far outside the training range, or whose notation was
-// assumed. Models that do not store the range have 0 for both of its ends.
+// checkNumber warns if a number is far outside the training range, or if its decimal separator or unit had to be
+// assumed. A model that does not store the training range has 0 for both bounds, which disables the range check.
 func (c *RowEncoder) checkNumber(col *csvColumn, v float64) {
 	if assumed := c.Rows.Columns[col.At].Assumed; assumed != "" && c.Rows.Source.Field == datafile.NewRecords && assumed == c.Rows.Field(col.At) {
 		c.warnRow(col, "%q was read with decimals; set data.decimal if its sign separates thousands", assumed)
@@ -314,17 +329,21 @@ func (c *RowEncoder) checkNumber(col *csvColumn, v float64) {
 	c.checkRange(col, v)
 }
 
-// farRanges is the distance from the training range, in its lengths, at which one number of a wide row gets a warning.
+// farRanges is how far outside the training range a single value of a wide table must be to get its own warning, in
+// multiples of the width of that range.
 const farRanges = 10
 
-// checkRange warns of a number, or an element of a vector, that is far from those of the training set.
+// checkRange warns if v, which is a number or an element of a vector, lies well outside the column's range in the
+// training set.
 func (c *RowEncoder) checkRange(col *csvColumn, v float64) {
 	if c.Opts.isScored() || col.Low == 0 && col.High == 0 || !col.isOutside(v) {
 		return
 	}
 
 	others := ""
-	if c.Opts.isOther(col.Name) { // among thousands of genes, every row has some that are a little outside
+	// With thousands of columns, as in gene expression data, every row has a few values slightly out of range. Warn
+	// only about extreme values, or when more than a tenth of the columns are out of range.
+	if c.Opts.isOther(col.Name) {
 		usual, far := c.others/10, float64(farRanges*(col.High-col.Low))
 		isFar := far > 0 && (v < col.Low-far || v > col.High+far) && len(c.RowWarnings)-c.gapWarnings < MaxWarnedColumns
 		if c.outside++; c.outside != usual+1 && !isFar {
@@ -337,16 +356,16 @@ func (c *RowEncoder) checkRange(col *csvColumn, v float64) {
 	c.warnRow(col, "%s is outside the training range, %s to %s%s; check its unit and number format", plainNumber(v), plainNumber(col.Low), plainNumber(col.High), others)
 }
 
-// withoutUnit is the warning of a bare number in a column of quantities.
+// withoutUnit returns the warning for a number without a unit in a column whose other values have one.
 func withoutUnit(c *tablefile.Column) string {
 	return fmt.Sprintf("%s has no unit, and is read in %s; write it like the training set if that is wrong", c.Bare, cell.UnitName(c.Unit))
 }
 
-// plainNumber formats a number without an exponent, unless it is extreme.
+// plainNumber formats v without an exponent, unless v is very large or very small.
 func plainNumber(v float64) string { return fmt.Sprintf("%.12g", v) }
 
-// RangeMargin is how far a number may lie outside the training range without a warning, as a
-// fraction of that range: new data exceed the extremes of any sample a little.
+// RangeMargin is how far a number may lie outside the training range without a warning, as a fraction of the width of
+// that range. The margin exists because new data normally exceed the extremes of a sample a little.
 const RangeMargin = 0.25
 
 func (col *csvColumn) isOutside(v float64) bool {
@@ -354,7 +373,8 @@ func (col *csvColumn) isOutside(v float64) bool {
 	return v < col.Low-margin || v > col.High+margin
 }
 
-// WarnOfDurations adds a warning to the current row, once for each column of durations that are not converted to seconds.
+// WarnOfDurations warns, once per column, if durations are read in the file's own unit instead of seconds. This only
+// happens under the parsing rules of release 0.3 and earlier. The warning is attached to the current row.
 func (c *RowEncoder) WarnOfDurations() {
 	if c.Opts.rules().DurationsInSeconds() {
 		return
