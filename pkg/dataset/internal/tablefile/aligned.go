@@ -11,8 +11,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// checkAligned tells how to convert a table that is read as one column because spaces separate its fields.
-// That is an error if columns are wanted, and a note otherwise.
+// checkAligned detects a table whose fields are separated by spaces, which would be read as a single column, and tells
+// the user how to convert it. This is an error if the caller wants specific columns, and a warning otherwise.
 func (f *file) checkAligned(head []byte, format textfile.Format, wanted []shard.Column) error {
 	if len(f.names) != 1 || !f.Options.Header || slices.ContainsFunc(wanted, func(c shard.Column) bool { return findColumn(f.names, c.Name) >= 0 }) {
 		return nil
@@ -30,8 +30,9 @@ func (f *file) checkAligned(head []byte, format textfile.Format, wanted []shard.
 	return nil
 }
 
-// gapOf returns a regular expression for the spaces that cut all rows into the same number of fields, or "".
-// Single spaces also stand within names and addresses, so without wider gaps it takes three fields, two of them numbers.
+// gapOf returns a regular expression for a run of spaces that splits all rows into the same number of fields, or "" if
+// there is none. Single spaces also occur inside names and addresses. So unless some row has a wider gap, gapOf
+// requires at least three fields, two of which must be numbers.
 func gapOf(rows [][]string) string {
 	if len(rows) < 3 {
 		return ""

@@ -8,22 +8,22 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 )
 
-// A block is the parsed form of some rows of a file, in memory and in the cache:
+// A block holds a run of parsed rows. It has the same layout in memory and in the parse cache:
 //
 //	8 bytes             the number of rows
-//	16 bytes per row    its line, and the number of cells up to its end
-//	8 bytes per field   its cell
+//	16 bytes per row    the row's line number, and the total number of cells up to the end of the row
+//	8 bytes per field   the field's cell
 //	heap                the texts of the cells
 //
-// A cell is a cell.Decimal, which needs no text, or else 2*offset+p. The heap has at that offset the
-// parsed number if p is 1, then the length of the text as a varint, then the text. Cell 0 is the
-// empty text. Cells are in row order, in which every pass reads them.
+// A cell is either a cell.Decimal, which is a short number that needs no text, or the value 2*offset+p. At that offset,
+// the heap holds the parsed number if p is 1, then the length of the text as a varint, and then the text. Cell 0 is the
+// empty string. Cells are stored row by row, because every pass reads them in that order.
 type block struct {
 	data  []byte
-	rows  []byte // those not yet read
+	rows  []byte // the entries of the rows that have not been read yet
 	cells []byte
 	heap  string
-	from  int // the first word of the next row
+	from  int // index of the next row's first cell
 }
 
 const (
@@ -31,16 +31,17 @@ const (
 	rowSize  = 16
 )
 
-// packed stands in Rows.Fields for a number that is a cell.Decimal, until somebody needs its text.
-// Like such a number it has a digit, and is neither blank nor a word such as Total.
+// packed is a placeholder for the text of a field that was parsed as a cell.Decimal. The real text is only formatted
+// when someone needs it. The placeholder starts with a digit so that, like a real number, it is not mistaken for a
+// blank field or a word such as "Total".
 const packed = "0\x00"
 
-// errDamaged means that a block in the cache changed after it was verified.
+// errDamaged is returned if a block in the parse cache was corrupted after its checksum had been verified.
 var errDamaged = errors.New("its parsed copy in the cache was damaged while it was read; try again")
 
-// textRow is a row of a block that is not parsed yet.
+// textRow describes a row that has been split into fields, but whose numbers have not been parsed yet.
 type textRow struct {
-	end, line int // end counts the fields up to its end
+	end, line int // end is the total number of fields in the batch up to the end of this row.
 	err       error
 }
 
@@ -53,7 +54,7 @@ func appendBlock(dst []byte, rows []textRow, fields []string) []byte {
 	}
 	cells := len(dst)
 	heap := cells + cellSize*len(fields)
-	dst = append(dst, make([]byte, cellSize*len(fields)+1)...) // and the empty text
+	dst = append(dst, make([]byte, cellSize*len(fields)+1)...) // The extra byte is the heap entry for the empty string.
 	for i, field := range fields {
 		word := uint64(cell.ParseDecimal(field))
 		if word == 0 && field != "" {
@@ -68,7 +69,7 @@ func appendBlock(dst []byte, rows []textRow, fields []string) []byte {
 	return dst
 }
 
-// open makes b read data from its first row.
+// open points b at the encoded block in data, positioned before its first row.
 func (b *block) open(data []byte) error {
 	*b = block{data: data}
 	if len(data) < 8 {
@@ -89,7 +90,7 @@ func (b *block) open(data []byte) error {
 	return nil
 }
 
-// next makes row the next one, which there must be. It reuses the memory of the row's fields.
+// next decodes the block's next row into row, reusing the memory of row.fields. The block must have a row left.
 func (b *block) next(row *readRow) {
 	line, end := binary.LittleEndian.Uint64(b.rows), binary.LittleEndian.Uint64(b.rows[8:])
 	if row.err = nil; end < uint64(b.from) || end > uint64(len(b.cells)/cellSize) {
@@ -101,7 +102,7 @@ func (b *block) next(row *readRow) {
 	b.rows, b.from = b.rows[rowSize:], int(end)
 	row.fields, row.line, row.cells.data, row.cells.heap = fields, int(line), data, b.heap
 	for i := range fields {
-		if data[i*cellSize+cellSize-1] >= 0x80 { // a Decimal
+		if data[i*cellSize+cellSize-1] >= 0x80 { // A cell whose top bit is set holds a cell.Decimal.
 			fields[i] = packed
 		} else if text, ok := b.text(binary.LittleEndian.Uint64(data[i*cellSize:])); ok {
 			fields[i] = text
@@ -111,8 +112,8 @@ func (b *block) next(row *readRow) {
 	}
 }
 
-// skipNumbers passes over the next row if there is one, and it has width fields, of which the first and
-// field at are Decimals. It returns the row's line.
+// skipNumbers skips the next row without decoding it, provided that the row has exactly width fields and that its
+// fields at indexes 0 and at are both Decimals. It returns the row's line number, and whether it skipped the row.
 func (b *block) skipNumbers(width, at int) (line int, ok bool) {
 	end := b.from + width
 	if len(b.rows) == 0 || binary.LittleEndian.Uint64(b.rows[8:]) != uint64(end) || end > len(b.cells)/cellSize {
@@ -126,7 +127,8 @@ func (b *block) skipNumbers(width, at int) (line int, ok bool) {
 	return line, true
 }
 
-// text returns the text of a cell that is not a Decimal.
+// text returns the text that a cell refers to in the heap. The cell must not be a Decimal. ok is false if the block is
+// corrupt.
 func (b *block) text(word uint64) (text string, ok bool) {
 	var size uint64
 	for at, shift := word/2+word%2*cell.PlainSize, 0; at < uint64(len(b.heap)); at, shift = at+1, shift+7 {
@@ -138,7 +140,7 @@ func (b *block) text(word uint64) (text string, ok bool) {
 	return "", false
 }
 
-// cells are the parsed fields of a row, in the order of its file. The zero value has none.
+// cells holds the parsed fields of one row, in the column order of its file. The zero value has no fields.
 type cells struct {
 	data []byte
 	heap string
@@ -153,7 +155,8 @@ func (c *cells) decimal(i int) cell.Decimal {
 	return cell.Decimal(word & uint64(int64(word)>>63))
 }
 
-// plain parses field i, which has a text and is not a Decimal, unless that is done.
+// plain returns field i parsed as a plain number. It uses the result stored in the block if the row has been parsed,
+// and otherwise parses text. The field must not be a Decimal.
 func (c *cells) plain(i int, text string) cell.Plain {
 	if uint(i) >= uint(len(c.data)/cellSize) {
 		return cell.ParsePlain(text)
@@ -164,7 +167,7 @@ func (c *cells) plain(i int, text string) cell.Plain {
 	return cell.Plain{}
 }
 
-// unpack gives all fields of the row their text.
+// unpack replaces the placeholder of each Decimal in fields with the number's text.
 func (c *cells) unpack(fields []string) {
 	for i := range fields {
 		if d := c.decimal(i); d != 0 {
@@ -173,7 +176,8 @@ func (c *cells) unpack(fields []string) {
 	}
 }
 
-// unpackMarkers makes texts of the fields that are one of markers.
+// unpackMarkers converts each Decimal that equals one of the markers back into text. The markers are numbers that stand
+// for a missing value, such as -999, and must not be read as numbers.
 func (c *cells) unpackMarkers(fields []string, markers []cell.Decimal) {
 	for _, marker := range markers {
 		for i := range fields {

@@ -10,36 +10,37 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/parsecache"
 )
 
-// cursor reads the rows of a file from blocks: those of the cache, or else those of a parser,
-// which it adds to the cache.
+// cursor iterates over the rows of a file, one parsed block at a time. It reads the blocks from the parse cache if they
+// are there. Otherwise it gets them from a parser and adds them to the cache.
 type cursor struct {
 	ctx    context.Context
 	doing  string // for progress reports
 	block  block
 	row    readRow
-	header int64 // rows before the first record
-	done   int64 // rows
+	header int64 // number of rows before the first record
+	done   int64 // number of rows read so far
 
-	cached *parsecache.Reader // nil if the file is parsed
-	facts  facts              // of a cached file
+	cached *parsecache.Reader // nil if the file is not in the cache and is being parsed
+	facts  facts              // metadata that was stored with the cached blocks
 
 	parser  *parser
-	parsed  []textRow          // the rows of the block that are not yet read
-	writer  *parsecache.Writer // nil if the blocks are not kept
-	collect func() facts       // is called after the last row
+	parsed  []textRow          // the unread rows of the current block, which carry their parse errors
+	writer  *parsecache.Writer // nil if the blocks are not being written to the cache
+	collect func() facts       // returns the metadata to store in the cache; called after the last row
 }
 
-// facts are what a pass learns of a file besides its rows.
+// facts is the metadata that parsing discovers about a file. It is cached together with the file's rows.
 type facts struct {
 	Rows     int64
 	Encoding string
-	// Of a text: a row that stray quotes may have made of several.
+	// Swallowed is a range of lines in a text file that a stray quote may have merged into one row.
 	Swallowed textfile.Span
-	// Of JSON: the names of its objects, whether they are lines, and their ids.
+	// These fields describe a JSON file: its column names, whether it is JSON Lines, and the ids of its records.
 	Names []string
 	Lines bool
 	IDs   []string
-	// Of a sheet.
+	// These fields describe an Excel sheet: how many formulas may lack a calculated result, and which columns hold
+	// durations.
 	Uncalculated int
 	Durations    []int
 }
@@ -48,7 +49,7 @@ type knownEncoding string
 
 func (e knownEncoding) Encoding() string { return string(e) }
 
-// readFilled is read for a text, without its empty lines.
+// readFilled returns the next row of a text file, skipping empty lines.
 func (c *cursor) readFilled() *readRow {
 	for {
 		if row := c.read(); row.err != nil || len(row.fields) > 0 {
@@ -89,7 +90,8 @@ func (c *cursor) nextBlock() (err error) {
 	return c.block.open(data)
 }
 
-// keep passes a result of the parser to the cache. A file with a bad row is not cached.
+// keep writes a block from the parser to the cache, and commits the cache entry at the end of the file. It discards the
+// entry if any row has an error.
 func (c *cursor) keep(data []byte, err error) {
 	switch {
 	case c.writer == nil:

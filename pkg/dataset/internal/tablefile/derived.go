@@ -9,18 +9,20 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
 )
 
-// Derived is a table whose rows are computed from those of another, and stand in for them. It has the
-// same columns. Numbers are written as programs do, and a missing value is an empty field.
+// Derived is a table whose rows are computed from the rows of a source table, and are read in their place. It has the
+// same columns as the source. Its numbers use a plain decimal point, and a missing value is an empty field.
 type Derived struct {
-	// From has read the other table to its end.
+	// From is the reader of the source table, which must have been read to the end.
 	From *Rows
-	// Notes say what was assumed or left out on the way; passes do not repeat them.
+	// Notes are the warnings about what was assumed or dropped while deriving the rows. Passes over the derived rows do
+	// not repeat them.
 	Notes []Note
-	// Pass begins a pass over the rows. Its result returns the next row with its line, or io.EOF.
+	// Pass starts a pass over the derived rows. Each call of the returned function yields the next row and its line
+	// number, or io.EOF.
 	Pass func() func() (fields []string, line int, err error)
 }
 
-// Open begins a pass over a part of the rows.
+// Open starts a pass over the derived rows that belong to part.
 func (d *Derived) Open(ctx context.Context, doing string, part partition.Part) *Rows {
 	from, o := d.From, *d.From.files.options
 	o.MissingWords, o.Invalid = nil, nil

@@ -12,9 +12,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// layout detects the dialect of a table from its head, preferring the given one, and returns it with the
-// number of rows above the header. A file other than the training file may have a header or
-// quotes even if the job says that the training file has none.
+// layout detects the CSV dialect from the first bytes of a file, preferring the given dialect. It also returns the
+// number of rows above the header. Any file other than the training file may have a header or quotes, even if the job
+// declares that the training file has none.
 func (f *file) layout(given textfile.Format, head []byte, wanted []shard.Column) (textfile.Format, int) {
 	var candidates []textfile.Format
 	for _, separator := range []rune{given.Separator, ',', ';', '\t', '|'} {
@@ -32,6 +32,7 @@ func (f *file) layout(given textfile.Format, head []byte, wanted []shard.Column)
 			all = append(all, textfile.Format{Separator: c.Separator, Quotes: true})
 		}
 	}
+	// Choose the first dialect under which some row contains the names of all wanted columns.
 	for _, try := range all {
 		above, names := findHeader(headRows(head, try), wanted)
 		if names == nil || !f.Options.Header && above > 0 {
@@ -39,7 +40,8 @@ func (f *file) layout(given textfile.Format, head []byte, wanted []shard.Column)
 		}
 		f.setHeader(true)
 		if try.Separator == ',' && len(names) == 1 && !f.fitted && f.Options.Numeric(wanted[0].Name) && decimalCommaLine.Match(head) {
-			try.Separator = '\t' // a single column has no separator, so its commas are part of the numbers
+			// A file with a single column needs no separator, so its commas must be part of the numbers.
+			try.Separator = '\t'
 		}
 		return try, above
 	}
@@ -52,12 +54,12 @@ func (f *file) layout(given textfile.Format, head []byte, wanted []shard.Column)
 	return given, 0
 }
 
-// decimalCommaLine matches a line that is one number with a comma.
+// decimalCommaLine matches a line that consists of a single number with a decimal comma.
 var decimalCommaLine = regexp.MustCompile(`(?m)^[-+]?[\d.]+,\d+\r?$`)
 
-// findHeader returns the header, or nil, and the number of rows above it. The header is the
-// first row that has all wanted columns and is longer than those above it, or as long if several
-// are wanted.
+// findHeader searches the first rows for the header, and returns it with the number of rows above it. names is nil if
+// there is no header. The header is the first row that contains all wanted columns and has more non-blank fields than
+// any row above it. If several columns are wanted, an equal number of fields is enough.
 func findHeader(rows fieldReader, wanted []shard.Column) (above int, names []string) {
 	longest := 0
 	for above := range maxTitleRows {
@@ -84,9 +86,12 @@ func filled(fields []string) (n int) {
 	return n
 }
 
-// headerless returns the dialect under which the fewest rows contradict the types of the
-// columns. New records may lack the target, so for them more columns win a tie. Any line passes for a
-// single text, so that reading loses to a dialect that most rows fit.
+// headerless chooses the dialect of a file that has no header. It picks the candidate under which the fewest rows
+// contradict the column types.
+//
+// For unlabeled records, which may omit the target column, a tie goes to the dialect with more columns. Reading each
+// line as a single text never contradicts anything, so that choice is penalized and loses to a dialect that fits most
+// rows.
 func (f *file) headerless(candidates []textfile.Format, head []byte, wanted []shard.Column) textfile.Format {
 	best, minBad, maxColumns := candidates[0], maxTitleRows+1, 0
 	for _, try := range candidates {
@@ -109,14 +114,16 @@ func (f *file) headerless(candidates []textfile.Format, head []byte, wanted []sh
 	return best
 }
 
-// readsOneText reports whether the records may be lines of one text each, without their target.
+// readsOneText reports whether each line may consist of a single text. That is the case for unlabeled records if the
+// model's only input is not numeric.
 func (f *file) readsOneText() bool {
 	names := f.Options.givenNames(1)
 	return len(names) == 1 && len(f.Options.Names) > 1 && !f.Options.Numeric(names[0])
 }
 
-// noteSeparator warns if rows of one field look like several: all have a sign that separates fields
-// more often than words, or a target before or behind any other sign.
+// noteSeparator warns if rows that are read as a single field appear to contain several. It warns if every row contains
+// a tab, semicolon or bar, which are rare in ordinary text. For a comma or colon, or if there is only one row, each row
+// must also begin or end with a plausible target value.
 func (f *file) noteSeparator(rows [][]string) {
 	o := f.Options
 	first, last := o.Names[0], o.Names[len(o.Names)-1]
@@ -134,7 +141,8 @@ func (f *file) noteSeparator(rows [][]string) {
 	}
 }
 
-// badRows counts the first rows, and those among them that cannot be records with these columns.
+// badRows checks the first few rows against the given columns. It returns how many rows cannot be records with those
+// columns, and how many rows it checked.
 func (f *file) badRows(rows *textfile.Rows, names []string) (bad, all int) {
 	for ; all < maxTitleRows; all++ {
 		fields, err := rows.Next()
@@ -155,7 +163,7 @@ func (f *file) badRows(rows *textfile.Rows, names []string) (bad, all int) {
 	return bad, all
 }
 
-// plausible reports whether a field can be a value of a column.
+// plausible reports whether field could be a value of the named column.
 func (o *Options) plausible(name, field string) bool {
 	if o.noNumber(field) || slices.Contains(o.MissingWords, field) {
 		return true
@@ -172,7 +180,7 @@ func (o *Options) plausible(name, field string) bool {
 	return true
 }
 
-// enough reports whether that many columns without names can be those of the table.
+// enough reports whether a headerless file with the given number of columns could be the expected table.
 func (f *file) enough(columns int, wanted []shard.Column) bool {
 	if len(f.Options.Names) > 0 {
 		return columns == len(f.Options.givenNames(columns))
@@ -181,8 +189,8 @@ func (f *file) enough(columns int, wanted []shard.Column) bool {
 	return (columns > 1 || f.Options.Series) && !slices.ContainsFunc(wanted, func(want shard.Column) bool { return !slices.Contains(names, want.Name) })
 }
 
-// givenNames returns the job's names for a headerless table with that many columns. New
-// records may lack the target.
+// givenNames returns the column names that the job specifies for a headerless file with the given number of columns. It
+// omits the targets if the file holds unlabeled records and is short by exactly that many columns.
 func (o *Options) givenNames(columns int) []string {
 	if o.Unlabeled && len(o.Names) == columns+len(o.Targets) {
 		return slices.DeleteFunc(slices.Clone(o.Names), o.isTarget)

@@ -15,18 +15,18 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// This file recognizes what people add to a table: remarks, a total row, and the headers of files
-// that were concatenated.
+// This file recognizes things that people add to a table but that are not data: remarks, a row of totals, and the
+// repeated headers of concatenated files.
 
-// remarksName matches the name of a column of remarks.
+// remarksName matches column names such as "comment" or "notes", in several languages.
 var remarksName = regexp.MustCompile(`(?i)^(remarks?|comments?|notes?|bemerkung(en)?|anmerkung(en)?|kommentare?|notiz(en)?|remarques?|commentaires?|observaciones)$`)
 
-// queryFrame matches the lines that psql and other database clients put around a result: a rule, and
-// the number of rows in any language.
+// queryFrame matches the decoration that psql and other database clients print around a query result: a horizontal
+// rule, or a row count such as "(3 rows)" in any language.
 var queryFrame = unicode15.MustCompile(`^\+?-+(\+-+)+\+?$|^\(\d+ ?\p{L}[\p{L}\p{M} ]*\)$`)
 
-// findRemarks looks at the first rows for columns of remarks that the job does not name, and
-// notes the values of the last column.
+// findRemarks examines the first rows to find columns of free-text remarks that the job does not mention. It also
+// records the values of the last column, which help to recognize a remark appended to a row.
 func (f *file) findRemarks(rows fieldReader, wanted []shard.Column) {
 	var candidates []int
 	for at, name := range f.names {
@@ -65,15 +65,15 @@ func (f *file) findRemarks(rows fieldReader, wanted []shard.Column) {
 	}
 }
 
-// checkFields gives the row a field for each column of its file. Separators at its end are none,
-// remarks may be left out, and a remark may follow the last column.
+// checkFields pads or trims a row so that it has one field per column of its file, or returns an error. It tolerates
+// trailing separators, omitted remark columns at the end, and an extra remark after the last column.
 func (f *file) checkFields(row *readRow) error {
 	width := len(f.names)
 	if len(row.fields) == width {
 		return nil
 	}
 	row.cells.unpack(row.fields)
-	row.cells = cells{} // the row may get other fields
+	row.cells = cells{} // Discard the parsed cells, because the row's fields may change below.
 	for n := len(row.fields); n > width && strings.TrimSpace(row.fields[n-1]) == ""; n-- {
 		row.fields = row.fields[:n-1]
 	}
@@ -91,7 +91,7 @@ func (f *file) checkFields(row *readRow) error {
 	return nil
 }
 
-// widthRemedy says what to do about a row with too many or too few fields.
+// widthRemedy returns advice for the error message about a row that has too many or too few fields.
 func (f *file) widthRemedy(fields []string) string {
 	advice := fmt.Sprintf("complete the line, or quote fields that contain %q", f.Reader.Format().Separator)
 	switch {
@@ -104,8 +104,9 @@ func (f *file) widthRemedy(fields []string) string {
 	return advice
 }
 
-// endsInRemark tells a remark after the last column from a row that a stray separator has shifted:
-// the last column has a value like those of the first rows, and the next field does not.
+// endsInRemark reports whether a row's extra field is a remark after the last column, rather than the result of a stray
+// separator that shifted the fields. It is a remark if the last column holds a value like those in the first rows and
+// the extra field does not.
 func (f *file) endsInRemark(fields []string) bool {
 	width := len(f.names)
 	last, extra := strings.TrimSpace(fields[width-1]), strings.TrimSpace(fields[width])
@@ -115,7 +116,7 @@ func (f *file) endsInRemark(fields []string) bool {
 	return last != "" && f.lastValues[last] || f.Options.Numeric(f.names[width-1]) && isNumber(last)
 }
 
-// repeatsHeader reports whether the row has the names of the columns again.
+// repeatsHeader reports whether the row is a copy of the header, as happens when files are concatenated.
 func (f *file) repeatsHeader(row *readRow) bool {
 	n := min(len(row.fields), len(f.headerFields))
 	if at := f.headerWord; n == 0 || at < n && (row.cells.decimal(at) != 0 || !strings.Contains(row.fields[at], f.headerFields[at])) {
@@ -127,7 +128,7 @@ func (f *file) repeatsHeader(row *readRow) bool {
 	return slices.Equal(row.fields[1:n], f.headerFields[1:n]) && strings.Trim(row.fields[0], "\ufeff\"") == f.headerFields[0] && filled(row.fields[n:]) == 0
 }
 
-// isTotal reports whether a row that begins with a field looks like the sum of the others.
+// isTotal reports whether field is a word such as "Total" or "Sum", in one of several languages.
 func isTotal(field string) bool {
 	if field == "" || field[0]|0x20 != 'g' && field[0]|0x20 != 's' && field[0]|0x20 != 't' {
 		return false
@@ -141,7 +142,8 @@ func isTotal(field string) bool {
 	return false
 }
 
-// totalField returns the first field of the row with a value if that is a word such as Total, otherwise -1.
+// totalField returns the index of the row's first non-empty field if that field is a word such as "Total". Otherwise it
+// returns -1.
 func totalField(fields []string) int {
 	for at, f := range fields {
 		if f = strings.TrimSpace(f); isTotal(f) {
@@ -153,8 +155,9 @@ func totalField(fields []string) int {
 	return -1
 }
 
-// isTotalRow reports whether the row is the last of its file, and the only one that begins with a
-// word such as Total, and may be a sum. It reads on to the next row that is not empty.
+// isTotalRow reports whether row is a final row of totals. Such a row is the only one that begins with a word such as
+// "Total", is the last in its file, and has values that could be sums. To find out whether the row is the last,
+// isTotalRow reads ahead to the next non-empty row.
 func (f *file) isTotalRow(row *readRow) bool {
 	if f.hadTotal || len(f.names) < 2 || f.Options.Totals == KeepTotals {
 		return false
@@ -165,6 +168,7 @@ func (f *file) isTotalRow(row *readRow) bool {
 		return false
 	}
 	word := strings.TrimSpace(row.fields[at])
+	// The row is a real record if the word is one of the column's categories in the training set.
 	if slices.ContainsFunc(f.Options.Trained, func(c shard.Column) bool { return c.Name == f.names[at] && slices.Contains(c.Categories, word) }) {
 		return false
 	}
@@ -191,11 +195,12 @@ func (f *file) isTotalRow(row *readRow) bool {
 	}
 }
 
-// maxRemembered is the number of fields up to which a total is checked. In a larger file, a record
-// named Total is hardly the last by chance.
+// maxRemembered is the largest table size, in fields, for which the values in a "Total" row are verified. In a larger
+// file, a real record named "Total" is very unlikely to be the last row by chance.
 const maxRemembered = 1 << 14
 
-// remember keeps the row for maySum.
+// remember saves a copy of the row so that maySum can verify a later row of totals. It stops saving rows once the file
+// is too large.
 func (f *file) remember(row *readRow) {
 	if width := len(f.names); f.records >= int64(maxRemembered/width) {
 		f.earlier = nil
@@ -205,14 +210,15 @@ func (f *file) remember(row *readRow) {
 	}
 }
 
-// maySum reports whether the row, whose field label has the word, may be the total of those before:
-// a number is about the sum of its column, or it lacks a value where all others have one.
+// maySum reports whether row could be the total of the preceding rows. label is the index of the field that holds the
+// word "Total". The row qualifies if one of its numbers is within 1% of the column's sum, or if it lacks a value in a
+// column where all other rows have one.
 func (f *file) maySum(row *readRow, label int) bool {
 	if f.earlier == nil || len(row.fields) < len(f.names) {
 		return true
 	}
 	for at := range f.names {
-		var sums [2]float64 // with a decimal point, and with a decimal comma
+		var sums [2]float64 // the column's sum when read with a decimal point, and when read with a decimal comma
 		numbers, present := 0, 0
 		for _, fields := range f.earlier {
 			field := strings.TrimSpace(fields[at])

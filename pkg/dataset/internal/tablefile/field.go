@@ -15,23 +15,28 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
-// Row reads the cells of the current row of a table. It cannot move on, and knows no split.
+// Row gives access to the fields of a table's current row. Advancing to the next row and selecting a split are left to
+// Rows.
 type Row struct {
-	file // that has the row
+	file // the file that contains the row
 	arrangement
-	readRow                 // in the order of the table; numbers may be packed; valid until Next
-	Names          []string // of the columns; those without a name are not read
-	Columns        []Column // in the order of names
+	// The fields are in the table's column order and are valid until Next. A number may still be the placeholder
+	// packed.
+	readRow
+	Names          []string // column names; a column with an empty name is not read
+	Columns        []Column // parallel to Names
 	Line           int
-	Number         int64                                  // of the row, from 0; -1 before the first
-	numericMarkers bool                                   // a word for missing values is a number
-	rescan         func(columns int, see func(*Row) bool) // reads the table again; nil if it has no files
+	Number         int64 // 0-based index of the row; -1 before the first row
+	numericMarkers bool  // At least one marker for missing values is a number, such as -999.
+	// makes a separate pass over the table; nil if the rows do not come from files
+	rescan func(columns int, see func(*Row) bool)
 }
 
-// Missing reports whether a field of a column holds no value.
+// Missing reports whether field, read from the column at index at, denotes a missing value.
 func (r *Row) Missing(at int, field string) bool {
 	c := &r.Columns[at]
-	if c.Feature != "" && r.typed { // a class may be named NA
+	// In a column with Hugging Face metadata only a null is missing, because a class may be called "NA".
+	if c.Feature != "" && r.typed {
 		return field == ""
 	}
 	if field == "" && r.typed || slices.Contains(r.Options.MissingWords, field) || r.Options.Invalid != nil && r.Options.Invalid(r.Names[at], field) && !(c.isNumber && r.inUnit(at, field)) {
@@ -40,10 +45,11 @@ func (r *Row) Missing(at int, field string) bool {
 	return c.isNumber && r.Options.UsualMissing && field != "" && (field[0] < '0' || field[0] > '9') && r.Options.noNumber(field)
 }
 
-// HasNumber reports whether column at of the row is certainly a number, without making its text.
+// HasNumber reports whether the field at index at is known to be a number. It is cheap because it does not format the
+// field's text, but it may return false for some numbers.
 func (r *Row) HasNumber(at int) bool { return r.Decimal(at) != 0 && r.Columns[at].isNumber }
 
-// CheckText refuses a field that is not text.
+// CheckText returns an error if field is not valid UTF-8.
 func (r *Row) CheckText(name, field string) error {
 	if utf8.ValidString(field) {
 		return nil
@@ -51,8 +57,8 @@ func (r *Row) CheckText(name, field string) error {
 	return r.Source.NotUTF8(r.Line, fmt.Sprintf("column %q: ", name), field)
 }
 
-// Field returns column at of the row, without space around it and the zeros that fill
-// fields of fixed width.
+// Field returns the text of the field at index at. It trims surrounding white space and the NUL bytes that pad
+// fixed-width fields.
 func (r *Row) Field(at int) string {
 	f := r.fields[at]
 	if f == packed {
@@ -70,8 +76,8 @@ func (r *Row) Field(at int) string {
 	return strings.TrimSpace(strings.TrimRight(f, "\x00"))
 }
 
-// Text returns column at of the row for a pretrained tokenizer, to which the space around a text matters.
-// Between bars, that space is padding.
+// Text returns the field at index at for a pretrained tokenizer. Unlike Field, it keeps surrounding white space, which
+// affects the tokens. White space is still trimmed in a table separated by "|", where it is only padding.
 func (r *Row) Text(at int) string {
 	field := r.Field(at)
 	if !r.Options.Rules.UntrimmedTexts() || r.Reader != nil && r.Reader.Format().Separator == '|' {
@@ -80,7 +86,8 @@ func (r *Row) Text(at int) string {
 	return strings.TrimRight(r.fields[at], "\x00")
 }
 
-// readsDash reports whether a padded dash in a column is 0, and notes that. Between bars, all fields are padded.
+// readsDash reports whether a dash surrounded by spaces means 0 in the given column, as in Excel's Accounting format.
+// It adds a warning the first time. This never applies to a table separated by "|", where all fields are padded.
 func (r *Row) readsDash(at int) bool {
 	c, o := &r.Columns[at], r.Options
 	if !c.dashes && c.isNumber && (c.some || !o.Sniff) && o.Rules.LocalSpellings() && !slices.Contains(o.MissingWords, "-") &&
@@ -91,7 +98,7 @@ func (r *Row) readsDash(at int) bool {
 	return c.dashes
 }
 
-// Time reads the time that some columns of the row give.
+// Time parses a timestamp from the given columns of the row, joined with spaces.
 func (r *Row) Time(times *cell.Times, at ...int) (cell.Time, error) {
 	t, err := times.Read(r.Join(at))
 	advice := "correct it, for example to 2024-01-31 or 2024-01-31 13:45, or remove the row"
@@ -114,7 +121,7 @@ func (r *Row) Time(times *cell.Times, at ...int) (cell.Time, error) {
 	return t, r.Source.LineErrorf(r.Line, "column %q: %q %v; %s", strings.Join(names, " "), wording.Clip(r.Join(at)), err, advice)
 }
 
-// Fields returns all columns of the row, as the file has them. They are valid until Next.
+// Fields returns all fields of the row, without trimming them. The result is valid until the next call to Next.
 func (r *Row) Fields() []string {
 	for at := range r.fields {
 		if r.Decimal(at) != 0 {
@@ -124,14 +131,14 @@ func (r *Row) Fields() []string {
 	return r.fields
 }
 
-// SetFields makes fields the row of a table that is InMemory.
+// SetFields replaces the fields of the current row. It is meant for rows that were created by InMemory.
 func (r *Row) SetFields(fields []string) { r.fields = fields }
 
-// Decimal returns column at of the row if it was parsed as a short decimal number, and is not a word
-// for missing values. Otherwise it returns 0, and only Field tells what it is.
+// Decimal returns the field at index at if it was parsed as a short decimal number and is not a marker for missing
+// values. Otherwise it returns 0, and the caller must examine the text from Field.
 func (r *Row) Decimal(at int) cell.Decimal { return r.cells.decimal(r.inFile(at)) }
 
-// Find returns where columns are in a row.
+// Find returns the indexes of the named columns, or an error if one of them does not exist.
 func (r *Row) Find(names []string) ([]int, error) {
 	at := make([]int, len(names))
 	for i, name := range names {
@@ -142,7 +149,7 @@ func (r *Row) Find(names []string) ([]int, error) {
 	return at, nil
 }
 
-// Take returns copies of some fields of the row, those that it has.
+// Take returns copies of the fields at the given indexes. An index beyond the end of the row yields "".
 func (r *Row) Take(at []int) []string {
 	if len(at) == 0 {
 		return nil
@@ -156,7 +163,8 @@ func (r *Row) Take(at []int) []string {
 	return out
 }
 
-// FindFor returns where the columns are that a field of the job names.
+// FindFor returns the indexes of the named columns. If a column does not exist, the error refers to the job field at
+// path.
 func (r *Row) FindFor(path string, names []string) ([]int, error) {
 	at := make([]int, len(names))
 	for i, name := range names {
@@ -168,7 +176,7 @@ func (r *Row) FindFor(path string, names []string) ([]int, error) {
 	return at, nil
 }
 
-// Join returns some fields of the row with spaces between them.
+// Join returns the fields at the given indexes, separated by spaces.
 func (r *Row) Join(at []int) string {
 	if len(at) == 1 {
 		return r.Field(at[0])
@@ -180,7 +188,7 @@ func (r *Row) Join(at []int) string {
 	return strings.Join(fields, " ")
 }
 
-// MaskWeight returns the weight that field mask of the row gives a named target; 1 if mask is -1.
+// MaskWeight parses the field at index mask as a target's loss weight. It returns 1 if mask is -1.
 func (r *Row) MaskWeight(mask int) (float64, error) {
 	if mask < 0 {
 		return 1, nil
@@ -193,7 +201,8 @@ func (r *Row) MaskWeight(mask int) (float64, error) {
 	return v, nil
 }
 
-// NoRecord says what a row with an error may be instead of a record, or returns "".
+// NoRecord guesses whether a row that caused an error is really a row of totals or a row of units. It returns a phrase
+// for the error message, such as "holds units", or "" if the row looks like a normal record.
 func (r *Row) NoRecord() string {
 	if totalField(r.fields) >= 0 {
 		return "sums up the others"

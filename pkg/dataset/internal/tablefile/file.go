@@ -7,37 +7,39 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 )
 
-// file is one file of a table: its dialect, its header, and which of its rows are not records. It knows no split.
+// file is one file of a table. It adds the file's dialect and header to the raw stream, and recognizes the rows that
+// are not records. It does not deal with splits.
 type file struct {
 	stream
 	Options *Options
-	fitted  bool // it is the training file
-	later   bool // it is not the first file of its table
-	skips   bool // the job skips its first rows, which may be how it passes over a header
+	fitted  bool // This is the training file.
+	later   bool // This is not the first file of its table.
+	skips   bool // The job skips the file's first rows, possibly to get past a header.
 	notes   *[]Note
 
-	mergedKeys func() (*textfile.Key, error) // of all JSON files of its table; nil if it is the only file
+	// returns the union of the keys in all JSON files of the table; nil if there is only one file
+	mergedKeys func() (*textfile.Key, error)
 
-	Above        int // rows above the names of the columns
-	leading      int // empty lines above them
+	Above        int // number of rows, such as titles, above the header
+	leading      int // number of empty lines above the header
 	firstLeading int
-	headerFields []string // as the file has them
-	headerWord   int      // one of them that is not a number
-	names        []string // of its own columns
+	headerFields []string // the header's fields, exactly as written in the file
+	headerWord   int      // index of a header field that is not a number
+	names        []string // names of the columns in this file
 	columns      []Column
-	head         fieldReader  // its first rows, if they must tell the notation of numbers; or nil
-	whole        bool         // the notation of all its numbers is known
-	texts        []int        // the columns of strings that noteMissingTexts watches
-	durations    func() []int // the columns that are converted to seconds; nil if it is a text
+	head         fieldReader  // replays the first rows to detect the decimal separator; nil if that is not needed
+	whole        bool         // The number format has been determined for the whole file, not just from its first rows.
+	texts        []int        // string columns that noteMissingTexts still checks for markers such as "NA"
+	durations    func() []int // returns the columns that hold durations; nil for a text file
 
-	HasSoleColumn bool // its header has only one of Options.SoleColumns, beside an index
+	HasSoleColumn bool // The header consists of just one of Options.SoleColumns, next to an unnamed index column.
 
-	sums       []int64         // the reads that will give a sum
-	footer     bool            // only remarks follow the last of them
-	gap        bool            // it had an empty row
-	hadTotal   bool            // a row began with a word such as Total
-	earlier    [][]string      // the records so far; nil if they are many
-	lastValues map[string]bool // of the last column in the first rows
+	sums       []int64         // positions of the upcoming rows that are sums of other rows, counted like stream.reads
+	footer     bool            // Only remarks follow the last row of sums.
+	gap        bool            // The file has had an empty row.
+	hadTotal   bool            // An earlier row began with a word such as "Total".
+	earlier    [][]string      // the records read so far, kept to verify a row of totals; nil once there are too many
+	lastValues map[string]bool // values that the last column has in the first rows
 }
 
 func (f *file) headRow() *readRow {
@@ -45,24 +47,27 @@ func (f *file) headRow() *readRow {
 	return &readRow{fields: fields, err: err}
 }
 
-// encodingSettings returns the settings that decide how the bytes of the file become text.
+// encodingSettings returns the options that affect how the file's bytes are decoded into text, for use in cache keys.
 func (f *file) encodingSettings() []any {
 	return []any{f.Options.Encoding, f.Options.Encoding != "" && f.fitted}
 }
 
-// isKnownWestern reports whether an earlier pass has recognized Windows-1252, which takes reading the whole file.
+// isKnownWestern reports whether the cache records that this file is encoded in Windows-1252. The result is cached
+// because detecting that encoding requires reading the whole file.
 func (f *file) isKnownWestern() bool {
 	return f.Options.Encoding == "" && f.readFact(new(any), textfile.Windows1252)
 }
 
-// keepEncoding notes what isKnownWestern asks for.
+// keepEncoding records in the cache that the file was detected as Windows-1252, so that later passes can skip the
+// detection.
 func (f *file) keepEncoding() {
 	if f.Options.Encoding == "" && f.text.Encoding() == textfile.Windows1252 && !f.isKnownWestern() {
 		f.keepFact(nil, textfile.Windows1252)
 	}
 }
 
-// keepFact stores a fact about the file in the cache, if there is one.
+// keepFact stores a piece of metadata about the file in the parse cache under key. It does nothing if there is no
+// cache.
 func (f *file) keepFact(fact, key any) {
 	if f.cache == nil {
 		return
@@ -72,7 +77,8 @@ func (f *file) keepFact(fact, key any) {
 	}
 }
 
-// readFact decodes a fact that was kept, and reports whether there is one.
+// readFact looks up key in the parse cache and decodes the stored metadata into fact. It reports whether the key was
+// found.
 func (f *file) readFact(fact, key any) bool {
 	if f.cache == nil {
 		return false
@@ -92,10 +98,10 @@ type Note struct {
 	kind    string
 }
 
-// Kind is equal for notes with the same cause.
+// Kind returns an identifier of the note's cause. Notes with the same cause have the same kind.
 func (n Note) Kind() string { return n.kind }
 
-// note adds the first note of a kind.
+// note adds a warning about the file, unless a warning of the same kind has already been added.
 func (f *file) note(kind string, line int, format string, args ...any) {
 	if !slices.ContainsFunc(*f.notes, func(n Note) bool { return n.kind == kind }) {
 		*f.notes = append(*f.notes, Note{f.Source.Name, line, fmt.Sprintf(format, args...), kind})

@@ -22,22 +22,23 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// files are the files of a table. The first one gives it its columns; if that is JSON, it may take them from all.
+// files is the list of files that make up one table. The first file determines the table's columns, except that a JSON
+// table may take its columns from all files.
 type files struct {
 	File
 	list    []inventory.TableFile
-	hasSums bool // one of them had sums
+	hasSums bool // At least one file so far had rows that are sums of other rows.
 	next    int
 	options *Options
-	given   []shard.Column // the wanted columns, as Open got them
+	given   []shard.Column // the wanted columns as originally passed to Open
 	wanted  []shard.Column
-	merged  *textfile.Key // nil until mergedKeys is called
+	merged  *textfile.Key // union of the keys in all JSON files; nil until mergedKeys is called
 	dir     datafile.Dir
-	ctx     context.Context // of the pass
+	ctx     context.Context // context of the current pass
 }
 
-// Open opens a table and reads its header. The wanted columns must be there; they say how
-// the training set writes its numbers.
+// Open opens a table and reads its header. wanted lists the columns that the caller needs. Their fitted parameters also
+// tell the reader which number formats the training set used.
 func Open(ctx context.Context, e datafile.Dir, s File, o *Options, wanted []shard.Column) (*Rows, error) {
 	list, err := e.TableFiles(ctx, s.Field, s.Name)
 	if err != nil {
@@ -45,6 +46,7 @@ func Open(ctx context.Context, e datafile.Dir, s File, o *Options, wanted []shar
 	}
 	r := &Rows{Part: s.Part}
 	r.Number, r.rescan = -1, r.files.scan
+	// Note which markers for missing values look like numbers, so that the fast path does not read them as numbers.
 	r.numericMarkers = slices.ContainsFunc(o.MissingWords, func(word string) bool { return cell.ParsePlain(word) != cell.Plain{} })
 	words := o.MissingWords
 	if len(o.Labels) > 0 {
@@ -68,8 +70,8 @@ func Open(ctx context.Context, e datafile.Dir, s File, o *Options, wanted []shar
 	return r, nil
 }
 
-// mixed warns of files that hardly belong to one table: those of different splits, and
-// copies in different formats.
+// mixed returns a warning if the files are unlikely to belong to one table, because they appear to be different splits
+// or copies of the same data in different formats.
 func (f *files) mixed() []Note {
 	var names []string
 	for _, file := range f.list {
@@ -80,7 +82,8 @@ func (f *files) mixed() []Note {
 	stems := map[string]string{}
 	for i := 0; i < len(names) && other == ""; i++ {
 		stem := filekind.Uncompressed(unicode15.ToLower(names[i]))
-		if extension := path.Ext(stem); !strings.ContainsAny(extension, "0123456789") { // not data.001
+		// Keep a numeric extension, as in data.001, because it numbers a part rather than naming a format.
+		if extension := path.Ext(stem); !strings.ContainsAny(extension, "0123456789") {
 			stem = strings.TrimSuffix(stem, extension)
 		}
 		if stems[stem] != "" {
@@ -96,7 +99,8 @@ func (f *files) mixed() []Note {
 		"%s and %s are read as one table; if they are different splits or copies, name one file, or a pattern such as train-*.csv", first, other)}}
 }
 
-// missingShards warns of a table that has fewer shards than their names count.
+// missingShards returns a warning if the table has fewer files than their names indicate, as when only
+// train-00000-of-00004 is given.
 func (f *files) missingShards() []Note {
 	all, pattern := inventory.Shards(f.list[0].Name)
 	if len(f.list) >= all {
@@ -105,7 +109,8 @@ func (f *files) missingShards() []Note {
 	return []Note{{File: f.Name, kind: "shards", Message: fmt.Sprintf("is %d of %d shards; to read all, name the pattern '%s', in quotes", len(f.list), all, pattern)}}
 }
 
-// FileName returns the file of the row if the table is a folder or a pattern, otherwise "".
+// FileName returns the name of the file that contains the current row if the table was given as a folder or a pattern.
+// Otherwise it returns "".
 func (r *Rows) FileName() string {
 	if f := &r.files; f.next > 0 && f.list[f.next-1].Name != f.Name {
 		return f.list[f.next-1].Name
@@ -113,14 +118,16 @@ func (r *Rows) FileName() string {
 	return ""
 }
 
-// nextFile moves on at the end of a file. After the last one, messages name the whole table.
+// nextFile opens the table's next file, or returns io.EOF if there is none. After the last file, error messages refer
+// to the table as a whole.
 func (r *Rows) nextFile() error {
 	if r.files.next == len(r.files.list) {
 		r.Source.Name = r.files.Name
 		return io.EOF
 	}
 	err := r.openNext()
-	if row := RowError(err); row != nil { // of the header, so that no other row can be read
+	// An error in the header makes the whole file unreadable, so do not report it as an error of a single row.
+	if row := RowError(err); row != nil {
 		row.Err = errors.New(row.Msg)
 	}
 	return err
@@ -130,7 +137,8 @@ func (r *Rows) nextFile() error {
 func (r *Rows) openNext() error {
 	f := &r.files
 	part := f.list[f.next]
-	if label := f.options.Unnest.Label; label != "" { // it is added like the key of a folder
+	// Add the reranker's label column in the same way as a column that comes from a Hive-style folder name.
+	if label := f.options.Unnest.Label; label != "" {
 		part.Keys, part.Values = append(slices.Clip(part.Keys), label), append(slices.Clip(part.Values), "")
 	}
 	names, columns := r.Names, r.Columns
@@ -154,14 +162,15 @@ func (r *Rows) openNext() error {
 	}
 	r.expectUnits(f.given)
 	r.target = slices.Index(r.Names, r.Options.ClassTarget)
-	if r.fitted { // the other files have a header if the first has one
+	if r.fitted { // If the first training file has a header, expect one in the other files too.
 		f.options = r.Options
 	}
 	f.wanted = r.required()
 	return nil
 }
 
-// openWithSums is open, and finds the sums of the file before its first row is used.
+// openWithSums opens a file like open, and also finds its rows that are sums of other rows, so that they can be skipped
+// from the start.
 func (f *files) openWithSums(into *file, part inventory.TableFile, notes *[]Note) error {
 	if err := f.open(into, part, notes); err != nil || !into.mayHaveSums() || f.next >= maxPlainFiles && !f.hasSums {
 		return err
@@ -177,7 +186,7 @@ func (f *files) openWithSums(into *file, part inventory.TableFile, notes *[]Note
 	return nil
 }
 
-// openSource closes the file that into has, and opens part instead.
+// openSource closes the file currently open in into, and opens part in its place.
 func (f *files) openSource(into *file, part inventory.TableFile, notes *[]Note) error {
 	src, err := f.dir.Open(f.Field, part.Name)
 	if err != nil {
@@ -194,7 +203,7 @@ func (f *files) openSource(into *file, part inventory.TableFile, notes *[]Note) 
 	return err
 }
 
-// open is openSource, and reads the header.
+// open replaces the file in into with part, and reads its header.
 func (f *files) open(into *file, part inventory.TableFile, notes *[]Note) error {
 	if err := f.openSource(into, part, notes); err != nil {
 		return err
@@ -208,7 +217,8 @@ func (f *files) open(into *file, part inventory.TableFile, notes *[]Note) error 
 	return err
 }
 
-// addPartitions adds the keys of Hive-style folders as columns, unless the file has them.
+// addPartitions adds a column for each Hive-style folder name in the file's path, such as year=2024, unless the file
+// already has that column.
 func (r *Rows) addPartitions(file inventory.TableFile) {
 	for i, key := range file.Keys {
 		if findColumn(r.Names, key) >= 0 {
@@ -222,7 +232,7 @@ func (r *Rows) addPartitions(file inventory.TableFile) {
 	}
 }
 
-// required returns the columns that every file must have.
+// required returns the columns of the first file that every later file of the table must also have.
 func (r *Rows) required() (all []shard.Column) {
 	wanted := firstByName(r.files.wanted)
 	for at, name := range r.Names {
@@ -237,7 +247,8 @@ func (r *Rows) required() (all []shard.Column) {
 	return all
 }
 
-// match puts the columns of a later file in the order of the table's.
+// match maps the columns of a newly opened file to the table's columns, which were set by the first file. It returns an
+// error if a wanted column is absent.
 func (r *Rows) match(names []string, before []Column) error {
 	own, columns := r.Names, r.Columns
 	r.Names, r.Columns, r.order = names, before, make([]int, len(names))
@@ -261,7 +272,7 @@ func (r *Rows) match(names []string, before []Column) error {
 	return nil
 }
 
-// mergeAdvice says how a job gets the keys of all JSON files as columns, or is "".
+// mergeAdvice returns advice on how to read the keys of all JSON files as columns, or "" if that advice does not apply.
 func (r *Rows) mergeAdvice() string {
 	if r.json == nil || !namedJSON(r.files.list[0].Name) || r.Options.Rules.KeysOfWholeTable() {
 		return ""
@@ -269,14 +280,15 @@ func (r *Rows) mergeAdvice() string {
 	return r.Options.advice("; to read the keys of all files, use " + remedy.Set("data.rules", int(rules.NewestOfTables)))
 }
 
-// arrangement maps the columns of a file to those of its table.
+// arrangement maps the columns of one file to the columns of the table that it belongs to.
 type arrangement struct {
-	width      int      // the file's own columns
-	partitions []string // the values of the columns that its folders add
-	order      []int    // for each column of the table, that of the file or -1; nil in the first file
+	width      int      // number of columns stored in the file itself
+	partitions []string // values of the extra columns that come from Hive-style folder names
+	order      []int    // for each table column, its index in the file or -1; nil for the first file
 }
 
-// arrange returns the fields of a row of the file in the order of the table's columns, in buffer if that differs.
+// arrange returns a row's fields in the table's column order. If that differs from the file's order, the result is
+// stored in buffer.
 func (a *arrangement) arrange(buffer *[]string, fields []string) []string {
 	if a.order == nil && a.partitions == nil {
 		return fields
@@ -298,7 +310,7 @@ func (a *arrangement) arrange(buffer *[]string, fields []string) []string {
 	return all[n:]
 }
 
-// inFile returns the place of a column in the rows of the current file, or -1.
+// inFile returns the index that a table column has in the current file, or -1 if the file does not store that column.
 func (a *arrangement) inFile(at int) int {
 	if a.order != nil {
 		at = a.order[at]
@@ -309,7 +321,8 @@ func (a *arrangement) inFile(at int) int {
 	return at
 }
 
-// scan is Row.scan for the table.
+// scan opens the table again and calls see for each row until see returns false. It skips bad rows, and stops silently
+// on any other error or if the number of columns has changed.
 func (f *files) scan(columns int, see func(row *Row) bool) {
 	rows, err := Open(f.ctx, f.dir, File{Field: f.Field, Name: f.Name, Doing: f.Doing, Training: f.Training, Skips: f.Skips}, f.options, f.given)
 	if err != nil {

@@ -15,17 +15,17 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// groups are the values of the group column that belong to a split.
+// groups holds the values of the grouping column whose rows belong to one split.
 type groups struct {
-	at     int // the column
+	at     int // index of the grouping column
 	values map[string]bool
 }
 
 // has reports whether the current row is in one of the groups.
 func (g *groups) has(r *Rows) bool { return g.values[cell.Canonical(r.Field(g.at))] }
 
-// splitGroups reads the group column and returns the groups of a split. They depend on the set of
-// values and on the seeds, not on the order of the rows.
+// splitGroups reads the grouping column and chooses the groups that belong to the split. The choice depends only on the
+// set of values and on the seeds, not on the order of the rows.
 func splitGroups(ctx context.Context, e datafile.Dir, s File, o *Options, wanted []shard.Column) (*groups, error) {
 	p := s.Part
 	field := "data.test.group"

@@ -18,10 +18,10 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// maxTitleRows is the largest number of rows, such as a title, above the names of the columns.
+// maxTitleRows limits how many rows, such as titles, may appear above the header.
 const maxTitleRows = 20
 
-// begin finds the names of the columns, and the separator if it is not the expected one.
+// begin detects the file's format and dialect, and reads the column names.
 func (f *file) begin(wanted []shard.Column) error {
 	typed, err := f.beginTyped(wanted)
 	if typed {
@@ -34,6 +34,7 @@ func (f *file) begin(wanted []shard.Column) error {
 	if f.isJSON(head) {
 		return f.beginJSON(wanted)
 	}
+	// The buffered start of the file may end in the middle of a line, so drop the incomplete line.
 	if end := bytes.LastIndexAny(head, "\r\n"); end >= 0 && !f.whole {
 		head = head[:end+1]
 	}
@@ -42,12 +43,12 @@ func (f *file) begin(wanted []shard.Column) error {
 	if !byR {
 		format, f.Above = f.layout(format, head, wanted)
 	}
-	head = bytes.Clone(head) // reading moves the buffer
+	head = bytes.Clone(head) // Copy the bytes, because further reads will overwrite the reader's buffer.
 	early, again := headRows(head, format), headRows(head, format)
 	f.Reader = textRows(f.text, format)
 	f.useCache("text", f.encodingSettings(), format)
 	for range f.Above {
-		_, _ = early.Next() // as the next line
+		_, _ = early.Next() // Ignore errors here, because readFile below reads the same row and reports them.
 		_, _ = again.Next()
 		row := f.readFile()
 		if row.err != nil {
@@ -67,7 +68,7 @@ func (f *file) begin(wanted []shard.Column) error {
 	return nil
 }
 
-// peek opens the file as a text, and returns its beginning.
+// peek opens the file as text and returns its first bytes without consuming them.
 func (f *file) peek() (head []byte, err error) {
 	if f.text, err = f.openText(); err != nil {
 		return nil, err
@@ -79,7 +80,7 @@ func (f *file) peek() (head []byte, err error) {
 	return head, nil
 }
 
-// makeColumns is for texts, whose numbers may have any notation.
+// makeColumns creates the Column readers for a text file, in which numbers may be written in any local format.
 func (f *file) makeColumns(wanted []shard.Column) {
 	f.columns = make([]Column, len(f.names))
 	for i, at := range f.rename(wanted) {
@@ -92,7 +93,7 @@ func (f *file) makeColumns(wanted []shard.Column) {
 	}
 }
 
-// openText returns the text of the current file from its beginning.
+// openText returns a reader for the file's decoded text, starting at the beginning.
 func (f *file) openText() (*textfile.Text, error) {
 	if f.isKnownWestern() {
 		return f.Source.Text(f.ctx, textfile.Windows1252, true)
@@ -100,14 +101,14 @@ func (f *file) openText() (*textfile.Text, error) {
 	return f.Source.Text(f.ctx, f.Options.Encoding, f.fitted)
 }
 
-// textRows returns the rows of a whole text, with its empty lines.
+// textRows returns a reader for the rows of a text file that also yields its empty lines.
 func textRows(text *textfile.Text, f textfile.Format) *textfile.Rows {
 	rows := textfile.NewRows(text.Reader, f)
 	rows.EmptyLines = true
 	return rows
 }
 
-// seeLeading counts the empty lines before a row that is read with the header.
+// seeLeading counts the empty lines that precede row, which is the header or a title above it.
 func (f *file) seeLeading(row *readRow) {
 	if f.leading == 0 {
 		f.firstLeading = row.line - row.emptyLines
@@ -115,12 +116,13 @@ func (f *file) seeLeading(row *readRow) {
 	f.leading += row.emptyLines
 }
 
-// headRows returns the rows of the beginning of a table.
+// headRows returns a reader for the rows in head, which holds the first bytes of a file.
 func headRows(head []byte, f textfile.Format) *textfile.Rows {
 	return textfile.NewRows(bufio.NewReaderSize(bytes.NewReader(head), len(head)+1), f)
 }
 
-// namesOf names the columns of a table without a header.
+// namesOf returns column names for a table without a header. It uses the given names first, and the default names c1,
+// c2, … for the rest.
 func (o *Options) namesOf(columns int, given []string) []string {
 	names := make([]string, columns)
 	for i := range names {
@@ -130,7 +132,8 @@ func (o *Options) namesOf(columns int, given []string) []string {
 	return names
 }
 
-// header reads or makes up the names of the columns. With rowNames, the first column lacks its field in the header.
+// header reads the column names from the header, or generates them if the file has none. rowNames indicates that the
+// first column holds R-style row names, for which the header has no field.
 func (f *file) header(rowNames bool) error {
 	var row readRow
 	if err := f.read(&row); err == io.EOF {
@@ -167,7 +170,8 @@ func (f *file) header(rowNames bool) error {
 	return f.checkUnique(row.line)
 }
 
-// checkUnique numbers the names that recur, if the columns are being inferred or the job lists them so.
+// checkUnique handles duplicate column names. It renames the duplicates to name.1, name.2 and so on if the columns are
+// being inferred or the job uses those numbered names. Otherwise it returns an error.
 func (f *file) checkUnique(line int) error {
 	o := f.Options
 	for at, name := range numbered(f.names) {
@@ -185,7 +189,7 @@ func (f *file) checkUnique(line int) error {
 	return nil
 }
 
-// nameColumns gives the columns of a table without a header their names.
+// nameColumns sets the column names of a file that has no header, from the job's data.names or the defaults c1, c2, …
 func (f *file) nameColumns() error {
 	names := f.Options.givenNames(len(f.names))
 	if given := len(names); given > 0 && given != len(f.names) {

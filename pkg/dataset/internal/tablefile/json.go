@@ -13,15 +13,16 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// namedJSON reports whether the name of a file is that of a JSON document.
+// namedJSON reports whether a file name has a JSON or JSON Lines extension.
 func namedJSON(name string) bool { return filekind.Holds(name, filekind.AnyJSON) }
 
-// isJSON reports whether the file, whose text begins with head, is read as JSON. If it is not valid, the error says why.
+// isJSON reports whether the file should be read as JSON, judging by its first bytes, head, or by its name. An invalid
+// file with a JSON name is still read as JSON, so that the parser's error explains what is wrong.
 func (f *file) isJSON(head []byte) bool {
 	return textfile.IsJSON(head) || len(head) > 0 && namedJSON(f.Source.Name)
 }
 
-// jsonError adds the name of the file to an error, and a remedy.
+// jsonError wraps a JSON parsing error with the file's name and, where possible, a remedy.
 func (f *file) jsonError(err error) error {
 	if errors.As(err, new(*datafile.Error)) {
 		return err
@@ -33,8 +34,8 @@ func (f *file) jsonError(err error) error {
 	return f.fileError(err)
 }
 
-// beginJSON reads a JSON document as a table. Objects name the columns; lists are rows as a
-// text file has them.
+// beginJSON starts reading a JSON document as a table. If the records are objects, their keys are the column names. If
+// the records are arrays, they are treated like the rows of a CSV file.
 func (f *file) beginJSON(wanted []shard.Column) error {
 	keys, err := f.openJSON(wanted)
 	if err != nil {
@@ -52,8 +53,8 @@ func (f *file) beginJSON(wanted []shard.Column) error {
 	return nil
 }
 
-// findDecimalCommas reads a column of strings without decimal points as CSV would: with a decimal comma if they,
-// the job or the training set have one.
+// findDecimalCommas chooses the decimal separator for JSON columns that store numbers as strings and never contain a
+// decimal point. As in CSV, such a column uses a decimal comma if its values, the job or the training set use one.
 func (f *file) findDecimalCommas(keys []*textfile.Key, index *nameIndex, wanted map[string]*shard.Column) {
 	for _, k := range keys {
 		if at := index.find(k.Path); at >= 0 && !k.Point {
@@ -64,8 +65,8 @@ func (f *file) findDecimalCommas(keys []*textfile.Key, index *nameIndex, wanted 
 	}
 }
 
-// openJSON finds the columns of a document, and its rows. The cache has its keys apart from its rows,
-// because the columns also depend on the job.
+// openJSON determines the columns of a JSON document and opens its rows. The document's keys and its rows are cached
+// separately, because the choice of columns also depends on the job.
 func (f *file) openJSON(wanted []shard.Column) (keys []*textfile.Key, _ error) {
 	o := f.jsonOptions(wanted)
 	schema, rows, err := f.jsonSchema(o)
@@ -104,7 +105,8 @@ func (f *file) openJSON(wanted []shard.Column) (keys []*textfile.Key, _ error) {
 	return schema.Root.Members, nil
 }
 
-// ID returns the key or the index of the row in a JSON document, or "". r may be nil.
+// ID returns the key or index under which the current row is stored in a JSON document, or "" if it has none. r may be
+// nil.
 func (r *Rows) ID() string {
 	if r == nil || r.json == nil || r.position < 1 || r.position > int64(len(r.json.IDs)) {
 		return ""
@@ -112,7 +114,8 @@ func (r *Rows) ID() string {
 	return r.json.IDs[r.position-1]
 }
 
-// InMemory returns rows without a file, whose caller sets the fields of these columns.
+// InMemory returns a Rows with the given columns that is not backed by a file. The caller supplies each row with
+// SetFields.
 func InMemory(o *Options, columns []shard.Column) *Rows {
 	r := &Rows{Row: Row{file: file{stream: stream{Source: &datafile.File{}}, Options: o, whole: true}, numericMarkers: true}}
 	r.notes = &r.Notes

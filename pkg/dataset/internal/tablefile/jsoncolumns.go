@@ -10,7 +10,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// jsonColumns returns the paths of the columns of a file, given the root of its schema; nil if its records are lists.
+// jsonColumns chooses the columns of a JSON file whose schema has the root own, and returns their dotted paths. It
+// returns nil if the records are arrays rather than objects.
 func (f *file) jsonColumns(own *textfile.Key, wanted []shard.Column) (_ []string, err error) {
 	o := f.Options
 	if len(own.Members) == 0 && !own.Empty {
@@ -58,7 +59,8 @@ func (f *file) jsonColumns(own *textfile.Key, wanted []shard.Column) (_ []string
 	return c.columns, nil
 }
 
-// noteObjects gives one warning for all columns with the same message.
+// noteObjects adds the warnings about columns that hold JSON objects. Columns that have the same message share one
+// warning.
 func (f *file) noteObjects(columnsByMessage map[string][]string) {
 	if !f.fitted {
 		return
@@ -70,12 +72,14 @@ func (f *file) noteObjects(columnsByMessage map[string][]string) {
 	}
 }
 
-// absentColumns returns the wanted columns that are not among the keys of c, but are read as missing values.
+// absentColumns returns the wanted columns that no record of the file has, but that may be read as missing values
+// instead of causing an error.
 func (f *file) absentColumns(c *memberChoice, own *textfile.Key, wanted []shard.Column) (columns []string, _ error) {
 	o := f.Options
 	absent := slices.DeleteFunc(columnNames(wanted), func(name string) bool {
 		parent := c.parentOfAbsent(name)
-		unlabeled := !f.later && !f.fitted && o.isTarget(name) // without its target a file is not labelled
+		// A file that lacks the target is unlabeled, so do not supply the target as a column of missing values.
+		unlabeled := !f.later && !f.fitted && o.isTarget(name)
 		return c.index.find(name) >= 0 || parent != nil && parent.Map || unlabeled
 	})
 	if len(absent) == 0 {
@@ -98,7 +102,9 @@ func (f *file) absentColumns(c *memberChoice, own *textfile.Key, wanted []shard.
 		parent := c.parentOfAbsent(name)
 		switch {
 		case isOptional && warning == "":
-		case parent != nil && o.readsMembers() && (f.later || !f.fitted): // in the first training file it is a typo
+		// Allow an absent member of an existing object, except in the first training file, where its name must be a
+		// typo.
+		case parent != nil && o.readsMembers() && (f.later || !f.fitted):
 			if len(parent.Members) > 0 {
 				f.note("absent "+name, 0, "no record has the member %q, so it counts as missing", name)
 			}
@@ -114,12 +120,14 @@ func (f *file) absentColumns(c *memberChoice, own *textfile.Key, wanted []shard.
 	return columns, nil
 }
 
-// noteKeyOfOthers warns, once for a table, that the file lacks a key of other files. It may have been renamed.
+// noteKeyOfOthers warns that this file lacks a key that other files of the table have, which may mean that the key was
+// renamed. It warns only once per table.
 func (f *file) noteKeyOfOthers(path string) {
 	f.note("key of others", 0, "no record has the key %q of other files, so it counts as missing", path)
 }
 
-// respell gives the columns of a table the spelling that they have in the file, whose root is own.
+// respell changes the table's column names in place to the spelling that this file uses, which may differ in case or
+// spacing. own is the root of the file's schema.
 func (f *file) respell(columns []string, own *textfile.Key) {
 	paths := textfile.Paths(allKeys(own.Members))
 	exact := make(map[string]bool, len(paths))
@@ -132,7 +140,8 @@ func (f *file) respell(columns []string, own *textfile.Key) {
 		case exact[columns[i]]:
 		case at >= 0:
 			columns[i] = paths[at]
-		case !strings.Contains(columns[i], "."): // a member may be in a null or a map
+		// Warn only about top-level keys. A nested member may be absent just because its parent is null or a map.
+		case !strings.Contains(columns[i], "."):
 			f.noteKeyOfOthers(columns[i])
 		}
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// This file finds the keys of a JSON file, and of all JSON files of a table.
+// This file discovers the keys in a JSON file, and merges the keys of all JSON files in a table.
 
 func (f *file) jsonOptions(wanted []shard.Column) textfile.JSONOptions {
 	o := f.Options
@@ -28,7 +28,8 @@ func (f *file) jsonOptions(wanted []shard.Column) textfile.JSONOptions {
 	}
 }
 
-// documentSettings returns the settings that decide the records of the file, apart from the layout of its schema.
+// documentSettings returns the options that affect how the JSON file is divided into records, for use in cache keys.
+// They do not include the layout that was detected for the schema.
 func (f *file) documentSettings(o textfile.JSONOptions) []any {
 	settings := []any{"json", f.encodingSettings(), o.List, o.Keyed, o.Header}
 	if o.Single {
@@ -44,7 +45,8 @@ func (f *file) parseJSON(o textfile.JSONOptions) (*textfile.JSONRows, error) {
 	}, o)
 }
 
-// jsonSchema returns the schema of the file, and also its rows if the cache lacked the schema.
+// jsonSchema returns the schema of the JSON file. If the schema is not cached, it has to parse the file, and then also
+// returns the rows so that they need not be parsed again.
 func (f *file) jsonSchema(o textfile.JSONOptions) (*textfile.Schema, *textfile.JSONRows, error) {
 	key := f.documentSettings(o)
 	keyOfLayout := []any{key, o.Columns}
@@ -65,8 +67,8 @@ func (f *file) jsonSchema(o textfile.JSONOptions) (*textfile.Schema, *textfile.J
 	return schema, rows, nil
 }
 
-// schemaOf opens a part as into, and returns its schema. It returns nil if the part is not JSON, or has
-// an error that reading its rows will report. The only error is textfile.ErrTooWide.
+// schemaOf opens part in into, and returns its JSON schema. It returns nil if the file is not JSON or cannot be read,
+// leaving the error to the pass that reads the rows. The only error that it returns is textfile.ErrTooWide.
 func (f *files) schemaOf(into *file, part inventory.TableFile) (*textfile.Schema, error) {
 	if f.ctx.Err() != nil || f.openSource(into, part, new([]Note)) != nil {
 		return nil, nil
@@ -85,7 +87,8 @@ func (f *files) schemaOf(into *file, part inventory.TableFile) (*textfile.Schema
 	return nil, nil
 }
 
-// mergedKeys returns the root of the keys of all JSON files. It reads them at its first call.
+// mergedKeys returns the union of the keys in all JSON files of the table. The first call reads the files, and later
+// calls reuse the result.
 func (f *files) mergedKeys() (*textfile.Key, error) {
 	if f.merged != nil {
 		return f.merged, nil
@@ -109,8 +112,9 @@ func (f *files) mergedKeys() (*textfile.Key, error) {
 	return merged, f.ctx.Err()
 }
 
-// tableKeys returns the merged keys of the table. It returns own, the file's root, if no other file has any of its
-// keys: such a file is not a part with gaps, but another table.
+// tableKeys returns the union of the keys in all JSON files of the table. If this file shares no key with the others,
+// it returns the file's own keys instead, because such a file is a different table rather than a part with missing
+// values.
 func (f *file) tableKeys(own *textfile.Key) (*textfile.Key, error) {
 	if f.mergedKeys == nil {
 		return own, nil
@@ -123,12 +127,13 @@ func (f *file) tableKeys(own *textfile.Key) (*textfile.Key, error) {
 	return merged, nil
 }
 
-// NeededRules returns the default rules, unless a training table has optional keys or a layout that release 0.7 cannot read,
-// or the newest give it other columns or refuse it as too wide.
+// NeededRules returns the version of the parsing rules that a new job needs for a training table. That is the default
+// version, except for a JSON table that the newest rules treat differently: it has optional keys, has a layout that
+// release 0.7 cannot read, gets different columns, or is rejected as too wide.
 func NeededRules(ctx context.Context, dir datafile.Dir, s File, o Options, wanted []shard.Column) rules.Version {
 	list, err := dir.TableFiles(ctx, s.Field, s.Name)
 	if err != nil {
-		return rules.Default // reading the table reports it
+		return rules.Default // Ignore the error here, because it is reported when the table is read.
 	}
 
 	needsNewest := false

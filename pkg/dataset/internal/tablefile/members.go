@@ -6,16 +6,20 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 )
 
-// memberChoice chooses the columns of JSON records. The members of an object are columns, as those of a
-// Parquet struct are. An object is one column of JSON text if the job names it, if it is a map, or if other
-// records have a plain value in its place. A member that the job names is always a column, and then an
-// object that it does not name is not, for the member may be the target. So a job that names
-// all of the chosen columns gets the same ones.
+// memberChoice decides which keys of nested JSON records become columns.
+//
+// Normally each member of an object is a column, as with the fields of a Parquet struct. An object becomes a single
+// column of JSON text instead if the job mentions it, if it is a map with arbitrary keys, or if other records have a
+// plain value in its place.
+//
+// A member that the job mentions is always a column. Its parent object is then not a column unless the job mentions
+// that too, because the member may be the target. As a result, a job that lists all of the chosen columns gets the same
+// columns again.
 type memberChoice struct {
-	keys    []*textfile.Key // at any depth
-	index   *nameIndex      // of their paths
+	keys    []*textfile.Key // all keys, at every depth
+	index   *nameIndex      // finds a key by its dotted path
 	named   map[string]bool
-	parents map[string]bool // of named members
+	parents map[string]bool // paths of the objects that contain a member that the job mentions
 	chosen  map[string]bool
 	columns []string
 	note    func(path, message string)
@@ -27,7 +31,7 @@ func newMemberChoice(top []*textfile.Key, note func(path, message string)) *memb
 	return c
 }
 
-// allKeys returns some keys and their members at any depth, level by level.
+// allKeys returns the given keys and all of their nested members, in breadth-first order.
 func allKeys(top []*textfile.Key) []*textfile.Key {
 	keys := slices.Clone(top)
 	for i := 0; i < len(keys); i++ {
@@ -36,7 +40,8 @@ func allKeys(top []*textfile.Key) []*textfile.Key {
 	return keys
 }
 
-// name takes the names that the job uses, and returns those that lie in maps, sorted.
+// name records the column names that the job mentions. It returns, sorted, the names that refer to an entry inside a
+// map.
 func (c *memberChoice) name(names []string) (inMaps []string) {
 	for _, name := range names {
 		if at := c.index.find(name); at >= 0 {
@@ -53,7 +58,8 @@ func (c *memberChoice) name(names []string) (inMaps []string) {
 	return inMaps
 }
 
-// parentOfAbsent returns the key whose objects could have a member that is not among the keys, or nil.
+// parentOfAbsent takes the path of a member that is not among the known keys, and returns the closest ancestor that
+// could contain it. It returns nil if the path is known or has no such ancestor.
 func (c *memberChoice) parentOfAbsent(path string) *textfile.Key {
 	if c.index.find(path) >= 0 {
 		return nil
@@ -69,7 +75,8 @@ func (c *memberChoice) parentOfAbsent(path string) *textfile.Key {
 	return nil
 }
 
-// choose adds the columns of some keys.
+// choose recursively decides which of the keys and their members become columns. If onlyNamed is set, only the keys
+// that the job mentions do.
 func (c *memberChoice) choose(keys []*textfile.Key, onlyNamed bool) {
 	const remedy = ", so its members are not columns; to read some, give them types in data.columns, as OBJECT.KEY"
 	for _, k := range keys {
@@ -93,7 +100,7 @@ func (c *memberChoice) choose(keys []*textfile.Key, onlyNamed bool) {
 	}
 }
 
-// add adds a column, and reports whether it is new.
+// add adds the column with the given path, and returns false if it had already been added.
 func (c *memberChoice) add(path string) bool {
 	if c.chosen[path] {
 		return false

@@ -11,11 +11,11 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// nameIndex finds columns among the names of a file in constant time.
+// nameIndex looks up a file's columns by name in constant time, and tolerates small differences in spelling.
 type nameIndex struct {
 	names  []string
 	exact  map[string]int
-	byCase *cell.Similar // both are nil until a name is missed
+	byCase *cell.Similar // Both inexact indexes are built lazily, when an exact lookup first fails.
 	loose  *cell.Similar
 }
 
@@ -28,8 +28,9 @@ func indexNames(names []string) *nameIndex {
 	return x
 }
 
-// find returns the place of a name, or -1. Without the exact name, it takes the only one that differs by
-// case and Unicode normalization, or else the only one that also differs by spaces and underscores.
+// find returns the index of the column called want, or -1. If there is no exact match, it accepts a unique name that
+// differs only in case or Unicode normalization. Failing that, it accepts a unique name that also differs in spaces and
+// underscores.
 func (x *nameIndex) find(want string) int {
 	if at, found := x.exact[want]; found {
 		return at
@@ -44,7 +45,8 @@ func (x *nameIndex) find(want string) int {
 	return x.loose.Find(want)
 }
 
-// match returns the places of the wanted names, or -1. A column is never taken for two of them, nor a target for another.
+// match returns the column index for each wanted name, or -1 if there is none. It rejects an inexact match if two
+// wanted names would share the column, or if the column is a target.
 func (x *nameIndex) match(wanted []string, isTarget func(string) bool) []int {
 	places, owners := make([]int, len(wanted)), map[int]string{}
 	shared := map[int]bool{}
@@ -71,7 +73,8 @@ func columnNames(columns []shard.Column) []string {
 	return names
 }
 
-// rename spells the wanted columns as the job does, and returns their places, or -1.
+// rename gives each wanted column of the file the spelling that the job uses. It returns the index of each wanted
+// column, or -1 if the file lacks it.
 func (f *file) rename(wanted []shard.Column) []int {
 	names := columnNames(wanted)
 	places := indexNames(f.names).match(names, f.Options.isTarget)
@@ -83,7 +86,8 @@ func (f *file) rename(wanted []shard.Column) []int {
 	return places
 }
 
-// Renamed returns a row of values that has the wanted names in place of keys that are spelled otherwise.
+// Renamed returns row with each wanted name added as a key if the row has it only in a slightly different spelling. It
+// does not modify row.
 func (r *Row) Renamed(row map[string]any, wanted []string) map[string]any {
 	if !slices.ContainsFunc(wanted, func(name string) bool { _, found := row[name]; return !found }) {
 		return row
@@ -97,7 +101,7 @@ func (r *Row) Renamed(row map[string]any, wanted []string) map[string]any {
 	return renamed
 }
 
-// findColumn is nameIndex.find for one name.
+// findColumn returns the index of want in names, or -1. It tolerates differences in case, spaces and underscores.
 func findColumn(names []string, want string) int { return indexNames(names).find(want) }
 
 func hasAll(names []string, wanted []shard.Column) bool {
@@ -105,7 +109,7 @@ func hasAll(names []string, wanted []shard.Column) bool {
 	return !slices.ContainsFunc(wanted, func(c shard.Column) bool { return x.find(c.Name) < 0 })
 }
 
-// numbered returns the names with a number behind those that recur, as pandas does: date, date.1, date.2.
+// numbered makes duplicate names unique by appending a number, as pandas does: date, date.1, date.2.
 func numbered(names []string) []string {
 	out, uses := make([]string, len(names)), make(map[string]int, len(names))
 	for at, name := range names {
@@ -125,7 +129,7 @@ func numbered(names []string) []string {
 	return out
 }
 
-// firstByName returns the first column of each name.
+// firstByName returns a map from each column name to the first column that has that name.
 func firstByName(columns []shard.Column) map[string]*shard.Column {
 	first := make(map[string]*shard.Column, len(columns))
 	for i := len(columns) - 1; i >= 0; i-- {
@@ -134,7 +138,7 @@ func firstByName(columns []shard.Column) map[string]*shard.Column {
 	return first
 }
 
-// Index returns the place of each column by its name.
+// Index returns a map from each column name to the column's index.
 func (r *Row) Index() map[string]int {
 	index := make(map[string]int, len(r.Names))
 	for at, name := range slices.Backward(r.Names) {

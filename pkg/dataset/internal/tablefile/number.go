@@ -18,34 +18,38 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Column reads the numbers of a column, if it is one of numbers.
+// Column holds the state needed to parse the values of one table column, such as its decimal separator and its unit.
 type Column struct {
-	// Classes names the numbers of a Hugging Face ClassLabel, or of a list of them, in the current file.
-	// Feature is the type that Options.HFFeatures gives the column, or "". Its fields are then those names.
+	// Classes holds the class names from the current file if the column is a Hugging Face ClassLabel or a list of them.
+	// Feature is the column type that Options.HFFeatures derives from the file's metadata, or "". If Feature is set,
+	// the fields contain class names instead of class numbers.
 	Classes []string
 	Feature string
 
 	cell.Numbers
 	isNumber bool
-	some     bool   // the beginning of the file has a number there
-	expected string // Decimal of the training set, or ""
-	inMemory bool   // its fields are Go values
-	dashes   bool   // it has had a dash for 0
-	typed    bool   // numbers have a decimal point, unless they are stored as text
-	decimal  string // the job's, for those
-	// Remarks reports that the column holds remarks, and the job does not name it.
+	some     bool   // The column has at least one number in the first rows of the file.
+	expected string // the decimal separator that the training set used, or "" if it is unknown
+	inMemory bool   // The fields come from Go values rather than from a file.
+	dashes   bool   // A padded dash has been read as 0 in this column.
+	typed    bool   // The file format has typed values, so only numbers that are stored as text can have a decimal comma.
+	decimal  string // the job's decimal separator, which applies to numbers that a typed file stores as text
+	// Remarks reports that the column holds free-text remarks and is not mentioned by the job, so it is ignored.
 	Remarks bool
-	// Units are those of the column, if it has a quantity and is not fitted yet.
+	// Units describes the units found in the column's values, as in "3 kg". It is set only if the unit is not already
+	// known from the training set.
 	Units     cell.Units
 	unitKnown bool
-	// Bare is the last number without a unit in a column of quantities, or "".
+	// Bare is the most recent number that had no unit although the column has one, or "" if there was none.
 	Bare string
 }
 
-// read returns the number that a field holds.
+// read parses field as a number in the column's format.
 func (c *Column) read(field string) (float64, error) {
 	if c.inMemory && c.Rules.LocalSpellings() && cell.ParsePlain(field) == (cell.Plain{}) {
-		alone := cell.Numbers{Unit: c.Unit} // a text shows its own notation, or else has that of the training set
+		// Each Go string is parsed by itself. If its format is ambiguous, use the decimal separator of the training
+		// set.
+		alone := cell.Numbers{Unit: c.Unit}
 		_, err := alone.Read(field)
 		c.Comma = alone.Comma || errors.Is(err, cell.ErrDoubt) && c.expected == ","
 		defer func() { c.Comma = false }()
@@ -60,7 +64,8 @@ func (c *Column) read(field string) (float64, error) {
 	return text.Read(field)
 }
 
-// follow continues the column in the next file, which may have another notation but not another unit.
+// follow replaces c with next, the same column in the table's next file, and carries over what must stay the same. The
+// next file may use a different number format, but not a different unit.
 func (c *Column) follow(next Column) {
 	if next.Remarks = c.Remarks; c.Any() && (!next.typed || c.Unit == "%") {
 		next.Expect(c.Unit)
@@ -74,9 +79,10 @@ func (c *Column) follow(next Column) {
 	*c = next
 }
 
-// expect says what the training set has in a column, and whether that is this file.
+// expect tells the column which number format and unit the training set used. same indicates that the file being read
+// is the training file itself.
 func (c *Column) expect(trained shard.Column, same bool) {
-	old := trained.Decimal == "" // fitted by a version that knew decimal points only
+	old := trained.Decimal == "" // The model was fitted by an old release that supported only decimal points.
 	switch {
 	case same && old:
 		c.Comma, c.Fixed = false, true
@@ -89,10 +95,12 @@ func (c *Column) expect(trained shard.Column, same bool) {
 	}
 }
 
-// survey looks at the numbers of rows, to tell what those mean that could have two
-// meanings. If that is not the whole table, only columns where it is certain are settled.
+// survey scans the rows that next returns to determine each column's decimal separator, so that ambiguous numbers such
+// as 3.527 can be read. If whole is false, the rows are only the start of the table, and survey decides only the
+// columns for which the evidence is conclusive.
 func (r *Row) survey(next func() *readRow, whole bool) error {
-	// The numbers of quantities count only for their own column, and only if they are most of it.
+	// Numbers with a unit, such as "3,5 kg", count as evidence only for their own column, and only if they make up most
+	// of it. lead is how many more such numbers than plain ones a column has.
 	seen, quantities, lead := make([]cell.Numbers, len(r.Columns)), make([]cell.Numbers, len(r.Columns)), make([]int, len(r.Columns))
 	for i := range seen {
 		seen[i].Rules = r.Options.Rules
@@ -100,7 +108,8 @@ func (r *Row) survey(next func() *readRow, whole bool) error {
 	var arranged []string
 	for first := r.Options.Header; ; first = false {
 		row := next()
-		if row.err == io.EOF || row.err != nil && errors.As(row.err, new(*textfile.RowError)) { // Next reports it
+		// Stop at a bad row without an error, because Next will report it.
+		if row.err == io.EOF || row.err != nil && errors.As(row.err, new(*textfile.RowError)) {
 			break
 		}
 		if row.err != nil {
@@ -138,8 +147,9 @@ func (r *Row) survey(next func() *readRow, whole bool) error {
 	return nil
 }
 
-// settle decides what the ambiguous numbers of a column mean. New records are read by their own
-// notation alone; the job's test and validation files fall back on that of the training file.
+// settle chooses the decimal separator for a column's ambiguous numbers. A file of records to predict is interpreted
+// from its own contents alone. The job's test and validation files fall back on the training file's separator,
+// expected.
 func (r *Row) settle(n *cell.Numbers, table []cell.Numbers, expected string) {
 	if !r.fitted {
 		decimal, confirms := r.Options.Decimal, expected
@@ -151,17 +161,18 @@ func (r *Row) settle(n *cell.Numbers, table []cell.Numbers, expected string) {
 		}
 	}
 	if n.Settle(r.Options.Decimal, table, expected); !n.Fixed && r.Reader.Format().Separator == ',' {
-		n.SettleOwn(',', "", table, "") // between commas, a point is a decimal point
+		n.SettleOwn(',', "", table, "") // In a comma-separated file, assume that a point is a decimal point.
 	}
 }
 
-// otherDialect reports whether the job's decimal was given for a file with another separator.
+// otherDialect reports whether this file has a different field separator than the training file. If so, the job's
+// decimal separator may not apply to it.
 func (r *Row) otherDialect() bool {
 	return r.Options.TrainedSeparator != "" && r.Options.TrainedSeparator != string(r.Reader.Format().Separator)
 }
 
-// ambiguous returns the error for a number with two meanings. Among new records it is that of
-// one line, so that the others can be read.
+// ambiguous returns the error for a number such as 3.527 whose decimal separator cannot be determined. For records to
+// predict, the error applies only to the current line, so that the other lines can still be read.
 func (r *Row) ambiguous(at int, field string) *datafile.Error {
 	point, comma := r.Columns[at].Meanings(field)
 	e := r.Source.Errorf(`column %q: %q may be %v or %v; `, r.Names[at], field, point, comma)
@@ -177,7 +188,7 @@ func (r *Row) ambiguous(at int, field string) *datafile.Error {
 	return e
 }
 
-// surveyAll looks at the numbers of the whole table.
+// surveyAll scans the whole current file to determine the decimal separator of each column.
 func (r *Row) surveyAll() error {
 	rows := r.openCached(r.settings)
 	if rows == nil {
@@ -198,8 +209,8 @@ func (r *Row) surveyAll() error {
 	return r.survey(rows.readFilled, true)
 }
 
-// Plain is the fast path of Missing and Parse: it returns field at of the row if that is a number as
-// programs write it. Otherwise those must decide.
+// Plain is a fast path that replaces Missing and Parse for ordinary numbers such as -12.5. It returns the field at
+// index at and true if the field is such a number. If it returns false, the caller must fall back on Missing and Parse.
 func (r *Row) Plain(at int) (float64, bool) {
 	from := r.inFile(at)
 	if d := r.cells.decimal(from); d != 0 {
@@ -212,7 +223,8 @@ func (r *Row) Plain(at int) (float64, bool) {
 	return v, ok && math.Abs(v) <= math.MaxFloat32
 }
 
-// TakeDecimal is Plain for a field that is a Decimal. It returns 0 for others, and if Plain fails.
+// TakeDecimal is like Plain, but returns the field in its compact cell.Decimal form. It returns 0 if the field is not a
+// Decimal or if Plain would fail.
 func (r *Row) TakeDecimal(at int) cell.Decimal {
 	if d := r.Decimal(at); d != 0 && r.Columns[at].TakeDecimal(d) {
 		return d
@@ -220,7 +232,8 @@ func (r *Row) TakeDecimal(at int) cell.Decimal {
 	return 0
 }
 
-// Parse reads a number of the row.
+// Parse parses field as a number of the column at index at. It reads "true" as 1 and "false" as 0. If the decimal
+// separator is ambiguous, it scans the whole file for evidence.
 func (r *Row) Parse(at int, field string) (float64, error) {
 	c := &r.Columns[at]
 	v, err := r.Read(at, field)
@@ -249,14 +262,14 @@ func (r *Row) Parse(at int, field string) (float64, error) {
 	return 0, r.Source.LineErrorf(r.Line, "column %q: %q %s", name, wording.Clip(field), r.explain(at, field, err))
 }
 
-// What a field can be instead of a number.
+// These patterns recognize what a field contains if it is not a number, so that the error can suggest a remedy.
 var (
 	someDigit = regexp.MustCompile(`\d`)
 	someDate  = unicode15.MustCompile(`^\d{1,4}[-/.]\d{1,2}[-/.]\d{1,4}|^\d{1,2}:\d\d|^\d{1,2}\.? ?\p{L}{3,9}\.? \d{4}`)
 	withUnit  = unicode15.MustCompile(`^[-+]?\d[\d.,' ]*(\p{L}\D*)$`)
 )
 
-// explain says why a field is not a number that can be used, and what to do.
+// explain returns the part of an error message that describes why field is not a usable number, and how to fix that.
 func (r *Row) explain(at int, field string, err error) string {
 	name := r.Names[at]
 	separator := strings.IndexAny(field, ";\t|")

@@ -12,23 +12,26 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 )
 
-// Object is a record of a JSON or Parquet file as a whole, for formats whose records are nested.
+// Object is one whole record of a JSON or Parquet file. It serves data formats whose records are nested and cannot be
+// split into columns.
 type Object struct {
 	Source *datafile.File
-	// JSON is not checked yet. It is valid until the next record is read.
+	// JSON is the record's text, which has not been validated. The slice is valid until the next record is read.
 	JSON []byte
-	// Line is where it begins, or 0. IsLine means that the file is JSON Lines.
+	// Line is the line on which the record begins, or 0 if the file has no lines. IsLine reports that the file is JSON
+	// Lines.
 	Line   int
 	IsLine bool
-	// Unusual means that the file is JSON, but neither JSON Lines nor one list of objects.
+	// Unusual reports that the file is JSON, but is neither JSON Lines nor a single array of objects.
 	Unusual bool
-	// Number counts the records of its file from 0.
+	// Number is the 0-based index of the record within its file.
 	Number int64
-	// ID is its key or index in a JSON document, or "".
+	// ID is the key or index under which the record is stored in a JSON document, or "".
 	ID string
 }
 
-// Objects calls f with the records of a table's JSON or Parquet files, in order. A JSON document with one of the keys is one record.
+// Objects calls f for each record in a table's JSON or Parquet files, in order. A JSON document that itself has one of
+// the given keys is treated as a single record.
 func Objects(ctx context.Context, dir datafile.Dir, s File, encoding string, keys []string, f func(Object) error) error {
 	list, err := dir.TableFiles(ctx, s.Field, s.Name)
 	if err != nil {
@@ -86,7 +89,8 @@ func (f *file) jsonObjects(keys []string, each func(Object) error) error {
 	return f.jsonError(err)
 }
 
-// explainedReader explains the errors of reading a file, which sets them apart from those of its content.
+// explainedReader wraps I/O errors in a datafile.Error, so that callers can distinguish them from errors in the file's
+// content.
 type explainedReader struct {
 	text   io.Reader
 	source *datafile.File

@@ -1,15 +1,22 @@
-// Package tablefile reads the rows of tables as named values: CSV, JSON, Parquet, Excel and NumPy
-// files, alone or as the parts of a folder. It detects the format, the dialect, the header and the
-// notation of numbers, recognizes missing values, and selects the rows of a split. It knows nothing
-// of how values are encoded.
+// Package tablefile reads the rows of tables from CSV, JSON, Parquet, Excel and NumPy files. A table may be a single
+// file or a folder of parts. The package detects the file format, the CSV dialect, the header and the number format. It
+// also recognizes missing values and selects the rows of a split. Encoding the values for a model is left to package
+// tables.
 //
-// Each of its types sees only those before it: a stream gives the raw rows of one file, a file has its dialect
-// and header, a Row reads cells in the order of the table, and Rows moves through the files and selects a split.
+// The reader consists of four layers, each of which uses only the layers before it:
 //
-// Within a parsecache session a file is parsed once, into blocks of typed cells. Later passes, and with a
-// cache directory later jobs, read those. Blocks hold all columns of all rows and depend only on the
-// dialect, so they serve any target, split and encoding. They take 8 bytes per field, and the text of
-// fields other than short decimal numbers.
+//   - A stream yields the raw rows of one file.
+//   - A file adds the dialect and the header.
+//   - A Row reads the fields of the current row in the table's column order.
+//   - Rows advances through all files and selects the rows of a split.
+//
+// Within a parsecache session, each file is parsed only once, into blocks of typed cells. Later passes read those
+// blocks, and so do later jobs if there is a cache directory. Blocks contain all columns of all rows and depend only on
+// the dialect, so they can be reused for any target, split and column encoding. They take 8 bytes per field, plus the
+// text of every field that is not a short decimal number.
+//
+// "New records" are the unlabeled rows that a trained model is asked to predict. Each of them gets a prediction, so
+// fewer of their rows are skipped than in training data.
 package tablefile
 
 import (
@@ -21,8 +28,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Options say how a table is read. Where they have the name of a field of dataset.CSV, they
-// have its meaning.
+// Options configures how a table is read. A field that has the same name as a field of dataset.CSV also has the same
+// meaning.
 type Options struct {
 	Header, Quotes    bool
 	Names             []string
@@ -37,46 +44,51 @@ type Options struct {
 
 	// Numeric reports whether a column holds numbers.
 	Numeric func(column string) bool
-	// Ignored, unless it is nil, reports whether a column is not read.
+	// Ignored, if not nil, reports whether the job ignores a column.
 	Ignored func(column string) bool
-	// Listed, unless it is nil, reports whether the job gives a column a type.
+	// Listed, if not nil, reports whether the job declares a type for a column.
 	Listed func(column string) bool
-	// Invalid, unless it is nil, reports whether a field counts as missing as it does not fit its column.
+	// Invalid, if not nil, reports whether a field should count as missing because it does not match its column's type.
 	Invalid func(column, field string) bool
-	// Optional, unless it is nil, gets the wanted columns that JSON records lack, and the paths of their keys. It
-	// returns the columns that count as missing, each with a warning or "".
+	// Optional, if not nil, decides which absent JSON keys are acceptable. It receives the wanted columns that the
+	// records lack, and the paths of the keys that they have. It returns the columns to treat as missing, each with a
+	// warning or "".
 	Optional func(absent, keys []string) map[string]string
-	// Targets names the target columns, and ClassTarget the one that stratifies splits.
+	// Targets lists the target columns. ClassTarget is the target by which splits are stratified.
 	Targets     []string
 	ClassTarget string
-	// Labels are the targets in which -1 counts as missing.
+	// Labels lists the target columns in which the value -1 counts as missing.
 	Labels []string
-	// Trained and TrainedSeparator describe the training table; they are empty while it is fitted.
+	// Trained holds the training table's fitted columns, and TrainedSeparator its field separator. Both are empty until
+	// the training table has been fitted.
 	Trained          []shard.Column
 	TrainedSeparator string
-	// Named are the columns that the job or the command names, besides the wanted ones. They need not be there.
+	// Named lists the columns that the job or the command mentions in addition to the wanted columns. The table does
+	// not have to contain them.
 	Named []string
-	// SoleColumns are names that make a table by themselves. A sheet may have one as its only name, beside an index.
+	// SoleColumns lists column names that can form a complete table by themselves. An Excel header that has only one of
+	// these names, next to an unnamed index column, is then not mistaken for a title.
 	SoleColumns []string
-	// Unnest makes several rows of one with lists, unless it is the zero value.
+	// Unnest configures how a row that contains lists is expanded into several rows. The zero value disables expansion.
 	Unnest Unnest
 
-	Sniff        bool // the header and the separator are detected even if no wanted column is found
-	UsualMissing bool // numeric columns accept more markers than MissingWords
-	Unlabeled    bool // the rows are new records, whose targets need not be there
-	Series       bool // rows are the points of a time series
-	Timed        bool // they have times, so an empty row is not a gap
-	WholeObjects bool // the members of JSON objects are never columns
-	HasSettings  bool // the job has the fields totals, quotes and rules
+	Sniff        bool // Detect the header and the separator even if none of the wanted columns is found.
+	UsualMissing bool // Numeric columns accept common markers such as "N/A" in addition to MissingWords.
+	Unlabeled    bool // The rows are to be predicted, so the target columns may be absent.
+	Series       bool // The rows are the points of a time series.
+	Timed        bool // The rows of the time series have timestamps, so an empty row is not a gap.
+	WholeObjects bool // Read each JSON object as one column, instead of making columns of its members.
+	HasSettings  bool // The data format has the job fields totals, quotes and rules, so messages may suggest them.
 }
 
-// answersRows reports whether each row is a new record that gets an answer.
+// answersRows reports whether each row is an unlabeled record that gets its own prediction.
 func (o *Options) answersRows() bool { return o.Unlabeled && !o.Series }
 
 // readsMembers reports whether the members of JSON objects may be columns.
 func (o *Options) readsMembers() bool { return o.Rules.MembersAreColumns() && !o.WholeObjects }
 
-// advice returns a text about the field totals, quotes or rules, or "" if the job has no such field.
+// advice returns text, which recommends the job field totals, quotes or rules. It returns "" if the job's data format
+// does not have those fields.
 func (o *Options) advice(text string) string {
 	if !o.HasSettings {
 		return ""
@@ -84,7 +96,8 @@ func (o *Options) advice(text string) string {
 	return text
 }
 
-// NoNumber reports whether a field is a usual marker in place of a number. In a column of words it may be a word.
+// NoNumber reports whether field is a common marker for a missing number, such as "N/A". In a text or category column,
+// the same field may be a real value.
 func NoNumber(field string, v rules.Version) bool {
 	return cell.MissingNumber(field) || field == cell.NullOfSQL && v.NullsOfSQL()
 }
@@ -93,11 +106,11 @@ func (o *Options) noNumber(field string) bool { return NoNumber(field, o.Rules) 
 
 func (o *Options) isTarget(name string) bool { return slices.Contains(o.Targets, name) }
 
-// File names the rows of a file that belong to a split.
+// File identifies a table and selects the rows of one split from it.
 type File struct {
-	Field, Name string // the field of the job, and the file as it names it
-	Doing       string // names the pass in progress reports, such as "fitting"
+	Field, Name string // the job field that refers to the table, such as "data.train", and the path that it contains
+	Doing       string // label of the pass in progress reports, such as "fitting"
 	Part        partition.Part
-	Training    bool // it is the training file
-	Skips       bool // the job skips its first rows
+	Training    bool // This is the training file.
+	Skips       bool // The job skips the file's first rows.
 }

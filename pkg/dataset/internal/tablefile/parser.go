@@ -6,18 +6,21 @@ import (
 )
 
 const (
-	// parseAheadAfter is the number of records after which a file that is read once is worth more goroutines.
+	// parseAheadAfter is the number of records after which an uncached file switches to parsing in background
+	// goroutines. For smaller files the goroutines are not worth their cost.
 	parseAheadAfter = 2048
-	// A block ends after this many fields or bytes.
+	// A block of parsed rows is closed once it reaches this many fields or bytes.
 	blockFields = 1 << 14
 	blockBytes  = 1 << 20
 	maxBatches  = 16
 )
 
-// parser turns a file into blocks ahead of its consumer: one goroutine decompresses it and cuts it into
-// batches of rows, and one for each batch parses its numbers. Blocks arrive in the order of the file,
-// and all that depends on earlier rows is left to the consumer, so results do not depend on the
-// number of cores. Memory is bounded by a fixed set of batches.
+// parser converts a file into blocks in the background, ahead of the consumer. One goroutine decompresses the file and
+// splits it into batches of rows, and a separate goroutine parses the numbers of each batch. A fixed pool of batches
+// bounds the memory use.
+//
+// Blocks arrive in file order, and everything that depends on earlier rows is left to the consumer. The results
+// therefore do not depend on the number of cores.
 type parser struct {
 	free, full chan *batch
 	stop       chan struct{}
@@ -29,7 +32,7 @@ type batch struct {
 	fields []string
 	rows   []textRow
 	block  []byte
-	final  error // follows the rows, and every later read
+	final  error // the error, such as io.EOF, that ended the file after these rows; every later read returns it
 	parsed sync.WaitGroup
 }
 
@@ -77,7 +80,8 @@ func (b *batch) parse() {
 	b.block = appendBlock(b.block[:0], b.rows, b.fields)
 }
 
-// next returns the next block, and its rows for their errors. Both are valid until the next call.
+// next returns the next encoded block, and its rows, which carry any parse errors. Both results are valid until the
+// next call.
 func (p *parser) next() ([]byte, []textRow, error) {
 	if b := p.current; b != nil && b.final != nil {
 		return nil, nil, b.final
@@ -89,7 +93,7 @@ func (p *parser) next() ([]byte, []textRow, error) {
 	return p.current.block, p.current.rows, nil
 }
 
-// close waits for the goroutines.
+// close stops the parser and waits for its goroutines to exit.
 func (p *parser) close() {
 	close(p.stop)
 	p.running.Wait()

@@ -14,28 +14,28 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
-// Rows reads the rows of a table that belong to a split.
+// Rows iterates over the rows of a table that belong to one split.
 type Rows struct {
-	Row            // the current one
+	Row            // the current row
 	files          files
-	arranged       []string // the buffer of the fields of Row
+	arranged       []string // buffer for the current row's fields when they must be reordered
 	Part           partition.Part
-	groups         *groups // of the split, or nil if it is not split by a column
+	groups         *groups // the groups that belong to the split; nil unless the table is split by a grouping column
 	skipped        map[Reason]Skip
-	lastEmpty      int        // the line of the last empty row
-	blanks         []blankRow // of new records: the empty rows since the last record
-	queue          []readRow  // of new records: those that were read in advance
-	noted          int        // the notes that NewNotes has returned
+	lastEmpty      int        // line number of the most recent empty row
+	blanks         []blankRow // when predicting, the blank rows seen since the last record
+	queue          []readRow  // when predicting, the records that have been read ahead
+	noted          int        // how many of the Notes have been returned by NewNotes
 	Notes          []Note
-	markers        []cell.Decimal // those of them that could be packed
-	target         int            // the column of the target, or -1
-	IncludeHeldOut bool           // next returns the rows that are set aside, too
-	Kept           bool           // the row is of the split
-	Repeated       bool           // the row is the last one again, with another text of its lists
+	markers        []cell.Decimal // the markers for missing values that are short decimal numbers, such as -999
+	target         int            // index of the target column, or -1
+	IncludeHeldOut bool           // If set, Next also returns the rows that are held out of the split.
+	Kept           bool           // The current row belongs to the split.
+	Repeated       bool           // The current row repeats the previous one with the next text from its lists.
 	repetitions    repetitions
 }
 
-// nextRow is Next without repetitions.
+// nextRow advances to the next row of the split. Unlike Next, it does not expand lists into several rows.
 func (r *Rows) nextRow() error {
 	for {
 		if r.Options.answersRows() {
@@ -71,7 +71,7 @@ func (r *Rows) nextRow() error {
 	}
 }
 
-// blankLabels makes the targets of the row missing that say that it has no class.
+// blankLabels replaces the class -1, which means "no label", with a missing value in the current row's label columns.
 func (r *Rows) blankLabels() {
 	for _, name := range r.Options.Labels {
 		if at := slices.Index(r.Names, name); at >= 0 && at < len(r.fields) && len(r.Options.MissingWords) > 0 && inventory.IsNoLabel(r.Field(at)) {
@@ -81,7 +81,8 @@ func (r *Rows) blankLabels() {
 	}
 }
 
-// findRecord reads on to the next row of the file that is a record or has an error, which may be io.EOF.
+// findRecord skips the rows that are not records, such as blank rows and totals. It stops at the next record or error,
+// which may be io.EOF.
 func (r *Rows) findRecord() {
 	for {
 		r.skipOtherSplits()
@@ -99,9 +100,11 @@ func (r *Rows) findRecord() {
 	}
 }
 
-// skipOtherSplits passes over cached rows of other splits without unpacking them, as long as Next would
-// only count them: a complete row that begins with a number is not empty or a total, and a number
-// in place of the header's word shows that it is not the header.
+// skipOtherSplits is a fast path that skips cached rows of other splits without decoding them. It stops at any row that
+// might not be an ordinary record, since Next would have to do more than count such a row.
+//
+// A row is certainly a record if it has all of its fields and two of them are numbers. A number in the first field
+// rules out a blank row or a total. A number in a column whose name is not numeric rules out a repeated header.
 func (r *Rows) skipOtherSplits() {
 	c := r.cursor
 	if r.Part.Roles == nil || r.IncludeHeldOut || r.groups != nil || c == nil || c.cached == nil ||
@@ -120,7 +123,7 @@ func (r *Rows) skipOtherSplits() {
 	}
 }
 
-// noteFacts notes what is known of a file only at its end.
+// noteFacts adds the warnings that are only known once a file has been read to the end.
 func (r *Rows) noteFacts() {
 	facts := r.facts()
 	if n := facts.Uncalculated; n > 0 {
@@ -145,7 +148,8 @@ func (r *Rows) inSplit() bool {
 	return r.Part.KeepOf(r.Number, class)
 }
 
-// RowError returns err if it concerns only one row, so that the next can be read; otherwise nil.
+// RowError returns err as a *datafile.Error if it affects only one row, so that reading can continue with the next row.
+// Otherwise it returns nil.
 func RowError(err error) *datafile.Error {
 	var row *datafile.Error
 	if errors.As(err, &row) && (row.Line > 0 || row.HasRecord) && row.Err == nil {
@@ -154,5 +158,5 @@ func RowError(err error) *datafile.Error {
 	return nil
 }
 
-// Class returns the class of the row, as a Stratifier knows it.
+// Class returns the current row's class label in the canonical spelling that is used to stratify splits.
 func (r *Rows) Class() string { return cell.Canonical(r.Field(r.target)) }

@@ -11,14 +11,15 @@ import (
 )
 
 var (
-	// spacedNames matches a first line of quoted names with single spaces between them.
+	// spacedNames matches a first line that consists of quoted column names separated by single spaces.
 	spacedNames = regexp.MustCompile(`^"[^"\n]*"( "[^"\n]*")+\r?\n`)
-	// quotedStarts matches two lines that begin with a quote.
+	// quotedStarts matches a file whose first two lines both begin with a quote.
 	quotedStarts = regexp.MustCompile(`^".*\n"`)
 )
 
-// layoutOfR recognizes what R's write.table writes and other programs do not: spaces between quoted names, or
-// row names in a first column for which the header has no field. Otherwise it returns the given format.
+// layoutOfR recognizes two features that are specific to R's write.table: quoted names separated by spaces, and a first
+// column of row names for which the header has no field. If it finds neither, it returns the given format and ok is
+// false.
 func (f *file) layoutOfR(given textfile.Format, head []byte) (_ textfile.Format, rowNames, ok bool) {
 	if !f.Options.Header || !given.Quotes || !f.Options.Rules.TablesOfR() {
 		return given, false, false
@@ -38,14 +39,18 @@ func (f *file) layoutOfR(given textfile.Format, head []byte) (_ textfile.Format,
 	return given, false, false
 }
 
-// areNames reports whether a line was split at its separator: a wrong one leaves a single field, or quotes.
+// areNames reports whether header looks as if it was split at the correct separator. A wrong separator leaves a single
+// field, or leaves quotes inside the fields.
 func areNames(header []string) bool {
 	return len(header) > 1 && !slices.ContainsFunc(header, func(name string) bool { return strings.Contains(name, `"`) })
 }
 
-// hasRowNames reports whether the first rows have one field more than the header, and begin with a name of their
-// own. Without quotes the names must count the rows, and the rows end with a value other than a remark.
-// A row of words above numbers is the header, below a title.
+// hasRowNames reports whether the first column holds R-style row names. That is the case if each of the first rows has
+// one more field than the header and begins with a unique name. Unquoted names must be the row numbers, and the last
+// field must then be a real value rather than a remark.
+//
+// It returns false if the second line has only words and the later lines have numbers. The second line is then the real
+// header, and the first line is a title.
 func hasRowNames(head []byte, format textfile.Format) bool {
 	rows, quoted := headRows(head, format), quotedStarts.Match(head)
 	header, err := rows.Next()

@@ -15,15 +15,15 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// sheetRows reads a sheet whose first rows are buffered.
+// sheetRows reads the rows of an Excel sheet. It buffers the first rows so that the header can be detected.
 type sheetRows struct {
 	name  string
 	rows  *xlsx.Rows
-	head  [][]string // padded to one width
+	head  [][]string // the buffered first rows, padded to the same width
 	lines []int
-	texts [][]int // the columns of each row of head whose cells are stored as text
+	texts [][]int // for each row of head, the columns whose cells are stored as text
 	line  int
-	// grouped marks the columns in which 3.000 is 3000 if it is stored as text.
+	// grouped marks the columns in which a point in a text cell separates thousands, so that "3.000" means 3000.
 	grouped []bool
 }
 
@@ -65,14 +65,15 @@ func (s *sheetRows) Next() (fields []string, err error) {
 	return fields, err
 }
 
-// skip drops n rows of head.
+// skip discards the first n buffered rows.
 func (s *sheetRows) skip(n int) { s.head, s.lines, s.texts = s.head[n:], s.lines[n:], s.texts[n:] }
 
-// pointGrouped matches an integer with points between its thousands, and its unit.
+// pointGrouped matches an integer that uses points as thousands separators, with an optional unit, such as "1.250.000
+// €".
 var pointGrouped = regexp.MustCompile(`^[^\d.,]*[1-9]\d{0,2}(\.\d{3})+[^\d.,]*$`)
 
-// ungroup removes the thousands separators from the text cells of grouped columns, so that every
-// point that is left in a number without a comma is a decimal point.
+// ungroup removes the points from text cells such as "3.000" in the columns where a point separates thousands.
+// Afterwards, a point in a number without a comma is always a decimal point.
 func (s *sheetRows) ungroup(fields []string, texts []int) {
 	for _, at := range texts {
 		if at < min(len(s.grouped), len(fields)) && s.grouped[at] && pointGrouped.MatchString(fields[at]) && isNumber(strings.TrimSpace(fields[at])) {
@@ -81,7 +82,7 @@ func (s *sheetRows) ungroup(fields []string, texts []int) {
 	}
 }
 
-// replay gives rows that are in memory.
+// replay is a fieldReader that returns rows from memory.
 type replay struct{ rows [][]string }
 
 func (p *replay) Next() (fields []string, err error) {
@@ -92,7 +93,7 @@ func (p *replay) Next() (fields []string, err error) {
 	return fields, nil
 }
 
-// header returns the number of rows above the row that has all wanted columns, or -1.
+// header returns the index of the row that contains all wanted column names, or -1 if there is none.
 func (s *sheetRows) header(wanted []shard.Column) int {
 	if above, names := findHeader(&replay{s.head}, wanted); names != nil && len(wanted) > 0 {
 		return above
@@ -100,7 +101,8 @@ func (s *sheetRows) header(wanted []shard.Column) int {
 	return -1
 }
 
-// usualFilled returns how many cells most rows fill.
+// usualFilled returns the typical number of non-blank cells in a row, taken as the 75th percentile of the buffered
+// rows.
 func (s *sheetRows) usualFilled() int {
 	var counts []int
 	for _, row := range s.head {
@@ -114,8 +116,9 @@ func (s *sheetRows) usualFilled() int {
 	return counts[len(counts)*3/4]
 }
 
-// guessHeader returns the number of rows above the first that fills most columns. Of two rows of
-// names above the numbers it takes the lower, if that is fuller: the upper one groups columns.
+// guessHeader returns the index of the likely header, which is the first row that fills at least half of the columns.
+// If two rows of names precede the numbers and the second row is fuller, it picks the second, because the first then
+// only labels groups of columns.
 func (s *sheetRows) guessHeader() int {
 	usual := s.usualFilled()
 	above := slices.IndexFunc(s.head, func(row []string) bool { return 2*filled(row) >= usual && filled(row) >= min(usual, 2) })
@@ -128,8 +131,11 @@ func (s *sheetRows) guessHeader() int {
 	return above
 }
 
-// soleHeader returns the number of rows above a header that only names the last column, as pandas writes one column
-// and its index, or -1. Such a row looks like a title, and is one if the guessed header has one of the names.
+// soleHeader looks for a header that has only one name, which is in the last column and is one of names. pandas writes
+// such a header for a single column and its index. It returns the row's index, or -1.
+//
+// Such a row looks like a title. It is treated as a title if the row that guessHeader picks also contains one of the
+// names.
 func (s *sheetRows) soleHeader(names []string) int {
 	guessed := s.guessHeader()
 	if guessed == 0 || slices.ContainsFunc(names, func(name string) bool { return findColumn(s.head[guessed], name) >= 0 }) {
@@ -165,7 +171,7 @@ func (f *file) beginWorkbook(data io.ReaderAt, size int64, wanted []shard.Column
 		}
 	}
 	s.skip(f.Above)
-	f.lastLine = f.Above // the other lines above the header are empty
+	f.lastLine = f.Above // Count the skipped rows as already seen. Any other lines above the header are empty.
 	early, texts := &replay{s.head}, s.texts
 	if err := f.header(false); err != nil {
 		return err
@@ -179,8 +185,9 @@ func (f *file) beginWorkbook(data io.ReaderAt, size int64, wanted []shard.Column
 	return nil
 }
 
-// settleTextNumbers decides what 1,125 and 3.000 mean in a cell of text, if the first rows have such
-// cells that are not ambiguous, and all agree.
+// settleTextNumbers chooses the decimal separator for ambiguous numbers such as "1,125" and "3.000" in cells that are
+// stored as text. It does so only if the first rows contain unambiguous numbers stored as text, and all of those use
+// the same separator.
 func (f *file) settleTextNumbers(head [][]string, texts [][]int) {
 	signs := map[string]bool{}
 	for i, row := range head {
@@ -206,13 +213,13 @@ func (f *file) settleTextNumbers(head [][]string, texts [][]int) {
 		c.decimal = cmp.Or(c.decimal, sign)
 		f.sheet.grouped = append(f.sheet.grouped, c.isNumber && sign == "," && c.decimal == ",")
 	}
-	if len(f.ahead) > 0 { // the first record of a sheet without a header
+	if len(f.ahead) > 0 { // In a sheet without a header, the first record has already been read, so convert it now.
 		f.sheet.ungroup(f.ahead[0].fields, texts[0])
 	}
 }
 
-// chooseSheet opens the sheet that the job names, or the one that is named like the split. Otherwise
-// it takes the first that is visible and has the wanted columns, or else the first that holds a table.
+// chooseSheet opens the sheet that the job specifies, or the sheet that is named after the split. Otherwise it picks
+// the first visible sheet that has the wanted columns, or failing that, the first sheet that contains a table.
 func (f *file) chooseSheet(book *xlsx.Workbook, wanted []shard.Column) (*sheetRows, error) {
 	var names []string
 	for _, s := range book.Sheets {
@@ -241,7 +248,8 @@ func (f *file) chooseSheet(book *xlsx.Workbook, wanted []shard.Column) (*sheetRo
 		if err != nil {
 			return nil, f.fileError(err)
 		}
-		rank := min(s.usualFilled(), 2, len(s.head)) // 2 is a table
+		// The highest rank, 2, means that the sheet has enough rows and columns to be a table.
+		rank := min(s.usualFilled(), 2, len(s.head))
 		found := s.header(wanted) >= 0 && len(s.head) > 1
 		if found || rank > bestRank {
 			best, bestRank = s, rank

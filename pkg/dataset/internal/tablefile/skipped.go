@@ -6,12 +6,12 @@ import (
 	"strings"
 )
 
-// This file accounts for the lines that are not records.
+// This file recognizes and counts the lines of a table that are not records, such as titles, blank rows and totals.
 
-// Reason says why a line is not a record.
+// Reason describes why a line was skipped instead of being read as a record.
 type Reason string
 
-// The reasons, in the order of Rows.Skipped.
+// These are the reasons for skipping a line, in the order in which Rows.Skipped reports them.
 const (
 	aboveHeader Reason = "above the names of the columns"
 	headerAgain Reason = "repeating the header"
@@ -20,14 +20,15 @@ const (
 	empty       Reason = "empty"
 )
 
-// Skip counts the lines of a table that are left out for one reason; the first is Line.
+// Skip counts the lines of a table that were skipped for one reason. Line is the number of the first such line.
 type Skip struct {
 	Reason Reason
 	Count  int64
 	Line   int
 }
 
-// Skipped returns what the pass has left out so far, in all splits.
+// Skipped returns the counts of the lines that this pass has skipped so far. They cover the whole table, not just the
+// selected split.
 func (r *Rows) Skipped() (all []Skip) {
 	for _, reason := range []Reason{aboveHeader, headerAgain, frame, sumOfOthers, empty} {
 		if s, ok := r.skipped[reason]; ok {
@@ -37,7 +38,7 @@ func (r *Rows) Skipped() (all []Skip) {
 	return all
 }
 
-// skip counts n lines, from first on.
+// skip records that n lines, starting at line first, were skipped for the given reason.
 func (r *Rows) skip(reason Reason, first, n int) {
 	if n == 0 {
 		return
@@ -52,20 +53,25 @@ func (r *Rows) skip(reason Reason, first, n int) {
 	r.skipped[reason] = s
 }
 
-// passOver reports whether the row is not a record, and counts it.
+// passOver reports whether the current row should be skipped because it is not a record. If so, it adds the row to the
+// counts of skipped lines.
 func (r *Rows) passOver() bool {
 	switch {
-	case len(r.names) > 1 && blank(r.fields): // an only column is missing instead
+	// In a table with only one column, a blank row is not skipped but is a missing value.
+	case len(r.names) > 1 && blank(r.fields):
 		if r.Options.answersRows() {
 			return r.passOverNew()
 		}
 		r.skip(empty, r.line, 1)
 		if r.lastEmpty, r.gap = r.line, true; r.Options.Missing == "drop" {
-			r.Number++ // as every row that is dropped: a fraction goes by the number
+			// Give this row a number like any other dropped row, because the random split is based on row numbers.
+			r.Number++
 		}
 	case r.isSum():
 		if r.skip(sumOfOthers, r.line, 1); !r.isOnlyTotal(&r.readRow) {
-			r.Number++ // as under rules that keep it, so that skip, take and a fraction select the same other rows
+			// Give this row a number, as the older parsing rules that keep it do, so that skip, take and the random
+			// split select the same records.
+			r.Number++
 		}
 	case len(r.fields) == 1 && len(r.names) > 1 && queryFrame.MatchString(r.fields[0]):
 		r.skip(frame, r.line, 1)
@@ -81,8 +87,8 @@ func (r *Rows) passOver() bool {
 	return true
 }
 
-// blank reports whether no field has a value: all are empty, or dashes, or the row ends a
-// table within a Markdown text.
+// blank reports whether a row has no values. Fields count as empty if they contain only white space, dashes, or the
+// backticks of a Markdown code fence.
 func blank(fields []string) bool {
 	for _, f := range fields {
 		if f != "" && ('0' <= f[0] && f[0] < '`' || 'a' <= f[0] && f[0] <= 'z' || strings.Trim(f, " \t\u00a0-–—`") != "") {
@@ -92,11 +98,12 @@ func blank(fields []string) bool {
 	return true
 }
 
-// IsBlank reports whether the row could be read, and has no value.
+// IsBlank reports whether the current row was read successfully but has no values.
 func (r *Row) IsBlank() bool { return len(r.fields) > 0 && blank(r.fields) }
 
-// passOverNew is passOver for a blank row of new records, where it is a record whose values are missing.
-// Spreadsheets leave such rows below a table, so in their formats it waits for a record to follow.
+// passOverNew reports whether to skip a blank row in a file of records to predict. There, a blank row is normally a
+// record whose values are all missing. However, spreadsheets leave blank rows below a table. In CSV and Excel files the
+// row is therefore held back, and becomes a record only if a real record follows it.
 func (r *Rows) passOverNew() bool {
 	switch {
 	case r.json != nil || r.typed && r.sheet == nil:
@@ -115,25 +122,27 @@ func (r *Rows) passOverNew() bool {
 	return true
 }
 
-// isRule reports whether a blank row is a fence or a rule. Below the first record, dashes in every column are a record.
+// isRule reports whether a blank row is decoration: a Markdown code fence or a horizontal rule. After the first record,
+// a row with dashes in every column counts as a record instead.
 func (r *Rows) isRule() bool {
 	text := strings.Join(r.fields, " ")
 	return strings.Contains(text, "`") || strings.Contains(text, "--") && (r.records == 0 || len(r.fields) != len(r.names))
 }
 
-// blankRow is a row of new records without a value. It has fields only if they are dashes.
+// blankRow is a row without values in a file of records to predict. fields is nil unless the row contains dashes.
 type blankRow struct {
 	line   int
 	fields []string
 }
 
-// seeEmptyLines accounts for the lines before the row that have no field. In a sheet and in a single
-// column they are how a row of missing values is written.
+// seeEmptyLines handles the empty lines that precede the current row. They are normally counted as skipped. When
+// predicting from an Excel sheet or a single-column file they are kept, because that is how those files represent a row
+// of missing values.
 func (r *Rows) seeEmptyLines() {
 	n := r.emptyLines
 	switch first := r.line - n; {
 	case n == 0:
-	case r.err == io.EOF: // rows after a total, which isTotalRow did not keep
+	case r.err == io.EOF: // These are blank rows after a row of totals, which isTotalRow counted but did not keep.
 		r.skip(empty, 0, n)
 	case r.Options.answersRows() && r.json == nil && (r.sheet != nil || len(r.names) == 1):
 		for i := range n {
@@ -150,8 +159,8 @@ func (r *Rows) skipEmptyLines(first, n int) {
 	}
 }
 
-// nextNew is findRecord for new records. It reads one record ahead, so that all notes about a file are
-// made by the time of its last record, whose answer can then carry them.
+// nextNew advances to the next record in a file of records to predict. It reads one record ahead, so that all warnings
+// about the file exist by the time its last record is returned and can be attached to that record's prediction.
 func (r *Rows) nextNew() {
 	for len(r.queue) == 0 || len(r.queue) == 1 && !endsFile(r.queue[0].err) {
 		if r.findRecord(); r.err == io.EOF && len(r.blanks) > 0 {
@@ -174,7 +183,7 @@ func (r *Rows) nextNew() {
 	r.readRow, r.queue = r.queue[0], r.queue[1:]
 }
 
-// NewNotes returns the notes that were made since its last call.
+// NewNotes returns the warnings that were added since the previous call.
 func (r *Rows) NewNotes() []Note {
 	notes := r.Notes[r.noted:]
 	r.noted = len(r.Notes)

@@ -11,11 +11,11 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
-// sniffRows is the number of rows that tell the dialect of a table whose columns are unknown.
+// sniffRows is the number of rows that are examined to detect the dialect of a table whose columns are unknown.
 const sniffRows = 200
 
-// sniff returns the dialect in which most rows have the same number of fields, and the number of
-// rows above the table. It also notes if the table has no header.
+// sniff picks the CSV dialect under which the most rows have the same number of fields. It also returns the number of
+// title rows above the table, and turns off the Header option if the first row looks like a record.
 func (f *file) sniff(candidates []textfile.Format, head []byte) (best textfile.Format, above int) {
 	best = candidates[0]
 	var table [][]string
@@ -46,7 +46,8 @@ func (f *file) sniff(candidates []textfile.Format, head []byte) (best textfile.F
 	return best, above
 }
 
-// doubtHeader notes a header that may be a record: a number in it recurs in its column, and no word stands above numbers.
+// doubtHeader warns if the row that is used as the header may really be a record. That is suspected if a number in the
+// row also appears further down its column, and the row has no word above a numeric column.
 func (f *file) doubtHeader(first []string, below [][]string) {
 	for at, field := range first {
 		if isNumber(field) && inColumn(below, at, field) {
@@ -59,14 +60,17 @@ func (f *file) doubtHeader(first []string, below [][]string) {
 	}
 }
 
-// inColumn reports whether some row has a field in a column.
+// inColumn reports whether any of the rows has the value field in the column at index at.
 func inColumn(rows [][]string, at int, field string) bool {
 	return slices.ContainsFunc(rows, func(row []string) bool { return at < len(row) && row[at] == field })
 }
 
-// shorterHeader returns the place of the header, given the first row of the usual width. If that is a record which
-// ends in separators or remarks, the header is shorter, and so are the records between them. Above any other
-// record, a row that lacks one field is the header too. Nothing tells which name it lacks, so its rows get an error.
+// shorterHeader returns the index of the header, which may be shorter than the records. full is the index of the first
+// row that has the usual number of fields.
+//
+// If that row is a record that ends in extra separators or remarks, then the header is a shorter row above it, and so
+// are any records in between. If it is any other record, a row directly above it that lacks just one field is taken as
+// the header. There is no way to know which name that header lacks, so reading its records will fail with an error.
 func shorterHeader(table [][]string, full int) (at int) {
 	first, below := table[full], table[full+1:]
 	for at = full; at > 0 && !namesNumbers(table[at], below); at-- {
@@ -107,8 +111,8 @@ func usualWidth(rows [][]string) (width, count int) {
 	return width, count
 }
 
-// isRecord reports whether the first row is like those below it: no word stands above a column of
-// numbers, and most of its fields recur below or are numbers other than years.
+// isRecord reports whether the row first looks like a record rather than a header. It does if it has no word above a
+// numeric column, and at least half of its fields either recur in the rows below or are numbers other than years.
 func isRecord(first []string, below [][]string) bool {
 	alike := 0
 	for at, field := range first {
@@ -120,7 +124,8 @@ func isRecord(first []string, below [][]string) bool {
 	return alike > 0 && 2*alike >= len(first) && !namesNumbers(first, below)
 }
 
-// namesNumbers reports whether a row has a word above a column of numbers.
+// namesNumbers reports whether the row first has a word above a column of mostly numbers, which suggests that it is a
+// header.
 func namesNumbers(first []string, below [][]string) bool {
 	for at, field := range first {
 		if isNumber(field) || cell.MissingNumber(field) || field == cell.NullOfSQL {

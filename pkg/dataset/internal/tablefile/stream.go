@@ -13,25 +13,26 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/datafile"
 )
 
-// stream gives the rows of one file, from its reader or from the cache. It knows no columns.
+// stream yields the raw rows of one file, either from the file's parser or from the parse cache. It does not interpret
+// them as columns.
 type stream struct {
 	Source *datafile.File
 	Reader rowReader
-	ctx    context.Context // of the pass
+	ctx    context.Context // context of the current pass
 	doing  string          // for progress reports
 	text   *textfile.Text  // nil if the file is binary
 	sheet  *sheetRows      // nil if it is not a workbook
 	json   *facts          // nil if it is not JSON
-	typed  bool            // its values have types; an empty field is null
+	typed  bool            // The file format has typed values, so an empty field is a null.
 
-	cache    *parsecache.File // nil if its blocks are not kept
-	settings []any            // name them in the cache
-	cursor   *cursor          // nil while rows come straight from Reader
-	direct   readRow          // the last that came straight from Reader
+	cache    *parsecache.File // nil if the parsed blocks are not cached
+	settings []any            // the parser settings that form the cache key
+	cursor   *cursor          // nil while rows are read directly from Reader
+	direct   readRow          // the most recent row that was read directly from Reader
 	ahead    []readRow        // rows that were read in advance
-	reads    int64            // calls of read, which identify a row in every pass
+	reads    int64            // number of rows read so far, which identifies a row consistently across passes
 	records  int64
-	lastLine int // of the last row that came from a sheet or from JSON Lines
+	lastLine int // line number of the previous row, in an Excel sheet or a JSON Lines file
 }
 
 // read reads the next row.
@@ -42,7 +43,7 @@ func (s *stream) read(row *readRow) error {
 	return nil
 }
 
-// take is read, but leaves an error in the row as its reader gave it.
+// take reads the next row like read does, but leaves any error in row.err without wrapping it.
 func (s *stream) take(row *readRow) {
 	if s.reads++; len(s.ahead) > 0 {
 		*row, s.ahead = s.ahead[0], s.ahead[1:]
@@ -52,15 +53,15 @@ func (s *stream) take(row *readRow) {
 	row.position = s.reads
 }
 
-// readRow is a result of rowReader.
+// readRow is one row as returned by a rowReader, together with its position and its error.
 type readRow struct {
 	fields []string
-	cells  cells // none if the fields are not parsed yet
+	cells  cells // empty if the fields have not been parsed yet
 	line   int
 	err    error
-	// emptyLines counts the lines without a field before it.
+	// emptyLines is the number of empty lines directly before this row.
 	emptyLines int
-	position   int64 // among the rows of its file, from 1
+	position   int64 // 1-based index of the row within its file
 }
 
 // clone returns a copy that stays valid while further rows are read.
@@ -70,19 +71,19 @@ func (r *readRow) clone() readRow {
 	return c
 }
 
-// endsFile reports whether no row can be read after an error of a rowReader.
+// endsFile reports whether an error from a rowReader makes it impossible to read further rows.
 func endsFile(err error) bool {
 	return err != nil && (!errors.As(err, new(*textfile.RowError)) || errors.Is(err, textfile.ErrLongRow))
 }
 
-// rowReader gives the rows of a table, whatever the file is.
+// rowReader reads the rows of a table, independently of the file format.
 type rowReader interface {
-	// Next returns the fields of the next row; the slice is used again. It returns io.EOF
-	// after the last row, and a textfile.RowError for a bad one.
+	// Next returns the fields of the next row. The slice is reused by the following call. It returns io.EOF after the
+	// last row, and a textfile.RowError for a malformed row.
 	Next() ([]string, error)
-	// Line returns the line where the last row begins; 0 if rows have no lines.
+	// Line returns the line on which the most recent row begins, or 0 if the format has no lines.
 	Line() int
-	// Format says how the fields are separated.
+	// Format returns the field separator and the quoting rules.
 	Format() textfile.Format
 }
 
@@ -97,7 +98,7 @@ func (s *stream) Encoding() string {
 	return s.text.Encoding()
 }
 
-// Separator returns what separates the fields of the current file, or "" if it is not CSV.
+// Separator returns the field separator of the current file, or "" if the file is not CSV.
 func (s *stream) Separator() string {
 	if s.json != nil || s.typed {
 		return ""
@@ -117,7 +118,8 @@ func (s *stream) readFile() *readRow {
 	return row
 }
 
-// linesBefore counts the empty lines that the reader of a sheet or of JSON Lines has passed on its way to a row.
+// linesBefore returns the number of empty lines between the previous row and the row at the given line. It applies to
+// Excel sheets and JSON Lines, whose readers skip empty lines silently, and returns 0 for other formats.
 func (s *stream) linesBefore(line int) (n int) {
 	if (s.sheet != nil || s.json != nil) && line > s.lastLine {
 		n, s.lastLine = line-s.lastLine-1, line
@@ -156,7 +158,8 @@ func (s *stream) readError(err error) error {
 	return s.Source.Unreadable(err)
 }
 
-// openCached returns the rows that a reader with these settings has made of the file before, or nil.
+// openCached returns a cursor over the cached rows that were parsed from this file with the same settings. It returns
+// nil on a cache miss.
 func (s *stream) openCached(settings []any) *cursor {
 	if s.cache == nil {
 		return nil
@@ -169,7 +172,8 @@ func (s *stream) openCached(settings []any) *cursor {
 	return c
 }
 
-// parse returns the rows of reader, which has these settings. They are cached if there is a session.
+// parse starts parsing the rows of reader in the background, and returns a cursor over them. If there is a parse cache,
+// the rows are stored in it under the given settings.
 func (s *stream) parse(reader rowReader, settings []any, collect func() facts) *cursor {
 	c := s.newCursor()
 	if c.parser, c.collect = newParser(reader), collect; s.cache != nil {
@@ -182,8 +186,9 @@ func (s *stream) newCursor() *cursor {
 	return &cursor{ctx: s.ctx, doing: cmp.Or(s.doing, "reading") + " the rows of " + s.Source.Name}
 }
 
-// useCache makes the remaining rows of s.Reader come from the cache, or go there. settings must
-// determine these rows together with the content of the file.
+// useCache reads the remaining rows from the parse cache if they are there, and otherwise arranges for them to be
+// cached as they are parsed. settings forms the cache key, so it must include everything apart from the file's content
+// that affects the rows.
 func (s *stream) useCache(settings ...any) {
 	if s.settings = settings; s.cache == nil {
 		return
@@ -193,7 +198,7 @@ func (s *stream) useCache(settings ...any) {
 	}
 }
 
-// facts returns what is known of the current file so far.
+// facts returns the metadata that is known about the current file so far.
 func (s *stream) facts() (f facts) {
 	if s.cursor != nil && s.cursor.cached != nil {
 		return s.cursor.facts
@@ -218,7 +223,8 @@ func (s *stream) Expected() int64 {
 	return s.cursor.facts.Rows
 }
 
-// fileError returns an error of a format's reader, which says what the file is and what to do.
+// fileError attaches the file's name to an error from a format-specific reader. Those errors already describe the
+// problem and its remedy.
 func (s *stream) fileError(err error) error {
 	if ended := s.ctx.Err(); ended != nil {
 		return s.Source.Unreadable(ended)

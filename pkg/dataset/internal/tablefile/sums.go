@@ -13,31 +13,34 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
-// The search for sums costs about as much as parsing, so it is for files of a size that people edit. In a
-// larger one, a sum is so large that it gets the warning of a dominant value.
+// Searching for rows that are sums of other rows costs about as much as parsing, so it is limited to files small enough
+// to be edited by hand. In a larger file, a sum is such an extreme value that it triggers the warning about dominant
+// outliers.
 const (
 	maxSearchedBytes  = 32 << 20
 	maxSearchedFields = 1 << 23
-	// maxPlainFiles is the number of files without sums after which the rest of a table is taken to have none.
+	// maxPlainFiles is the number of files after which the search for sums stops if it has found none. The remaining
+	// files of the table are assumed to have none either.
 	maxPlainFiles = 32
 )
 
-// The values of Options.Totals, besides "".
+// These are the allowed values of Options.Totals, in addition to "".
 const (
 	KeepTotals = "keep"
 	DropTotals = "drop"
 )
 
-// mayHaveSums reports whether the file is searched for sums. New records are not, as each gets its
-// prediction; but the history of a forecast is.
+// mayHaveSums reports whether the file should be searched for rows that are sums of other rows. Records to predict are
+// not searched, because each of them must get a prediction. The history that is passed to a forecast is searched.
 func (f *file) mayHaveSums() bool {
 	o := f.Options
 	return (o.Rules.SumsByArithmetic() || o.Totals == DropTotals) && o.Totals != KeepTotals && (!o.Unlabeled || o.Series) && f.Source.Size <= maxSearchedBytes &&
 		slices.ContainsFunc(f.columns, func(c Column) bool { return c.isNumber })
 }
 
-// findSums returns the sums of the file. Unless the cache has them, it reads all rows, which also
-// parses them for the passes, and reports that the file must be opened again. Errors are left to those passes.
+// findSums returns the rows of the file that are sums of other rows. If the result is not cached, it reads the whole
+// file, which also fills the parse cache for later passes. consumed is then true, and the caller must reopen the file.
+// Read errors are ignored, because the later passes report them.
 func (f *file) findSums() (found sums.Result, consumed bool) {
 	var key string
 	if f.cache != nil {
@@ -57,7 +60,7 @@ func (f *file) findSums() (found sums.Result, consumed bool) {
 			s.add(f.reads, &row)
 		}
 		if f.records*int64(len(f.names)) > maxSearchedFields {
-			s.Finder = sums.NewFinder(0) // the rest might refute what it has found
+			s.Finder = sums.NewFinder(0) // Discard the partial result, because the unread rows might contradict it.
 			break
 		}
 	}
@@ -69,12 +72,13 @@ func (f *file) findSums() (found sums.Result, consumed bool) {
 	return found, true
 }
 
-// sumScanner reads the numbers of rows for a sums.Finder, whatever types a job gives their columns.
+// sumScanner parses the numbers in each row and passes them to a sums.Finder. It disregards the column types that the
+// job declares.
 type sumScanner struct {
 	*sums.Finder
 	fields []string
 	values []sums.Number
-	words  []int // for each column, how many more words than numbers it had
+	words  []int // for each column, the number of non-numeric fields seen minus the number of numeric ones
 }
 
 func (s *sumScanner) add(number int64, row *readRow) {
@@ -82,7 +86,9 @@ func (s *sumScanner) add(number int64, row *readRow) {
 	for at, field := range s.fields {
 		if d := row.cells.decimal(at); d != 0 {
 			s.values[at] = sums.Number{d.Value(), d.Value()}
-			if s.words[at]--; !new(cell.Numbers).TakeDecimal(d) { // as 3.527
+			// A number such as 3.527 is ambiguous, so also record the value that it has if the point separates
+			// thousands.
+			if s.words[at]--; !new(cell.Numbers).TakeDecimal(d) {
 				s.values[at][1] = math.Round(1000 * d.Value())
 			}
 			continue
@@ -93,7 +99,8 @@ func (s *sumScanner) add(number int64, row *readRow) {
 	s.Add(number, row.line, s.fields, s.values)
 }
 
-// parse reads a field that is not packed. It gives up on a column of words.
+// parse parses a field that was not already stored as a cell.Decimal. It stops trying once a column has turned out to
+// hold mostly words.
 func (s *sumScanner) parse(at int, row *readRow) sums.Number {
 	const maxWords = 100
 	field, none := s.fields[at], sums.Number{math.NaN(), math.NaN()}
@@ -104,7 +111,8 @@ func (s *sumScanner) parse(at int, row *readRow) sums.Number {
 	n := sums.Number{v, v}
 	if !ok && isNumber(field) {
 		n[0], n[1] = cell.Meanings(field)
-		n, ok = sums.Number{cmp.Or(n[0], n[1]), cmp.Or(n[1], n[0])}, true // a certain notation has one meaning
+		// If the number format is unambiguous, use the same value for both interpretations.
+		n, ok = sums.Number{cmp.Or(n[0], n[1]), cmp.Or(n[1], n[0])}, true
 	}
 	if !ok || !(math.Abs(n[0])+math.Abs(n[1]) <= math.MaxFloat32) {
 		s.words[at]++
@@ -114,7 +122,8 @@ func (s *sumScanner) parse(at int, row *readRow) sums.Number {
 	return n
 }
 
-// setSums makes the file pass over its sums, and says so.
+// setSums arranges for the rows in found to be skipped, and adds a warning about that. If those rows look like real
+// records, it keeps them and only warns.
 func (f *file) setSums(found sums.Result) {
 	n := len(found.Rows)
 	if n == 0 || found.Column >= len(f.names) {
@@ -141,7 +150,7 @@ func (f *file) setSums(found sums.Result) {
 	f.sums, f.footer = found.Rows, found.Footer
 }
 
-// isSum reports whether the row that was read last is a sum, or a remark below the last one.
+// isSum reports whether the most recently read row is a sum of other rows, or a remark that follows the last sum.
 func (f *file) isSum() bool {
 	if len(f.sums) > 0 && f.sums[0] == f.reads {
 		f.sums = f.sums[1:]
@@ -150,7 +159,8 @@ func (f *file) isSum() bool {
 	return len(f.sums) == 0 && f.footer
 }
 
-// isOnlyTotal reports whether a sum ends the file and alone has a word such as Total. All rules leave that out.
+// isOnlyTotal reports whether row, which is a sum, ends the file and is the only row labeled with a word such as
+// "Total". Every version of the parsing rules skips such a row.
 func (f *file) isOnlyTotal(row *readRow) bool {
 	if f.hadTotal || len(f.names) < 2 {
 		return false

@@ -7,17 +7,18 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// This file finds the unit of a column and the order of its dates. It reads the table again, so that
-// all splits get the same result, but only when a field depends on it.
+// This file determines the unit of a column and the day/month order of its dates. It scans the whole table, so that all
+// splits get the same result. The scan happens only when a field cannot be read without it.
 
-// scan calls see for each row of the table until it returns false. Errors are left to the pass that asks.
+// scan makes a separate pass over the table and calls see for each row until see returns false. It ignores errors,
+// which the main pass will report.
 func (r *Row) scan(see func(row *Row) bool) {
 	if r.rescan != nil {
 		r.rescan(len(r.Names), see)
 	}
 }
 
-// expectUnits gives the columns the units that they have in the training set.
+// expectUnits sets the unit of each column to the unit that it had in the training set.
 func (r *Row) expectUnits(wanted []shard.Column) {
 	byName := firstByName(wanted)
 	for at, name := range r.Names {
@@ -36,7 +37,8 @@ func (c *Column) setUnit(unit string) {
 	}
 }
 
-// findUnit prepares a column to read a field. It finds its unit at its first quantity, and those of other columns on the way.
+// findUnit determines the unit of the column at index at, if that is still unknown and field has a unit, as in "3 kg".
+// This takes a scan of the table, which also determines the units of other numeric columns where it can.
 func (r *Row) findUnit(at int, field string) {
 	r.Columns[at].Rules = r.Options.Rules
 	if r.Columns[at].unitKnown || !cell.IsQuantity(field) {
@@ -63,30 +65,32 @@ func (r *Row) findUnit(at int, field string) {
 	}
 }
 
-// Read returns the number that a field of a column holds.
+// Read parses field as a number of the column at index at. Unlike Parse, it returns the parser's error unchanged.
 func (r *Row) Read(at int, field string) (float64, error) {
 	r.findUnit(at, field)
 	return r.Columns[at].read(field)
 }
 
-// inUnit reports whether a field is a quantity in the unit of its column.
+// inUnit reports whether field is a number followed or preceded by the unit of its column.
 func (r *Row) inUnit(at int, field string) bool {
 	r.findUnit(at, field)
 	return r.Columns[at].InUnit(field)
 }
 
-// IsTrainingFile reports whether the rows, also if they are held out, are those of the training file.
+// IsTrainingFile reports whether the rows come from the training file, even if they are held out for validation or
+// testing.
 func (r *Row) IsTrainingFile() bool { return r.fitted }
 
-// DateOrder returns the order of day and month that the dates of a column show. If they show
-// none or both, it returns expected, which may be "".
+// DateOrder scans the dates in a column to determine the order of day and month. If the dates are inconclusive or
+// contradictory, it returns expected, which may be "".
 func (r *Row) DateOrder(at int, expected string) string {
 	var order cell.DateOrder
 	r.scan(func(row *Row) bool { return order.See(row.Field(at), expected) })
 	return order.Settle(expected)
 }
 
-// PartsOfYear returns what a time of two columns has beside the year. Other times have nothing.
+// PartsOfYear handles a time that is given in two columns, one of which is the year. It scans the table to find out
+// whether the other column holds months, quarters or weeks. For any other number of columns, the result is empty.
 func (r *Row) PartsOfYear(at []int) *cell.Parts {
 	parts := new(cell.Parts)
 	if len(at) == 2 && r.Options.Rules.LocalSpellings() {

@@ -17,15 +17,16 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// fieldReader gives rows of fields. The slice is reused; io.EOF follows the last row.
+// fieldReader reads rows as slices of fields. Next reuses the slice, and returns io.EOF after the last row.
 type fieldReader interface{ Next() ([]string, error) }
 
-// typedRows adapts the reader of a format with typed values. Its errors are about the whole file.
+// typedRows adapts the reader of a binary format with typed values, such as Parquet, to the rowReader interface. Any
+// error that it returns applies to the whole file rather than to one row.
 type typedRows struct {
 	fieldReader
 	stream  *stream
 	line    func() int
-	isFloat func(column int) bool // nil if columns have no types
+	isFloat func(column int) bool // nil if the format does not declare column types
 	count   int
 }
 
@@ -39,7 +40,7 @@ func (t *typedRows) Next() ([]string, error) {
 	return fields, err
 }
 
-// Line returns the row of a sheet, or else counts the rows from 1.
+// Line returns the row number in an Excel sheet. For other formats it returns the 1-based index of the row.
 func (t *typedRows) Line() int {
 	if t.line != nil {
 		return t.line()
@@ -49,7 +50,7 @@ func (t *typedRows) Line() int {
 
 func (t *typedRows) Format() textfile.Format { return textfile.Format{Separator: ','} }
 
-// beginTyped begins a file of a binary format, and reports whether it is one.
+// beginTyped starts reading the file if it is a NumPy, Excel or Parquet file, and reports whether it is one of those.
 func (f *file) beginTyped(wanted []shard.Column) (bool, error) {
 	var begin func(io.ReaderAt, int64, []shard.Column) error
 	switch filekind.Sniff(f.Source.Head(), filekind.Array|filekind.Zip|filekind.Parquet).Class {
@@ -74,7 +75,8 @@ func (f *file) beginTyped(wanted []shard.Column) (bool, error) {
 	} else if err == nil {
 		f.useCache("typed", f.Options.Rules)
 	}
-	if errors.Is(err, xlsx.ErrNotWorkbook) { // it is refused as a text
+	// The ZIP file is not a workbook. Fall back on the text reader, which will reject it.
+	if errors.Is(err, xlsx.ErrNotWorkbook) {
 		f.typed = false
 		return false, nil
 	}
@@ -109,22 +111,23 @@ func (f *file) beginParquet(data io.ReaderAt, size int64, wanted []shard.Column)
 			f.note("period "+name, 0, "column %q has the pandas type %s, and is read as the number of periods since 1970; "+
 				"to read dates, convert it with .dt.to_timestamp()", name, dtype)
 		}
-		if rows.IsText(at) && o.UsualMissing && (o.Sniff || !o.Numeric(name) && !o.isTarget(name)) { // targets have their own warning
+		// Watch string columns for markers such as "NA". Targets are excluded because they get their own warning.
+		if rows.IsText(at) && o.UsualMissing && (o.Sniff || !o.Numeric(name) && !o.isTarget(name)) {
 			f.texts = append(f.texts, at)
 		}
 	}
 	return nil
 }
 
-// featureReader is a reader whose schema has Hugging Face features. It keeps [parquetfile.Reader] out of the
-// signatures of methods; that type says why.
+// featureReader is a reader whose schema includes Hugging Face feature metadata. The interface exists so that
+// [parquetfile.Reader] does not appear in method signatures. The comment on that type explains why it must not.
 type featureReader interface {
 	Classes(column int) []string
 	IsImage(column int) bool
 	IsList(column int) bool
 }
 
-// setFeatures gives the n columns of a Parquet file their Hugging Face features.
+// setFeatures sets the class names and types of a Parquet file's n columns from its Hugging Face feature metadata.
 func (f *file) setFeatures(rows featureReader, n int) {
 	for at := range min(n, len(f.columns)) {
 		c := &f.columns[at]
@@ -145,7 +148,8 @@ func (f *file) setFeatures(rows featureReader, n int) {
 	}
 }
 
-// noteMissingTexts names, once for each column, a string that counts as missing although the format has nulls.
+// noteMissingTexts warns, once per column, if a string such as "NA" is treated as missing. In a format that has real
+// nulls, such a string may well be meant as a value.
 func (f *file) noteMissingTexts(row *readRow) {
 	f.texts = slices.DeleteFunc(f.texts, func(at int) bool {
 		field := strings.TrimSpace(row.fields[at])
@@ -172,7 +176,8 @@ func (f *file) beginArray(data io.ReaderAt, size int64, wanted []shard.Column) e
 	if err := f.nameColumns(); err != nil {
 		return err
 	}
-	if f.Options.Unlabeled && len(f.names) == len(wanted) && !hasAll(f.names, wanted) { // just the inputs, in their order
+	// The array has exactly as many columns as the model has inputs, so assume that they are the inputs, in order.
+	if f.Options.Unlabeled && len(f.names) == len(wanted) && !hasAll(f.names, wanted) {
 		for i, c := range wanted {
 			f.names[i] = c.Name
 		}
@@ -181,7 +186,7 @@ func (f *file) beginArray(data io.ReaderAt, size int64, wanted []shard.Column) e
 	return nil
 }
 
-// durationReader is a reader whose schema tells which columns are durations.
+// durationReader is a reader whose schema identifies the columns that hold durations.
 type durationReader interface {
 	Durations() []int
 	KeepUnits()
@@ -195,7 +200,7 @@ func (f *file) setDurations(rows durationReader) {
 	f.durations = func() []int { return columns }
 }
 
-// Durations names the columns of the current file whose durations are stored in another unit than seconds.
+// Durations returns the names of the current file's columns that store durations in a unit other than seconds.
 func (f *file) Durations() (names []string) {
 	if f.durations == nil {
 		return nil
@@ -208,7 +213,8 @@ func (f *file) Durations() (names []string) {
 	return names
 }
 
-// nameTyped takes the names that a file has, unless the job gives others.
+// nameTyped sets the column names of a typed file. It uses the names stored in the file, unless the job declares that
+// there is no header and the stored names lack a wanted column.
 func (f *file) nameTyped(wanted []shard.Column) error {
 	for i, name := range f.names {
 		f.names[i] = strings.TrimSpace(name)
@@ -227,17 +233,20 @@ func (f *file) setHeader(header bool) {
 	f.Options = &o
 }
 
-// makeTypedColumns is for formats whose numbers have one notation.
+// makeTypedColumns creates the Column readers for a format such as Parquet or JSON, in which numbers always use a
+// decimal point.
 func (f *file) makeTypedColumns(wanted []shard.Column) {
 	f.rename(wanted)
 	byName := firstByName(wanted)
 	for at, name := range f.names {
 		c := f.typedColumn(name)
-		if want := byName[name]; want != nil && !f.fitted && want.Unit == "%" { // a sheet stores 15 % as 0.15
+		// The training set had percentages, and a spreadsheet stores 15% as 0.15.
+		if want := byName[name]; want != nil && !f.fitted && want.Unit == "%" {
 			c.Expect("%")
 		}
 		if t, ok := f.Reader.(*typedRows); ok && t.isFloat != nil && t.isFloat(at) {
-			c.SeePoint() // as in the 41.0 of a CSV export
+			// Treat a float column as having decimal points, as it would in a CSV export, where 41 is written 41.0.
+			c.SeePoint()
 		}
 		f.columns = append(f.columns, c)
 	}

@@ -6,27 +6,30 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 )
 
-// Unnest repeats a row of retrieval data for each text of the list in its column Positive.
+// Unnest describes how a row of retrieval data is expanded into several rows. The row is repeated once for each text in
+// the list in its Positive column.
 //
-// With a Label, the row is also repeated for each text of the Negatives, which then stands in the column
-// Positive. The column Label is added, with 1 for positives and 0 for negatives. A file that has that column
-// consists of such pairs already.
+// If Label is set, the row is also repeated for each text in the Negatives columns, with that text placed in the
+// Positive column. A column called Label is added, which holds 1 for positives and 0 for negatives. A file that already
+// has that column is assumed to consist of such pairs, and is not expanded.
 type Unnest struct {
 	Positive  string
 	Negatives []string
 	Label     string
 }
 
-// repetitions are the rows that the current row of the file still has to give.
+// repetitions holds the texts from the current row's lists that have not been returned as rows yet.
 type repetitions struct {
 	texts     []string
-	positives int // how many of the texts
-	at, label int // the columns to fill; label is -1 if there is none
+	positives int // how many of the leading texts are positives
+	at, label int // indexes of the columns that receive the text and its label; label is -1 if there is no label column
 }
 
-// Next reads the next row of the split. It returns io.EOF after the last. Empty rows, as
-// spreadsheets leave them, are left out; in a series and in new records only those at the end of a file, as
-// the others hold a place. The repetitions of a row have its Number, so a split keeps them together.
+// Next advances to the next row of the split, and returns io.EOF after the last one.
+//
+// Blank rows, such as spreadsheets leave behind, are skipped. In a time series and in records to predict, a row's
+// position matters, so only the blank rows at the end of a file are skipped. All rows that are expanded from one row's
+// lists share its Number, so they stay in the same split.
 func (r *Rows) Next() error {
 	p := &r.repetitions
 	for r.Repeated = len(p.texts) > 0; len(p.texts) == 0; {
@@ -44,7 +47,7 @@ func (r *Rows) Next() error {
 	return nil
 }
 
-// unnest prepares the repetitions of the row. It returns false if the row stays as it is.
+// unnest collects the texts into which the current row's lists expand. It returns false if the row needs no expansion.
 func (r *Rows) unnest() bool {
 	u := r.Options.Unnest
 	p := repetitions{at: slices.Index(r.Names, u.Positive), label: -1}
