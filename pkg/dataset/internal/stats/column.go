@@ -1,27 +1,35 @@
-// Package stats accumulates what the summary of a dataset reports and warns of: the statistics of
-// a column, its quantiles, and a sketch of the records that estimates the overlap between splits. All
-// take one pass, and memory that hardly grows with the number of records.
+// Package stats computes the statistics behind a dataset's summary and warnings.
+//
+// The streaming part consists of column statistics (Accumulator), quantiles (Quantiles), distinct counts (Distinct),
+// and a sample of record fingerprints that estimates the overlap between splits (Sketch). Each takes a single pass, and
+// its memory barely grows with the number of records.
+//
+// The rest of the package tests whether a column helps to predict a target. A target is first converted into one or
+// more numeric vectors called responses. An additive model of the other columns is fitted to each response (Residuals),
+// and the column is then tested against the residuals (Explained, Factor.Explains and Interactions).
 package stats
 
 import "math"
 
-// Accumulator counts what a column of the records holds.
+// Accumulator collects summary statistics about the values in one column.
 type Accumulator struct {
 	Present, Missing int64
-	// Of the numbers: Mean and M2 as in Welford's algorithm, the extremes, the next values within
-	// them, and how often the extremes occur.
+	// These fields describe a numeric column. Mean and M2 are the running mean and the sum of squared deviations from
+	// Welford's algorithm. SecondMin and SecondMax are the distinct values closest to the extremes. MinCount and
+	// MaxCount count how often the extremes occur.
 	Mean, M2                       float64
 	Min, Max, SecondMin, SecondMax float64
 	MinCount, MaxCount             int64
-	Counts                         []int64 // of each category or id
-	Unknown                        int64   // words that the training set lacks
-	Dropped                        int64   // rows that are left out as the column has no value
-	DroppedLine                    int     // the first of them
-	offset                         float64 // of the numbers from those of their rows, while Uneven is false
-	Uneven, Fraction               bool    // the column does not count the rows; it has other than whole numbers
+	Counts                         []int64 // number of occurrences of each category or id
+	Unknown                        int64   // number of values that are not in the training set
+	Dropped                        int64   // number of rows that were dropped because this column had no value
+	DroppedLine                    int     // line number of the first dropped row
+	offset                         float64 // difference between the first value and its row number
+	// Uneven is set once the values turn out not to be a row counter, and Fraction once a value is not an integer.
+	Uneven, Fraction bool
 }
 
-// AddDropped notes that a row is left out as the column has no value.
+// AddDropped records that the row at the given line was dropped because this column had no value.
 func (t *Accumulator) AddDropped(line int) {
 	if t.Dropped == 0 {
 		t.DroppedLine = line
@@ -29,7 +37,7 @@ func (t *Accumulator) AddDropped(line int) {
 	t.Dropped++
 }
 
-// AddNumber takes a number of a row.
+// AddNumber adds the value v, which comes from the row with the given number.
 func (t *Accumulator) AddNumber(v float64, row int64) {
 	offset := v - float64(row)
 	if t.Present == 0 {
@@ -65,7 +73,7 @@ func (t *Accumulator) AddNumber(v float64, row int64) {
 	}
 }
 
-// SetNumbers sets all that AddNumber changes to what another accumulator has.
+// SetNumbers copies the numeric statistics, meaning every field that AddNumber updates, from another accumulator.
 func (t *Accumulator) SetNumbers(from *Accumulator) {
 	t.Present, t.Mean, t.M2 = from.Present, from.Mean, from.M2
 	t.Min, t.SecondMin, t.MinCount = from.Min, from.SecondMin, from.MinCount
@@ -73,7 +81,7 @@ func (t *Accumulator) SetNumbers(from *Accumulator) {
 	t.offset, t.Uneven, t.Fraction = from.offset, from.Uneven, from.Fraction
 }
 
-// AddTags takes a list, by the numbers of its tags among those of the column.
+// AddTags adds one row of a list column. tags holds the indexes of the row's tags among the column's categories.
 func (t *Accumulator) AddTags(tags []int32) {
 	t.Present++
 	for _, i := range tags {
@@ -81,7 +89,8 @@ func (t *Accumulator) AddTags(tags []int32) {
 	}
 }
 
-// AddCategory takes a word, by its number among those of the column; a rare word comes after them.
+// AddCategory adds one occurrence of the category with index i. The index just past the last category stands for the
+// pooled rare values, which are not counted individually.
 func (t *Accumulator) AddCategory(i int32) {
 	if t.Present++; int(i) == len(t.Counts) {
 		return

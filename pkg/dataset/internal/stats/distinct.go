@@ -2,20 +2,20 @@ package stats
 
 import "slices"
 
-// The numbers of fingerprints that Distinct keeps.
+// These are the maximum numbers of fingerprints that a Distinct keeps, normally and with Small set.
 const (
 	maxDistinct   = 2048
 	smallDistinct = 128
 )
 
-// Distinct counts distinct values by adaptive sampling (Wegman): it keeps the fingerprints whose
-// first bits are 0, and asks for one more bit whenever it is full. It is exact up to maxDistinct
-// values; beyond that the standard error is about 3 %. The zero value is empty.
+// Distinct estimates the number of distinct values with Wegman's adaptive sampling. It keeps only the fingerprints that
+// start with a certain number of zero bits, and increases that number whenever it is full. The count is exact up to
+// maxDistinct values, and has a standard error of about 3% beyond that. The zero value is ready to use.
 type Distinct struct {
-	// Small keeps only smallDistinct fingerprints, for a standard error of about 12 %.
+	// Small limits the sketch to smallDistinct fingerprints, which raises the standard error to about 12%.
 	Small bool
-	// slots is an open-addressing set of fingerprints; 0 is free. Their lowest bit says whether they
-	// were added again.
+	// slots is an open-addressing hash set of fingerprints, in which 0 marks a free slot. The lowest bit of an entry is
+	// set if the fingerprint was added more than once.
 	slots []uint64
 	size  int
 	bits  int
@@ -53,7 +53,8 @@ func (d *Distinct) insert(print uint64) {
 	}
 }
 
-// rebuild moves the fingerprints that are still sampled to a table of n slots, a power of two.
+// rebuild rehashes the set into n slots, dropping the fingerprints that no longer have enough leading zero bits. n must
+// be a power of two.
 func (d *Distinct) rebuild(n int) {
 	var buffer [maxDistinct + 2]uint64
 	kept, limit := 0, ^uint64(0)>>d.bits
@@ -66,15 +67,17 @@ func (d *Distinct) rebuild(n int) {
 	if n != len(d.slots) {
 		d.slots = make([]uint64, n)
 	}
-	clear(d.slots) // new ones too: a page that is read before it is written faults twice
+	// Clear even a newly allocated slice, because a fresh page that is read before it is written causes two page
+	// faults.
+	clear(d.slots)
 	d.size = 0
 	for _, print := range buffer[:kept] {
 		d.insert(print)
 	}
 }
 
-// Load brings the sketch into the processor's cache. Before hundreds of calls of Add, that is faster than
-// letting each of them miss. The result means nothing.
+// Load prefetches the sketch into the CPU cache. Before hundreds of calls to Add, that is faster than taking a cache
+// miss in each call. The return value has no meaning.
 func (d *Distinct) Load() (sum uint64) {
 	for i := 0; i < len(d.slots); i += 8 {
 		sum += d.slots[i]
@@ -82,11 +85,13 @@ func (d *Distinct) Load() (sum uint64) {
 	return sum
 }
 
-// Count returns the number of distinct values among the total that were added.
+// Count estimates the number of distinct values, and reports whether the count is exact. total is the number of values
+// that were added.
 func (d *Distinct) Count(total int64) (n int64, exact bool) {
 	n = int64(d.size) << d.bits
 	repeated := func(print uint64) bool { return print&1 != 0 }
-	if d.bits > 0 && !slices.ContainsFunc(d.slots, repeated) && 10*n >= 9*total { // no value was seen twice
+	// No sampled value occurred twice and the estimate is close to the total, so assume that all values are distinct.
+	if d.bits > 0 && !slices.ContainsFunc(d.slots, repeated) && 10*n >= 9*total {
 		n = total
 	}
 	return min(n, total), d.bits == 0

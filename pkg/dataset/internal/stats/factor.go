@@ -5,13 +5,13 @@ import (
 	"slices"
 )
 
-// Factor divides rows into groups: the values of a category, or the bins of a number.
+// Factor assigns each row to a group, such as the row's category or the quantile bin of its number.
 type Factor struct {
 	Of     []int32 // the group of each row
 	Groups int
 }
 
-// Ranks returns for each number how many are smaller. NaN comes first.
+// Ranks returns the rank of each number, defined as the count of smaller numbers. NaN ranks below all other values.
 func Ranks(numbers []float64) []float64 {
 	sorted, ranks := slices.Sorted(slices.Values(numbers)), make([]float64, len(numbers))
 	for i, v := range numbers {
@@ -21,7 +21,8 @@ func Ranks(numbers []float64) []float64 {
 	return ranks
 }
 
-// Bins groups numbers by their quantiles, with at least about 30 rows in each of up to 64 groups. NaN has its own.
+// Bins groups numbers into between 4 and 64 quantile bins, aiming for at least 30 rows per bin. NaN values form an
+// additional group.
 func Bins(numbers []float64) Factor {
 	bins := min(max(len(numbers)/30, 4), 64)
 	f := Factor{Of: make([]int32, len(numbers)), Groups: bins + 1}
@@ -47,8 +48,8 @@ func (f Factor) moments(values []float64) (groups []moments, variance float64) {
 	return groups, variance / float64(len(values))
 }
 
-// Residuals returns what an additive model of the factors leaves of y. The model is found by backfitting,
-// and takes a factor only if it explains twice as much as chance would.
+// Residuals fits an additive model of the factors to y by backfitting, and returns the residuals. To avoid overfitting,
+// it applies a factor only if that factor explains twice as much variance as it would by chance.
 func Residuals(y []float64, factors []Factor) []float64 {
 	r, mean := slices.Clone(y), 0.0
 	for _, v := range y {
@@ -74,7 +75,8 @@ func Residuals(y []float64, factors []Factor) []float64 {
 	return r
 }
 
-// RSquared returns the fraction of the variance of y that a model with these residuals explains; 0 if y is constant.
+// RSquared returns the fraction of the variance of y that is explained by a model with the given residuals. It returns
+// 0 if y is constant.
 func RSquared(y, residuals []float64) float64 {
 	variance := meanSquare(centered(y))
 	if variance == 0 {
@@ -83,8 +85,9 @@ func RSquared(y, residuals []float64) float64 {
 	return 1 - meanSquare(residuals)/variance
 }
 
-// Explains reports whether residuals of one group are more alike than chance would make them. It tests
-// the sum of their pairwise products, at 2.5 standard errors, and each group's mean, at 4.5.
+// Explains reports whether residuals within the same group are more similar than they would be by chance. That is the
+// case if the sum of their pairwise products exceeds 2.5 standard errors, or if the mean of any single group exceeds
+// about 4.5 standard errors.
 func (f Factor) Explains(residuals []float64) bool {
 	groups, variance := f.moments(residuals)
 	var products, spread float64
@@ -93,7 +96,7 @@ func (f Factor) Explains(residuals []float64) bool {
 		if square > 20*max(g.s2, g.n*variance) {
 			return true
 		}
-		w := 1 / (g.n + 10) // so that a few large groups do not drown out the others
+		w := 1 / (g.n + 10) // Down-weight large groups, so that a few of them do not drown out the others.
 		products += float64(w * (square - g.s2))
 		spread += float64(2 * w * w * (float64(g.s2*g.s2) - g.s4))
 	}

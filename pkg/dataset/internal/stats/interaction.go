@@ -3,21 +3,25 @@ package stats
 import "slices"
 
 const (
-	// minInteraction is the square of the standard errors that an interaction needs. It is high because many are tested.
+	// minInteraction is the squared z-score at which an interaction between two columns is significant. It is high
+	// because many pairs are tested.
 	minInteraction = 25
-	// minOverChance is that square for a second, more cautious estimate of the standard error.
+	// minOverChance is the squared z-score that an interaction must also reach under a second, more conservative
+	// estimate of the standard error.
 	minOverChance = 9
-	// maxIndicators is the number of a column's tokens that are tested as partners.
+	// maxIndicators limits how many of a column's tokens are tested for an interaction with another column.
 	maxIndicators = 4
 )
 
-// Interactions tests whether two columns explain residuals together, on a sample of the rows.
+// Interactions tests whether two columns jointly predict a model's residuals better than each does alone. It works on a
+// sample of the rows.
 type Interactions struct {
 	rows      []int
-	residuals [][]float64 // (response, sampled row)
+	residuals [][]float64 // shape (response, sampled row)
 }
 
-// NewInteractions samples about size of some rows.
+// NewInteractions returns a test that deterministically samples about size rows from a table with the given number of
+// rows.
 func NewInteractions(rows, size int) *Interactions {
 	in := new(Interactions)
 	for row := range rows {
@@ -28,7 +32,7 @@ func NewInteractions(rows, size int) *Interactions {
 	return in
 }
 
-// Add adds the residuals of a response in all rows.
+// Add adds one vector of residuals to test against. The vector must cover all rows, not just the sampled ones.
 func (in *Interactions) Add(residuals []float64) {
 	in.residuals = append(in.residuals, pick(residuals, in.rows))
 }
@@ -41,18 +45,18 @@ func pick[T any](all []T, rows []int) []T {
 	return picked
 }
 
-// Tokens holds the tokens of each sampled row, which are numbers below size.
+// Tokens holds the token ids of each sampled row. Every id is less than size.
 type Tokens struct {
 	rows [][]int32
 	size int
 }
 
-// Tokens returns the sample of a text.
+// Tokens selects the sampled rows from a tokenized text column whose token ids are less than size.
 func (in *Interactions) Tokens(rows [][]int32, size int) Tokens {
 	return Tokens{pick(rows, in.rows), size}
 }
 
-// Groups returns the sample of a category, with one token in each row.
+// Groups selects the sampled rows from a category column, and represents each row's category as a single token.
 func (in *Interactions) Groups(f Factor) Tokens {
 	t := Tokens{size: f.Groups}
 	for _, row := range in.rows {
@@ -61,14 +65,14 @@ func (in *Interactions) Groups(f Factor) Tokens {
 	return t
 }
 
-// Ranks returns the centered ranks of the sample of some numbers.
+// Ranks selects the sampled rows from a numeric column, and returns their ranks centered on 0.
 func (in *Interactions) Ranks(numbers []float64) []float64 {
 	return centered(Ranks(pick(numbers, in.rows)))
 }
 
 func centered(values []float64) []float64 { return Residuals(values, nil) }
 
-// CountTokens returns how often each token below size occurs.
+// CountTokens returns how often each token id occurs in rows. All ids must be less than size.
 func CountTokens(rows [][]int32, size int) []int {
 	counts := make([]int, size)
 	for _, row := range rows {
@@ -79,7 +83,7 @@ func CountTokens(rows [][]int32, size int) []int {
 	return counts
 }
 
-// Indicators returns centered indicators of the tokens that divide the rows most evenly.
+// Indicators returns a mean-centered 0/1 vector for each of the few tokens that split the rows most evenly.
 func (t Tokens) Indicators() (all [][]float64) {
 	smaller := CountTokens(t.rows, t.size)
 	for token, count := range smaller {
@@ -104,9 +108,12 @@ func (t Tokens) Indicators() (all [][]float64) {
 	return all
 }
 
-// Explained returns the largest fraction of a response's product with z that the tokens predict, or 0 if chance could
-// do as well. That product estimates the slope of the response along z. What they predict of the response
-// alone is subtracted, because it shows in the product wherever z depends on the tokens.
+// Explained measures how much the effect of the variable z on the residuals depends on the tokens. The product of a
+// residual and z estimates the slope along z, so Explained tests how well the tokens predict that product. It returns
+// the largest fraction of variance explained over all residual vectors, or 0 if that is not significant.
+//
+// The fraction that the tokens explain of the residuals alone is subtracted, because that effect also shows up in the
+// product whenever z is correlated with the tokens.
 func (in *Interactions) Explained(t Tokens, z []float64) (fraction float64) {
 	large := weightedSquare(z)
 	products := make([]float64, len(z))
@@ -115,8 +122,9 @@ func (in *Interactions) Explained(t Tokens, z []float64) (fraction float64) {
 			products[i] = float64(r[i] * z[i])
 		}
 
-		// If a rare class happens to miss the rows where z is large, the products are a small multiple of z, which tokens
-		// may well predict. So the explained part must also stand out from the variance that chance gives such rows.
+		// Guard against a false positive. If a rare class happens to be absent from the rows where z is large, the
+		// products are just a small multiple of z, which the tokens may well predict. The explained variance must
+		// therefore also exceed the variance that such rows would have by chance.
 		y := centered(products)
 		explained := t.explain(y)
 		if explained*meanSquare(y)*float64(len(y)) >= minOverChance*meanSquare(r)*large {
@@ -126,7 +134,8 @@ func (in *Interactions) Explained(t Tokens, z []float64) (fraction float64) {
 	return fraction
 }
 
-// weightedSquare returns the mean of the squares, each weighted by itself.
+// weightedSquare returns sum(v^4) / sum(v^2), which is the mean of the squared values with each square weighted by
+// itself.
 func weightedSquare(values []float64) float64 {
 	var squares, fourths float64
 	for _, v := range values {
@@ -148,7 +157,8 @@ func meanSquare(values []float64) float64 {
 	return sum / float64(len(values))
 }
 
-// ExplainedByBoth reports whether the combinations of two categories predict a fraction more of a response than either does alone.
+// ExplainedByBoth reports whether the combination of the categories a and b predicts some residual vector better than
+// either category alone. The combination must explain at least the given additional fraction of the variance.
 func (in *Interactions) ExplainedByBoth(a, b Tokens, fraction float64) bool {
 	var both Tokens
 	index := map[[2]int32][]int32{}

@@ -8,16 +8,18 @@ import (
 // levelSize is the number of values at which a level of Quantiles is compacted.
 const levelSize = 4096
 
-// Quantiles is a deterministic quantile sketch (Manku, Rajagopalan and Lindsay). A value of level i
-// stands for 2^i values; a full level is sorted, and every second value moves up. It is exact below
-// levelSize values. Beyond that each level adds at most 1/levelSize to the error of a rank, and
-// memory grows with the logarithm of the count. The zero value is empty.
+// Quantiles is a deterministic quantile sketch, following Manku, Rajagopalan and Lindsay. Each value at level i
+// represents 2^i inputs. When a level is full, it is sorted and every second value moves up a level.
+//
+// The sketch is exact for fewer than levelSize values. Beyond that, each level adds at most 1/levelSize to the relative
+// rank error, and memory grows with the logarithm of the count. The zero value is ready to use.
 type Quantiles struct {
 	levels [][]float64
-	odd    uint64 // bit i says which half of level i moves up next, so that errors cancel
+	// Bit i selects whether the odd or the even positions of level i move up next. Alternating makes the errors cancel.
+	odd uint64
 }
 
-// Add adds numbers, in order.
+// Add adds the values to the sketch in the given order.
 func (q *Quantiles) Add(values ...float64) { q.add(0, values) }
 
 func (q *Quantiles) add(level int, values []float64) {
@@ -33,7 +35,8 @@ func (q *Quantiles) add(level int, values []float64) {
 		if level == 0 {
 			sortLevel(all)
 		} else {
-			mergeHalves((*[levelSize]float64)(all)) // each is a compacted level
+			// Above level 0, each half came from one compaction and is already sorted.
+			mergeHalves((*[levelSize]float64)(all))
 		}
 		for i := range levelSize / 2 {
 			all[i] = all[2*i+int(q.odd>>level&1)]
@@ -43,7 +46,7 @@ func (q *Quantiles) add(level int, values []float64) {
 	}
 }
 
-// weighted is a value that stands for several.
+// weighted is a value in the sketch together with the number of inputs that it represents.
 type weighted struct {
 	value  float64
 	weight int64
@@ -69,12 +72,12 @@ func (q *Quantiles) sorted() (all []weighted, count int64) {
 	return all, count
 }
 
-// Cut returns the steps+1 quantiles at 0, 1/steps, … 1, interpolated linearly between ranks as in
-// NumPy. They are 0 if the sketch is empty.
+// Cut returns the steps+1 quantiles at 0, 1/steps, …, 1. It interpolates linearly between ranks, as NumPy does. All
+// results are 0 if the sketch is empty.
 func (q *Quantiles) Cut(steps int) []float64 {
 	all, count := q.sorted()
 	out := make([]float64, steps+1)
-	at, before := 0, int64(0) // all[at] has the ranks from before on
+	at, before := 0, int64(0) // before is the lowest rank that all[at] represents.
 	for i := 0; i <= steps && count > 0; i++ {
 		rank, rest := (count-1)*int64(i)/int64(steps), (count-1)*int64(i)%int64(steps)
 		for ; before+all[at].weight <= rank; at++ {

@@ -1,6 +1,6 @@
 package stats
 
-// Fingerprint returns a number that two different records or texts hardly share.
+// Fingerprint returns a fast 64-bit hash of b. Different inputs are very unlikely to have the same fingerprint.
 func Fingerprint[T string | []byte](b T) uint64 {
 	h := uint64(len(b))
 	for ; len(b) >= 8; b = b[8:] {
@@ -28,14 +28,15 @@ func mix(h, v uint64) uint64 {
 	return h ^ h>>32
 }
 
-// Sketch is a sample of the fingerprints of records: all below a limit, which falls as more
-// are added. Two sketches hold the same of what both splits have.
+// Sketch is a bounded sample of record fingerprints. It keeps all fingerprints below a limit, and lowers the limit as
+// it fills up. A record that occurs in two splits is therefore sampled consistently by both of their sketches, which
+// makes it possible to estimate the overlap.
 type Sketch struct {
 	Counts map[uint64]int64
-	Limit  uint64 // 0 keeps all
+	Limit  uint64 // 0 means that all fingerprints are kept.
 }
 
-// MaxFingerprints is the number of fingerprints that a sketch keeps.
+// MaxFingerprints is the maximum number of distinct fingerprints that a Sketch keeps.
 const MaxFingerprints = 1 << 15
 
 // Add adds the fingerprint of a record.
@@ -61,7 +62,7 @@ func (s *Sketch) Add(print uint64) {
 	}
 }
 
-// Overlap returns the fraction of the records of s that t has too.
+// Overlap estimates the fraction of the records in s that also occur in t.
 func (s *Sketch) Overlap(t *Sketch) float64 {
 	var all, both int64
 	for print, n := range s.Counts {
@@ -75,7 +76,7 @@ func (s *Sketch) Overlap(t *Sketch) float64 {
 	return float64(both) / float64(max(all, 1))
 }
 
-// Repeated returns the fraction of the records that are there more than once.
+// Repeated estimates the fraction of the records that have at least one duplicate.
 func (s *Sketch) Repeated() float64 {
 	var all, again int64
 	for _, n := range s.Counts {

@@ -5,11 +5,12 @@ import (
 	"slices"
 )
 
-// radixBits is the size of a digit of sortLevel, which sorts by two digits.
+// radixBits is the number of bits per digit in sortLevel's two-digit radix sort.
 const radixBits = 11
 
-// sortLevel is slices.Sort for at most levelSize numbers, none of which is NaN, and several times as
-// fast: a radix sort by the leading bits in which they differ, and then a sort of each run of ties.
+// sortLevel sorts up to levelSize numbers, none of which may be NaN. It gives the same result as slices.Sort, but is
+// several times as fast. It radix-sorts by the leading bits in which the numbers differ, and then sorts each run of
+// ties.
 func sortLevel(values []float64) {
 	low, high := uint64(math.MaxUint64), uint64(0)
 	for _, v := range values {
@@ -25,6 +26,7 @@ func sortLevel(values []float64) {
 	}
 	key := func(v float64) uint64 { return (ordered(v) - low) >> (shift & 63) }
 	const mask = 1<<radixBits - 1
+	// Count the occurrences of each digit, and convert the counts into starting offsets.
 	var first, second [1 << radixBits]uint16
 	for _, v := range values {
 		first[key(v)&mask]++
@@ -34,6 +36,7 @@ func sortLevel(values []float64) {
 	for i := range first {
 		first[i], second[i], a, b = a, b, a+first[i], b+second[i]
 	}
+	// Sort by the low digit, and then by the high digit.
 	var scratch [levelSize]float64
 	for _, v := range values {
 		at := &first[key(v)&mask]
@@ -43,6 +46,7 @@ func sortLevel(values []float64) {
 		at := &second[key(v)>>radixBits&mask]
 		values[*at], *at = v, *at+1
 	}
+	// Values with the same key may still be out of order, so sort each run that is.
 	for i := 1; i < len(values); i++ {
 		if values[i] >= values[i-1] {
 			continue
@@ -56,8 +60,8 @@ func sortLevel(values []float64) {
 	}
 }
 
-// mergeHalves is sortLevel for values whose halves are sorted. It merges from both ends at once, without
-// a branch that depends on the values.
+// mergeHalves sorts values, whose two halves must already be sorted. It merges from both ends at once, and avoids
+// branches that depend on the data.
 func mergeHalves(values *[levelSize]float64) {
 	if hasNegativeZero(values[:]) {
 		slices.Sort(values[:])
@@ -79,14 +83,14 @@ func mergeHalves(values *[levelSize]float64) {
 	}
 }
 
-// ordered returns an integer that ascends with v.
+// ordered maps v to an unsigned integer such that larger floats map to larger integers.
 func ordered(v float64) uint64 {
 	b := math.Float64bits(v)
 	return b ^ (uint64(int64(b)>>63) | 1<<63)
 }
 
-// hasNegativeZero reports whether the result of sorting may depend on the algorithm: -0 equals 0, but
-// a fit would show which of them came first.
+// hasNegativeZero reports whether values contains -0. Because -0 and 0 compare as equal, their order would depend on
+// the sorting algorithm, and that difference would be visible in the fitted quantiles.
 func hasNegativeZero(values []float64) bool {
 	return slices.ContainsFunc(values, func(v float64) bool { return math.Float64bits(v) == 1<<63 })
 }

@@ -5,29 +5,32 @@ import (
 	"slices"
 )
 
-// minErrors is the number of standard errors by which tokens must beat chance.
+// minErrors is the z-score that the tokens' predictions must reach to count as better than chance.
 const minErrors = 3
 
-// MinExplained returns the smallest fraction that Explained can find in some rows.
+// MinExplained returns the smallest fraction of the variance that Explained can detect with the given number of rows.
 func MinExplained(rows int) float64 { return minErrors * minErrors / float64(rows) }
 
-// Explained returns the fraction of the variance of residuals (response, row) that the tokens of the rows predict, or 0 if
-// chance could do as well. It also returns the token that predicts most. Tokens are numbers below size.
+// Explained measures how well the tokens in each row predict the residuals, which have the shape (response, row). It
+// returns the fraction of the variance explained, or 0 if that is not significant. It also returns the most predictive
+// token. All token ids must be less than size.
 //
-// It uses progressive validation: an additive model of the tokens sees the rows in a fixed random order, and predicts each
-// before it learns from it. So a token that occurs once explains nothing.
+// It uses progressive validation: an additive model of the tokens visits the rows in a fixed pseudo-random order, and
+// predicts each row before learning from it. A token that occurs only once therefore explains nothing.
 func Explained(residuals [][]float64, tokens [][]int32, size int) (fraction float64, best int32) {
 	return explained(residuals, tokens, size, minErrors)
 }
 
-// MayExplain is a lenient test for classes whose few rows cannot convince Explained.
+// MayExplain reports whether the tokens predict the residuals, using a lower significance threshold than Explained. It
+// is meant for classes that have too few rows to pass the stricter test.
 func MayExplain(residuals [][]float64, tokens [][]int32, size int) bool {
 	fraction, _ := explained(residuals, tokens, size, minErrors/2.0)
 	return fraction > 0
 }
 
-// explained requires the tokens to beat chance by two estimates of the standard error: by errors times the empirical one,
-// and by minErrors times the one under independence, which holds for rare classes too.
+// explained implements Explained and MayExplain. The predictions must pass two significance tests. They must reach the
+// z-score errors under the empirical standard error. They must also reach minErrors under the standard error that
+// assumes independence, which stays valid for rare classes.
 func explained(residuals [][]float64, tokens [][]int32, size int, errors float64) (fraction float64, best int32) {
 	order := make([]uint64, len(tokens))
 	for i := range order {
@@ -49,13 +52,14 @@ func explained(residuals [][]float64, tokens [][]int32, size int, errors float64
 	return fraction, int32(slices.Index(v.credits, slices.Max(v.credits)))
 }
 
-// validation compares predictions with responses.
+// validation accumulates the sums needed to correlate the model's predictions with the true values.
 type validation struct {
-	predicted, actual float64   // their sums of squares
-	products, credits []float64 // the sums of their products, by row and by token
+	predicted, actual float64   // sums of squares of the predictions and of the true values
+	products, credits []float64 // sums of prediction times true value, per row and per token
 }
 
-// add predicts and learns one response. Rows without tokens are predicted as 0.
+// add runs progressive validation for the response y: it predicts each row and then learns from it. A row without
+// tokens is predicted as 0.
 func (v *validation) add(y []float64, tokens [][]int32, order []uint64) {
 	weights, seen := make([]float64, len(v.credits)), make([]float64, len(v.credits))
 	for _, row := range order {
