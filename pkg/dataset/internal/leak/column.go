@@ -9,27 +9,31 @@ import (
 )
 
 const (
-	// minEvidence is the number of rows that would contradict a leak if the column were independent of the target.
+	// minEvidence is the least amount of evidence needed to report a leak. At least this many rows must be expected to
+	// break the pattern if the column were independent of the target.
 	minEvidence = 10
-	// fewClasses is the number of classes up to which giving one of them away is a leak.
+	// fewClasses is the largest number of classes for which revealing just one class counts as a leak.
 	fewClasses = 5
-	// maxCodes is the number of values up to which numbers may be codes. More are measurements, which
-	// only seem to determine the target where a subject has several rows.
+	// maxCodes is the largest number of distinct values at which a numeric column is tested as a set of codes. With
+	// more values the numbers are measurements, which only appear to determine the target when one subject has several
+	// rows.
 	maxCodes = 10
-	// previewRows are enough to rule out most columns.
+	// previewRows is the number of rows that are checked first, which is enough to rule out most columns cheaply.
 	previewRows = 400
 )
 
 // pair holds the cells of an input and a target in one row.
 type pair struct{ x, y Cell }
 
-// convinces reports whether a rule with some exceptions is a leak. It must hold in 99 % of the rows, and
-// make at most a tenth of the errors that a guess without the column makes.
+// convinces reports whether a rule that predicts the target is reliable enough to be reported as a leak. exceptions is
+// the number of rows that break the rule, and guessed is the number of errors made by guessing without the column. The
+// rule must hold in 99% of the rows, and must make at most a tenth as many errors as guessing.
 func convinces(exceptions, rows, guessed int) bool {
 	return guessed >= minEvidence && 100*exceptions <= rows && 10*exceptions <= guessed
 }
 
-// leakOf returns a format that says how x gives y away, or "".
+// leakOf tests whether the input x leaks the target y. It returns a description of the leak, with %q as a placeholder
+// for the target's name, or "" if there is no leak.
 func leakOf(pairs []pair, xType, yType string) string {
 	filled := slices.DeleteFunc(slices.Clone(pairs), func(p pair) bool { return p.x.Print == 0 })
 	gaps := len(filled) < len(pairs)
@@ -41,7 +45,8 @@ func leakOf(pairs []pair, xType, yType string) string {
 			return "its missing values single out one value of the target %q"
 		}
 		return "its missing values give the target %q away"
-	case xType == core.ColText || xType == core.ColImage || xType == core.ColVector: // equal ones should have equal targets
+	// Skip the remaining tests, because identical texts, images or vectors are expected to have identical targets.
+	case xType == core.ColText || xType == core.ColImage || xType == core.ColVector:
 		return ""
 	case xType == core.ColNumber && yType == core.ColNumber && isMonotone(filled):
 		return "is a monotone function of the target %q"
@@ -53,7 +58,7 @@ func leakOf(pairs []pair, xType, yType string) string {
 	return ""
 }
 
-// countTargets returns the rows of each value of the target, and how many do not have the most frequent one.
+// countTargets returns how many rows have each target value, and how many rows do not have the most frequent value.
 func countTargets(pairs []pair) (counts map[uint64]int, others int) {
 	counts = map[uint64]int{}
 	for _, p := range pairs {
@@ -82,8 +87,9 @@ func isCopy(pairs []pair, gaps bool) bool {
 	return convinces(differing, len(pairs), others) || differing == 0 && !gaps && others > 0
 }
 
-// gapsTell reports whether the rows of one class are the gaps of the column; or whether only that class has
-// values, in most of its rows.
+// gapsTell reports whether the column's missing values reveal a class. That is the case if the column is missing in
+// just the rows of one class, or if only one class has values and most of its rows do. filled holds the pairs whose
+// input is not missing.
 func gapsTell(pairs, filled []pair) bool {
 	n, gaps := len(pairs), len(pairs)-len(filled)
 	all, _ := countTargets(pairs)
@@ -105,7 +111,8 @@ func gapsTell(pairs, filled []pair) bool {
 	return false
 }
 
-// determines reports whether rows with equal values have equal targets. The first row of a value proves nothing.
+// determines reports whether rows with the same input value almost always have the same target. The first row with each
+// value is not counted as evidence, because it cannot disagree with anything.
 func determines(pairs []pair, xType string) bool {
 	maxValues := len(pairs) / 4
 	if xType == core.ColNumber {
@@ -137,7 +144,7 @@ func determines(pairs []pair, xType string) bool {
 	return convinces(exceptions, len(repeats), others)
 }
 
-// sortedByX returns the pairs whose input is a number, in its order.
+// sortedByX returns the pairs whose input is a number, sorted by that number.
 func sortedByX(pairs []pair) []pair {
 	sorted := slices.DeleteFunc(slices.Clone(pairs), func(p pair) bool { return math.IsNaN(p.x.Number) })
 	slices.SortFunc(sorted, func(a, b pair) int { return cmp.Compare(a.x.Number, b.x.Number) })
@@ -154,7 +161,7 @@ func isMonotone(pairs []pair) bool {
 	return others >= minEvidence
 }
 
-// keepsDirection reports whether y is a function of x that never rises or never falls.
+// keepsDirection reports whether y is a monotone function of x, either non-decreasing or non-increasing.
 func keepsDirection(pairs []pair) bool {
 	pairs = sortedByX(pairs)
 	rises, falls := false, false
@@ -168,7 +175,7 @@ func keepsDirection(pairs []pair) bool {
 	return true
 }
 
-// separates reports whether each class has a range of x to itself.
+// separates reports whether each class occupies its own range of x, with almost no overlap.
 func separates(pairs []pair) bool {
 	if 100*outOfRange(preview(pairs)) > len(pairs) {
 		return false
@@ -177,7 +184,8 @@ func separates(pairs []pair) bool {
 	return 5*len(classes) <= len(pairs) && convinces(outOfRange(pairs), len(pairs), others)
 }
 
-// outOfRange counts the errors of the best thresholds on x between the classes, in the order of their medians.
+// outOfRange returns how many rows are misclassified by the best possible thresholds on x, with the classes ordered by
+// their median x.
 func outOfRange(pairs []pair) int {
 	pairs = sortedByX(pairs)
 	sizes, _ := countTargets(pairs)
@@ -189,9 +197,11 @@ func outOfRange(pairs []pair) int {
 		seen[p.y.Print]++
 	}
 
-	hits := make([]int, len(place)+1) // the most so far, if the current x is in the range of that class
+	// hits[c] is the best count of correctly classified rows so far, given that the current x lies in the range of
+	// class c.
+	hits := make([]int, len(place)+1)
 	for i, p := range pairs {
-		if i > 0 && p.x.Number != pairs[i-1].x.Number { // a threshold fits in
+		if i > 0 && p.x.Number != pairs[i-1].x.Number { // A threshold can only be placed between two different values of x.
 			for class := 1; class < len(hits); class++ {
 				hits[class] = max(hits[class], hits[class-1])
 			}

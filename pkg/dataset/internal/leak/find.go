@@ -11,26 +11,28 @@ import (
 )
 
 const (
-	// maxPaired is the number of numeric columns up to which all pairs are tried.
+	// maxPaired limits how many numeric columns are tested in pairs for a sum, difference or product that equals the
+	// target.
 	maxPaired = 500
-	// maxTargets is the number of targets that are tested.
+	// maxTargets limits how many of a table's targets are tested for leaks.
 	maxTargets = 16
 )
 
-// Column is an input or a target, with its place in a row and its type in data.columns.
+// Column identifies an input or target column. At is its index in a row, and Type is its type as written in
+// data.columns.
 type Column struct {
 	At         int
 	Name, Type string
-	place      int // in a sampled row
+	place      int // index of the column's cell in a sampled row
 }
 
-// Finding is a column, or a pair of them, that gives a target away.
+// Finding describes a column, or a pair of columns, that leaks a target.
 type Finding struct {
 	Columns []Column
 	How     string
 }
 
-// Warning returns the finding with its remedy, for the first column.
+// Warning returns the text of the warning for the finding's first column, including advice on how to remove the leak.
 func (f Finding) Warning() string {
 	ignore := remedy.Column(f.Columns[0].Name, core.ColIgnore)
 	if len(f.Columns) == 1 {
@@ -39,7 +41,8 @@ func (f Finding) Warning() string {
 	return fmt.Sprintf("%s; use %s and %s unless they are known before the target", f.How, ignore, remedy.Column(f.Columns[1].Name, core.ColIgnore))
 }
 
-// Find tests the inputs against the targets. Each input is the first column of at most one finding.
+// Find tests each input against the targets and returns the leaks. An input appears as the first column of at most one
+// finding.
 func (s *Sample) Find(inputs, targets []Column) (all []Finding) {
 	inputs, targets = s.sampled(inputs), s.sampled(targets)
 	named := map[Column]bool{}
@@ -54,7 +57,7 @@ func (s *Sample) Find(inputs, targets []Column) (all []Finding) {
 	return all
 }
 
-// sampled returns those of some columns that the sample has, with their places.
+// sampled returns the given columns that are included in the sample, with their place fields set.
 func (s *Sample) sampled(columns []Column) (all []Column) {
 	for _, c := range columns {
 		if c.place = Place(c.At, s.columns); c.place >= 0 {
@@ -66,7 +69,8 @@ func (s *Sample) sampled(columns []Column) (all []Column) {
 
 func (s *Sample) findFor(inputs []Column, y Column) (all []Finding) {
 	formats := make([]string, len(inputs))
-	// Where texts are all that a model reads, their words are meant to predict the target.
+	// If the model reads nothing but text, the words are supposed to predict the target, so do not report them as a
+	// leak.
 	testWords := slices.ContainsFunc(inputs, func(c Column) bool { return c.Type != core.ColText })
 	parallel.For(len(inputs), func(i int) {
 		pairs := s.pairs(inputs[i].place, y.place)
@@ -93,7 +97,7 @@ func (s *Sample) findFor(inputs []Column, y Column) (all []Finding) {
 	return all
 }
 
-// pairs returns the cells of an input and a target in the rows that have the target.
+// pairs returns the cells of input x and target y for each sampled row in which the target is not missing.
 func (s *Sample) pairs(x, y int) []pair {
 	pairs := make([]pair, 0, len(s.rows))
 	for _, r := range s.rows {
@@ -146,8 +150,8 @@ func (s *Sample) deviation(at int) float64 {
 	return math.Sqrt(squares / max(n, 1))
 }
 
-// holds reports whether f(a, b) is the target in all but 1 % of the rows, also where that is not 0.
-// filled are the rows in which a is a number, which are few in a sparse table.
+// holds reports whether f(a, b) equals the target in at least 99% of the rows. Rows in which both are 0 do not count as
+// evidence. filled holds the rows in which column a is a number, which saves time in a sparse table.
 func (s *Sample) holds(filled []row, a, b, target int, f func(a, b float64) float64, tolerance float64) bool {
 	hits, misses := 0, 0
 	for _, r := range filled {

@@ -1,8 +1,9 @@
-// Package leak finds the columns of a table that give a target away: by their values, gaps or words, or as one of two
-// whose sum, difference or product is the target.
+// Package leak detects target leakage in a table. A column can reveal a target through its values, through which of its
+// values are missing, or through its words. Two columns can also reveal a target if their sum, difference or product
+// equals it.
 //
-// It tests a sample of a few thousand rows, which depends only on their numbers and targets. So all readers of the
-// same rows get the same findings.
+// The tests run on a sample of a few thousand rows. The sample depends only on the row numbers and the targets, so
+// every reader of the same rows gets the same findings.
 package leak
 
 import (
@@ -18,19 +19,21 @@ const (
 	maxSampleRows  = 4096
 	maxSampleCells = 1 << 21
 	maxTextBytes   = 256
-	// The first pinnedRows rows of pinnedClasses classes stay in the sample, which would otherwise lack a rare class.
+	// The sample always keeps the first pinnedRows rows of each of the first pinnedClasses classes. Otherwise it could
+	// miss a rare class.
 	pinnedRows    = 2 * minEvidence
 	pinnedClasses = 16
 )
 
-// Of more than maxColumns columns, only endColumns at each end are sampled. Ids, targets and what gives them away
-// stand there, around the measurements.
+// If a table has more than maxColumns columns, only the first and last endColumns are sampled. Ids, targets and the
+// columns that leak them are usually at the ends, with the measurements in between.
 const (
 	maxColumns = 8192
 	endColumns = 500
 )
 
-// Place returns the index of a column among those that are sampled, or -1.
+// Place returns the index within a sampled row of column at, in a table with the given number of columns. It returns -1
+// if that column is not sampled.
 func Place(at, columns int) int {
 	switch {
 	case columns <= maxColumns || at < endColumns:
@@ -41,36 +44,36 @@ func Place(at, columns int) int {
 	return at - columns + 2*endColumns
 }
 
-// Cell is a field of a row.
+// Cell is the value of one field in a sampled row.
 type Cell struct {
-	Print  uint64  // equal for equal values; 0 if it is missing
-	Number float64 // NaN if it is not a number
-	text   *string // the beginning of a text, or nil
+	Print  uint64  // fingerprint of the value; 0 if the value is missing
+	Number float64 // NaN if the value is not a number
+	text   *string // the first bytes of a text value; nil for other values
 }
 
 // Missing returns a cell without a value.
 func Missing() Cell { return Cell{Number: math.NaN()} }
 
-// Number returns the cell of a number.
+// Number returns a cell that holds the number v.
 func Number(v float64) Cell {
 	return Cell{Print: stats.FingerprintWord(math.Float64bits(v+0)) | 1, Number: v}
 }
 
-// Word returns the cell of any other value.
+// Word returns a cell for a non-numeric value, such as a category, that is only compared for equality.
 func Word(text string) Cell { return Cell{Print: stats.Fingerprint(text) | 1, Number: math.NaN()} }
 
-// Text returns the cell of a text, whose words are tested too.
+// Text returns a cell for a text value. Its individual words are also tested for leaks.
 func Text(text string) Cell {
 	c := Word(text)
 	c.text = new(strings.Clone(text[:min(len(text), maxTextBytes)]))
 	return c
 }
 
-// Sample keeps the rows whose hashed number has enough leading zeros, and asks for one more when it is full.
-// The zero value is empty.
+// Sample is a deterministic sample of a table's rows. It keeps a row if the hash of its row number has enough leading
+// zero bits, and requires one more zero bit whenever it is full. The zero value is ready to use.
 type Sample struct {
 	rows    []row
-	columns int // of the table
+	columns int // number of columns in the table
 	zeros   int
 	classes []uint64
 	counts  [pinnedClasses]int
@@ -79,10 +82,11 @@ type Sample struct {
 
 type row struct {
 	draw  uint64
-	cells []Cell // by Place
+	cells []Cell // indexed by the result of Place
 }
 
-// Add offers a row with its number in the file and its first target. It calls cellAt only if it takes the row.
+// Add offers a row to the sample. number is the row's number in the file, and target is the value of its first target.
+// Add calls cellAt to read the row's fields only if it keeps the row.
 func (s *Sample) Add(number int64, target Cell, columns int, cellAt func(column int) Cell) {
 	draw := stats.FingerprintWord(uint64(number))
 	if s.pin(target.Print) {
@@ -109,7 +113,8 @@ func (s *Sample) Add(number int64, target Cell, columns int, cellAt func(column 
 
 func (s *Sample) takes(draw uint64) bool { return draw>>(64-s.zeros) == 0 }
 
-// pin counts a row of a class, and reports whether it is among the first.
+// pin reports whether a row is one of the first few of its class, and so must always stay in the sample. If it is, pin
+// counts the row.
 func (s *Sample) pin(class uint64) bool {
 	i := slices.Index(s.classes, class)
 	if i < 0 && len(s.classes) < pinnedClasses {

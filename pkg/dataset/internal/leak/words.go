@@ -8,8 +8,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
-// tellingWord returns one of the words that give the target away, or "". They do if all classes, or all but one, have a
-// word that occurs in their rows and in no others.
+// tellingWord returns a word from a text column that reveals the target, or "" if the text does not leak it. The text
+// leaks the target if every class, or every class but one, has a word that occurs in its rows and in no others.
 func tellingWord(pairs []pair) string {
 	sizes, _ := countTargets(pairs)
 	if len(sizes) > fewClasses {
@@ -43,7 +43,7 @@ func tellingWord(pairs []pair) string {
 	return slices.Min(words)
 }
 
-// words returns the different words of a text, in lower case.
+// words returns the distinct words of a text cell, in lower case.
 func (c Cell) words() []string {
 	if c.text == nil {
 		return nil
