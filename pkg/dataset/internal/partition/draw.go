@@ -8,11 +8,11 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/numerics/philox"
 )
 
-// draw chooses the records of one Holdout.
+// draw selects the records for one held-out set, either the test set or the validation set.
 type draw struct {
 	Holdout
-	records []record // not empty
-	keys    int      // all keys are below it
+	records []record // the records to choose from; never empty
+	keys    int      // number of possible keys; every record's key is less than this
 	random  philox.Stream
 	hold    func(record)
 }
@@ -30,13 +30,14 @@ func shuffle[T any](random philox.Stream, s []T) {
 	random.Shuffle(len(s), func(i, j int) { s[i], s[j] = s[j], s[i] })
 }
 
-// sortByNumber sorts records, whose numbers differ, in linear time.
+// sortByNumber sorts records by their number in linear time. The numbers must be distinct.
 func sortByNumber(records []record) {
 	byNumber := func(a, b record) int { return cmp.Compare(a.number, b.number) }
 	if slices.IsSortedFunc(records, byNumber) {
 		return
 	}
-	keys := make([]uint32, slices.MaxFunc(records, byNumber).number+1) // 0: no record
+	// Each entry holds the record's key plus 1, so that 0 can mean that there is no such record.
+	keys := make([]uint32, slices.MaxFunc(records, byNumber).number+1)
 	for _, r := range records {
 		keys[r.number] = r.key + 1
 	}
@@ -48,7 +49,8 @@ func sortByNumber(records []record) {
 	}
 }
 
-// atRandom holds out random records. If the keys are classes, a fraction leaves a record of each.
+// atRandom holds out a random selection of the records. If the keys are classes and a fraction is held out, it leaves
+// at least one record of each class for training.
 func (d *draw) atRandom(classes bool) {
 	sortByNumber(d.records)
 	shuffle(d.random, d.records)
@@ -75,7 +77,8 @@ func (d *draw) atRandom(classes bool) {
 	}
 }
 
-// randomFold assigns the shuffled records to the folds in turn; if stratified, key after key.
+// randomFold distributes the shuffled records to the folds round-robin, and holds out the selected fold. For a
+// stratified split it distributes them one key at a time, so that each fold gets its share of every key.
 func (d *draw) randomFold() {
 	next := make([]int, d.keys) // the position of each key's next record
 	position := 0
@@ -93,7 +96,7 @@ func (d *draw) randomFold() {
 	}
 }
 
-// apportion divides wanted records among the keys in proportion to their counts, by the largest
+// apportion divides the wanted number of records among the keys in proportion to their counts, using the largest
 // remainder method. No key gets more than its limit.
 func (d *draw) apportion(wanted int, counts, limits []int) []int {
 	n, left := len(d.records), wanted
@@ -102,7 +105,7 @@ func (d *draw) apportion(wanted int, counts, limits []int) []int {
 		quotas[key], order[key] = min(count*wanted/n, limits[key]), key
 		left -= quotas[key]
 	}
-	shuffle(d.random, order) // breaks ties
+	shuffle(d.random, order) // Shuffle first, so that the stable sort breaks ties at random.
 	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(counts[b]*wanted%n, counts[a]*wanted%n) })
 	for left > 0 && len(order) > 0 {
 		order = slices.DeleteFunc(order, func(key int) bool { return quotas[key] == limits[key] })
@@ -114,8 +117,9 @@ func (d *draw) apportion(wanted int, counts, limits []int) []int {
 	return quotas
 }
 
-// byTime holds out the latest of the sorted records. For a fold they are cut into Folds+1 windows:
-// fold i tests window i+1, and the records after it are returned.
+// byTime holds out the most recent records, which must be sorted by time. For cross-validation it cuts the records into
+// Folds+1 consecutive windows, and fold i holds out window i+1. It returns the records after that window, which must
+// not be used for training.
 func (d *draw) byTime() (later []record) {
 	n := len(d.records)
 	from, to := d.cut(n-d.size(n)), n
@@ -131,7 +135,8 @@ func (d *draw) byTime() (later []record) {
 	return d.records[to:]
 }
 
-// cut returns the position nearest to at where the time changes, or the end if it never does.
+// cut returns the index closest to at where the timestamp changes, so that records with the same time stay in the same
+// split. If all records have the same time, it returns the number of records.
 func (d *draw) cut(at int) int {
 	n := len(d.records)
 	key := d.records[min(at, n-1)].key
@@ -143,7 +148,7 @@ func (d *draw) cut(at int) int {
 	return before
 }
 
-// byGroup holds out random whole groups.
+// byGroup holds out randomly chosen groups, always keeping the records of a group together.
 func (d *draw) byGroup() {
 	sizes := d.counts()
 	var groups []int
@@ -169,7 +174,8 @@ func (d *draw) byGroup() {
 	}
 }
 
-// groupFold returns the groups of the fold. Each group, largest first, joins the smallest fold.
+// groupFold returns the groups that belong to the selected fold. To balance the folds, it assigns the groups from
+// largest to smallest, each to the fold that has the fewest records so far.
 func (d *draw) groupFold(groups, sizes []int) (chosen []int) {
 	slices.SortStableFunc(groups, func(a, b int) int { return cmp.Compare(sizes[b], sizes[a]) })
 	folds := make([]int, d.Folds)
@@ -182,14 +188,15 @@ func (d *draw) groupFold(groups, sizes []int) (chosen []int) {
 	return chosen
 }
 
-// nearestGroups may revise its last revisedGroups choices, with searchedGroups candidates.
+// To get close to the wanted size, nearestGroups reconsiders its last revisedGroups choices, and picks their
+// replacements from up to searchedGroups groups.
 const (
 	revisedGroups  = 16
 	searchedGroups = 256
 )
 
-// nearestGroups returns at least one group, with about wanted records in all. It takes groups in
-// their order while they fit, and solves a subset sum problem for the last few.
+// nearestGroups selects at least one group, such that the total size is as close to wanted as it can find. It takes
+// groups in the given order while they fit, and then solves a subset sum problem to choose the last few.
 func nearestGroups(groups, sizes []int, wanted int) []int {
 	n := 0
 	for sum := 0; n < len(groups) && sum+sizes[groups[n]] <= wanted; n++ {
@@ -201,7 +208,8 @@ func nearestGroups(groups, sizes []int, wanted int) []int {
 		wanted -= sizes[group]
 	}
 	smallest := sizes[slices.MinFunc(candidates, func(a, b int) int { return cmp.Compare(sizes[a], sizes[b]) })]
-	last := make([]uint16, max(2*wanted, smallest)+1) // by sum: 1 + the candidate that first completed it
+	// last[sum] is 1 plus the index of the candidate that first reached that sum, or 0 if the sum is not reachable.
+	last := make([]uint16, max(2*wanted, smallest)+1)
 	for i := 0; i < len(candidates) && last[wanted] == 0; i++ {
 		size := sizes[candidates[i]]
 		for sum := len(last) - 1; sum >= size; sum-- {

@@ -1,45 +1,47 @@
-// Package partition decides which records of a file belong to the training, validation and test
-// split: by position, at random, stratified, by group or by time. Every decision is a pure function
-// of the seeds and the records, so all workers agree on it.
+// Package partition assigns the records of a file to the training, validation and test sets. It can split by position,
+// at random, stratified by class or value, by group, or by time. Every decision is a pure function of the seeds and the
+// records, so all workers agree on it.
 //
-// A Plan sees all records and makes splits of exact size, or the folds of a cross-validation. A Part
-// without Roles, with Stratifier and ChooseGroups, draws each record independently, as the stored jobs
-// and models of the first splitter need.
+// There are two splitters. The current one is Plan, which sees all records and produces splits of an exact size, or the
+// folds of a cross-validation. The first splitter draws each record independently, and is kept because stored jobs and
+// models depend on it. It consists of a Part without Roles, together with Stratifier and ChooseGroups.
 package partition
 
 import "github.com/lockstep-ml/lockstep/internal/numerics/philox"
 
-// splitPurpose draws which records a fraction sets aside. Its value is part of
-// every result.
+// splitPurpose identifies the random stream that selects the held-out test records. Changing its value would change
+// every split, and therefore every trained model.
 const splitPurpose philox.Purpose = 0x4000 << 16
 
-// Part says which records of the files belong to a split.
+// Part selects the records of a dataset's files that belong to one split.
 type Part struct {
 	Skip, Take int64
-	Fraction   float64 // 0: all
+	Fraction   float64 // fraction of the records held out for testing; 0 holds out none
 	Seed       uint64
-	Test       bool   // the records that the fraction sets aside, or the others
-	Stratify   bool   // the same fraction of each class
-	Group      string // the column whose values the fractions set aside, or "" for rows
-	// Thresholds replace the fraction for some classes: see Stratifier.
+	Test       bool   // If set, select the held-out test records. Otherwise select the remaining records.
+	Stratify   bool   // Hold out the same fraction of each class.
+	Group      string // column whose groups are held out as a whole; "" holds out individual rows
+	// Thresholds overrides Fraction for individual classes. A record is held out if its random number is below the
+	// threshold of its class. A Stratifier computes the thresholds.
 	Thresholds map[string]float32
 	Validation Validation
-	Rows       *RowSet    // those of the part, if neither a run nor draws tell
-	Roles      Assignment // replaces the draws, unless it is nil
+	Rows       *RowSet    // if not nil, an explicit set of rows that replaces the range given by Skip and Take
+	Roles      Assignment // if not nil, the precomputed split of each record, which replaces the random draws
 }
 
-// Validation says which of the training records that a part leaves are set aside for validation.
+// Validation selects the records that are held out for validation, from those that remain after the test set is
+// removed.
 type Validation struct {
-	Fraction   float64 // 0: none
+	Fraction   float64 // fraction of the records to hold out; 0 holds out none
 	Seed       uint64
-	Only       bool // the part is those records, or the others
+	Only       bool // If set, select the validation records. Otherwise select the remaining training records.
 	Thresholds map[string]float32
 }
 
-// validationPurpose draws which records are set aside for validation.
+// validationPurpose identifies the random stream that selects the validation records.
 const validationPurpose = splitPurpose + 1
 
-// Has reports whether record i of the files is in the run that is split.
+// Has reports whether record i is among the records that Skip and Take, or Rows, select before any are held out.
 func (p *Part) Has(i int64) bool {
 	if p.Rows != nil {
 		return p.Rows.Has(i)
@@ -47,16 +49,15 @@ func (p *Part) Has(i int64) bool {
 	return i >= p.Skip && (p.Take == 0 || i-p.Skip < p.Take)
 }
 
-// draw returns the number, from 0 to 1, that decides whether the fraction sets record i
-// aside.
+// draw returns the random number between 0 and 1 that decides whether record i is held out for testing.
 func (p *Part) draw(i int64) float32 {
 	return philox.New(p.Seed, splitPurpose, 0, 0, 0).Float32(uint64(i))
 }
 
-// Keep reports whether record i of the files is in the part, picked at random.
+// Keep reports whether record i belongs to this split, when the held-out records are chosen at random.
 func (p *Part) Keep(i int64) bool { return p.KeepOf(i, "") }
 
-// KeepOf is keep for a record of a class.
+// KeepOf is like Keep, but takes the record's class into account, which may have its own threshold.
 func (p *Part) KeepOf(i int64, class string) bool {
 	if !p.Has(i) {
 		return false
@@ -70,7 +71,7 @@ func (p *Part) KeepOf(i int64, class string) bool {
 	return p.Validation.Fraction == 0 || below(p.Validation.draw(i), p.Validation.Fraction, p.Validation.Thresholds, class) == p.Validation.Only
 }
 
-// role returns the role of the part's records.
+// role returns which split p selects: training, validation or test.
 func (p *Part) role() Role {
 	switch {
 	case p.Test:
@@ -81,12 +82,13 @@ func (p *Part) role() Role {
 	return InTraining
 }
 
-// draw returns the number, from 0 to 1, that decides whether record i is held.
+// draw returns the random number between 0 and 1 that decides whether record i is held out for validation.
 func (h Validation) draw(i int64) float32 {
 	return philox.New(h.Seed, validationPurpose, 0, 0, 0).Float32(uint64(i))
 }
 
-// below reports whether a draw is below a fraction, or below the border of its class.
+// below reports whether a record's random number is below its class's threshold in borders. A class that has no
+// threshold uses fraction instead.
 func below(draw float32, fraction float64, borders map[string]float32, class string) bool {
 	if b, own := borders[class]; own {
 		return draw < b
@@ -94,8 +96,8 @@ func below(draw float32, fraction float64, borders map[string]float32, class str
 	return float64(draw) < fraction
 }
 
-// Range returns the run of n records that is the part, if the fraction sets aside
-// the last ones.
+// Range returns the half-open range of records that belongs to this split, for a file of n records whose held-out
+// records are taken from the end instead of at random.
 func (p Part) Range(n int64) (lo, hi int64) {
 	lo, hi = min(p.Skip, n), n
 	if p.Take > 0 {
@@ -105,7 +107,8 @@ func (p Part) Range(n int64) (lo, hi int64) {
 	return last(lo, hi, p.Validation.Fraction, p.Validation.Only)
 }
 
-// last returns the last fraction of a run, or with aside false what is before it.
+// last splits the range [lo, hi) so that the given fraction lies at its end. It returns that final part if aside is
+// true, and the part before it otherwise.
 func last(lo, hi int64, fraction float64, aside bool) (from, to int64) {
 	border := hi - int64(float64(float64(hi-lo)*fraction)+0.5)
 	switch {

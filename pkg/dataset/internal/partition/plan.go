@@ -9,21 +9,22 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/numerics/philox"
 )
 
-// Role says which split a record belongs to.
+// Role identifies the split that a record belongs to.
 type Role uint8
 
-// These are the roles.
+// These are the splits that a record can be assigned to.
 const (
 	InTraining Role = iota
 	InValidation
 	InTest
-	Unused // later than the test fold of a split by time
+	Unused // In cross-validation by time, the records after the test fold are not used at all.
 )
 
-// Assignment holds the role of each record, by its number. Records beyond its end are in training.
+// Assignment holds the split of each record, indexed by record number. Records beyond the end of the slice belong to
+// the training set.
 type Assignment []Role
 
-// Of returns the role of a record.
+// Of returns the split that the given record belongs to.
 func (a Assignment) Of(record int64) Role {
 	if record < int64(len(a)) {
 		return a[record]
@@ -31,10 +32,10 @@ func (a Assignment) Of(record int64) Role {
 	return InTraining
 }
 
-// Holdout says which records are held out as a test or validation set.
+// Holdout describes how records are held out as a test or validation set.
 type Holdout struct {
-	Fraction    float64 // 0: none, or a fold
-	Folds, Fold int     // Fold counts from 1
+	Fraction    float64 // fraction of the records to hold out; 0 if none are held out or if Folds is used
+	Folds, Fold int     // number of cross-validation folds, and the 1-based fold to hold out
 	Seed        uint64
 	Stratify    bool
 }
@@ -42,7 +43,7 @@ type Holdout struct {
 // IsZero reports whether no record is held out.
 func (h Holdout) IsZero() bool { return h.Fraction == 0 && h.Folds == 0 }
 
-// size returns how many of n records the fraction holds out: at least one, but not all.
+// size returns how many of n records to hold out. The result is at least 1 if n allows it, and always less than n.
 func (h Holdout) size(n int) int {
 	return min(max(int(float64(float64(n)*h.Fraction)+0.5), 1), n-1)
 }
@@ -50,7 +51,8 @@ func (h Holdout) size(n int) int {
 // Key is the attribute by which records are stratified, grouped or ordered.
 type Key int
 
-// These are the keys. Classes and groups are names; targets and times are values.
+// These are the attributes that a split can be based on. Use Plan.Add for classes and groups, which are names, and
+// Plan.AddValue for targets and times, which are numbers.
 const (
 	ByNothing Key = iota
 	ByClass
@@ -59,14 +61,15 @@ const (
 	ByTime
 )
 
-// A numeric target is stratified by up to maxBins quantile bins of about minBinSize records or more.
+// To stratify by a numeric target, its values are divided into at most maxBins quantile bins, each with about
+// minBinSize records or more.
 const (
 	maxBins    = 10
 	minBinSize = 5
 )
 
-// Plan makes splits of exact size. It takes the test set first, and the validation set from the
-// rest. It needs 8 bytes per record, 16 if records have values.
+// Plan computes splits of an exact size. It selects the test set first, and then selects the validation set from the
+// remaining records. It needs 8 bytes of memory per record, or 16 if the records are added with AddValue.
 type Plan struct {
 	Test, Validation Holdout
 	Key              Key
@@ -76,14 +79,14 @@ type Plan struct {
 	values  []float64
 }
 
-// record is a record that counts. Its key numbers its class, bin, group or time.
+// record is a record that takes part in the split. key is the index of its class, bin, group or time.
 type record struct{ number, key uint32 }
 
-// Expect makes room for n records in all.
+// Expect preallocates memory for a total of n records.
 func (p *Plan) Expect(n int64) { p.records = slices.Grow(p.records, max(int(n)-len(p.records), 0)) }
 
-// Add adds a record with its class or group, or "" if it has none. Numbers must ascend. Records that
-// are not added stay in training.
+// Add adds a record with the name of its class or group, or "" if it has none. Records must be added in ascending order
+// of number. Any record that is not added stays in the training set.
 func (p *Plan) Add(number int64, name string) {
 	key, ok := p.names[name]
 	if !ok {
@@ -96,16 +99,16 @@ func (p *Plan) Add(number int64, name string) {
 	p.records = append(p.records, record{uint32(number), key})
 }
 
-// AddValue is Add for a record with a numeric target or a time.
+// AddValue is like Add, but for a split that is based on a numeric target or a time.
 func (p *Plan) AddValue(number int64, value float64) {
 	p.records = append(p.records, record{uint32(number), uint32(len(p.values))})
 	p.values = append(p.values, value)
 }
 
-// Sizes counts the added records by their role.
+// Sizes holds the number of records in each split, indexed by Role.
 type Sizes [Unused + 1]int
 
-// Assign returns the roles of the records. It may be called once.
+// Assign computes the split of every record, and the size of each split. It must be called only once.
 func (p *Plan) Assign() (Assignment, Sizes) {
 	var sizes Sizes
 	if len(p.records) == 0 {
@@ -141,8 +144,8 @@ func (p *Plan) Assign() (Assignment, Sizes) {
 	return roles, sizes
 }
 
-// numberKeys numbers the keys in the order of their names or values, so that they do not depend on
-// the order of the records. It returns their count. Records with values end up sorted.
+// numberKeys renumbers the records' keys in sorted order of their names or values, so that the keys do not depend on
+// the order of the records. It returns the number of keys. Records that have values are left sorted by value.
 func (p *Plan) numberKeys() int {
 	if p.values == nil {
 		ranks := make([]uint32, len(p.names))
@@ -164,7 +167,8 @@ func (p *Plan) numberKeys() int {
 	}
 	key, last := uint32(0), p.values[p.records[0].key]
 	for i, r := range p.records {
-		if value := p.values[r.key]; value != last { // equal values share a key
+		// Start a new key only when the value changes, so that equal values share a key.
+		if value := p.values[r.key]; value != last {
 			key, last = uint32(i*bins/n), value
 		}
 		p.records[i].key = key

@@ -2,10 +2,10 @@ package partition
 
 import "math/bits"
 
-// RowSet is a set of rows by their numbers.
+// RowSet is a set of row numbers, stored as a bitmap.
 type RowSet struct {
 	words  []uint64
-	before []int64 // how many are in the words before each
+	before []int64 // before[i] is the number of bits set in words[:i].
 }
 
 // Add adds a row.
@@ -21,7 +21,7 @@ func (s *RowSet) Has(row int64) bool {
 	return row/64 < int64(len(s.words)) && s.words[row/64]&(1<<(row%64)) != 0
 }
 
-// Count makes rank ready. No row may be added after it.
+// Count builds the index that Rank needs. No rows may be added afterwards.
 func (s *RowSet) Count() {
 	n := int64(0)
 	for _, word := range s.words {
@@ -30,7 +30,7 @@ func (s *RowSet) Count() {
 	}
 }
 
-// Rank returns how many rows of the set are before one of it.
+// Rank returns how many rows in the set are smaller than row, which must itself be in the set.
 func (s *RowSet) Rank(row int64) int64 {
 	return s.before[row/64] + int64(bits.OnesCount64(s.words[row/64]&(1<<(row%64)-1)))
 }

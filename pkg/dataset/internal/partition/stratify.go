@@ -7,19 +7,19 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/numerics/philox"
 )
 
-// Stratifier are the draws that decide which records of each class are set aside for testing
-// and for validation. A class keeps at least one for training, however it was drawn. With
-// stratify, the same fraction of each class is set aside for testing.
+// Stratifier adjusts a split that draws each record independently, by computing a separate threshold for some classes.
+// The thresholds guarantee that every class keeps at least one training record. If Stratify is set, they also hold out
+// the same fraction of each class for testing.
 type Stratifier struct {
 	Part     Part
 	Stratify bool
 	classes  map[string][]recordDraws
 }
 
-// recordDraws are those of one record: part.draw and held.draw.
+// recordDraws holds the two random numbers that decide whether a record is held out for testing and for validation.
 type recordDraws struct{ test, held float32 }
 
-// Add adds a record of a class.
+// Add adds the record with the given number and class.
 func (d *Stratifier) Add(record int64, class string) {
 	if d.classes == nil {
 		d.classes = map[string][]recordDraws{}
@@ -34,13 +34,13 @@ func (d *Stratifier) Add(record int64, class string) {
 	d.classes[class] = append(d.classes[class], r)
 }
 
-// Thresholds returns, for the classes where that is not the fraction, below which draw a record
-// is set aside for testing and for validation.
+// Thresholds returns the per-class thresholds for the test set and for the validation set. A record is held out if its
+// random number is below the threshold of its class. Classes that can simply use the configured fraction are omitted.
 func (d *Stratifier) Thresholds() (test, held map[string]float32) {
 	test, held = map[string]float32{}, map[string]float32{}
 	for name, draws := range d.classes {
 		slices.SortFunc(draws, func(a, b recordDraws) int { return cmp.Compare(a.test, b.test) })
-		first := 0 // record that is not for testing
+		first := 0 // index of the first record that is not held out for testing
 		switch n := len(draws); {
 		case d.Part.Fraction == 0:
 		case d.Stratify:
@@ -60,20 +60,23 @@ func (d *Stratifier) Thresholds() (test, held map[string]float32) {
 	return test, held
 }
 
-// SampleStratified returns which records skip and take leave, given the class of each. They count in an
-// order that has the same fraction of each class wherever it is cut, at random within a class: few
-// records are still of all classes, and skip: 100 continues where take: 100 ended.
+// SampleStratified applies skip and take in a way that preserves the class proportions. Given the class of each record,
+// it returns which records are selected.
+//
+// The records are shuffled within each class and then interleaved, so that every prefix has about the same class
+// proportions. A small sample therefore still covers all classes, and skip: 100 continues where take: 100 ended.
 func SampleStratified(classes []string, skip, take int64) []bool {
 	members := map[string][]int{}
 	for i, class := range classes {
 		members[class] = append(members[class], i)
 	}
 	type place struct {
-		at     float64 // from 0 to 1
+		at     float64 // relative position of the record within its class, from 0 to 1
 		record int
 	}
 	places := make([]place, 0, len(classes))
-	draws := philox.New(0, splitPurpose, 1, 0, 0) // others than those of a fraction
+	// Use a different random stream than the one that selects the held-out records.
+	draws := philox.New(0, splitPurpose, 1, 0, 0)
 	for _, records := range members {
 		slices.SortFunc(records, func(a, b int) int {
 			return cmp.Or(cmp.Compare(draws.Uint32(uint64(a)), draws.Uint32(uint64(b))), cmp.Compare(a, b))
