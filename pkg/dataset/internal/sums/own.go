@@ -9,7 +9,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 )
 
-// Check tests the guess that the sums are totals. A repayment is a sum too, but it is a record.
+// Check decides whether the rows in r are really totals that should be dropped. A row can equal the sum of other rows
+// and still be a record, as with the repayment of several loans.
 func (r Result) Check(v rules.Version) cell.Verdict {
 	switch {
 	case r.Category:
@@ -20,14 +21,16 @@ func (r Result) Check(v rules.Version) cell.Verdict {
 	return cell.Verdict{}
 }
 
-// counter follows a column of numbers for as long as they may be ids: integers that rise with every row.
+// counter tracks whether a numeric column could be an id, meaning that its values are integers that increase with every
+// row.
 type counter struct {
-	last, step float64 // step is the largest so far
+	last, step float64 // the previous value, and the largest increase between two rows so far
 	count      int64
 	broken     bool
 }
 
-// add takes the next value, and reports whether it continues the ids. Row numbers are none, as an export gives them to totals too.
+// add records the column's next value, and reports whether the value continues the sequence of ids. Plain row numbers
+// do not count as ids, because exports assign them to total rows too.
 func (c *counter) add(v float64) bool {
 	if c.broken {
 		return false
@@ -42,7 +45,8 @@ func (c *counter) add(v float64) bool {
 	return continues
 }
 
-// hasOwnText reports whether a row has another date or id than the one before it, written in the same way.
+// hasOwnText reports whether the current row has its own date or id: a text field that differs from the previous row's,
+// but has the same format. changed lists the text fields that differ.
 func (f *Finder) hasOwnText(changed []label) bool {
 	isDate := func(text string) bool {
 		var t cell.Times
@@ -52,7 +56,8 @@ func (f *Finder) hasOwnText(changed []label) bool {
 	letters := func(text string) string { return strings.Join(strings.FieldsFunc(text, unicode15.IsDigit), "") }
 	for _, l := range changed {
 		before := f.previous[l.column]
-		if d := len(l.text) - len(before); l.text != "" && before != "" && -2 <= d && d <= 2 && // 2024-01 is not like 2024-01-31
+		// Require similar lengths, so that the month 2024-01 does not count as the same format as the date 2024-01-31.
+		if d := len(l.text) - len(before); l.text != "" && before != "" && -2 <= d && d <= 2 &&
 			(letters(l.text) == letters(before) || isDate(l.text) && isDate(before)) {
 			return true
 		}

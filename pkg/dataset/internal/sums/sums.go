@@ -1,17 +1,17 @@
-// Package sums finds the rows of a table that are sums of other rows, by arithmetic: labels and their
-// language do not matter.
+// Package sums finds the rows of a table that are sums of other rows, such as subtotals and grand totals. It relies on
+// arithmetic alone, so the rows' labels and their language do not matter.
 //
-// In each column it follows a chain. A number that is the sum of those since the start, or since a sum of the
-// chain, is a subtotal. One that directly follows a sum may be a total of subtotals, up to three levels.
-// The first row may also be the total of all below it.
+// In each column, the package follows a chain of sums. A number is a subtotal if it equals the sum of the numbers since
+// the start of the table or since an earlier sum in the chain. A number that directly follows a sum may be a total of
+// subtotals, up to three levels deep. The first row may also be the total of all rows below it.
 //
-// Such matches happen by chance, as in 1, 2, 3, so each has a score: about the bits of surprise, less a cost. It
-// grows with the digits that agree, with the size of the sum beside its terms, and if the row lacks a field that
-// most rows have. Columns with the same chain add their scores, unless they are proportional.
-// A chain that reaches the end of the table needs a lower score than one that stops on the way, because
-// few rows could have ended it by chance.
+// Such matches also happen by chance, as in 1, 2, 3. Each match therefore gets a score, which is roughly its surprise
+// in bits minus a fixed cost. The score is higher if more digits agree, if the sum is large compared with its terms,
+// and if the row lacks a field that most rows have. Columns that have the same chain add up their scores, unless the
+// columns are proportional to each other. A chain that reaches the end of the table needs a lower score than one that
+// stops earlier, because only a few rows could have ended it there by chance.
 //
-// The cost is a few comparisons per number. Only the rows of chains are kept in memory.
+// The cost is a few comparisons per number. Only the rows that belong to chains are kept in memory.
 package sums
 
 import (
@@ -20,39 +20,42 @@ import (
 	"strings"
 )
 
-// Scores, in bits.
+// These are the scores, in bits, that a chain of sums needs in order to be accepted.
 const (
-	completeScore = 10 // of a chain that at most maxTail rows follow, besides the logarithm of the columns
-	certainScore  = 30 // of any other
-	maxTail       = 3  // such as an average and a count
+	// for a chain that ends within maxTail rows of the end of the table; log2 of the column count is added
+	completeScore = 10
+	certainScore  = 30 // for a chain that ends anywhere else
+	maxTail       = 3  // allows a few rows after the last sum, such as an average and a count
 )
 
-// Number is a field with a decimal point and with a decimal comma. Both are NaN if it is not a number.
+// Number holds the two possible values of a field: read with a decimal point, and read with a decimal comma. Both are
+// NaN if the field is not a number.
 type Number [2]float64
 
-// Result lists the sums of a table.
+// Result lists the rows of a table that are sums of other rows.
 type Result struct {
-	Rows   []int64 // ascending, as Add numbered them
-	Line   int     // of the first
-	Column int     // one in which they are sums
-	// Footer reports that only remarks follow the last sum: rows of one field that is not a number.
+	Rows   []int64 // row numbers as passed to Add, in ascending order
+	Line   int     // line number of the first of those rows
+	Column int     // index of a column in which those rows hold sums
+	// Footer reports that only remarks follow the last sum. A remark is a row with a single, non-numeric field.
 	Footer bool
-	// Category reports that the rows are complete and share a label, so they may be meant as records.
+	// Category reports that the sum rows have no empty fields and share a label, so they may be intended as records.
 	Category bool
-	// Own reports that most of the rows have an id or a date of their own.
+	// Own reports that most of the sum rows have their own id or date, which suggests that they are records.
 	Own bool
 }
 
-// Finder finds the sums among the rows that are added to it.
+// Finder finds the rows that are sums of other rows. Pass every row to Add, and then call Result.
 type Finder struct {
-	tracks   [][]track // for each column: one, or two once its numbers depend on the decimal sign
-	empties  []int64   // for each column, in rows that are in no chain
-	ids      []counter // for each column
+	// one track per column, or two once the column has a number whose value depends on the decimal separator
+	tracks   [][]track
+	empties  []int64   // number of empty fields in each column, not counting rows that belong to a chain of sums
+	ids      []counter // for each column, whether its values look like ids
 	rows     int64
 	first    row
 	previous []string
-	lastWide int64 // the last row that is not a remark
-	wide     int64 // the number of such rows
+	lastWide int64 // number of the last row that is not a remark, meaning that it has a number or several fields
+	wide     int64 // count of the rows that are not remarks
 }
 
 type row struct {
@@ -61,7 +64,7 @@ type row struct {
 	fields []string
 }
 
-// NewFinder returns a Finder for a table of that many columns.
+// NewFinder returns a Finder for a table with the given number of columns.
 func NewFinder(columns int) *Finder {
 	f := &Finder{tracks: make([][]track, columns), empties: make([]int64, columns), ids: make([]counter, columns)}
 	for at := range f.tracks {
@@ -70,14 +73,14 @@ func NewFinder(columns int) *Finder {
 	return f
 }
 
-// Add adds a row that is not empty. number rises from row to row. fields and values have one entry per column;
-// the field of a number only has to be other than "".
+// Add adds a non-empty row. number must increase with each call. fields and values must have one entry per column. For
+// a numeric field, the text in fields can be any non-empty string.
 func (f *Finder) Add(number int64, line int, fields []string, values []Number) {
 	filled, linked, hasID := 0, false, false
 	for at, v := range values {
 		hasID = f.ids[at].add(v[0]) || hasID
 	}
-	var here *link // made for the first match
+	var here *link // describes this row as a sum; created lazily, when the first column matches
 	for at, v := range values {
 		if fields[at] != "" {
 			filled++
@@ -114,7 +117,7 @@ func (f *Finder) Add(number int64, line int, fields []string, values []Number) {
 	f.previous = append(f.previous[:0], fields...)
 }
 
-// lacks reports whether a row has no value in a column that two thirds of the rows fill.
+// lacks reports whether a row has an empty field in a column that at least two thirds of the rows fill.
 func (f *Finder) lacks(fields []string) bool {
 	for at, field := range fields {
 		if field == "" && 3*f.empties[at] <= f.rows {
@@ -124,7 +127,7 @@ func (f *Finder) lacks(fields []string) bool {
 	return false
 }
 
-// labels returns the texts that tell a row from the one before it, by their columns.
+// labels returns the non-numeric fields in which a row differs from the previous row.
 func (f *Finder) labels(fields []string, values []Number) (changed []label) {
 	for at, before := range f.previous {
 		if math.IsNaN(values[at][0]) && fields[at] != before {
@@ -139,23 +142,26 @@ type label struct {
 	text   string
 }
 
-// alike reports whether two rows share a label, or have none. Others, such as a date, may differ.
+// alike reports whether two rows have a label in common, or both have no labels. Their other labels, such as dates, may
+// differ.
 func alike(a, b []label) bool {
 	return len(a)+len(b) == 0 || slices.ContainsFunc(a, func(l label) bool { return slices.Contains(b, l) })
 }
 
-// Result returns the chain with the best score, if that is high enough. Otherwise its Rows are nil.
+// Result returns the chain of sums with the highest score. If no chain scores high enough, the result's Rows is nil.
 func (f *Finder) Result() (r Result) {
 	type end struct {
 		row    int64
 		length int
 	}
-	// Proportional columns, such as net and gross, have one ratio. Only the best of them counts.
+	// Proportional columns, such as net and gross amounts, are not independent evidence. They are recognized by having
+	// the same ratio, and only the highest score among them counts.
 	type shape struct {
 		end
 		ratio float64
 	}
-	const ratioSteps = 60 // so that rounding errors do not part simple fractions
+	// Ratios are rounded to multiples of 1/60, so that rounding errors do not make equal simple fractions differ.
+	const ratioSteps = 60
 	var best *link
 	scores, counted, bestScore := map[end]float64{}, map[shape]float64{}, 0.0
 	for at, tracks := range f.tracks {
@@ -179,10 +185,11 @@ func (f *Finder) Result() (r Result) {
 	return best.result(r.Column, best.row == f.lastWide)
 }
 
-// result describes the chain that ends with the link.
+// result converts the chain of sums that ends at l into a Result.
 func (l *link) result(column int, footer bool) Result {
 	r, own := Result{Column: column, Footer: footer, Category: 2*l.recurring >= l.length}, 0
-	for several := l.length > 1; l.length > 0; l = l.parent { // an export may give a single total the next number
+	// An id counts only if there are several sums, because an export may give a single total row the next id.
+	for several := l.length > 1; l.length > 0; l = l.parent {
 		if r.Rows, r.Line = append(r.Rows, l.row), l.line; l.hasOwnText || l.hasID && several {
 			own++
 		}
@@ -192,7 +199,7 @@ func (l *link) result(column int, footer bool) Result {
 	return r
 }
 
-// chain returns the last link of the best chain of a column, and how many rows other than remarks follow it.
+// chain returns the last link of a column's best chain of sums, and the number of rows after it, not counting remarks.
 func (f *Finder) chain(tracks []track) (best *link, tail int64) {
 	for i := range tracks {
 		t := &tracks[i]

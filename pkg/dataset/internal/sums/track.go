@@ -7,59 +7,62 @@ import (
 )
 
 const (
-	// tolerance is the relative error of a sum whose terms were rounded for display.
+	// tolerance is the relative error allowed in a sum, since its terms may have been rounded for display.
 	tolerance = 1e-3
-	// minRatio is how many times a sum usually exceeds its last term. Below it, growth may explain the match.
+	// minRatio is the factor by which a real sum usually exceeds its last term. Below this ratio, a match may just
+	// result from values that grow from row to row.
 	minRatio = 2.5
-	// maxSmallTerms is the number of terms up to which a sum below minRatio is plausible.
+	// maxSmallTerms is the largest number of terms for which a sum is still plausible if it is less than minRatio times
+	// its last term.
 	maxSmallTerms = 8
-	// Two amounts in a ratio up to these, within priceTolerance, may be quantities at one price.
+	// Two amounts may be different quantities of an item at the same price if their ratio is a simple fraction. These
+	// constants are the largest numerator and denominator of such a fraction, and its relative tolerance.
 	maxQuantity, maxNeighborQuantity = 64, 4
 	priceTolerance                   = 1e-4
 )
 
-// Parts of a score, in bits.
+// These are the components of the score of a sum, in bits.
 const (
 	linkCost      = 6
 	lackingBonus  = 8
 	maxDigitBits  = 24
 	maxSizeBits   = 12
-	maxSmallScore = 4  // of a sum below minRatio
-	maxDeficit    = 20 // a chain this far behind the best one is given up
+	maxSmallScore = 4  // upper limit for a sum that is less than minRatio times its last term
+	maxDeficit    = 20 // A chain is abandoned once it falls this far behind the best chain.
 )
 
-// prefix describes the numbers of a column up to some row, without zeros.
+// prefix holds running totals over a column's non-zero numbers, up to some row.
 type prefix struct {
-	sum, size float64 // of the numbers, and of their magnitudes
+	sum, size float64 // sum of the numbers, and sum of their absolute values
 	count     int64
 }
 
-// link is a sum in a chain, or the start of the table if its length is 0.
+// link is one row in a chain of sums. A link whose length is 0 represents the start of the table.
 type link struct {
-	prefix     // its own number included
+	prefix     // running totals up to and including this row
 	parent     *link
 	row        int64
 	line       int
-	lacks      bool       // the row lacks a field
-	hasID      bool       // see counter
-	hasOwnText bool       // see Finder.hasOwnText
-	labels     []label    // see Finder.labels
-	wide       int64      // the rows up to here that are not remarks
-	ratio      float64    // of its number to the one before
-	open       [3]float64 // what a total of each higher level would be, if it came next
-	length     int        // of the chain up to here, as are the following
-	recurring  int        // complete rows with the label of their parent
+	lacks      bool       // The row has an empty field in a column that most rows fill.
+	hasID      bool       // The row continues an increasing sequence of numeric ids.
+	hasOwnText bool       // The row has its own date or textual id.
+	labels     []label    // the non-numeric fields in which the row differs from the previous row
+	wide       int64      // number of rows up to this one, not counting remarks
+	ratio      float64    // this row's number divided by the previous number in the column
+	open       [3]float64 // the value that a total at each higher level would have if it were the next row
+	length     int        // number of links up to this one; recurring and score are cumulative too
+	recurring  int        // number of links that have no empty field and share a label with their parent
 	score      float64
 }
 
-// track follows the chains of one column.
+// track follows the possible chains of sums in one column.
 type track struct {
 	prefix
 	best                *link
-	recent              [3]*link // the newest first; a chance match must not end the true chain
+	recent              [3]*link // the latest links, newest first; several are kept so that a chance match does not end the true chain
 	first, second, last float64
 	firstRow            int64
-	firstRecurs         bool // then its digits are no surprise
+	firstRecurs         bool // The first number occurs again later, so it is not surprising if its digits match a sum.
 }
 
 func near(v, sum float64) bool { return math.Abs(v-sum) <= float64(tolerance*math.Abs(v)) }
@@ -79,7 +82,8 @@ func (t *track) add(v float64, row int64) {
 
 func (p prefix) with(v float64) prefix { return prefix{p.sum + v, p.size + math.Abs(v), p.count + 1} }
 
-// matches reports whether extend may find a chain for v.
+// matches is a quick check of whether v could be a sum in one of the chains. If it returns false, extend need not be
+// called.
 func (t *track) matches(v float64) bool {
 	if v == 0 {
 		return false
@@ -95,7 +99,8 @@ func (t *track) matches(v float64) bool {
 	return near(v, t.sum-t.best.sum)
 }
 
-// extend adds the row of v to the chain in which it scores best, and reports whether there is one.
+// extend appends row, whose number is v, to the chain in which it scores highest. It returns false if v does not
+// continue any chain.
 func (t *track) extend(v float64, row link) bool {
 	var next *link
 	for _, parent := range [...]*link{t.best, t.recent[0], t.recent[1], t.recent[2]} {
@@ -115,19 +120,22 @@ func (t *track) extend(v float64, row link) bool {
 	return true
 }
 
-// follow makes l the link after parent, and reports whether v is a sum there.
+// follow tests whether v is a sum that continues the chain ending at parent. If so, it returns l filled in as the next
+// link.
 func (t *track) follow(parent *link, v float64, l link) (_ link, ok bool) {
 	terms := prefix{t.sum - parent.sum, t.size - parent.size, t.count - parent.count}
 	l.prefix, l.parent, l.length, l.recurring, l.open = t.with(v), parent, parent.length+1, parent.recurring, parent.open
 	if terms.count > 0 {
-		ok = near(v, terms.sum) && math.Abs(v-terms.sum) < math.Abs(v-terms.sum+t.last) // the last term counts
+		// Require the last term to improve the match, so that a match is not just due to the tolerance.
+		ok = near(v, terms.sum) && math.Abs(v-terms.sum) < math.Abs(v-terms.sum+t.last)
 		for level := range l.open {
 			l.open[level] += terms.sum
 		}
 	}
 	for level := 0; terms.count == 0 && level < len(l.open); level++ {
 		if sum := l.open[level]; near(v, sum) {
-			if ok, terms = true, (prefix{sum, math.Abs(sum), 2}); near(v, t.last) { // of one subtotal
+			// A total that equals the previous number covers only one subtotal.
+			if ok, terms = true, (prefix{sum, math.Abs(sum), 2}); near(v, t.last) {
 				terms.count = 1
 			}
 		}
@@ -144,12 +152,14 @@ func (t *track) follow(parent *link, v float64, l link) (_ link, ok bool) {
 		gain = max(gain, 0)
 	}
 	if l.score, l.ratio = parent.score+gain, v/t.last; terms.count == 1 {
-		l.ratio = parent.ratio // it repeats a number, in any column
+		// This sum just repeats the previous number, so its ratio would be 1 in every column. Keep the parent's ratio
+		// instead.
+		l.ratio = parent.ratio
 	}
 	return l, true
 }
 
-// scoreOfFirst returns the score of the first number as the sum of all others.
+// scoreOfFirst returns the score of the hypothesis that the column's first number is the sum of all the others.
 func (t *track) scoreOfFirst(lacks bool) float64 {
 	terms := prefix{t.sum - t.first, t.size - math.Abs(t.first), t.count - 1}
 	if t.count < 2 || t.firstRecurs || !near(t.first, terms.sum) {
@@ -158,7 +168,8 @@ func (t *track) scoreOfFirst(lacks bool) float64 {
 	return score(t.first, t.second, terms, lacks)
 }
 
-// score returns the score of v as the sum of terms, of which neighbor stands beside it.
+// score returns the evidence, in bits, that v is really the sum of terms and not a coincidence. neighbor is the term
+// next to v. lacks indicates that v's row has an unusual empty field.
 func score(v, neighbor float64, terms prefix, lacks bool) float64 {
 	v, limit := math.Abs(v), math.Inf(1)
 	switch {
@@ -171,7 +182,8 @@ func score(v, neighbor float64, terms prefix, lacks bool) float64 {
 		return -linkCost
 	}
 	mantissa, _, _ := strings.Cut(strconv.FormatFloat(v, 'e', -1, 64), "e")
-	digits, _ := strconv.ParseFloat(strings.Replace(mantissa, ".", "", 1), 64) // it was just formatted
+	// Ignore the error: the string was just formatted from a number.
+	digits, _ := strconv.ParseFloat(strings.Replace(mantissa, ".", "", 1), 64)
 	if !lacks {
 		digits = min(digits, quantity(v/math.Abs(neighbor)))
 	}
@@ -183,8 +195,8 @@ func score(v, neighbor float64, terms prefix, lacks bool) float64 {
 	return min(bits-linkCost, limit)
 }
 
-// quantity returns the numerator of a ratio that is a simple fraction, or infinity. The digits of three times
-// a price are no more surprising than a 3.
+// quantity returns the numerator of ratio if ratio is a simple fraction, and infinity otherwise. This caps the surprise
+// of a match, because the digits of three times a price are no more surprising than the number 3.
 func quantity(ratio float64) float64 {
 	for denominator := 1.0; denominator <= maxNeighborQuantity; denominator++ {
 		q := float64(ratio * denominator)
@@ -195,5 +207,5 @@ func quantity(ratio float64) float64 {
 	return math.Inf(1)
 }
 
-// log2 rounds down, and so is the same on every machine.
+// log2 returns the base-2 logarithm rounded down to an integer, which makes the result identical on every machine.
 func log2(v float64) float64 { return math.Logb(v) }
