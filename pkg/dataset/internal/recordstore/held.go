@@ -10,25 +10,28 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// held has the shards of a cache open, so that other processes may evict them.
+// held keeps the files of a dataset's cached shards open, so that they stay readable even if another process evicts
+// them from the cache.
 type held struct {
-	dir   datacache.Dir
-	m     *shard.Manifest
-	files []*os.File // by shard; nil once it is used. The lock of its slot guards each
+	dir datacache.Dir
+	m   *shard.Manifest
+	// one per shard, set to nil when the shard is first opened; each entry is guarded by that shard's slot lock
+	files []*os.File
 	load  func(context.Context) (*Table, error)
 
 	mu    sync.Mutex // guards table
-	table *Table     // the result of load; nil until it is needed
+	table *Table     // the result of load; nil until a damaged shard makes it necessary
 }
 
-// Held returns the shards of a manifest if a cache has all of them, and otherwise nil. Each is verified when it is first
-// read. A damaged one is replaced, and its records come from the table that load makes of the data files.
+// Held returns the shards of m from the cache in dir, or nil if any of them is absent. Each shard's checksum is
+// verified when the shard is first read. If a shard is damaged, Held calls load to rebuild the table from the data
+// files, serves the records from that table, and replaces the shard in the cache.
 func Held(dir datacache.Dir, m *shard.Manifest, load func(context.Context) (*Table, error)) *Shards {
 	h := &held{dir: dir, m: m, load: load}
 	for _, s := range m.Shards {
 		f, err := dir.OpenUnverified(s.SHA256)
 		if err != nil {
-			_ = h.close() // opened for reading only
+			_ = h.close() // Ignore the error, because the files were only opened for reading.
 			return nil
 		}
 		h.files = append(h.files, f)
@@ -47,6 +50,7 @@ func (h *held) open(ctx context.Context, n int) (*Table, error) {
 		}
 	}
 
+	// The cached shard is damaged, so rebuild it from the data files.
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.table == nil {
@@ -62,14 +66,14 @@ func (h *held) open(ctx context.Context, n int) (*Table, error) {
 	if err := h.table.check(w, h.m, n); err != nil {
 		return nil, err
 	}
-	_ = w.Commit(ctx) // otherwise the next job prepares the dataset again
+	_ = w.Commit(ctx) // Ignore the error. The only consequence is that the next job has to prepare the dataset again.
 	return h.table, nil
 }
 
 func (h *held) close() error {
 	for n, f := range h.files {
 		if f != nil {
-			_ = f.Close() // opened for reading only
+			_ = f.Close() // Ignore the error, because the file was only opened for reading.
 			h.files[n] = nil
 		}
 	}

@@ -12,24 +12,25 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// A table has the order of the files, and the shards of a preshuffled split are made from it in one of two ways, with equal results:
+// A Table holds records in file order, whereas the shards of a preshuffled split hold them in a permuted order. This
+// file has two ways to write such shards, which produce identical results:
 //
-//	gather    each shard reads its records at random: for large records, and for tables in memory
-//	scatter   one pass appends each record to the bucket of its shard; then each bucket is ordered in memory
+//	gather    Each shard reads its records by random access. This suits large records and tables in memory.
+//	scatter   One pass appends each record to a bucket for its shard. Each bucket is then reordered in memory.
 //
-// Scattering writes and reads the data once more, but never in small pieces.
+// Scattering writes and reads the data one extra time, but avoids small random reads.
 
 const (
-	minRandomRead   = 64 << 10 // bytes of a record that is worth a seek
+	minRandomRead   = 64 << 10 // smallest record size, in bytes, for which a disk seek per record is acceptable
 	minBucketBuffer = 16 << 10
-	wordBytes       = 4 // of an index or a length in a bucket
+	wordBytes       = 4 // size of a record index or a length field in a bucket
 )
 
 func (t *Table) suitsRandomReads(m *shard.Manifest) bool {
 	return m.RecordBytes() >= minRandomRead || !slices.ContainsFunc(t.files(), func(p Column) bool { return p.File != nil })
 }
 
-// gather writes a shard of a preshuffled split.
+// gather writes one shard of a preshuffled split by reading its records from the table in shuffled order.
 func (t *Table) gather(w io.Writer, m *shard.Manifest, s shard.Shard) error {
 	records := make([]int64, s.Records)
 	for i := range records {
@@ -42,7 +43,7 @@ func (t *Table) gather(w io.Writer, m *shard.Manifest, s shard.Shard) error {
 		func(p *Column, i int) ([]byte, error) { return p.Record(scratch, records[i]) })
 }
 
-// recordBuffer returns room for one record of any column.
+// recordBuffer allocates a buffer that is large enough for one record of any column.
 func (t *Table) recordBuffer() []byte {
 	var size int
 	for _, p := range t.Columns {
@@ -51,8 +52,8 @@ func (t *Table) recordBuffer() []byte {
 	return make([]byte, size)
 }
 
-// writeRecords writes a shard of count records. It asks for each value once, column after column, and before that for the lengths
-// of a column of variable length.
+// writeRecords writes a shard of count records to w, one column at a time. It calls value exactly once for each record
+// of each column. For a variable-length column, it first calls length for every record to build the index.
 func (t *Table) writeRecords(w io.Writer, count int, length func(p *Column, i int) (int64, error), value func(p *Column, i int) ([]byte, error)) error {
 	var run []byte
 	for c := range t.Columns {
@@ -80,7 +81,8 @@ func (t *Table) writeRecords(w io.Writer, count int, length func(p *Column, i in
 	return nil
 }
 
-// writeIndex writes the index of a column, if it has one. Its offsets begin at 0.
+// writeIndex writes the index of a variable-length column, with offsets that start at 0. It does nothing for a
+// fixed-size column.
 func writeIndex(to io.Writer, p *Column, count int, length func(p *Column, i int) (int64, error)) error {
 	if p.values == nil {
 		return nil
@@ -97,22 +99,23 @@ func writeIndex(to io.Writer, p *Column, count int, length func(p *Column, i int
 		binary.LittleEndian.PutUint64(entry[:], offset)
 		offset += uint64(n)
 		binary.LittleEndian.PutUint64(entry[8:], offset)
-		_, _ = w.Write(entry[:]) // Flush returns the error
+		_, _ = w.Write(entry[:]) // Ignore the error here, because Flush returns it.
 	}
 	return w.Flush()
 }
 
-// buckets is a temporary file with a region for each shard, which has its records in the order of the table. A record
-// is its index in the shard, followed by its columns; those of variable length begin with their length.
+// buckets is a temporary file with one region per shard. A region holds that shard's records, still in file order. Each
+// record consists of its index within the shard, followed by its columns. A variable-length column is prefixed with its
+// length.
 type buckets struct {
 	t       *Table
 	m       *shard.Manifest
 	file    *datacache.Temp
-	starts  []int64 // of the regions; the last entry is the end
+	starts  []int64 // file offset of each region, followed by the end of the last region
 	consume bool
 }
 
-// scatter distributes the records to buckets. The caller must discard their file.
+// scatter copies each record into the bucket of its shard. The caller must discard the buckets' temporary file.
 func (t *Table) scatter(ctx context.Context, m *shard.Manifest, to Target) (_ *buckets, err error) {
 	b := &buckets{t: t, m: m, consume: to.Consume}
 	if err := b.layOut(ctx); err != nil {
@@ -130,7 +133,7 @@ func (t *Table) scatter(ctx context.Context, m *shard.Manifest, to Target) (_ *b
 	return b, nil
 }
 
-// layOut sets starts.
+// layOut computes the size of each shard's region in the temporary file, and stores the offsets in b.starts.
 func (b *buckets) layOut(ctx context.Context) error {
 	sizes := make([]int64, len(b.m.Shards))
 	fixed := int64(wordBytes)
@@ -160,7 +163,7 @@ func (b *buckets) layOut(ctx context.Context) error {
 }
 
 func (b *buckets) fill(ctx context.Context, store *Store) error {
-	const reportEvery = 1 << 10 // records
+	const reportEvery = 1 << 10
 
 	writers := make([]*bufio.Writer, len(b.m.Shards))
 	for n := range writers {
@@ -208,7 +211,7 @@ func (b *buckets) maxLoaded() int {
 	return int(max(2*MemoryLimit/(b.starts[1]+8*b.m.Shards[0].Records), 1))
 }
 
-// writeShard loads bucket n, and writes it as a shard.
+// writeShard loads bucket n into memory, and writes its records to w in their shuffled order.
 func (b *buckets) writeShard(w io.Writer, n int) error {
 	size := b.starts[n+1] - b.starts[n]
 	region := Column{Name: b.t.Columns[0].Name, Stride: 1, File: b.file, Offset: b.starts[n]}
@@ -217,7 +220,8 @@ func (b *buckets) writeShard(w io.Writer, n int) error {
 		return err
 	}
 	if b.consume {
-		_ = b.file.Free(b.starts[n], size) // otherwise Discard frees it
+		// Ignore the error: if the space cannot be freed now, it is freed when the file is discarded.
+		_ = b.file.Free(b.starts[n], size)
 	}
 
 	word := func(at int64) int64 { return int64(binary.LittleEndian.Uint32(data[at:])) }
@@ -228,7 +232,7 @@ func (b *buckets) writeShard(w io.Writer, n int) error {
 		return at + wordBytes, at + wordBytes + word(at)
 	}
 
-	next := make([]int64, b.m.Shards[n].Records) // where the next column of each record is
+	next := make([]int64, b.m.Shards[n].Records) // for each record, the offset in data of its next column to write
 	for at := int64(0); at < size; {
 		next[word(at)] = at + wordBytes
 		at += wordBytes
@@ -246,7 +250,8 @@ func (b *buckets) writeShard(w io.Writer, n int) error {
 		})
 }
 
-// sequential returns copies of the columns that read ahead. Each record must be read once, in order.
+// sequential returns copies of the table's columns that use buffered sequential reads. The caller must read each record
+// exactly once, in order.
 func (t *Table) sequential() []Column {
 	buffer := min(checksumRun, MemoryLimit/4/len(t.Columns))
 	readAhead := func(p Column, size int64) *Column {
@@ -266,7 +271,8 @@ func (t *Table) sequential() []Column {
 	return columns
 }
 
-// sequentialFile is a file in which each read begins where the last one ended.
+// sequentialFile implements ReadAt with a buffered reader. It ignores the offset, so each read must start where the
+// previous one ended.
 type sequentialFile struct {
 	io.Closer
 	r *bufio.Reader

@@ -13,24 +13,25 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Target says where the shards of a table go. With the zero value they are only hashed.
+// Target specifies where Save stores a table's shards. With the zero value, the shards are only hashed and not stored.
 type Target struct {
 	Cache datacache.Dir
-	Keep  []string // shards that must not be evicted for them
-	Spill string   // as Store.Spill
-	// Consume frees the disk space of the table's temporary files while they are read, so that the disk
-	// holds each record only once. That is slower, and the table can only be closed afterwards.
+	Keep  []string // cached shards that must not be evicted to free space for the new ones
+	Spill string   // directory for temporary files; "" selects the system default
+	// Consume frees the disk space of the table's temporary files as they are read, so that each record is on disk only
+	// once. This is slower, and afterwards the table can no longer be read, only closed.
 	Consume bool
 }
 
-// Save makes the shards of m in one pass over the table, on all cores. It fills in the checksums that m lacks,
-// and compares the others. stored is false if the cache could not take all shards.
+// Save writes the shards of m in one pass over the table, using all cores. It fills in the checksums that m lacks, and
+// verifies those that m already has. stored is false if some shard could not be added to the cache.
 func (t *Table) Save(ctx context.Context, m *shard.Manifest, to Target) (stored bool, err error) {
 	size := m.Records * m.RecordBytes()
 	growth := size
 	if to.Consume {
 		growth = max(size-t.consume(), 0)
 	}
+	// If the cache has too little space, still compute the checksums, but do not store the shards.
 	if to.Cache.MakeRoom(growth, to.Keep) != nil {
 		to.Cache = ""
 	}
@@ -70,7 +71,7 @@ func (t *Table) Save(ctx context.Context, m *shard.Manifest, to Target) (stored 
 	return int(added.Load()) == len(m.Shards), err
 }
 
-// check compares the table with the checksum of shard n, which it writes to w.
+// check writes shard n from the table to w, and verifies that its checksum matches the manifest.
 func (t *Table) check(w *datacache.ShardWriter, m *shard.Manifest, n int) error {
 	if err := t.inStoredOrder(m)(w, n); err != nil {
 		return err
@@ -94,7 +95,8 @@ func (t *Table) compare(m *shard.Manifest, n int, sum string) error {
 		n, records, sum, s.SHA256)}
 }
 
-// inStoredOrder returns a function that writes shard n straight from the table.
+// inStoredOrder returns a function that writes shard n by reading its records directly from the table, without using
+// temporary buckets.
 func (t *Table) inStoredOrder(m *shard.Manifest) func(w io.Writer, n int) error {
 	return func(w io.Writer, n int) error {
 		if m.Preshuffled {
@@ -104,8 +106,9 @@ func (t *Table) inStoredOrder(m *shard.Manifest) func(w io.Writer, n int) error 
 	}
 }
 
-// consume lets each byte of the temporary files be read only once, and returns how many bytes that will free.
-// The index of a column of variable length is read several times, and stays.
+// consume makes the table's temporary files free their disk space as they are read, so each byte can be read only once.
+// It returns the number of bytes that will be freed. The index of a variable-length column is exempt, because it is
+// read several times.
 func (t *Table) consume() (freed int64) {
 	for i := range t.Columns {
 		p := &t.Columns[i]
@@ -113,7 +116,8 @@ func (t *Table) consume() (freed int64) {
 		if p.values != nil {
 			p, size = p.values, p.Size
 		}
-		if f, ok := p.File.(scratchFile); ok && f.Free(size, 1) == nil { // beyond its end, to try the file system
+		// Test whether the file system supports freeing ranges, by freeing a byte past the end of the data.
+		if f, ok := p.File.(scratchFile); ok && f.Free(size, 1) == nil {
 			p.File = consumedFile{f}
 			freed += size
 		}
@@ -121,15 +125,15 @@ func (t *Table) consume() (freed int64) {
 	return freed
 }
 
-// consumedFile frees what is read from it.
+// consumedFile is a temporary file that frees the disk space of each range as soon as it has been read.
 type consumedFile struct{ scratchFile }
 
 func (f consumedFile) ReadAt(b []byte, offset int64) (int, error) {
-	const block = 4 << 10 // less frees nothing
+	const block = 4 << 10 // Freeing less than one file system block has no effect.
 
 	n, err := f.scratchFile.ReadAt(b, offset)
 	if n >= block {
-		_ = f.Free(offset, int64(n)) // otherwise Close frees it
+		_ = f.Free(offset, int64(n)) // Ignore the error: if the space cannot be freed now, Close frees it.
 	}
 	return n, err
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Names returns the names of the stored shards of some manifests, which may be nil.
+// Names returns the SHA-256 names under which the shards of the given manifests are stored. It skips nil manifests.
 func Names(manifests ...*shard.Manifest) (names []string) {
 	for _, m := range manifests {
 		if m != nil {
@@ -27,7 +27,7 @@ func Names(manifests ...*shard.Manifest) (names []string) {
 	return names
 }
 
-// eachShard calls f with the number of every shard, on several threads.
+// eachShard calls f with the index of each shard in m, running up to threads calls concurrently.
 func eachShard(ctx context.Context, m *shard.Manifest, threads int, f func(ctx context.Context, n int) error) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(threads)
@@ -43,11 +43,11 @@ func eachShard(ctx context.Context, m *shard.Manifest, threads int, f func(ctx c
 	return g.Wait()
 }
 
-// isResident reports whether the shards of a split are kept in memory.
+// isResident reports whether a split is small enough for its shards to be kept in memory.
 func isResident(m *shard.Manifest) bool { return m.Records*m.RecordBytes() <= MemoryLimit }
 
-// shardTable returns the table of stored shard n, and takes over its file. If it is resident, it is copied to memory and
-// the file is closed.
+// shardTable returns a Table that reads shard n from f, and takes ownership of f. If resident is set, it copies the
+// shard into memory and closes f.
 func shardTable(f datacache.File, m *shard.Manifest, n int, resident bool) (*Table, error) {
 	s := m.Shards[n]
 	t := &Table{First: s.First, Records: s.Records, shard: f, stored: true}
@@ -74,7 +74,8 @@ func shardTable(f datacache.File, m *shard.Manifest, n int, resident bool) (*Tab
 	return t, nil
 }
 
-// shardColumn returns a column of a stored shard. next takes count items from the shard's file.
+// shardColumn returns one column of a stored shard. Each call of next consumes the following count items of stride
+// bytes from the shard's file.
 func shardColumn(p shard.Plane, records int64, next func(stride, count int64) (Column, error)) (Column, error) {
 	if !p.Variable {
 		return next(int64(p.Bytes()), records)
@@ -83,7 +84,7 @@ func shardColumn(p shard.Plane, records int64, next func(stride, count int64) (C
 	if err != nil {
 		return index, err
 	}
-	var bounds [2]uint64 // the begin of the first record, and the end of the last
+	var bounds [2]uint64 // the start offset of the first record, and the end offset of the last record
 	for i, record := range []int64{0, records - 1} {
 		entry, err := index.View(make([]byte, shard.IndexBytes), record, 1)
 		if err != nil {
@@ -100,25 +101,26 @@ func shardColumn(p shard.Plane, records int64, next func(stride, count int64) (C
 	return index, err
 }
 
-// Shards opens the shards of a manifest when they are needed, and shares them between Cursors. It is
-// safe for concurrent use.
+// Shards opens the shards of a manifest on demand, and shares the open shards among Cursors. It is safe for concurrent
+// use.
 type Shards struct {
 	m     *shard.Manifest
 	open  func(ctx context.Context, n int) (*Table, error)
-	from  datacache.Source // nil if there is nothing to fetch
-	keep  bool             // a shard stays open when no cursor holds it
+	from  datacache.Source // the source to prefetch shards from; nil if nothing needs to be fetched
+	keep  bool             // Keep a shard open even when no Cursor is using it.
 	slots []slot
-	close func() error // of what open holds; may be nil
+	close func() error // releases the resources that open uses; may be nil
 }
 
 // slot is the state of one shard.
 type slot struct {
-	lock  chan struct{} // guards the fields below; a channel, so that a wait ends with its context
+	lock  chan struct{} // guards the fields below; it is a channel so that a context can cancel the wait
 	table *Table        // nil while the shard is closed
 	users int
 }
 
-// Shards returns the shards of m as parts of the table. With check, each is compared with m when it is first read.
+// Shards returns a view of the table as the shards of m. If check is set, each shard's checksum is verified against m
+// when the shard is first read.
 func (t *Table) Shards(m *shard.Manifest, check bool) *Shards {
 	return newShards(m, func(_ context.Context, n int) (*Table, error) {
 		if check {
@@ -128,7 +130,7 @@ func (t *Table) Shards(m *shard.Manifest, check bool) *Shards {
 	})
 }
 
-// newShards returns the shards of tables that open gives. It is called once for each shard.
+// newShards returns a Shards that calls open the first time that each shard is needed, and then keeps the shard open.
 func newShards(m *shard.Manifest, open func(ctx context.Context, n int) (*Table, error)) *Shards {
 	s := &Shards{m: m, open: open, keep: true, slots: make([]slot, len(m.Shards))}
 	for i := range s.slots {
@@ -137,7 +139,8 @@ func newShards(m *shard.Manifest, open func(ctx context.Context, n int) (*Table,
 	return s
 }
 
-// Stored returns the shards that a source has. Those of a split within MemoryLimit stay in memory.
+// Stored returns the shards of m, which are fetched from the given source on demand. If the whole split fits within
+// MemoryLimit, fetched shards stay in memory.
 func Stored(m *shard.Manifest, from datacache.Source) *Shards {
 	resident := isResident(m)
 	s := newShards(m, func(ctx context.Context, n int) (*Table, error) {
@@ -151,15 +154,15 @@ func Stored(m *shard.Manifest, from datacache.Source) *Shards {
 	return s
 }
 
-// Cached returns the shards of a manifest if a cache has all of them intact, and otherwise nil.
-// They are held open, so another process may evict them.
+// Cached returns the shards of m from the cache in dir, or nil if any of them is absent or damaged. It opens all shards
+// immediately, so they stay readable even if another process evicts them.
 func Cached(ctx context.Context, dir datacache.Dir, m *shard.Manifest) *Shards {
 	if !dir.HasShards(Names(m)) {
 		return nil
 	}
 	s := Stored(m, dir)
 	if s.openAll(ctx) != nil {
-		_ = s.Close() // opened for reading only
+		_ = s.Close() // Ignore the error, because the files were only opened for reading.
 		return nil
 	}
 	return s
@@ -198,7 +201,7 @@ func (s *Shards) release(n int) {
 	slot.lock <- struct{}{}
 	defer func() { <-slot.lock }()
 	if slot.users--; slot.users == 0 && !s.keep {
-		_ = slot.close() // opened for reading only
+		_ = slot.close() // Ignore the error, because the file was only opened for reading.
 	}
 }
 
@@ -225,17 +228,19 @@ func (s *Shards) Close() error {
 	return errors.Join(errs...)
 }
 
-// Cursor finds records for one goroutine, and holds their shards open.
+// Cursor looks up records on behalf of a single goroutine, and keeps the shards that it has used open. It is not safe
+// for concurrent use.
 type Cursor struct {
 	shards *Shards
-	held   []*Table // by shard; nil if it is not held
-	count  int      // of the held shards
+	held   []*Table // indexed by shard; nil for shards that this Cursor does not have open
+	count  int      // number of non-nil entries in held
 }
 
-// NewCursor returns a cursor that holds nothing.
+// NewCursor returns a Cursor that has no shards open yet.
 func (s *Shards) NewCursor() *Cursor { return &Cursor{shards: s, held: make([]*Table, len(s.slots))} }
 
-// Find returns the table that has a record, and its number in that table.
+// Find returns the table that contains the given record, and the record's index within that table. It opens the
+// record's shard if necessary.
 func (c *Cursor) Find(ctx context.Context, record int64) (*Table, int64, error) {
 	m := c.shards.m
 	if record < 0 || record >= m.Records {
@@ -256,9 +261,9 @@ func (c *Cursor) Find(ctx context.Context, record int64) (*Table, int64, error) 
 	return c.held[n], record - c.held[n].First, nil
 }
 
-// shardOf returns the number of the shard that has a record.
+// shardOf returns the index of the shard that contains the given record.
 func shardOf(m *shard.Manifest, record int64) int {
-	n := int(record * int64(len(m.Shards)) / m.Records) // shards are of nearly equal size
+	n := int(record * int64(len(m.Shards)) / m.Records) // Shards are nearly equal in size, so this first guess is close.
 	for m.Shards[n].First > record {
 		n--
 	}
@@ -268,13 +273,15 @@ func shardOf(m *shard.Manifest, record int64) int {
 	return n
 }
 
-// Settled reports whether Expect has nothing to do any more.
+// Settled reports whether further calls to Expect are unnecessary, because there are no shards left to prefetch or
+// release.
 func (c *Cursor) Settled() bool {
 	return c.shards.from == nil || c.shards.keep && c.count == len(c.held)
 }
 
-// Expect says which shards the cursor reads now, and which next. It releases all but the former,
-// and has the source prefetch those that it does not hold.
+// Expect tells the Cursor which shards will be read now and which will be read next. The Cursor releases every shard
+// that is not in now, unless shards are kept in memory. It then asks the source to prefetch the listed shards that it
+// does not have open.
 func (c *Cursor) Expect(now, next []int) {
 	needed := make([]bool, len(c.held))
 	for _, n := range now {
@@ -297,7 +304,7 @@ func (c *Cursor) Expect(now, next []int) {
 	}
 }
 
-// Release releases all shards.
+// Release releases all shards that the Cursor has open.
 func (c *Cursor) Release() {
 	for n, t := range c.held {
 		if t != nil {

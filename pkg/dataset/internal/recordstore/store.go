@@ -1,11 +1,12 @@
-// Package recordstore holds the encoded records of a split, readable at random. A table has one column
-// for each shard.Plane. A column of fixed size stores record i at i*stride; one of variable length
-// stores an index and the values without padding. Tables stay in memory up to MemoryLimit, and
-// otherwise go to temporary files.
+// Package recordstore stores the encoded records of a split for random access.
 //
-// A stored shard is a part of a table in one file: each column in turn, and of one with variable
-// length first the index, then the values. The offsets of the index are those of the whole table, or of the
-// shard alone if it is preshuffled.
+// A Table has one column for each shard.Plane. A fixed-size column stores record i at offset i*stride. A
+// variable-length column stores an index of offsets, and the values without padding. A table stays in memory if it fits
+// within MemoryLimit, and otherwise spills to temporary files.
+//
+// A stored shard is a range of a table's records in a single file. The file holds the columns one after another, and a
+// variable-length column has its index before its values. The offsets in the index are relative to the whole table,
+// except in a preshuffled shard, where they are relative to the shard.
 package recordstore
 
 import (
@@ -13,18 +14,17 @@ import (
 	"os"
 )
 
-// MemoryLimit is the number of bytes that the columns of a table may hold in memory before
-// they go to files.
+// MemoryLimit is the number of bytes that a table may keep in memory before its columns spill to temporary files.
 const MemoryLimit = 64 << 20
 
-// Store says where tables are kept.
+// Store decides whether tables are kept in memory or in temporary files.
 type Store struct {
-	Spill string // the directory of temporary files; "" is that of the system
-	Limit int64  // bytes of memory that tables may still take
-	// Records is the expected size of the table that Fill makes, or 0. With it, memory is allocated
-	// once, and a table that is too large goes to files at once.
+	Spill string // directory for temporary files; "" selects the system default
+	Limit int64  // remaining memory budget for tables, in bytes
+	// Records is the expected number of records in the table that Fill creates, or 0 if it is unknown. Setting it lets
+	// Fill allocate memory only once, and write a table that is too large directly to files.
 	Records int64
 }
 
-// directory returns where tables that memory does not hold are written.
+// directory returns the directory for the temporary files of tables that do not fit in memory.
 func (e *Store) directory() string { return cmp.Or(e.Spill, os.TempDir()) }

@@ -15,36 +15,38 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Table is all records of a split, readable at random.
+// Table gives random access to the encoded records of a split, or of one stored shard.
 type Table struct {
-	First   int64 // the number of the first record, if the table is a stored shard
+	First   int64 // if the table is a stored shard, the index of its first record within the split
 	Records int64
 	Columns []Column // in the manifest's order
-	// Watch is called with records of a column when shards are made, in any order, or is nil.
+	// Watch, if not nil, is called with runs of records from each fixed-size column while shards are written. The runs
+	// arrive in no particular order.
 	Watch    func(column int, records []byte)
 	watching sync.Mutex // held while Watch runs
 
-	stored bool      // it is a stored shard, and not all records in the order of the files
-	shard  io.Closer // the one file of all columns of a stored shard, or nil
+	stored bool      // The table is a single stored shard, rather than the whole split in file order.
+	shard  io.Closer // the file that backs all columns of a stored shard; nil otherwise
 }
 
-// Column is one column of all records: record i at stride*i, in memory or in a
-// file.
+// Column holds one column of a table, either in memory or in a file. Record i starts at byte i*Stride.
 type Column struct {
-	Name   string // the file to blame
+	Name   string // name of the data file, for error messages
 	Stride int64
 	Mem    []byte
 	File   datacache.File
 	Offset int64
 
-	// A column of variable length is an index into values, which holds the bytes of all records.
+	// In a variable-length column, each fixed-size entry is a pair of offsets into values, which holds the bytes of all
+	// records.
 	values  *Column
-	base    uint64 // the offset that the index has for the first byte of values
-	Size    int64  // bytes of values
-	Longest int    // bytes of the longest record, if the table was filled
+	base    uint64 // the offset in the index that corresponds to the first byte of values
+	Size    int64  // total size of values, in bytes
+	Longest int    // size of the longest record, in bytes; set only by Store.Fill
 }
 
-// Record returns the bytes of record i, as view does.
+// Record returns the bytes of record i. If the column is in a file, it reads them into scratch, which must be large
+// enough.
 func (p *Column) Record(scratch []byte, i int64) ([]byte, error) {
 	b, err := p.View(scratch, i, 1)
 	if err != nil || p.values == nil {
@@ -67,14 +69,15 @@ func (p *Column) Length(scratch []byte, i int64) (int64, error) {
 	return end - begin, nil
 }
 
-// span returns the range of values that entries of an index cover. It is within bounds even if
-// the index is damaged, which the checksum reveals.
+// span returns the byte range in p.values that a run of index entries covers. It clamps the range to valid bounds, so
+// that a damaged index cannot cause a panic. The shard's checksum detects such damage.
 func (p *Column) span(entries []byte) (begin, end int64) {
 	last := min(binary.LittleEndian.Uint64(entries[len(entries)-8:])-p.base, uint64(p.Size))
 	return int64(min(binary.LittleEndian.Uint64(entries)-p.base, last)), int64(last)
 }
 
-// files returns the columns, and the values of those of variable length.
+// files returns every Column that may own a file: the table's columns, plus the value storage of its variable-length
+// columns.
 func (t *Table) files() []Column {
 	all := slices.Clone(t.Columns)
 	for _, p := range t.Columns {
@@ -85,8 +88,8 @@ func (t *Table) files() []Column {
 	return all
 }
 
-// View returns the bytes of n records from first. It reads into scratch, which
-// must have room, unless they are in memory.
+// View returns the bytes of n consecutive records, starting at record first. If the column is in memory, the result
+// aliases that memory. Otherwise it is read into scratch, which must be large enough.
 func (p *Column) View(scratch []byte, first, n int64) ([]byte, error) {
 	if p.File == nil {
 		return p.Mem[first*p.Stride : (first+n)*p.Stride], nil
@@ -116,10 +119,10 @@ func (t *Table) Close() error {
 	return errors.Join(errs...)
 }
 
-// checksumRun is the number of bytes of a shard that are read at a time.
+// checksumRun is the size, in bytes, of the chunks in which a shard's data are read and written.
 const checksumRun = 1 << 18
 
-// watch passes records of a column of fixed size to Watch.
+// watch passes a run of records to t.Watch, if that is set and the column has a fixed size.
 func (t *Table) watch(column int, records []byte) {
 	if t.Watch != nil && t.Columns[column].values == nil {
 		t.watching.Lock()
@@ -128,7 +131,7 @@ func (t *Table) watch(column int, records []byte) {
 	}
 }
 
-// writeShard writes a run of records as a shard.
+// writeShard writes the consecutive records of shard s to w, one column at a time.
 func (t *Table) writeShard(w io.Writer, s shard.Shard) error {
 	var scratch []byte
 	write := func(p *Column, first, end int64, seen func([]byte)) error {
@@ -168,8 +171,8 @@ func (t *Table) writeShard(w io.Writer, s shard.Shard) error {
 	return nil
 }
 
-// Scan calls f with runs of whole records, in order; first is the number of the
-// first of them. The bytes are valid until f returns.
+// Scan reads the column in order and calls f with runs of whole records. first is the index of the first record in the
+// run. The bytes are valid only until f returns.
 func (p *Column) Scan(ctx context.Context, records int64, f func(first int64, b []byte)) error {
 	run := max(checksumRun/p.Stride, 1)
 	var scratch []byte

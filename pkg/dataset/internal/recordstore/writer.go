@@ -11,26 +11,28 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// ErrWrite means that a table cannot be written to its directory: use another one.
+// ErrWrite is returned if a table's temporary files cannot be written. The caller should use a different directory.
 var ErrWrite = errors.New("cannot write its table")
 
-// Writer takes a column record by record and makes it readable at random.
+// Writer builds one Column by appending records. It buffers them in memory, and spills to a temporary file when the
+// Store's memory budget runs out.
 type Writer struct {
 	store  *Store
-	name   string // the file to blame
-	number int    // of the column
+	name   string // name of the data file, for error messages
+	number int    // index of the column in its table
 	stride int64
-	Expect int64 // bytes to come, as far as is known
+	Expect int64 // expected total size in bytes, used to preallocate the buffer; 0 if unknown
 	buf    []byte
 	f      *datacache.Temp
 	w      *bufio.Writer
 	n      int64
 
-	values  *Writer // of a column of variable length
+	values  *Writer // receives the record bytes of a variable-length column; nil for a fixed-size column
 	longest int
 }
 
-// NewWriter returns the writer of column number; name is the file to blame.
+// NewWriter returns a Writer for the column with the given index and layout. name is the data file to mention in error
+// messages.
 func (e *Store) NewWriter(name string, number int, p shard.Plane) *Writer {
 	s := &Writer{store: e, name: name, number: number, stride: int64(p.Bytes())}
 	if p.Variable {
@@ -39,7 +41,7 @@ func (e *Store) NewWriter(name string, number int, p shard.Plane) *Writer {
 	return s
 }
 
-// put takes the next record.
+// put appends one record to the column.
 func (s *Writer) put(b []byte) error {
 	if s.values != nil {
 		var entry [shard.IndexBytes]byte
@@ -57,7 +59,7 @@ func (s *Writer) put(b []byte) error {
 	return err
 }
 
-// Write takes the next bytes of the column.
+// Write appends raw bytes to the column.
 func (s *Writer) Write(b []byte) (int, error) {
 	s.n += int64(len(b))
 	if s.f == nil && int64(len(b)) <= s.store.Limit {
@@ -65,7 +67,9 @@ func (s *Writer) Write(b []byte) (int, error) {
 		if s.buf == nil && s.Expect <= s.store.Limit {
 			s.buf = make([]byte, 0, s.Expect)
 		}
-		if need := int64(len(s.buf) + len(b)); need > int64(cap(s.buf)) { // append adds only a quarter, and would copy each byte four times
+		// Double the buffer explicitly. append grows large slices by only a quarter, which would copy each byte about
+		// four times.
+		if need := int64(len(s.buf) + len(b)); need > int64(cap(s.buf)) {
 			s.buf = append(make([]byte, 0, need+min(need, s.store.Limit)), s.buf...)
 		}
 		s.buf = append(s.buf, b...)
@@ -82,7 +86,7 @@ func (s *Writer) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// spill moves the column to a file.
+// spill moves the column's buffered data to a temporary file, and returns that memory to the Store's budget.
 func (s *Writer) spill() error {
 	f, err := datacache.Dir(s.store.directory()).Scratch()
 	if err != nil {
@@ -101,11 +105,12 @@ func (e *Store) failed(name string, err error) error {
 	return fmt.Errorf("%s: %w in %s: %w; free space there or choose another directory", name, ErrWrite, e.directory(), err)
 }
 
-// Finish returns the column. The sink is used up.
+// Finish flushes the data and returns the completed column. The Writer must not be written to afterwards.
 func (s *Writer) Finish() (Column, error) {
 	p := Column{Name: s.name, Stride: s.stride, Mem: s.buf}
 	if s.f == nil {
-		if cap(s.buf) > len(s.buf)+len(s.buf)/4 { // Limit does not count spare room
+		// Release excess capacity, because the memory budget counts only the bytes in use.
+		if cap(s.buf) > len(s.buf)+len(s.buf)/4 {
 			p.Mem = bytes.Clone(s.buf)
 		}
 		return p, nil
@@ -117,7 +122,7 @@ func (s *Writer) Finish() (Column, error) {
 	return p, nil
 }
 
-// scratchFile is the file of a column, which Close removes.
+// scratchFile is a temporary file that backs a column. Close deletes the file.
 type scratchFile struct{ *datacache.Temp }
 
 func (f scratchFile) Close() error {
@@ -125,7 +130,7 @@ func (f scratchFile) Close() error {
 	return nil
 }
 
-// Discard throws an unfinished column away.
+// Discard deletes the temporary file of an unfinished column. It does nothing after Finish has succeeded.
 func (s *Writer) Discard() {
 	if s.values != nil {
 		s.values.Discard()
@@ -136,7 +141,8 @@ func (s *Writer) Discard() {
 	}
 }
 
-// Fill makes a table of the records that produce puts: one slice a column of m.
+// Fill builds a table with the columns that m describes. It calls produce, which must call put once per record, with
+// one byte slice for each column.
 func (e *Store) Fill(name string, m *shard.Manifest, produce func(put func(columns ...[]byte) error) error) (*Table, error) {
 	if e.Records*m.RecordBytes() > e.Limit {
 		e.Limit = 0
