@@ -25,10 +25,10 @@ const (
 // pair holds the cells of an input and a target in one row.
 type pair struct{ x, y Cell }
 
-// convinces reports whether a rule that predicts the target is reliable enough to be reported as a leak. exceptions is
+// isConclusive reports whether a rule that predicts the target is reliable enough to be reported as a leak. exceptions is
 // the number of rows that break the rule, and guessed is the number of errors made by guessing without the column. The
 // rule must hold in 99% of the rows, and must make at most a tenth as many errors as guessing.
-func convinces(exceptions, rows, guessed int) bool {
+func isConclusive(exceptions, rows, guessed int) bool {
 	return guessed >= minEvidence && 100*exceptions <= rows && 10*exceptions <= guessed
 }
 
@@ -40,7 +40,7 @@ func leakOf(pairs []pair, xType, yType string) string {
 	switch {
 	case isCopy(filled, gaps):
 		return "is a copy of the target %q"
-	case gaps && gapsTell(pairs, filled):
+	case gaps && gapsRevealClass(pairs, filled):
 		if values, _ := countTargets(pairs); len(values) > 2 {
 			return "its missing values single out one value of the target %q"
 		}
@@ -84,13 +84,13 @@ func isCopy(pairs []pair, gaps bool) bool {
 	}
 
 	_, others := countTargets(pairs)
-	return convinces(differing, len(pairs), others) || differing == 0 && !gaps && others > 0
+	return isConclusive(differing, len(pairs), others) || differing == 0 && !gaps && others > 0
 }
 
-// gapsTell reports whether the column's missing values reveal a class. That is the case if the column is missing in
+// gapsRevealClass reports whether the column's missing values reveal a class. That is the case if the column is missing in
 // just the rows of one class, or if only one class has values and most of its rows do. filled holds the pairs whose
 // input is not missing.
-func gapsTell(pairs, filled []pair) bool {
+func gapsRevealClass(pairs, filled []pair) bool {
 	n, gaps := len(pairs), len(pairs)-len(filled)
 	all, _ := countTargets(pairs)
 	withValue, _ := countTargets(filled)
@@ -101,10 +101,10 @@ func gapsTell(pairs, filled []pair) bool {
 
 		has, lacks := withValue[class], size-withValue[class]
 		strays := len(filled) - has
-		if guessed := min(size, n-size); convinces(has+gaps-lacks, n, guessed) || convinces(strays+lacks, n, guessed) {
+		if guessed := min(size, n-size); isConclusive(has+gaps-lacks, n, guessed) || isConclusive(strays+lacks, n, guessed) {
 			return true
 		}
-		if 2*has > size && convinces(strays, len(filled), len(filled)*(n-size)/n) {
+		if 2*has > size && isConclusive(strays, len(filled), len(filled)*(n-size)/n) {
 			return true
 		}
 	}
@@ -141,7 +141,7 @@ func determines(pairs []pair, xType string) bool {
 	}
 
 	_, others := countTargets(repeats)
-	return convinces(exceptions, len(repeats), others)
+	return isConclusive(exceptions, len(repeats), others)
 }
 
 // sortedByX returns the pairs whose input is a number, sorted by that number.
@@ -181,7 +181,7 @@ func separates(pairs []pair) bool {
 		return false
 	}
 	classes, others := countTargets(pairs)
-	return 5*len(classes) <= len(pairs) && convinces(outOfRange(pairs), len(pairs), others)
+	return 5*len(classes) <= len(pairs) && isConclusive(outOfRange(pairs), len(pairs), others)
 }
 
 // outOfRange returns how many rows are misclassified by the best possible thresholds on x, with the classes ordered by

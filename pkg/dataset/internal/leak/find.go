@@ -78,7 +78,7 @@ func (s *Sample) findFor(inputs []Column, y Column) (all []Finding) {
 		if formats[i] != "" || inputs[i].Type != core.ColText || !testWords {
 			return
 		}
-		if word := tellingWord(pairs); word != "" {
+		if word := revealingWord(pairs); word != "" {
 			formats[i] = fmt.Sprintf("is read as text, and words such as %q give the target %%q away", word)
 		}
 	})

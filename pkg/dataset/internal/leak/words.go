@@ -8,9 +8,9 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
-// tellingWord returns a word from a text column that reveals the target, or "" if the text does not leak it. The text
+// revealingWord returns a word from a text column that reveals the target, or "" if the text does not leak it. The text
 // leaks the target if every class, or every class but one, has a word that occurs in its rows and in no others.
-func tellingWord(pairs []pair) string {
+func revealingWord(pairs []pair) string {
 	sizes, _ := countTargets(pairs)
 	if len(sizes) > fewClasses {
 		return ""
@@ -29,15 +29,15 @@ func tellingWord(pairs []pair) string {
 	}
 
 	var words []string
-	told := map[uint64]bool{}
+	revealed := map[uint64]bool{}
 	for u, rows := range inClass {
 		size := sizes[u.class]
-		if convinces(size-rows+inAll[u.word]-rows, len(pairs), min(size, len(pairs)-size)) {
+		if isConclusive(size-rows+inAll[u.word]-rows, len(pairs), min(size, len(pairs)-size)) {
 			words = append(words, u.word)
-			told[u.class] = true
+			revealed[u.class] = true
 		}
 	}
-	if len(told) < max(len(sizes)-1, 1) {
+	if len(revealed) < max(len(sizes)-1, 1) {
 		return ""
 	}
 	return slices.Min(words)

@@ -20,14 +20,14 @@ func (f *file) layout(given textfile.Format, head []byte, wanted []shard.Column)
 	for _, separator := range []rune{given.Separator, ',', ';', '\t', '|'} {
 		candidates = append(candidates, textfile.Format{Separator: separator, Quotes: given.Quotes})
 	}
-	if !f.Options.Header && (f.fitted || f.skips) {
+	if !f.Options.Header && (f.isTraining || f.skips) {
 		return f.headerless(candidates, head, wanted), 0
 	}
 	if f.Options.Sniff && len(wanted) == 0 {
 		return f.sniff(candidates, head)
 	}
 	all := slices.Clone(candidates)
-	if !given.Quotes && !f.fitted {
+	if !given.Quotes && !f.isTraining {
 		for _, c := range candidates {
 			all = append(all, textfile.Format{Separator: c.Separator, Quotes: true})
 		}
@@ -39,7 +39,7 @@ func (f *file) layout(given textfile.Format, head []byte, wanted []shard.Column)
 			continue
 		}
 		f.setHeader(true)
-		if try.Separator == ',' && len(names) == 1 && !f.fitted && f.Options.Numeric(wanted[0].Name) && decimalCommaLine.Match(head) {
+		if try.Separator == ',' && len(names) == 1 && !f.isTraining && f.Options.Numeric(wanted[0].Name) && decimalCommaLine.Match(head) {
 			// A file with a single column needs no separator, so its commas must be part of the numbers.
 			try.Separator = '\t'
 		}
@@ -96,7 +96,7 @@ func (f *file) headerless(candidates []textfile.Format, head []byte, wanted []sh
 	best, minBad, maxColumns := candidates[0], maxTitleRows+1, 0
 	for _, try := range candidates {
 		first, err := headRows(head, try).Next()
-		if err != nil || !f.enough(len(first), wanted) {
+		if err != nil || !f.fitsColumnCount(len(first), wanted) {
 			continue
 		}
 		names := f.Options.namesOf(len(first), f.Options.givenNames(len(first)))
@@ -180,8 +180,8 @@ func (o *Options) plausible(name, field string) bool {
 	return true
 }
 
-// enough reports whether a headerless file with the given number of columns could be the expected table.
-func (f *file) enough(columns int, wanted []shard.Column) bool {
+// fitsColumnCount reports whether a headerless file with the given number of columns could be the expected table.
+func (f *file) fitsColumnCount(columns int, wanted []shard.Column) bool {
 	if len(f.Options.Names) > 0 {
 		return columns == len(f.Options.givenNames(columns))
 	}

@@ -58,7 +58,7 @@ func (f *file) findRemarks(rows fieldReader, wanted []shard.Column) {
 		}
 	}
 	for _, at := range candidates {
-		if f.columns[at].Remarks = !numbers[at] && (words[at] || f.Options.Missing == "error"); f.columns[at].Remarks && f.fitted && !f.Options.Sniff {
+		if f.columns[at].Remarks = !numbers[at] && (words[at] || f.Options.Missing == "error"); f.columns[at].Remarks && f.isTraining && !f.Options.Sniff {
 			f.note("column "+f.names[at], 0, "column %q is ignored as remarks; use %s to learn from it, or the type ignore",
 				f.names[at], remedy.Column(f.names[at], "text"))
 		}

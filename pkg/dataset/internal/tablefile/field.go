@@ -90,7 +90,7 @@ func (r *Row) Text(at int) string {
 // It adds a warning the first time. This never applies to a table separated by "|", where all fields are padded.
 func (r *Row) readsDash(at int) bool {
 	c, o := &r.Columns[at], r.Options
-	if !c.dashes && c.isNumber && (c.some || !o.Sniff) && o.Rules.LocalSpellings() && !slices.Contains(o.MissingWords, "-") &&
+	if !c.dashes && c.isNumber && (c.hasNumbers || !o.Sniff) && o.Rules.LocalSpellings() && !slices.Contains(o.MissingWords, "-") &&
 		(r.Reader == nil || r.Reader.Format().Separator != '|') {
 		c.dashes = true
 		r.note("dash "+r.Names[at], 0, `column %q: a dash between spaces is read as 0, as in the Accounting format; if it means that there is no value, add "-" to missing_words`, r.Names[at])
@@ -212,7 +212,7 @@ func (r *Row) NoRecord() string {
 	}
 	words := 0
 	for at := range r.fields {
-		if !r.Columns[at].isNumber || !r.Columns[at].some || r.Options.noNumber(r.Field(at)) {
+		if !r.Columns[at].isNumber || !r.Columns[at].hasNumbers || r.Options.noNumber(r.Field(at)) {
 			continue
 		}
 		if _, err := new(cell.Numbers).Read(r.Field(at)); !errors.Is(err, cell.ErrNotNumber) {

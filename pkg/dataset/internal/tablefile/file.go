@@ -11,11 +11,11 @@ import (
 // are not records. It does not deal with splits.
 type file struct {
 	stream
-	Options *Options
-	fitted  bool // This is the training file.
-	later   bool // This is not the first file of its table.
-	skips   bool // The job skips the file's first rows, possibly to get past a header.
-	notes   *[]Note
+	Options    *Options
+	isTraining bool // This is the training file.
+	later      bool // This is not the first file of its table.
+	skips      bool // The job skips the file's first rows, possibly to get past a header.
+	notes      *[]Note
 
 	// returns the union of the keys in all JSON files of the table; nil if there is only one file
 	mergedKeys func() (*textfile.Key, error)
@@ -49,19 +49,19 @@ func (f *file) headRow() *readRow {
 
 // encodingSettings returns the options that affect how the file's bytes are decoded into text, for use in cache keys.
 func (f *file) encodingSettings() []any {
-	return []any{f.Options.Encoding, f.Options.Encoding != "" && f.fitted}
+	return []any{f.Options.Encoding, f.Options.Encoding != "" && f.isTraining}
 }
 
-// isKnownWestern reports whether the cache records that this file is encoded in Windows-1252. The result is cached
+// isKnownWindows1252 reports whether the cache records that this file is encoded in Windows-1252. The result is cached
 // because detecting that encoding requires reading the whole file.
-func (f *file) isKnownWestern() bool {
+func (f *file) isKnownWindows1252() bool {
 	return f.Options.Encoding == "" && f.readFact(new(any), textfile.Windows1252)
 }
 
 // keepEncoding records in the cache that the file was detected as Windows-1252, so that later passes can skip the
 // detection.
 func (f *file) keepEncoding() {
-	if f.Options.Encoding == "" && f.text.Encoding() == textfile.Windows1252 && !f.isKnownWestern() {
+	if f.Options.Encoding == "" && f.text.Encoding() == textfile.Windows1252 && !f.isKnownWindows1252() {
 		f.keepFact(nil, textfile.Windows1252)
 	}
 }

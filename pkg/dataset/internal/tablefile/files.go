@@ -162,7 +162,7 @@ func (r *Rows) openNext() error {
 	}
 	r.expectUnits(f.given)
 	r.target = slices.Index(r.Names, r.Options.ClassTarget)
-	if r.fitted { // If the first training file has a header, expect one in the other files too.
+	if r.isTraining { // If the first training file has a header, expect one in the other files too.
 		f.options = r.Options
 	}
 	f.wanted = r.required()
@@ -193,7 +193,7 @@ func (f *files) openSource(into *file, part inventory.TableFile, notes *[]Note) 
 		return err
 	}
 	err = into.Close()
-	*into = file{stream: stream{Source: src, ctx: f.ctx, doing: f.Doing}, Options: f.options, fitted: f.Training, later: f.next > 0, skips: f.Skips, notes: notes}
+	*into = file{stream: stream{Source: src, ctx: f.ctx, doing: f.Doing}, Options: f.options, isTraining: f.Training, later: f.next > 0, skips: f.Skips, notes: notes}
 	if into.cache = parsecache.Of(f.ctx, f.dir.Parsed, f.dir.Scope, src.OS); into.cache != nil {
 		src.Prefix = into.cache.Head
 	}
@@ -240,7 +240,7 @@ func (r *Rows) required() (all []shard.Column) {
 		case name == "" || ignored && !r.Options.Series || r.Columns[at].Remarks:
 		case wanted[name] != nil:
 			all = append(all, *wanted[name])
-		case r.fitted && r.Options.Trained == nil && !remarksName.MatchString(name):
+		case r.isTraining && r.Options.Trained == nil && !remarksName.MatchString(name):
 			all = append(all, shard.Column{Name: name, Decimal: cell.NoDecimals})
 		}
 	}
@@ -265,7 +265,7 @@ func (r *Rows) match(names []string, before []Column) error {
 		}
 	}
 	for i, name := range own {
-		if name != "" && !slices.Contains(r.order, i) && r.fitted {
+		if name != "" && !slices.Contains(r.order, i) && r.isTraining {
 			r.note("column "+name, 0, "column %q is ignored, as %s does not have it%s", name, first, r.mergeAdvice())
 		}
 	}

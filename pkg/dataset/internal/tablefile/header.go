@@ -85,7 +85,7 @@ func (f *file) makeColumns(wanted []shard.Column) {
 	f.columns = make([]Column, len(f.names))
 	for i, at := range f.rename(wanted) {
 		if at >= 0 {
-			f.columns[at].expect(wanted[i], f.fitted)
+			f.columns[at].expect(wanted[i], f.isTraining)
 		}
 	}
 	for at, name := range f.names {
@@ -95,10 +95,10 @@ func (f *file) makeColumns(wanted []shard.Column) {
 
 // openText returns a reader for the file's decoded text, starting at the beginning.
 func (f *file) openText() (*textfile.Text, error) {
-	if f.isKnownWestern() {
+	if f.isKnownWindows1252() {
 		return f.Source.Text(f.ctx, textfile.Windows1252, true)
 	}
-	return f.Source.Text(f.ctx, f.Options.Encoding, f.fitted)
+	return f.Source.Text(f.ctx, f.Options.Encoding, f.isTraining)
 }
 
 // textRows returns a reader for the rows of a text file that also yields its empty lines.

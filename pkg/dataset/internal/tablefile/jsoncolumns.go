@@ -33,12 +33,12 @@ func (f *file) jsonColumns(own *textfile.Key, wanted []shard.Column) (_ []string
 	var inMaps []string
 	if o.readsMembers() {
 		inMaps = c.name(slices.Concat(o.Named, columnNames(o.Trained), columnNames(wanted)))
-		c.choose(root.Members, o.answersRows() && root.TooWide(len(c.keys)))
+		c.choose(root.Members, o.predictsEachRow() && root.TooWide(len(c.keys)))
 		f.noteObjects(objects)
 	} else {
 		c.columns = textfile.Paths(root.Members)
 	}
-	if f.fitted && o.Rules.KeysOfWholeTable() && root.TooWide(len(c.columns)) {
+	if f.isTraining && o.Rules.KeysOfWholeTable() && root.TooWide(len(c.columns)) {
 		return nil, textfile.ErrTooWide
 	}
 
@@ -62,7 +62,7 @@ func (f *file) jsonColumns(own *textfile.Key, wanted []shard.Column) (_ []string
 // noteObjects adds the warnings about columns that hold JSON objects. Columns that have the same message share one
 // warning.
 func (f *file) noteObjects(columnsByMessage map[string][]string) {
-	if !f.fitted {
+	if !f.isTraining {
 		return
 	}
 
@@ -79,7 +79,7 @@ func (f *file) absentColumns(c *memberChoice, own *textfile.Key, wanted []shard.
 	absent := slices.DeleteFunc(columnNames(wanted), func(name string) bool {
 		parent := c.parentOfAbsent(name)
 		// A file that lacks the target is unlabeled, so do not supply the target as a column of missing values.
-		unlabeled := !f.later && !f.fitted && o.isTarget(name)
+		unlabeled := !f.later && !f.isTraining && o.isTarget(name)
 		return c.index.find(name) >= 0 || parent != nil && parent.Map || unlabeled
 	})
 	if len(absent) == 0 {
@@ -93,7 +93,7 @@ func (f *file) absentColumns(c *memberChoice, own *textfile.Key, wanted []shard.
 	inTable := indexNames(textfile.Paths(allKeys(table.Members)))
 
 	var optional map[string]string
-	if o.Optional != nil && !f.fitted {
+	if o.Optional != nil && !f.isTraining {
 		optional = o.Optional(absent, textfile.Paths(c.keys))
 	}
 
@@ -104,7 +104,7 @@ func (f *file) absentColumns(c *memberChoice, own *textfile.Key, wanted []shard.
 		case isOptional && warning == "":
 		// Allow an absent member of an existing object, except in the first training file, where its name must be a
 		// typo.
-		case parent != nil && o.readsMembers() && (f.later || !f.fitted):
+		case parent != nil && o.readsMembers() && (f.later || !f.isTraining):
 			if len(parent.Members) > 0 {
 				f.note("absent "+name, 0, "no record has the member %q, so it counts as missing", name)
 			}

@@ -24,7 +24,7 @@ func (f *file) jsonOptions(wanted []shard.Column) textfile.JSONOptions {
 		Single:  o.readsMembers() && o.Unlabeled,
 		Keyed:   o.readsMembers(),
 		Header:  o.Header,
-		Limited: f.fitted && o.Rules.KeysOfWholeTable(),
+		Limited: f.isTraining && o.Rules.KeysOfWholeTable(),
 	}
 }
 

@@ -27,13 +27,13 @@ type Column struct {
 	Feature string
 
 	cell.Numbers
-	isNumber bool
-	some     bool   // The column has at least one number in the first rows of the file.
-	expected string // the decimal separator that the training set used, or "" if it is unknown
-	inMemory bool   // The fields come from Go values rather than from a file.
-	dashes   bool   // A padded dash has been read as 0 in this column.
-	typed    bool   // The file format has typed values, so only numbers that are stored as text can have a decimal comma.
-	decimal  string // the job's decimal separator, which applies to numbers that a typed file stores as text
+	isNumber   bool
+	hasNumbers bool   // The column has at least one number in the first rows of the file.
+	expected   string // the decimal separator that the training set used, or "" if it is unknown
+	inMemory   bool   // The fields come from Go values rather than from a file.
+	dashes     bool   // A padded dash has been read as 0 in this column.
+	typed      bool   // The file format has typed values, so only numbers that are stored as text can have a decimal comma.
+	decimal    string // the job's decimal separator, which applies to numbers that a typed file stores as text
 	// Remarks reports that the column holds free-text remarks and is not mentioned by the job, so it is ignored.
 	Remarks bool
 	// Units describes the units found in the column's values, as in "3 kg". It is set only if the unit is not already
@@ -134,7 +134,7 @@ func (r *Row) survey(next func() *readRow, whole bool) error {
 	}
 	for i := range r.Columns {
 		c := &r.Columns[i]
-		c.some = c.some || seen[i].Any()
+		c.hasNumbers = c.hasNumbers || seen[i].Any()
 		n := seen[i]
 		if lead[i] > 0 {
 			n = quantities[i]
@@ -151,7 +151,7 @@ func (r *Row) survey(next func() *readRow, whole bool) error {
 // from its own contents alone. The job's test and validation files fall back on the training file's separator,
 // expected.
 func (r *Row) settle(n *cell.Numbers, table []cell.Numbers, expected string) {
-	if !r.fitted {
+	if !r.isTraining {
 		decimal, confirms := r.Options.Decimal, expected
 		if r.otherDialect() {
 			decimal, confirms = "", r.Options.Decimal

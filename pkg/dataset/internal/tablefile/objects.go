@@ -44,7 +44,7 @@ func Objects(ctx context.Context, dir datafile.Dir, s File, encoding string, key
 			return err
 		}
 
-		one := &file{stream: stream{Source: src, ctx: ctx}, Options: &Options{Encoding: encoding, Header: true}, fitted: s.Training}
+		one := &file{stream: stream{Source: src, ctx: ctx}, Options: &Options{Encoding: encoding, Header: true}, isTraining: s.Training}
 		switch {
 		case src.Is(filekind.Parquet):
 			err = one.parquetObjects(f)

@@ -81,8 +81,8 @@ type Options struct {
 	HasSettings  bool // The data format has the job fields totals, quotes and rules, so messages may suggest them.
 }
 
-// answersRows reports whether each row is an unlabeled record that gets its own prediction.
-func (o *Options) answersRows() bool { return o.Unlabeled && !o.Series }
+// predictsEachRow reports whether each row is an unlabeled record that gets its own prediction.
+func (o *Options) predictsEachRow() bool { return o.Unlabeled && !o.Series }
 
 // readsMembers reports whether the members of JSON objects may be columns.
 func (o *Options) readsMembers() bool { return o.Rules.MembersAreColumns() && !o.WholeObjects }

@@ -38,7 +38,7 @@ type Rows struct {
 // nextRow advances to the next row of the split. Unlike Next, it does not expand lists into several rows.
 func (r *Rows) nextRow() error {
 	for {
-		if r.Options.answersRows() {
+		if r.Options.predictsEachRow() {
 			r.nextNew()
 		} else {
 			r.findRecord()
@@ -93,7 +93,7 @@ func (r *Rows) findRecord() {
 		if r.err != nil {
 			return
 		}
-		if r.cells.unpackMarkers(r.fields, r.markers); !r.passOver() {
+		if r.cells.unpackMarkers(r.fields, r.markers); !r.skipNonRecord() {
 			r.records++
 			return
 		}

@@ -161,7 +161,7 @@ func (f *file) beginWorkbook(data io.ReaderAt, size int64, wanted []shard.Column
 		f.HasSoleColumn = above >= 0
 	}
 	switch {
-	case !f.Options.Header && (f.fitted || f.skips || above < 0):
+	case !f.Options.Header && (f.isTraining || f.skips || above < 0):
 	case above >= 0:
 		f.setHeader(true)
 		f.Above = above
@@ -228,15 +228,15 @@ func (f *file) chooseSheet(book *xlsx.Workbook, wanted []shard.Column) (*sheetRo
 	candidates := slices.DeleteFunc(slices.Clone(book.Sheets), func(s xlsx.Sheet) bool { return s.Hidden })
 	split := strings.TrimPrefix(f.Source.Field, "data.")
 	named, own := findColumn(names, f.Options.Sheet), findColumn(names, split)
-	if f.fitted {
+	if f.isTraining {
 		own = findColumn(names, "train")
 	}
 	switch {
-	case own >= 0 && f.Source.Field != datafile.NewRecords && (!f.fitted || f.Options.Sheet == ""):
+	case own >= 0 && f.Source.Field != datafile.NewRecords && (!f.isTraining || f.Options.Sheet == ""):
 		candidates = book.Sheets[own : own+1]
 	case named >= 0:
 		candidates = book.Sheets[named : named+1]
-	case f.Options.Sheet != "" && (f.fitted || len(candidates) > 1):
+	case f.Options.Sheet != "" && (f.isTraining || len(candidates) > 1):
 		return nil, &datafile.Error{Path: "data.sheet", File: f.Source.Name, Msg: "has no sheet \"" + f.Options.Sheet + "\"; its sheets are " + wording.ClipList(names)}
 	case len(candidates) == 0:
 		candidates = book.Sheets

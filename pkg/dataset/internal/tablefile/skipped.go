@@ -53,14 +53,14 @@ func (r *Rows) skip(reason Reason, first, n int) {
 	r.skipped[reason] = s
 }
 
-// passOver reports whether the current row should be skipped because it is not a record. If so, it adds the row to the
+// skipNonRecord reports whether the current row should be skipped because it is not a record. If so, it adds the row to the
 // counts of skipped lines.
-func (r *Rows) passOver() bool {
+func (r *Rows) skipNonRecord() bool {
 	switch {
 	// In a table with only one column, a blank row is not skipped but is a missing value.
 	case len(r.names) > 1 && blank(r.fields):
-		if r.Options.answersRows() {
-			return r.passOverNew()
+		if r.Options.predictsEachRow() {
+			return r.skipBlankNewRecord()
 		}
 		r.skip(empty, r.line, 1)
 		if r.lastEmpty, r.gap = r.line, true; r.Options.Missing == "drop" {
@@ -76,7 +76,7 @@ func (r *Rows) passOver() bool {
 	case len(r.fields) == 1 && len(r.names) > 1 && queryFrame.MatchString(r.fields[0]):
 		r.skip(frame, r.line, 1)
 	case r.repeatsHeader(&r.readRow):
-		if r.skip(headerAgain, r.line, 1); r.Options.answersRows() {
+		if r.skip(headerAgain, r.line, 1); r.Options.predictsEachRow() {
 			r.note("header", r.line, "a line that repeats the header gets no answer; this is the first")
 		}
 	case r.isTotalRow(&r.readRow):
@@ -101,10 +101,10 @@ func blank(fields []string) bool {
 // IsBlank reports whether the current row was read successfully but has no values.
 func (r *Row) IsBlank() bool { return len(r.fields) > 0 && blank(r.fields) }
 
-// passOverNew reports whether to skip a blank row in a file of records to predict. There, a blank row is normally a
+// skipBlankNewRecord reports whether to skip a blank row in a file of records to predict. There, a blank row is normally a
 // record whose values are all missing. However, spreadsheets leave blank rows below a table. In CSV and Excel files the
 // row is therefore held back, and becomes a record only if a real record follows it.
-func (r *Rows) passOverNew() bool {
+func (r *Rows) skipBlankNewRecord() bool {
 	switch {
 	case r.json != nil || r.typed && r.sheet == nil:
 		return false
@@ -144,7 +144,7 @@ func (r *Rows) seeEmptyLines() {
 	case n == 0:
 	case r.err == io.EOF: // These are blank rows after a row of totals, which isTotalRow counted but did not keep.
 		r.skip(empty, 0, n)
-	case r.Options.answersRows() && r.json == nil && (r.sheet != nil || len(r.names) == 1):
+	case r.Options.predictsEachRow() && r.json == nil && (r.sheet != nil || len(r.names) == 1):
 		for i := range n {
 			r.blanks = append(r.blanks, blankRow{line: first + i})
 		}
@@ -154,7 +154,7 @@ func (r *Rows) seeEmptyLines() {
 }
 
 func (r *Rows) skipEmptyLines(first, n int) {
-	if r.skip(empty, first, n); r.Options.answersRows() {
+	if r.skip(empty, first, n); r.Options.predictsEachRow() {
 		r.note("empty line", first, "an empty line gets no answer; this is the first")
 	}
 }

@@ -41,17 +41,17 @@ func (f *file) sniff(candidates []textfile.Format, head []byte) (best textfile.F
 	if above == 0 && len(table) > 1 && isRecord(table[0], table[1:]) {
 		f.setHeader(false)
 	} else if above == 0 && len(table) > 1 && f.Options.Header {
-		f.doubtHeader(table[0], table[1:])
+		f.warnIfHeaderIsRecord(table[0], table[1:])
 	}
 	return best, above
 }
 
-// doubtHeader warns if the row that is used as the header may really be a record. That is suspected if a number in the
+// warnIfHeaderIsRecord warns if the row that is used as the header may really be a record. That is suspected if a number in the
 // row also appears further down its column, and the row has no word above a numeric column.
-func (f *file) doubtHeader(first []string, below [][]string) {
+func (f *file) warnIfHeaderIsRecord(first []string, below [][]string) {
 	for at, field := range first {
 		if isNumber(field) && inColumn(below, at, field) {
-			if !namesNumbers(first, below) {
+			if !hasWordAboveNumbers(first, below) {
 				f.note("header", 0, "the first row is read as the names of the columns, but %q is also a value below it; "+
 					"if that row is a record, use %s, which names the columns c1, c2, …", wording.Clip(field), remedy.Set("data.header", false))
 			}
@@ -73,7 +73,7 @@ func inColumn(rows [][]string, at int, field string) bool {
 // the header. There is no way to know which name that header lacks, so reading its records will fail with an error.
 func shorterHeader(table [][]string, full int) (at int) {
 	first, below := table[full], table[full+1:]
-	for at = full; at > 0 && !namesNumbers(table[at], below); at-- {
+	for at = full; at > 0 && !hasWordAboveNumbers(table[at], below); at-- {
 		n := len(table[at-1])
 		if n < 2 || 2*n < len(first) || n >= len(first) || slices.ContainsFunc(first[n:], isNumber) || filled(first[n:]) > 0 && !isRecord(first[:n], below) {
 			break
@@ -121,12 +121,12 @@ func isRecord(first []string, below [][]string) bool {
 			alike++
 		}
 	}
-	return alike > 0 && 2*alike >= len(first) && !namesNumbers(first, below)
+	return alike > 0 && 2*alike >= len(first) && !hasWordAboveNumbers(first, below)
 }
 
-// namesNumbers reports whether the row first has a word above a column of mostly numbers, which suggests that it is a
+// hasWordAboveNumbers reports whether the row first has a word above a column of mostly numbers, which suggests that it is a
 // header.
-func namesNumbers(first []string, below [][]string) bool {
+func hasWordAboveNumbers(first []string, below [][]string) bool {
 	for at, field := range first {
 		if isNumber(field) || cell.MissingNumber(field) || field == cell.NullOfSQL {
 			continue

@@ -79,7 +79,7 @@ func (r *Row) inUnit(at int, field string) bool {
 
 // IsTrainingFile reports whether the rows come from the training file, even if they are held out for validation or
 // testing.
-func (r *Row) IsTrainingFile() bool { return r.fitted }
+func (r *Row) IsTrainingFile() bool { return r.isTraining }
 
 // DateOrder scans the dates in a column to determine the order of day and month. If the dates are inconclusive or
 // contradictory, it returns expected, which may be "".

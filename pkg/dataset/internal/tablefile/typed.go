@@ -99,7 +99,7 @@ func (f *file) beginParquet(data io.ReaderAt, size int64, wanted []shard.Column)
 	if err := f.nameTyped(wanted); err != nil {
 		return err
 	}
-	if f.setFeatures(rows, len(stored)); !f.fitted {
+	if f.setFeatures(rows, len(stored)); !f.isTraining {
 		return nil
 	}
 	for at, name := range f.names {
@@ -241,7 +241,7 @@ func (f *file) makeTypedColumns(wanted []shard.Column) {
 	for at, name := range f.names {
 		c := f.typedColumn(name)
 		// The training set had percentages, and a spreadsheet stores 15% as 0.15.
-		if want := byName[name]; want != nil && !f.fitted && want.Unit == "%" {
+		if want := byName[name]; want != nil && !f.isTraining && want.Unit == "%" {
 			c.Expect("%")
 		}
 		if t, ok := f.Reader.(*typedRows); ok && t.isFloat != nil && t.isFloat(at) {

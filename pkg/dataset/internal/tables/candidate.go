@@ -69,8 +69,8 @@ func (c *candidate) mostly(fraction float64, holds func(string) bool) bool {
 	return yes > fraction*all
 }
 
-// isWorded reports whether the column's values are natural-language phrases rather than codes or file paths.
-func (c *candidate) isWorded() bool {
+// looksLikePhrases reports whether the column's values are natural-language phrases rather than codes or file paths.
+func (c *candidate) looksLikePhrases() bool {
 	return !c.paths && c.mostly(0.3, func(v string) bool {
 		spaced := strings.ContainsFunc(v, func(r rune) bool {
 			return unicode.IsSpace(r) || unicode.In(r, unicode15.Han, unicode15.Hiragana, unicode15.Thai)
@@ -237,7 +237,7 @@ func groupTokens(f stats.Factor) tokens {
 // mayPredict reports whether the column's values share any features, such as words or prefixes. Without shared
 // features, the column cannot predict a target.
 func (c *candidate) mayPredict() bool {
-	return c.isWorded() || c.Type == core.ColIgnore && slices.ContainsFunc(c.readings(), func(r reading) bool {
+	return c.looksLikePhrases() || c.Type == core.ColIgnore && slices.ContainsFunc(c.readings(), func(r reading) bool {
 		return slices.ContainsFunc(r.rows, func(row []int32) bool { return len(row) > 0 })
 	})
 }
@@ -258,7 +258,7 @@ func (r reading) explains(targets [][][]float64) (fraction float64, finding stri
 // may well have been derived from the target.
 func (c *candidate) judge(targets [][][]float64, usable bool) (used bool, warning string) {
 	var readings []reading
-	if c.isWorded() {
+	if c.looksLikePhrases() {
 		words := reading{c.tokenize(wordsOf), "words such as %q predict", "use " + remedy.Column(c.Name, "text")}
 		if fraction, finding := words.explains(targets); fraction >= minUsed && usable && c.mayBeText() {
 			return true, fmt.Sprintf("is read as text, as %s the target; use %s unless it is known before the target", finding, remedy.Column(c.Name, "ignore"))
@@ -287,7 +287,7 @@ func (c *candidate) judge(targets [][][]float64, usable bool) (used bool, warnin
 // mayBeText reports whether the column could be read as text: its values are phrases, and neither the values nor the
 // column's name suggest an identifier.
 func (c *candidate) mayBeText() bool {
-	return c.Name != "" && !keyName.MatchString(c.Name) && c.isWorded() && !c.isNumbered()
+	return c.Name != "" && !keyName.MatchString(c.Name) && c.looksLikePhrases() && !c.isNumbered()
 }
 
 // isPhrases reports whether the column could be read as text and has words that a model could learn from. Words qualify

@@ -176,7 +176,7 @@ func (c *RowEncoder) shares(change *change) bool {
 // set. It does so only for a model that computes anomaly scores. It ignores errors, which the encoding pass will
 // report.
 func (s csvSource) changesInFile(ctx context.Context, m *shard.Manifest) []change {
-	if !s.Unlabelled || !s.opts.isScored() {
+	if !s.Unlabelled || !s.opts.scoresAnomalies() {
 		return nil
 	}
 	rows, err := s.rows(ctx, "comparing", TrainedColumns(s.opts, m))
@@ -202,7 +202,7 @@ func (s csvSource) changesInFile(ctx context.Context, m *shard.Manifest) []chang
 // changesInValues finds the columns that have drifted from the training set, like changesInFile, but for records that
 // are passed as Go values.
 func (c *RowEncoder) changesInValues(records iter.Seq[any]) []change {
-	if !c.Opts.isScored() {
+	if !c.Opts.scoresAnomalies() {
 		return nil
 	}
 	next, stop := iter.Pull(records)

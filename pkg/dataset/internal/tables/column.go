@@ -208,10 +208,10 @@ func (c *RowEncoder) addPlane(columns []csvColumn, variable bool) []csvColumn {
 	return columns
 }
 
-// nameAll sets the column names c1, c2, … for a file of new records that has no header. The file is assumed to have the
+// setDefaultNames sets the column names c1, c2, … for a file of new records that has no header. The file is assumed to have the
 // same columns as the training set. Their number is known, because each one is mentioned either in the manifest or in
 // the job.
-func (o *CSV) nameAll(m *shard.Manifest) {
+func (o *CSV) setDefaultNames(m *shard.Manifest) {
 	if o.Header || len(o.Names) > 0 || len(o.Inputs) > 0 {
 		return
 	}

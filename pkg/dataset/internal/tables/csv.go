@@ -127,7 +127,7 @@ type CSV struct {
 	// trained. 0 selects the default version.
 	Rules int
 
-	echo         bool // The table is a time series, so the target is also an input.
+	isSeries     bool // The table is a time series, so the target is also an input.
 	timed        bool // The rows of the time series have timestamps, so an empty row is not a gap.
 	unlabelled   bool // The rows are read for prediction, and need no targets.
 	sniff        bool // The header and the separator must be detected from the file.
@@ -359,7 +359,7 @@ func ReadOptions(o *CSV) *tablefile.Options {
 		Ignored: func(name string) bool { return ColumnType(o, name) == core.ColIgnore },
 		Listed:  func(name string) bool { return o.Columns[name] != "" },
 		Missing: o.Missing, MissingWords: o.MissingWords, Numeric: o.isNumeric, Targets: TargetNames(o), ClassTarget: ClassTarget(o),
-		UsualMissing: o.usualMissing, Unlabeled: o.unlabelled, Series: o.echo, Timed: o.timed, Sniff: o.sniff, HFFeatures: o.HFFeatures, Rules: o.rules(), Totals: o.Totals, HasSettings: true, Unnest: o.unnest()}
+		UsualMissing: o.usualMissing, Unlabeled: o.unlabelled, Series: o.isSeries, Timed: o.timed, Sniff: o.sniff, HFFeatures: o.HFFeatures, Rules: o.rules(), Totals: o.Totals, HasSettings: true, Unnest: o.unnest()}
 	if o.SkipUnlabeled && !o.unlabelled {
 		r.Labels = slices.DeleteFunc(slices.Clone(r.Targets), func(name string) bool {
 			return ColumnType(o, name) != core.ColCategory && (!o.sniff || o.Columns[name] != "")
@@ -379,7 +379,7 @@ func ReadOptions(o *CSV) *tablefile.Options {
 // targets are also inputs.
 func ForSeries(o *CSV, timed, unlabelled bool) *CSV {
 	t := WithDefaults(o)
-	t.echo, t.timed, t.unlabelled = true, timed, unlabelled
+	t.isSeries, t.timed, t.unlabelled = true, timed, unlabelled
 	return t
 }
 

@@ -224,7 +224,7 @@ func (c *RowEncoder) EncodeInput(col *csvColumn) error {
 	case !missing:
 		return c.encodeNumber(col)
 	// No window of the time series will include this row, so its value does not matter.
-	case c.Opts.echo && c.Opts.Missing == "drop":
+	case c.Opts.isSeries && c.Opts.Missing == "drop":
 		clear(col.slot)
 	case col.Fill == nil:
 		return c.Rows.Source.LineErrorf(c.Rows.Line, "column %q is missing (%q); fill it in: the training set has nothing in its place", col.Name, field)
@@ -277,7 +277,7 @@ func (c *RowEncoder) encodeCategory(col *csvColumn, field string, missing bool) 
 			col.Name, col.Type, wording.Clip(field), suggest.DidYouMean(field, col.Categories), remedy.Set("data.unknown", "zero"))
 	default:
 		col.Unknown++
-		c.warnRow(col, "%s %q is not in the training set, so %s", col.Type, wording.Clip(field), c.Opts.ofUnknown())
+		c.warnRow(col, "%s %q is not in the training set, so %s", col.Type, wording.Clip(field), c.Opts.describeUnknown())
 	}
 	return nil
 }
@@ -338,7 +338,7 @@ func (c *RowEncoder) putNumber(col *csvColumn, v float64) error {
 			col.Name, v, col.Shift, col.Scale)
 	}
 	// In a time series the target is also an input, so skip the target's copy to avoid warning twice.
-	if !c.training && (!c.Opts.echo || col.plane != 1) {
+	if !c.training && (!c.Opts.isSeries || col.plane != 1) {
 		c.checkNumber(col, v)
 	}
 	return nil

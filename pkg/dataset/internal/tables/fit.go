@@ -36,7 +36,7 @@ func (o *CSV) fit(ctx context.Context, e *core.Env, from core.Split, m *shard.Ma
 	}
 	// Only the first version of the splitter, which draws each row independently, needs a Stratifier.
 	var draws *partition.Stratifier
-	if s.Holdout == nil && (s.Part.Fraction > 0 || s.Part.Validation.Fraction > 0) && ColumnType(o, ClassTarget(o)) == core.ColCategory && !o.echo && s.Part.Group == "" {
+	if s.Holdout == nil && (s.Part.Fraction > 0 || s.Part.Validation.Fraction > 0) && ColumnType(o, ClassTarget(o)) == core.ColCategory && !o.isSeries && s.Part.Group == "" {
 		draws = &partition.Stratifier{Part: s.Part, Stratify: s.Part.Stratify}
 	}
 	err = s.learn(ctx, m, draws)
@@ -106,7 +106,7 @@ func (s csvSource) learn(ctx context.Context, m *shard.Manifest, draws *partitio
 		for _, l := range seeing {
 			// If a field is invalid, try to report the problems of all columns at once. Keep the original error for a
 			// time series, or for a row that may not be a record at all.
-			if err := l.see(rows); err != nil && !o.echo && rows.NoRecord() == "" {
+			if err := l.see(rows); err != nil && !o.isSeries && rows.NoRecord() == "" {
 				return s.diagnose(ctx, err)
 			} else if err != nil {
 				return err
@@ -138,7 +138,7 @@ func concludeFit(o *CSV, rows *tablefile.Rows, learners []*learner, m *shard.Man
 			targets[i] = c
 			targets[i].Fill = nil // Never impute a target, because an imputed value is not ground truth.
 		}
-		if (i < 0 || o.echo) && l.name != o.Weight {
+		if (i < 0 || o.isSeries) && l.name != o.Weight {
 			m.Fit.Columns = append(m.Fit.Columns, c)
 		}
 	}

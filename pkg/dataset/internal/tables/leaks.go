@@ -31,7 +31,7 @@ func newLeakTest(o *CSV, names []string) *leakTest {
 			l.targets = append(l.targets, column)
 		case name == o.Weight || o.isMask(name):
 			continue
-		case o.echo && (column.Type != core.ColCategory || ColumnType(o, o.Target) != core.ColCategory):
+		case o.isSeries && (column.Type != core.ColCategory || ColumnType(o, o.Target) != core.ColCategory):
 			// The numbers in a time series often follow from each other, but that is not a leak, because the model sees
 			// only their past values.
 			continue

@@ -171,7 +171,7 @@ func fitColumns(learners []*learner, rows *tablefile.Rows, fit *shard.Fit) ([]sh
 func (l *learner) complete(c shard.Column, rows *tablefile.Rows, fit *shard.Fit) (_ shard.Column, err error) {
 	o := l.opts
 	c.Name, c.Type, c.Token = l.name, l.kind, l.token
-	c.Indicator = o.MissingIndicator && (l.missing > 0 || o.isScored()) && isDense(l.kind) && !c.Token
+	c.Indicator = o.MissingIndicator && (l.missing > 0 || o.scoresAnomalies()) && isDense(l.kind) && !c.Token
 	c.Optional = l.optional
 	dates, _ := l.Fitter.(*encoder.DateFitter)
 	// The training rows leave the day/month order ambiguous, but the held-out rows may resolve it.
@@ -181,7 +181,7 @@ func (l *learner) complete(c shard.Column, rows *tablefile.Rows, fit *shard.Fit)
 	switch {
 	case l.values == 0 && l.masked:
 		return c, rows.Source.Errorf("target %q is missing or masked in every training row; fill it in, or remove its output", l.name)
-	case l.values == 0 && IsTarget(o, l.name) && !o.echo:
+	case l.values == 0 && IsTarget(o, l.name) && !o.isSeries:
 		return c, rows.Source.Errorf("target %q has no values in the training set; fill it in", l.name)
 	// A missing-value indicator cannot rescue an empty vector column, because the vector's length is unknown.
 	case l.values == 0 && (!c.Indicator || l.kind == core.ColVector):

@@ -62,7 +62,7 @@ func IsInvalid(o *CSV, name, field string) bool {
 
 // skipsRow reports whether a labeled row is dropped when it has no value in the named column.
 func (o *CSV) skipsRow(name string) bool {
-	if o.Missing == "error" && !o.SkipUnlabeled || o.unlabelled || o.echo {
+	if o.Missing == "error" && !o.SkipUnlabeled || o.unlabelled || o.isSeries {
 		return false
 	}
 	if IsTarget(o, name) {
@@ -97,14 +97,14 @@ func checkMissing(o *CSV, rows *tablefile.Rows, name, field string) error {
 		return rows.Source.LineErrorf(rows.Line, "column %q is missing (%q); fill it in: the model knows no records without it", name, field)
 	case IsTarget(o, name) && rows.Columns[slices.Index(rows.Names, name)].Feature == core.ColCategory:
 		return rows.Source.LineErrorf(rows.Line, "target %q is missing. %s; to skip such rows, use %s", name, unlabeled, remedy.Set("data.missing", "drop"))
-	case IsTarget(o, name) && !o.echo:
+	case IsTarget(o, name) && !o.isSeries:
 		what, others = "target", remedy.Set("data.missing", "median")+" (or mean or zero) to skip only such rows"
 	case name == o.Weight:
 		what, others = "weight", remedy.Set("data.missing", "drop")
 	case o.Missing != "error":
 		return nil
 	}
-	if o.echo {
+	if o.isSeries {
 		others = remedy.Set("data.missing", "drop") + " (or last, mean or zero)"
 	}
 	if field != "" && ColumnType(o, name) != core.ColNumber {
@@ -128,7 +128,7 @@ const minEmptiedRows = 50
 // future rows are expected to have gaps, and anomaly scores are exempt because they report missing values themselves.
 func (c *RowEncoder) warnOfGap(col *csvColumn) {
 	o := c.Opts
-	if c.training || o.echo || o.isScored() {
+	if c.training || o.isSeries || o.scoresAnomalies() {
 		return
 	}
 

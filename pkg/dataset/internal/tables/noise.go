@@ -252,7 +252,7 @@ func (n *noiseTest) isRelatedText(s *suspect) bool {
 		if small {
 			return prose || stats.MayExplain(centered, s.words, len(s.index))
 		}
-		return slices.ContainsFunc(centered, func(y []float64) bool { return s.explained(y) >= s.worth() })
+		return slices.ContainsFunc(centered, func(y []float64) bool { return s.explained(y) >= s.requiredFraction() })
 	})
 }
 
@@ -262,10 +262,10 @@ func (s *suspect) explained(residuals []float64) float64 {
 	return fraction
 }
 
-// worth returns the fraction of the residual variance that the column must explain to be worth keeping. The threshold
+// requiredFraction returns the fraction of the residual variance that the column must explain to be worth keeping. The threshold
 // grows with the harm that memorization can do. For a text, that depends on how many of its words are rare. For a
 // category, it depends on how many rows have a unique value, because about as many new rows will have an unknown value.
-func (s *suspect) worth() float64 {
+func (s *suspect) requiredFraction() float64 {
 	var rare, all float64
 	for _, count := range stats.CountTokens(s.words, len(s.index)) {
 		all += float64(count)
@@ -288,13 +288,13 @@ func (n *noiseTest) helpsAlone(s *suspect, residuals []float64, byOthers float64
 		// The test above is more sensitive than s.explained, which may have returned 0 for a real effect.
 		fraction = max(fraction, stats.MinExplained(n.rows))
 	}
-	return fraction >= s.worth() || fraction > max(byOthers, 0)
+	return fraction >= s.requiredFraction() || fraction > max(byOthers, 0)
 }
 
 // helpsTogether reports whether column s interacts with another column, that is, whether the other column's effect on a
 // target depends on s. It runs about budget tests per target response, on a sample of the rows.
 func (n *noiseTest) helpsTogether(s *suspect, pairs *stats.Interactions, budget int) bool {
-	own, worth := pairs.Tokens(s.words, len(s.index)), s.worth()
+	own, requiredFraction := pairs.Tokens(s.words, len(s.index)), s.requiredFraction()
 
 	var partners [][]float64
 	for _, other := range n.suspects {
@@ -309,7 +309,7 @@ func (n *noiseTest) helpsTogether(s *suspect, pairs *stats.Interactions, budget 
 			partners = append(partners, pairs.Ranks(c.numbers))
 		default:
 			groups := pairs.Groups(c.groups)
-			if s.Type != core.ColText && pairs.ExplainedByBoth(own, groups, worth) {
+			if s.Type != core.ColText && pairs.ExplainedByBoth(own, groups, requiredFraction) {
 				return true
 			}
 			budget-- // Charge the budget for the test above, even if the column's values are too rare to yield indicators.
@@ -317,5 +317,5 @@ func (n *noiseTest) helpsTogether(s *suspect, pairs *stats.Interactions, budget 
 		}
 	}
 
-	return slices.ContainsFunc(partners, func(z []float64) bool { return pairs.Explained(own, z) > worth })
+	return slices.ContainsFunc(partners, func(z []float64) bool { return pairs.Explained(own, z) > requiredFraction })
 }

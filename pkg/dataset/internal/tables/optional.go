@@ -48,7 +48,7 @@ func (k *optionalKeys) accept(absent, keys []string) map[string]string {
 	hasInput := len(absent) < len(k.inputs)
 	// Accept nothing for a time series, or for a record that has unknown keys but none of the inputs. Such a record
 	// belongs to a different table.
-	if o.echo || !hasInput && len(unknown) > 0 {
+	if o.isSeries || !hasInput && len(unknown) > 0 {
 		return nil
 	}
 
@@ -62,7 +62,7 @@ func (k *optionalKeys) accept(absent, keys []string) map[string]string {
 
 		hint := misspelling(name, unknown)
 		warning := "its key is absent, so it counts as missing" + hint
-		hadGaps := c.Optional || c.Indicator && !o.isScored()
+		hadGaps := c.Optional || c.Indicator && !o.scoresAnomalies()
 		switch {
 		case hadGaps && hint == "":
 			accepted[name] = ""

@@ -59,9 +59,9 @@ func IsTarget(o *CSV, name string) bool {
 	return name != "" && name == o.Target || slices.Contains(o.Targets, name)
 }
 
-// isScored reports whether the model reconstructs its own input, as an autoencoder does. Such a model computes anomaly
+// scoresAnomalies reports whether the model reconstructs its own input, as an autoencoder does. Such a model computes anomaly
 // scores, so finding unusual values is its purpose.
-func (o *CSV) isScored() bool { return o.Target == "" && len(o.Inputs) == 0 }
+func (o *CSV) scoresAnomalies() bool { return o.Target == "" && len(o.Inputs) == 0 }
 
 func (o *CSV) isMask(name string) bool { return slices.Contains(o.masks(), name) }
 
@@ -182,10 +182,10 @@ func NamedColumns(o *CSV) []shard.Column {
 	return columns
 }
 
-// ofUnknown returns a phrase for warnings that describes how the model treats a category that is not in the training
+// describeUnknown returns a phrase for warnings that describes how the model treats a category that is not in the training
 // set.
-func (o *CSV) ofUnknown() string {
-	if o.isScored() {
+func (o *CSV) describeUnknown() string {
+	if o.scoresAnomalies() {
 		return "it counts as unusual"
 	}
 	return "the model ignores it"

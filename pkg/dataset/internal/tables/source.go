@@ -134,7 +134,7 @@ func (o *CSV) each(ctx context.Context, e *core.Env, from core.Split, m *shard.M
 	}
 	o.fitted = m
 	if o.unlabelled = s.Unlabelled; o.unlabelled {
-		o.nameAll(m)
+		o.setDefaultNames(m)
 	}
 	s.Part.Thresholds, s.Part.Validation.Thresholds = m.Borders, m.HeldBorders
 	images := s.locateImages(ctx, imageColumns(o), TrainedColumns(o, m))

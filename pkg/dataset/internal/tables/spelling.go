@@ -60,7 +60,7 @@ func (c *RowEncoder) parseDate(col *csvColumn, field string) (float64, error) {
 	dates.NoCompactClock = col.Unit == encoder.UnixTime
 	seconds, zone, err := dates.ZonedDate(field, cmp.Or(order, expected))
 	if !known && (errors.Is(err, cell.ErrDateOrder) || expected != "" && !c.Rows.IsTrainingFile() && dependsOnOrder(field)) {
-		seconds, zone, err = dates.ZonedDate(field, c.settleDates(col, expected))
+		seconds, zone, err = dates.ZonedDate(field, c.findDateOrder(col, expected))
 	}
 	if err == nil {
 		return c.inTrainedZone(col, field, seconds, zone), nil
@@ -112,9 +112,9 @@ func dependsOnOrder(field string) bool {
 	return err == nil && (t.Settle("", "") != nil || t.Order() != "")
 }
 
-// settleDates scans a column to determine the order of day and month, and caches the result. It warns if the order
+// findDateOrder scans a column to determine the order of day and month, and caches the result. It warns if the order
 // differs from the expected one.
-func (c *RowEncoder) settleDates(col *csvColumn, expected string) (order string) {
+func (c *RowEncoder) findDateOrder(col *csvColumn, expected string) (order string) {
 	if c.records == nil {
 		order = c.Rows.DateOrder(col.At, expected)
 	} else {

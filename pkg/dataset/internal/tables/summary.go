@@ -70,7 +70,7 @@ func (c *RowEncoder) Describe(p *core.Part) {
 		p.Text = &c.read
 	}
 	columns := slices.Clone(c.Inputs)
-	if !c.Opts.echo {
+	if !c.Opts.isSeries {
 		columns = append(columns, c.targets...)
 	}
 	if c.weight != nil {

@@ -135,7 +135,7 @@ func (w *warner) warnConstant() {
 		return
 	}
 	for _, name := range w.constant {
-		if w.Opts.echo {
+		if w.Opts.isSeries {
 			w.warnOf(finding.Constant, "columns."+name, "has the same value in all training rows; if it changes in the held-out rows, only a refit (data.refit) learns its effect, "+
 				"and the errors do not show it; otherwise use %s", remedy.Column(name, "ignore"))
 			continue
@@ -236,8 +236,8 @@ func (w *warner) warnInput(col *csvColumn) {
 	}
 	number := col.Type == core.ColNumber
 	switch {
-	case w.Opts.echo && col.Name == w.Opts.Target:
-	case namesSplits(col):
+	case w.Opts.isSeries && col.Name == w.Opts.Target:
+	case isSplitColumn(col):
 		w.warn(field, "names the split of each row, but it is an input, and the rows of all splits are trained on; "+
 			"to hold rows out, move them to a file of their own and use %s; otherwise use %s",
 			remedy.Set("data.test", remedy.Verbatim("FILE")), remedy.Column(col.Name, "ignore"))
@@ -267,9 +267,9 @@ var (
 	splitName     = regexp.MustCompile(`(?i)^((data|dataset|train[_ .-]?test)[_ .-]?)?split$`)
 )
 
-// namesSplits reports whether a column appears to record which split each row belongs to, judging by the column's name
+// isSplitColumn reports whether a column appears to record which split each row belongs to, judging by the column's name
 // or its categories.
-func namesSplits(col *csvColumn) bool {
+func isSplitColumn(col *csvColumn) bool {
 	values := len(col.Categories)
 	if col.Type == core.ColNumber && !col.Fraction && col.Min >= 0 && col.Max <= 3 {
 		values = int(col.Max-col.Min) + 1
@@ -336,7 +336,7 @@ const farRanges = 10
 // checkRange warns if v, which is a number or an element of a vector, lies well outside the column's range in the
 // training set.
 func (c *RowEncoder) checkRange(col *csvColumn, v float64) {
-	if c.Opts.isScored() || col.Low == 0 && col.High == 0 || !col.isOutside(v) {
+	if c.Opts.scoresAnomalies() || col.Low == 0 && col.High == 0 || !col.isOutside(v) {
 		return
 	}
 
