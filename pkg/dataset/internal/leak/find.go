@@ -60,7 +60,8 @@ func (s *Sample) Find(inputs, targets []Column) (all []Finding) {
 // sampled returns the given columns that are included in the sample, with their place fields set.
 func (s *Sample) sampled(columns []Column) (all []Column) {
 	for _, c := range columns {
-		if c.place = Place(c.At, s.columns); c.place >= 0 {
+		c.place = Place(c.At, s.columns)
+		if c.place >= 0 {
 			all = append(all, c)
 		}
 	}
@@ -160,7 +161,8 @@ func (s *Sample) holds(filled []row, a, b, target int, f func(a, b float64) floa
 		case d <= tolerance && y != 0:
 			hits++
 		case d > tolerance:
-			if misses++; 100*misses > len(s.rows) {
+			misses++
+			if 100*misses > len(s.rows) {
 				return false
 			}
 		}

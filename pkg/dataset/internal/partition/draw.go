@@ -181,7 +181,8 @@ func (d *draw) groupFold(groups, sizes []int) (chosen []int) {
 	folds := make([]int, d.Folds)
 	for _, group := range groups {
 		smallest := slices.Index(folds, slices.Min(folds))
-		if folds[smallest] += sizes[group]; smallest == d.Fold-1 {
+		folds[smallest] += sizes[group]
+		if smallest == d.Fold-1 {
 			chosen = append(chosen, group)
 		}
 	}

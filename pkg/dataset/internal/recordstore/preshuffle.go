@@ -67,7 +67,8 @@ func (t *Table) writeRecords(w io.Writer, count int, length func(p *Column, i in
 			if err != nil {
 				return err
 			}
-			if run = append(run, b...); len(run) < checksumRun && i < count-1 {
+			run = append(run, b...)
+			if len(run) < checksumRun && i < count-1 {
 				continue
 			}
 

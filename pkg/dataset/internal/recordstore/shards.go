@@ -54,7 +54,8 @@ func shardTable(f datacache.File, m *shard.Manifest, n int, resident bool) (*Tab
 	var offset int64
 	next := func(stride, count int64) (Column, error) {
 		c := Column{Name: fmt.Sprintf("shard %d of the %s set", n, m.Split), Stride: stride, File: f, Offset: offset}
-		if offset += stride * count; !resident {
+		offset += stride * count
+		if !resident {
 			return c, nil
 		}
 		mem, err := c.View(make([]byte, stride*count), 0, count)
@@ -200,14 +201,16 @@ func (s *Shards) release(n int) {
 	slot := &s.slots[n]
 	slot.lock <- struct{}{}
 	defer func() { <-slot.lock }()
-	if slot.users--; slot.users == 0 && !s.keep {
+	slot.users--
+	if slot.users == 0 && !s.keep {
 		_ = slot.close() // Ignore the error, because the file was only opened for reading.
 	}
 }
 
 func (s *slot) close() error {
 	t := s.table
-	if s.table = nil; t == nil || t.shard == nil {
+	s.table = nil
+	if t == nil || t.shard == nil {
 		return nil
 	}
 	return t.Close()

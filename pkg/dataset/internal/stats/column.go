@@ -92,7 +92,8 @@ func (t *Accumulator) AddTags(tags []int32) {
 // AddCategory adds one occurrence of the category with index i. The index just past the last category stands for the
 // pooled rare values, which are not counted individually.
 func (t *Accumulator) AddCategory(i int32) {
-	if t.Present++; int(i) == len(t.Counts) {
+	t.Present++
+	if int(i) == len(t.Counts) {
 		return
 	}
 	t.Counts[i]++

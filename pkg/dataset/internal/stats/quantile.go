@@ -29,7 +29,8 @@ func (q *Quantiles) add(level int, values []float64) {
 	for len(values) > 0 {
 		n := min(len(values), levelSize-len(q.levels[level]))
 		all := append(q.levels[level], values[:n]...)
-		if q.levels[level], values = all, values[n:]; len(all) < levelSize {
+		q.levels[level], values = all, values[n:]
+		if len(all) < levelSize {
 			return
 		}
 		if level == 0 {
@@ -55,7 +56,8 @@ type weighted struct {
 // sorted returns the values of all levels in a stable ascending order, and the sum of their weights.
 func (q *Quantiles) sorted() (all []weighted, count int64) {
 	for level, values := range q.levels {
-		if values = slices.Clone(values); hasNegativeZero(values) {
+		values = slices.Clone(values)
+		if hasNegativeZero(values) {
 			slices.SortStableFunc(values, cmp.Compare)
 		} else {
 			sortLevel(values)
@@ -83,7 +85,8 @@ func (q *Quantiles) Cut(steps int) []float64 {
 		for ; before+all[at].weight <= rank; at++ {
 			before += all[at].weight
 		}
-		if out[i] = all[at].value; rest > 0 && rank+1 == before+all[at].weight {
+		out[i] = all[at].value
+		if rest > 0 && rank+1 == before+all[at].weight {
 			out[i] += float64((all[at+1].value - out[i]) * (float64(rest) / float64(steps)))
 		}
 	}

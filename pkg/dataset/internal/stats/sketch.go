@@ -69,7 +69,8 @@ func (s *Sketch) Overlap(t *Sketch) float64 {
 		if t.Limit > 0 && print >= t.Limit {
 			continue
 		}
-		if all += n; t.Counts[print] > 0 {
+		all += n
+		if t.Counts[print] > 0 {
 			both += n
 		}
 	}
@@ -80,7 +81,8 @@ func (s *Sketch) Overlap(t *Sketch) float64 {
 func (s *Sketch) Repeated() float64 {
 	var all, again int64
 	for _, n := range s.Counts {
-		if all += n; n > 1 {
+		all += n
+		if n > 1 {
 			again += n
 		}
 	}

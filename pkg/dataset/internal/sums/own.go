@@ -38,7 +38,8 @@ func (c *counter) add(v float64) bool {
 	step := v - c.last
 	c.broken = v != math.Trunc(v) || c.count > 0 && step <= 0
 	continues := !c.broken && c.count > 1 && step <= c.step && v != float64(c.count) && v != float64(c.count+1)
-	if c.count++; c.count > 1 {
+	c.count++
+	if c.count > 1 {
 		c.step = max(c.step, step)
 	}
 	c.last = v

@@ -88,7 +88,8 @@ func (f *Finder) Add(number int64, line int, fields []string, values []Number) {
 		if math.IsNaN(v[0]) {
 			continue
 		}
-		if f.lastWide = number; v[0] != v[1] && len(f.tracks[at]) == 1 {
+		f.lastWide = number
+		if v[0] != v[1] && len(f.tracks[at]) == 1 {
 			f.tracks[at] = append(f.tracks[at], f.tracks[at][0])
 		}
 		for i := range f.tracks[at] {
@@ -111,7 +112,8 @@ func (f *Finder) Add(number int64, line int, fields []string, values []Number) {
 			f.empties[at]++
 		}
 	}
-	if f.rows++; f.rows == 1 {
+	f.rows++
+	if f.rows == 1 {
 		f.first = row{number, line, slices.Clone(fields)}
 	}
 	f.previous = append(f.previous[:0], fields...)
@@ -190,7 +192,8 @@ func (l *link) result(column int, footer bool) Result {
 	r, own := Result{Column: column, Footer: footer, Category: 2*l.recurring >= l.length}, 0
 	// An id counts only if there are several sums, because an export may give a single total row the next id.
 	for several := l.length > 1; l.length > 0; l = l.parent {
-		if r.Rows, r.Line = append(r.Rows, l.row), l.line; l.hasOwnText || l.hasID && several {
+		r.Rows, r.Line = append(r.Rows, l.row), l.line
+		if l.hasOwnText || l.hasID && several {
 			own++
 		}
 	}

@@ -114,7 +114,8 @@ func (t *track) extend(v float64, row link) bool {
 	if next == nil {
 		return false
 	}
-	if t.recent = [...]*link{next, t.recent[0], t.recent[1]}; next.score >= t.best.score && next.score > 0 {
+	t.recent = [...]*link{next, t.recent[0], t.recent[1]}
+	if next.score >= t.best.score && next.score > 0 {
 		t.best = next
 	}
 	return true
@@ -134,8 +135,9 @@ func (t *track) follow(parent *link, v float64, l link) (_ link, ok bool) {
 	}
 	for level := 0; terms.count == 0 && level < len(l.open); level++ {
 		if sum := l.open[level]; near(v, sum) {
+			ok, terms = true, (prefix{sum, math.Abs(sum), 2})
 			// A total that equals the previous number covers only one subtotal.
-			if ok, terms = true, (prefix{sum, math.Abs(sum), 2}); near(v, t.last) {
+			if near(v, t.last) {
 				terms.count = 1
 			}
 		}
@@ -151,7 +153,8 @@ func (t *track) follow(parent *link, v float64, l link) (_ link, ok bool) {
 	if parent.score >= certainScore && (l.lacks || terms.count != 1) {
 		gain = max(gain, 0)
 	}
-	if l.score, l.ratio = parent.score+gain, v/t.last; terms.count == 1 {
+	l.score, l.ratio = parent.score+gain, v/t.last
+	if terms.count == 1 {
 		// This sum just repeats the previous number, so its ratio would be 1 in every column. Keep the parent's ratio
 		// instead.
 		l.ratio = parent.ratio

@@ -93,7 +93,8 @@ func (b *block) open(data []byte) error {
 // next decodes the block's next row into row, reusing the memory of row.fields. The block must have a row left.
 func (b *block) next(row *readRow) {
 	line, end := binary.LittleEndian.Uint64(b.rows), binary.LittleEndian.Uint64(b.rows[8:])
-	if row.err = nil; end < uint64(b.from) || end > uint64(len(b.cells)/cellSize) {
+	row.err = nil
+	if end < uint64(b.from) || end > uint64(len(b.cells)/cellSize) {
 		row.err = errDamaged
 		return
 	}
@@ -132,7 +133,8 @@ func (b *block) skipNumbers(width, at int) (line int, ok bool) {
 func (b *block) text(word uint64) (text string, ok bool) {
 	var size uint64
 	for at, shift := word/2+word%2*cell.PlainSize, 0; at < uint64(len(b.heap)); at, shift = at+1, shift+7 {
-		if size |= uint64(b.heap[at]&0x7f) << (shift & 63); b.heap[at] < 0x80 {
+		size |= uint64(b.heap[at]&0x7f) << (shift & 63)
+		if b.heap[at] < 0x80 {
 			text = b.heap[at+1:]
 			return text[:min(size, uint64(len(text)))], size <= uint64(len(text))
 		}

@@ -66,7 +66,8 @@ func (c *cursor) read() *readRow {
 		}
 	}
 	c.block.next(&c.row)
-	if c.done++; len(c.parsed) > 0 {
+	c.done++
+	if len(c.parsed) > 0 {
 		c.row.err, c.parsed = c.parsed[0].err, c.parsed[1:]
 	}
 	return &c.row

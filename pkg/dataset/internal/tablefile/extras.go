@@ -58,7 +58,8 @@ func (f *file) findRemarks(rows fieldReader, wanted []shard.Column) {
 		}
 	}
 	for _, at := range candidates {
-		if f.columns[at].Remarks = !numbers[at] && (words[at] || f.Options.Missing == "error"); f.columns[at].Remarks && f.isTraining && !f.Options.Sniff {
+		f.columns[at].Remarks = !numbers[at] && (words[at] || f.Options.Missing == "error")
+		if f.columns[at].Remarks && f.isTraining && !f.Options.Sniff {
 			f.note("column "+f.names[at], 0, "column %q is ignored as remarks; use %s to learn from it, or the type ignore",
 				f.names[at], remedy.Column(f.names[at], "text"))
 		}
@@ -122,7 +123,8 @@ func (f *file) repeatsHeader(row *readRow) bool {
 	if at := f.headerWord; n == 0 || at < n && (row.cells.decimal(at) != 0 || !strings.Contains(row.fields[at], f.headerFields[at])) {
 		return false
 	}
-	if row.cells.unpack(row.fields); n > 1 && row.fields[n-1] != f.headerFields[n-1] || n == 1 && (len(f.headerFields) > 1 || !f.columns[0].isNumber) {
+	row.cells.unpack(row.fields)
+	if n > 1 && row.fields[n-1] != f.headerFields[n-1] || n == 1 && (len(f.headerFields) > 1 || !f.columns[0].isNumber) {
 		return false
 	}
 	return slices.Equal(row.fields[1:n], f.headerFields[1:n]) && strings.Trim(row.fields[0], "\ufeff\"") == f.headerFields[0] && filled(row.fields[n:]) == 0
@@ -146,7 +148,8 @@ func isTotal(field string) bool {
 // returns -1.
 func totalField(fields []string) int {
 	for at, f := range fields {
-		if f = strings.TrimSpace(f); isTotal(f) {
+		f = strings.TrimSpace(f)
+		if isTotal(f) {
 			return at
 		} else if f != "" {
 			break
@@ -163,7 +166,8 @@ func (f *file) isTotalRow(row *readRow) bool {
 		return false
 	}
 	at := totalField(row.fields)
-	if f.hadTotal = at >= 0; at < 0 || at >= len(f.names) || f.records < 2 {
+	f.hadTotal = at >= 0
+	if at < 0 || at >= len(f.names) || f.records < 2 {
 		f.remember(row)
 		return false
 	}
@@ -177,7 +181,8 @@ func (f *file) isTotalRow(row *readRow) bool {
 	for dropped := 0; ; {
 		next := f.readFile().clone()
 		isBlank := next.err == nil && blank(next.fields)
-		if next.emptyLines += dropped; len(f.ahead) < parseAheadAfter || !isBlank {
+		next.emptyLines += dropped
+		if len(f.ahead) < parseAheadAfter || !isBlank {
 			f.ahead = append(f.ahead, next)
 		} else {
 			dropped = next.emptyLines + 1

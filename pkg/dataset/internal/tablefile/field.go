@@ -142,7 +142,8 @@ func (r *Row) Decimal(at int) cell.Decimal { return r.cells.decimal(r.inFile(at)
 func (r *Row) Find(names []string) ([]int, error) {
 	at := make([]int, len(names))
 	for i, name := range names {
-		if at[i] = findColumn(r.Names, name); at[i] < 0 {
+		at[i] = findColumn(r.Names, name)
+		if at[i] < 0 {
 			return nil, r.Source.Errorf("has no column %q to keep%s; its columns are %s", name, suggest.DidYouMean(name, r.Names), wording.ClipList(r.Names))
 		}
 	}
@@ -168,7 +169,8 @@ func (r *Row) Take(at []int) []string {
 func (r *Row) FindFor(path string, names []string) ([]int, error) {
 	at := make([]int, len(names))
 	for i, name := range names {
-		if at[i] = slices.Index(r.Names, name); at[i] < 0 {
+		at[i] = slices.Index(r.Names, name)
+		if at[i] < 0 {
 			return nil, &datafile.Error{Path: path, Err: finding.NoColumn, Msg: fmt.Sprintf("%s has no column %q%s; its columns are %s",
 				r.Source.Name, name, suggest.DidYouMean(name, r.Names), wording.ClipList(r.Names))}
 		}

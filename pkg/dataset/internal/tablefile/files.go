@@ -61,7 +61,8 @@ func Open(ctx context.Context, e datafile.Dir, s File, o *Options, wanted []shar
 	if s.Training {
 		r.Notes = append(r.files.mixed(), r.files.missingShards()...)
 	}
-	if err = r.openNext(); err == nil && s.Part.Group != "" {
+	err = r.openNext()
+	if err == nil && s.Part.Group != "" {
 		r.groups, err = splitGroups(ctx, e, s, o, wanted)
 	}
 	if err != nil {
@@ -147,7 +148,8 @@ func (r *Rows) openNext() error {
 	}
 	r.skip(aboveHeader, 1, r.Above)
 	r.skip(empty, r.firstLeading, r.leading)
-	if f.next++; r.json != nil && !r.json.Lines {
+	f.next++
+	if r.json != nil && !r.json.Lines {
 		r.Source.Record = &r.Number
 	}
 	r.Names, r.Columns, r.arrangement = slices.Clone(r.names), r.columns, arrangement{width: len(r.names)}
@@ -194,7 +196,8 @@ func (f *files) openSource(into *file, part inventory.TableFile, notes *[]Note) 
 	}
 	err = into.Close()
 	*into = file{stream: stream{Source: src, ctx: f.ctx, doing: f.Doing}, Options: f.options, isTraining: f.Training, later: f.next > 0, skips: f.Skips, notes: notes}
-	if into.cache = parsecache.Of(f.ctx, f.dir.Parsed, f.dir.Scope, src.OS); into.cache != nil {
+	into.cache = parsecache.Of(f.ctx, f.dir.Parsed, f.dir.Scope, src.OS)
+	if into.cache != nil {
 		src.Prefix = into.cache.Head
 	}
 	if len(f.list) > 1 {
@@ -254,7 +257,8 @@ func (r *Rows) match(names []string, before []Column) error {
 	r.Names, r.Columns, r.order = names, before, make([]int, len(names))
 	first, index := r.files.list[0].Name, indexNames(own)
 	for at, name := range names {
-		if r.order[at] = index.find(name); name == "" {
+		r.order[at] = index.find(name)
+		if name == "" {
 			r.order[at] = -1
 		}
 		if r.order[at] >= 0 {
@@ -300,11 +304,13 @@ func (a *arrangement) arrange(buffer *[]string, fields []string) []string {
 	all = append(all, a.partitions...)
 	n := len(all)
 	for _, from := range a.order {
-		if all = append(all, ""); from >= 0 {
+		all = append(all, "")
+		if from >= 0 {
 			all[len(all)-1] = all[from]
 		}
 	}
-	if *buffer = all; a.order == nil {
+	*buffer = all
+	if a.order == nil {
 		return all
 	}
 	return all[n:]

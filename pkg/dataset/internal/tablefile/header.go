@@ -142,7 +142,8 @@ func (f *file) header(rowNames bool) error {
 		return err
 	}
 	f.seeLeading(&row)
-	if row.cells.unpack(row.fields); rowNames {
+	row.cells.unpack(row.fields)
+	if rowNames {
 		row.fields = append([]string{""}, row.fields...)
 	}
 	numbers := 0

@@ -42,12 +42,14 @@ func (f *file) beginJSON(wanted []shard.Column) error {
 		return f.jsonError(err)
 	}
 	f.whole = true
-	if f.names = slices.Clone(f.json.Names); f.names == nil {
+	f.names = slices.Clone(f.json.Names)
+	if f.names == nil {
 		if err := f.header(false); err != nil {
 			return err
 		}
 	}
-	if f.makeTypedColumns(wanted); f.Options.Rules.MembersAreColumns() {
+	f.makeTypedColumns(wanted)
+	if f.Options.Rules.MembersAreColumns() {
 		f.findDecimalCommas(keys, indexNames(f.json.Names), firstByName(wanted))
 	}
 	return nil
@@ -85,7 +87,8 @@ func (f *file) openJSON(wanted []shard.Column) (keys []*textfile.Key, _ error) {
 	f.settings = []any{f.documentSettings(o), schema.Layout, null, names}
 
 	if rows == nil {
-		if f.cursor = f.openCached(f.settings); f.cursor != nil {
+		f.cursor = f.openCached(f.settings)
+		if f.cursor != nil {
 			f.Reader, f.json = new(textfile.JSONRows), &f.cursor.facts
 			return schema.Root.Members, nil
 		}

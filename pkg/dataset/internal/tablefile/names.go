@@ -120,7 +120,8 @@ func numbered(names []string) []string {
 		n := uses[name]
 		for taken := n > 0 && name != ""; taken; {
 			out[at] = name + "." + strconv.Itoa(n)
-			if _, taken = uses[out[at]]; taken {
+			_, taken = uses[out[at]]
+			if taken {
 				n++
 			}
 		}

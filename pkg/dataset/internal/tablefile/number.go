@@ -67,10 +67,12 @@ func (c *Column) read(field string) (float64, error) {
 // follow replaces c with next, the same column in the table's next file, and carries over what must stay the same. The
 // next file may use a different number format, but not a different unit.
 func (c *Column) follow(next Column) {
-	if next.Remarks = c.Remarks; c.Any() && (!next.typed || c.Unit == "%") {
+	next.Remarks = c.Remarks
+	if c.Any() && (!next.typed || c.Unit == "%") {
 		next.Expect(c.Unit)
 	}
-	if next.Units, next.Bare = c.Units, c.Bare; c.unitKnown {
+	next.Units, next.Bare = c.Units, c.Bare
+	if c.unitKnown {
 		next.setUnit(c.Unit)
 	}
 	if c.Certain() {
@@ -124,7 +126,8 @@ func (r *Row) survey(next func() *readRow, whole bool) error {
 				lead[i]--
 			default:
 				field := strings.TrimSpace(fields[i])
-				if seen[i].See(field); quantities[i].SeeQuantity(field) {
+				seen[i].See(field)
+				if quantities[i].SeeQuantity(field) {
 					lead[i]++
 				} else if field != "" && field[0]-'0' <= 9 {
 					lead[i]--
@@ -156,11 +159,13 @@ func (r *Row) settle(n *cell.Numbers, table []cell.Numbers, expected string) {
 		if r.otherDialect() {
 			decimal, confirms = "", r.Options.Decimal
 		}
-		if n.SettleOwn(r.Reader.Format().Separator, decimal, table, confirms); n.Fixed || r.Source.Field == datafile.NewRecords {
+		n.SettleOwn(r.Reader.Format().Separator, decimal, table, confirms)
+		if n.Fixed || r.Source.Field == datafile.NewRecords {
 			return
 		}
 	}
-	if n.Settle(r.Options.Decimal, table, expected); !n.Fixed && r.Reader.Format().Separator == ',' {
+	n.Settle(r.Options.Decimal, table, expected)
+	if !n.Fixed && r.Reader.Format().Separator == ',' {
 		n.SettleOwn(',', "", table, "") // In a comma-separated file, assume that a point is a decimal point.
 	}
 }

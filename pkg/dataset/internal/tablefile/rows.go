@@ -61,11 +61,13 @@ func (r *Rows) nextRow() error {
 		}
 		r.noteMissingTexts(&r.readRow)
 		err := r.checkFields(&r.readRow)
-		if r.fields = r.arrange(&r.arranged, r.fields); err != nil {
+		r.fields = r.arrange(&r.arranged, r.fields)
+		if err != nil {
 			return err
 		}
 		r.blankLabels()
-		if r.Kept = r.inSplit(); r.Kept || r.IncludeHeldOut && r.Part.Has(r.Number) {
+		r.Kept = r.inSplit()
+		if r.Kept || r.IncludeHeldOut && r.Part.Has(r.Number) {
 			return nil
 		}
 	}
@@ -87,13 +89,15 @@ func (r *Rows) findRecord() {
 	for {
 		r.skipOtherSplits()
 		r.take(&r.readRow)
-		if r.seeEmptyLines(); r.err == io.EOF {
+		r.seeEmptyLines()
+		if r.err == io.EOF {
 			r.noteFacts()
 		}
 		if r.err != nil {
 			return
 		}
-		if r.cells.unpackMarkers(r.fields, r.markers); !r.skipNonRecord() {
+		r.cells.unpackMarkers(r.fields, r.markers)
+		if !r.skipNonRecord() {
 			r.records++
 			return
 		}

@@ -110,7 +110,8 @@ func (s *sheetRows) usualFilled() int {
 			counts = append(counts, n)
 		}
 	}
-	if slices.Sort(counts); len(counts) == 0 {
+	slices.Sort(counts)
+	if len(counts) == 0 {
 		return 0
 	}
 	return counts[len(counts)*3/4]
@@ -166,7 +167,8 @@ func (f *file) beginWorkbook(data io.ReaderAt, size int64, wanted []shard.Column
 		f.setHeader(true)
 		f.Above = above
 	default:
-		if f.Above = s.guessHeader(); f.Options.Sniff && len(s.head) > f.Above+1 && isRecord(s.head[f.Above], s.head[f.Above+1:]) {
+		f.Above = s.guessHeader()
+		if f.Options.Sniff && len(s.head) > f.Above+1 && isRecord(s.head[f.Above], s.head[f.Above+1:]) {
 			f.setHeader(false)
 		}
 	}

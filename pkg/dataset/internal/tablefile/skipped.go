@@ -47,7 +47,8 @@ func (r *Rows) skip(reason Reason, first, n int) {
 	if !ok {
 		s = Skip{Reason: reason, Line: first}
 	}
-	if s.Count += int64(n); r.skipped == nil {
+	s.Count += int64(n)
+	if r.skipped == nil {
 		r.skipped = map[Reason]Skip{}
 	}
 	r.skipped[reason] = s
@@ -63,12 +64,14 @@ func (r *Rows) skipNonRecord() bool {
 			return r.skipBlankNewRecord()
 		}
 		r.skip(empty, r.line, 1)
-		if r.lastEmpty, r.gap = r.line, true; r.Options.Missing == "drop" {
+		r.lastEmpty, r.gap = r.line, true
+		if r.Options.Missing == "drop" {
 			// Give this row a number like any other dropped row, because the random split is based on row numbers.
 			r.Number++
 		}
 	case r.isSum():
-		if r.skip(sumOfOthers, r.line, 1); !r.isOnlyTotal(&r.readRow) {
+		r.skip(sumOfOthers, r.line, 1)
+		if !r.isOnlyTotal(&r.readRow) {
 			// Give this row a number, as the older parsing rules that keep it do, so that skip, take and the random
 			// split select the same records.
 			r.Number++
@@ -76,7 +79,8 @@ func (r *Rows) skipNonRecord() bool {
 	case len(r.fields) == 1 && len(r.names) > 1 && queryFrame.MatchString(r.fields[0]):
 		r.skip(frame, r.line, 1)
 	case r.repeatsHeader(&r.readRow):
-		if r.skip(headerAgain, r.line, 1); r.Options.predictsEachRow() {
+		r.skip(headerAgain, r.line, 1)
+		if r.Options.predictsEachRow() {
 			r.note("header", r.line, "a line that repeats the header gets no answer; this is the first")
 		}
 	case r.isTotalRow(&r.readRow):
@@ -109,7 +113,8 @@ func (r *Rows) skipBlankNewRecord() bool {
 	case r.json != nil || r.typed && r.sheet == nil:
 		return false
 	case r.sheet == nil && r.isRule():
-		if r.skip(frame, r.line, 1); r.Separator() != "|" {
+		r.skip(frame, r.line, 1)
+		if r.Separator() != "|" {
 			r.note("rule", r.line, "a line that frames the table gets no answer; this is the first")
 		}
 	case r.sheet == nil && len(r.fields) == 1:
@@ -154,7 +159,8 @@ func (r *Rows) seeEmptyLines() {
 }
 
 func (r *Rows) skipEmptyLines(first, n int) {
-	if r.skip(empty, first, n); r.Options.predictsEachRow() {
+	r.skip(empty, first, n)
+	if r.Options.predictsEachRow() {
 		r.note("empty line", first, "an empty line gets no answer; this is the first")
 	}
 }
@@ -163,7 +169,8 @@ func (r *Rows) skipEmptyLines(first, n int) {
 // about the file exist by the time its last record is returned and can be attached to that record's prediction.
 func (r *Rows) nextNew() {
 	for len(r.queue) == 0 || len(r.queue) == 1 && !endsFile(r.queue[0].err) {
-		if r.findRecord(); r.err == io.EOF && len(r.blanks) > 0 {
+		r.findRecord()
+		if r.err == io.EOF && len(r.blanks) > 0 {
 			r.skip(empty, r.blanks[0].line, len(r.blanks))
 			r.note("empty end", r.blanks[0].line, "the empty rows from here to the end get no answer")
 			r.blanks = nil

@@ -104,7 +104,8 @@ func firstRows(head []byte, f textfile.Format) (all [][]string) {
 func usualWidth(rows [][]string) (width, count int) {
 	counts := map[int]int{}
 	for _, row := range rows {
-		if counts[len(row)]++; counts[len(row)] > count {
+		counts[len(row)]++
+		if counts[len(row)] > count {
 			width, count = len(row), counts[len(row)]
 		}
 	}

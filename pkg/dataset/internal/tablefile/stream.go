@@ -37,7 +37,8 @@ type stream struct {
 
 // read reads the next row.
 func (s *stream) read(row *readRow) error {
-	if s.take(row); row.err != nil {
+	s.take(row)
+	if row.err != nil {
 		return s.readError(row.err)
 	}
 	return nil
@@ -45,7 +46,8 @@ func (s *stream) read(row *readRow) error {
 
 // take reads the next row like read does, but leaves any error in row.err without wrapping it.
 func (s *stream) take(row *readRow) {
-	if s.reads++; len(s.ahead) > 0 {
+	s.reads++
+	if len(s.ahead) > 0 {
 		*row, s.ahead = s.ahead[0], s.ahead[1:]
 	} else {
 		*row = *s.readFile()
@@ -112,7 +114,8 @@ func (s *stream) readFile() *readRow {
 	for ; row.err == nil && len(row.fields) == 0 && !s.typed && s.json == nil; n++ {
 		row = s.readLine()
 	}
-	if row.emptyLines = 0; row.err != io.EOF {
+	row.emptyLines = 0
+	if row.err != io.EOF {
 		row.emptyLines = n + s.linesBefore(row.line)
 	}
 	return row
@@ -165,7 +168,8 @@ func (s *stream) openCached(settings []any) *cursor {
 		return nil
 	}
 	c := s.newCursor()
-	if c.cached = s.cache.Open(c.ctx, s.cache.Key(settings...), &c.facts); c.cached == nil {
+	c.cached = s.cache.Open(c.ctx, s.cache.Key(settings...), &c.facts)
+	if c.cached == nil {
 		return nil
 	}
 	s.Source.Decoded = knownEncoding(c.facts.Encoding)
@@ -176,7 +180,8 @@ func (s *stream) openCached(settings []any) *cursor {
 // the rows are stored in it under the given settings.
 func (s *stream) parse(reader rowReader, settings []any, collect func() facts) *cursor {
 	c := s.newCursor()
-	if c.parser, c.collect = newParser(reader), collect; s.cache != nil {
+	c.parser, c.collect = newParser(reader), collect
+	if s.cache != nil {
 		c.writer = s.cache.Create(s.cache.Key(settings...))
 	}
 	return c
@@ -190,10 +195,12 @@ func (s *stream) newCursor() *cursor {
 // cached as they are parsed. settings forms the cache key, so it must include everything apart from the file's content
 // that affects the rows.
 func (s *stream) useCache(settings ...any) {
-	if s.settings = settings; s.cache == nil {
+	s.settings = settings
+	if s.cache == nil {
 		return
 	}
-	if s.cursor = s.openCached(settings); s.cursor == nil {
+	s.cursor = s.openCached(settings)
+	if s.cursor == nil {
 		s.cursor = s.parse(s.Reader, settings, s.facts)
 	}
 }
@@ -203,7 +210,8 @@ func (s *stream) facts() (f facts) {
 	if s.cursor != nil && s.cursor.cached != nil {
 		return s.cursor.facts
 	}
-	if f.Encoding = s.Encoding(); s.json != nil {
+	f.Encoding = s.Encoding()
+	if s.json != nil {
 		f.Names, f.Lines, f.IDs = s.json.Names, s.json.Lines, s.json.IDs
 	}
 	if rows, ok := s.Reader.(*textfile.Rows); ok {

@@ -56,7 +56,8 @@ func (f *file) findSums() (found sums.Result, consumed bool) {
 		if err != nil && RowError(err) == nil {
 			return sums.Result{}, true
 		}
-		if f.records++; err == nil && !blank(row.fields) && !f.repeatsHeader(&row) {
+		f.records++
+		if err == nil && !blank(row.fields) && !f.repeatsHeader(&row) {
 			s.add(f.reads, &row)
 		}
 		if f.records*int64(len(f.names)) > maxSearchedFields {
@@ -64,7 +65,8 @@ func (f *file) findSums() (found sums.Result, consumed bool) {
 			break
 		}
 	}
-	if found = s.Result(); f.cache != nil {
+	found = s.Result()
+	if f.cache != nil {
 		if entry := f.cache.Create(key); entry != nil {
 			entry.Commit(f.ctx, found)
 		}
@@ -86,9 +88,10 @@ func (s *sumScanner) add(number int64, row *readRow) {
 	for at, field := range s.fields {
 		if d := row.cells.decimal(at); d != 0 {
 			s.values[at] = sums.Number{d.Value(), d.Value()}
+			s.words[at]--
 			// A number such as 3.527 is ambiguous, so also record the value that it has if the point separates
 			// thousands.
-			if s.words[at]--; !new(cell.Numbers).TakeDecimal(d) {
+			if !new(cell.Numbers).TakeDecimal(d) {
 				s.values[at][1] = math.Round(1000 * d.Value())
 			}
 			continue

@@ -24,7 +24,8 @@ func (r *Row) expectUnits(wanted []shard.Column) {
 	for at, name := range r.Names {
 		if trained := byName[name]; trained != nil && trained.Type != "" {
 			c := &r.Columns[at]
-			if c.setUnit(trained.Unit); r.rescan == nil {
+			c.setUnit(trained.Unit)
+			if r.rescan == nil {
 				c.inMemory, c.expected = true, trained.Decimal
 			}
 		}
@@ -32,7 +33,8 @@ func (r *Row) expectUnits(wanted []shard.Column) {
 }
 
 func (c *Column) setUnit(unit string) {
-	if c.unitKnown = true; cell.IsMeasure(unit) {
+	c.unitKnown = true
+	if cell.IsMeasure(unit) {
 		c.Unit = unit
 	}
 }

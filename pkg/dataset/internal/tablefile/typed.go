@@ -99,7 +99,8 @@ func (f *file) beginParquet(data io.ReaderAt, size int64, wanted []shard.Column)
 	if err := f.nameTyped(wanted); err != nil {
 		return err
 	}
-	if f.setFeatures(rows, len(stored)); !f.isTraining {
+	f.setFeatures(rows, len(stored))
+	if !f.isTraining {
 		return nil
 	}
 	for at, name := range f.names {
@@ -131,7 +132,8 @@ type featureReader interface {
 func (f *file) setFeatures(rows featureReader, n int) {
 	for at := range min(n, len(f.columns)) {
 		c := &f.columns[at]
-		switch c.Classes = rows.Classes(at); {
+		c.Classes = rows.Classes(at)
+		switch {
 		case rows.IsImage(at):
 			c.Feature = "image"
 		case c.Classes == nil:
@@ -168,7 +170,8 @@ func (f *file) beginArray(data io.ReaderAt, size int64, wanted []shard.Column) e
 		return f.fileError(err)
 	}
 	f.setDurations(rows)
-	if f.Reader, f.names = (&typedRows{fieldReader: rows, stream: &f.stream, isFloat: rows.IsFloat}), rows.Names(); f.names != nil {
+	f.Reader, f.names = (&typedRows{fieldReader: rows, stream: &f.stream, isFloat: rows.IsFloat}), rows.Names()
+	if f.names != nil {
 		return f.nameTyped(wanted)
 	}
 	f.setHeader(false)

@@ -37,7 +37,8 @@ func (r *Rows) Next() error {
 			return err
 		}
 	}
-	if r.fields[p.at], p.texts = p.texts[0], p.texts[1:]; p.label >= 0 {
+	r.fields[p.at], p.texts = p.texts[0], p.texts[1:]
+	if p.label >= 0 {
 		r.fields[p.label] = "0"
 		if p.positives > 0 {
 			r.fields[p.label] = "1"
@@ -58,10 +59,12 @@ func (r *Rows) unnest() bool {
 		return false
 	}
 	var isList bool
-	if p.texts, isList = cell.TextList(r.Text(p.at)); !isList && p.label < 0 {
+	p.texts, isList = cell.TextList(r.Text(p.at))
+	if !isList && p.label < 0 {
 		return false
 	}
-	if p.positives = len(p.texts); p.positives == 0 && p.label < 0 {
+	p.positives = len(p.texts)
+	if p.positives == 0 && p.label < 0 {
 		r.note("no positive", r.Line, "column %q is an empty list; such rows are left out", u.Positive)
 	}
 	for _, name := range u.Negatives {

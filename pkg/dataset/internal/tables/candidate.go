@@ -61,7 +61,8 @@ func (c *candidate) mostly(fraction float64, holds func(string) bool) bool {
 	var yes, all float64
 	for _, v := range c.values {
 		if v != "" {
-			if all++; holds(v) {
+			all++
+			if holds(v) {
 				yes++
 			}
 		}
@@ -182,7 +183,8 @@ func (c *candidate) parts(split func(string) []string) tokens {
 		place += min(len(row), 1)
 		for _, token := range row {
 			s := &spans[token]
-			if s.last, s.count = place, s.count+1; s.count == 1 {
+			s.last, s.count = place, s.count+1
+			if s.count == 1 {
 				s.first = place
 			}
 		}

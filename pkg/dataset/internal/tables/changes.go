@@ -109,14 +109,16 @@ func (n *newValues) see(c *RowEncoder, col *csvColumn) {
 		n.add(c.Rows.Field(col.At))
 	}
 	if col.Type == core.ColDate && col.latest > col.High {
-		if n.later++; col.latest <= col.High+yearSeconds {
+		n.later++
+		if col.latest <= col.High+yearSeconds {
 			n.nextYear++
 		}
 	}
 }
 
 func (n *newValues) add(field string) {
-	if n.rows++; n.rows == 1 {
+	n.rows++
+	if n.rows == 1 {
 		n.first, n.counts = strings.Clone(field), map[string]int64{}
 	}
 	if n.counts[field] > 0 || len(n.counts) < maxNewValues {

@@ -108,7 +108,8 @@ func NewRowEncoder(o *CSV, rows *tablefile.Rows, m *shard.Manifest) (*RowEncoder
 			return nil, err
 		}
 	}
-	if c.numberItems(); !o.unlabelled {
+	c.numberItems()
+	if !o.unlabelled {
 		c.addTargets(m)
 	}
 	return c, nil
@@ -124,7 +125,8 @@ func (c *RowEncoder) addTargets(m *shard.Manifest) {
 		if t.Type == core.ColCategory {
 			col.Encoder, col.Numbers = encoder.Index{Categories: encoder.NewCategories(t.Categories)}, 1
 		}
-		if targets = append(targets, col); c.masked {
+		targets = append(targets, col)
+		if c.masked {
 			c.targets = append(c.targets, c.addPlane([]csvColumn{col}, false)...)
 			c.Planes = append(c.Planes, make([]byte, 4))
 		}

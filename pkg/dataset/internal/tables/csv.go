@@ -288,7 +288,8 @@ func Decode(a nn.Args, bad core.Reporter) *CSV {
 		Rules:            a.Int("rules"),
 	}
 	if targets := a.Texts("target"); len(targets) > 0 {
-		if o.Target = targets[0]; len(targets) > 1 {
+		o.Target = targets[0]
+		if len(targets) > 1 {
 			o.Targets = targets
 		}
 	} else if targets != nil {

@@ -77,14 +77,16 @@ func (c *RowEncoder) emitAll(kept keptColumns) error {
 	for empty := true; ; {
 		keep, err := c.next()
 		if err == io.EOF {
-			if err = cmp.Or(c.drain(), c.checkLabeled(empty)); err == nil && c.Seen != nil {
+			err = cmp.Or(c.drain(), c.checkLabeled(empty))
+			if err == nil && c.Seen != nil {
 				c.Describe(c.Seen)
 			}
 			return err
 		}
+		r.Err = nil
 		// An error that affects only this row travels with its record. Any other error ends the pass, after the queued
 		// records have been emitted.
-		if r.Err = nil; err != nil {
+		if err != nil {
 			if r.Err, err = core.OfRow(err); err != nil {
 				return cmp.Or(c.drain(), err)
 			}
@@ -98,13 +100,15 @@ func (c *RowEncoder) emitAll(kept keptColumns) error {
 		}
 		empty = false
 		r.Number, r.File, r.Line, r.Kept = rows.Number, rows.FileName(), rows.Line, c.take(kept.at)
+		r.Warnings = nil
 		// Attach the parser's warnings to unlabeled records only. For labeled data they appear in the summary of the
 		// split.
-		if r.Warnings = nil; c.Opts.unlabelled {
+		if c.Opts.unlabelled {
 			r.Warnings = core.NewNotes(rows)
 		}
 		core.SetChanges(r, drift.Changes{})
-		if core.DataOf(r).Blank = r.Err != nil && rows.IsBlank(); r.Err == nil {
+		core.DataOf(r).Blank = r.Err != nil && rows.IsBlank()
+		if r.Err == nil {
 			r.Warnings = append(r.Warnings, c.RowWarnings...)
 			core.SetChanges(r, c.rowChanges())
 		}
@@ -127,7 +131,8 @@ func (c *RowEncoder) next() (keep bool, err error) {
 	if err = c.Rows.Next(); err != nil {
 		return false, err
 	}
-	if keep, err = c.EncodeRow(); keep && err == nil {
+	keep, err = c.EncodeRow()
+	if keep && err == nil {
 		c.WarnOfDurations()
 		c.seeSplitTime()
 		c.seeNames()
@@ -257,8 +262,10 @@ func (c *RowEncoder) encodeText(col *csvColumn, text string) {
 	c.read.Texts++
 	c.read.Unknown = c.tokens[encoder.UnknownToken]
 	c.read.Tokens += int64(r.Length)
-	if c.read.Longest = max(c.read.Longest, r.Length); r.Length > len(r.Tokens) {
-		if c.read.Cut++; c.Opts.unlabelled {
+	c.read.Longest = max(c.read.Longest, r.Length)
+	if r.Length > len(r.Tokens) {
+		c.read.Cut++
+		if c.Opts.unlabelled {
 			c.warnRow(col, "the text has %d tokens, and is truncated to %d", r.Length, len(r.Tokens))
 		}
 	}
@@ -286,7 +293,8 @@ func (c *RowEncoder) encodeCategory(col *csvColumn, field string, missing bool) 
 // error.
 func (c *RowEncoder) encodeList(col *csvColumn, field string) error {
 	r := c.encode(col, encoder.Value{Text: field})
-	if col.AddTags(r.Tokens); r.Invalid {
+	col.AddTags(r.Tokens)
+	if r.Invalid {
 		col.Unknown++
 		c.warnRow(col, "%q has tags that are not in the training set, so the model ignores them", wording.Clip(field))
 	}

@@ -99,9 +99,12 @@ func (s csvSource) learn(ctx context.Context, m *shard.Manifest, draws *partitio
 		seeing := learners
 		if !rows.Kept {
 			seeing = classes
-		} else if kept++; kept%batch == 0 {
-			finish()
-			finish = fitPending(learners)
+		} else {
+			kept++
+			if kept%batch == 0 {
+				finish()
+				finish = fitPending(learners)
+			}
 		}
 		for _, l := range seeing {
 			// If a field is invalid, try to report the problems of all columns at once. Keep the original error for a
@@ -166,7 +169,8 @@ func orderClasses(o *CSV, targets []shard.Column) error {
 	found := o.Positive == ""
 	for i, t := range targets {
 		if t.Type == core.ColCategory && len(t.Categories) == 2 && slices.Contains(t.Categories, o.Positive) && o.Positive != "" {
-			if found = true; t.Categories[0] == o.Positive {
+			found = true
+			if t.Categories[0] == o.Positive {
 				targets[i].Categories = []string{t.Categories[1], t.Categories[0]}
 			}
 		}
@@ -193,7 +197,8 @@ func setTargets(o *CSV, m *shard.Manifest, columns []shard.Column) {
 		}
 		return shard.Target{Name: name, Kind: shard.Value}
 	}
-	switch m.Fit.Target = columns; {
+	m.Fit.Target = columns
+	switch {
 	case len(columns) == 0:
 		m.Fit.Target = nil
 	case len(o.Outputs) > 0:
@@ -215,7 +220,8 @@ func setTargets(o *CSV, m *shard.Manifest, columns []shard.Column) {
 		}
 		m.Input.Target = shard.Target{Kind: shard.Value, Shape: []int{len(columns)}}
 	default:
-		if m.Input.Target = describe(columns[0], ""); columns[0].Type == core.ColCategory {
+		m.Input.Target = describe(columns[0], "")
+		if columns[0].Type == core.ColCategory {
 			m.Fit.Target, m.Fit.Classes = nil, columns[0].Categories
 		}
 	}

@@ -142,7 +142,8 @@ func (c *RowEncoder) encodeImage(col *csvColumn, field string, missing bool) err
 		clear(col.slot)
 		return nil
 	}
-	if col.Present++; col.Present == 1 {
+	col.Present++
+	if col.Present == 1 {
 		c.warnOfFolder(col)
 	}
 	where := c.Rows.Source.LineErrorf(c.Rows.Line, "column %q: %q ", col.Name, wording.Clip(field))

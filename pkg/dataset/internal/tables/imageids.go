@@ -55,7 +55,8 @@ func (r *imageReader) imageOfIDs(folders []string, ids []profile.Count) (first s
 	absent := 0
 	for _, id := range ids {
 		if file := r.imageOfID(folders, id.Value); file == "" {
-			if absent++; absent > 1 {
+			absent++
+			if absent > 1 {
 				return ""
 			}
 		} else if first == "" {

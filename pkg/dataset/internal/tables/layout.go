@@ -27,7 +27,8 @@ func isDense(kind string) bool {
 func mixedTypes(columns []shard.Column) string {
 	n, dense := map[string]int{}, 0
 	for _, c := range columns {
-		if n[c.Type]++; isDense(c.Type) {
+		n[c.Type]++
+		if isDense(c.Type) {
 			dense++
 		}
 	}
@@ -53,7 +54,8 @@ func checkUnnamed(columns []shard.Column) error {
 		case core.ColID:
 			name = "ids"
 		}
-		if inputs[name] = append(inputs[name], c.Name); c.Token || c.Type == core.ColText {
+		inputs[name] = append(inputs[name], c.Name)
+		if c.Token || c.Type == core.ColText {
 			tokens++
 		} else if c.Type == core.ColImage {
 			images++
@@ -94,7 +96,8 @@ func tableFeatures(o *CSV, fit shard.Fit) ([]shard.Feature, error) {
 		}
 		f := shard.Feature{Name: name, Shape: []int{RowWidth(columns, o.Text.Length)}}
 		for _, c := range columns {
-			switch f.Columns = append(f.Columns, c.Name); {
+			f.Columns = append(f.Columns, c.Name)
+			switch {
 			case c.Token:
 			case c.Type == core.ColImage:
 				f.Shape = c.Shape
@@ -122,7 +125,8 @@ func inputPlanes(o *CSV, fit shard.Fit) (planes []shard.Plane, in shard.Input, e
 		} else if o.isCompact(f, fit) {
 			p.Type, p.Count = shard.U16, len(f.Columns)
 		}
-		if planes = append(planes, p); f.Name == "" {
+		planes = append(planes, p)
+		if f.Name == "" {
 			return planes, shard.Input{Shape: f.Shape, Tokens: f.Tokens}, nil
 		}
 	}

@@ -113,7 +113,8 @@ func (l *learner) see(rows *tablefile.Rows) (err error) {
 	} else {
 		err = rows.CheckText(l.name, v.Text)
 	}
-	if l.values++; err != nil {
+	l.values++
+	if err != nil {
 		return err
 	}
 	if l.numbers != nil {

@@ -95,7 +95,8 @@ func (c *RowEncoder) encodePretrained(n int) error {
 		}
 		out := c.Planes[first.plane][:0]
 		for i, id := range r.IDs {
-			if out = binary.LittleEndian.AppendUint32(out, uint32(id)); text.Kind == offload.TextPair {
+			out = binary.LittleEndian.AppendUint32(out, uint32(id))
+			if text.Kind == offload.TextPair {
 				out = binary.LittleEndian.AppendUint32(out, uint32(r.TypeIDs[i]))
 			}
 		}
@@ -105,7 +106,8 @@ func (c *RowEncoder) encodePretrained(n int) error {
 		if r.Length <= t.Length {
 			return nil
 		}
-		if c.read.Cut++; !c.training {
+		c.read.Cut++
+		if !c.training {
 			warning.Message = fmt.Sprintf("column %q: the text has %d tokens, and is truncated to %d", first.Name, r.Length, t.Length)
 			*warnings = append(*warnings, warning)
 		}

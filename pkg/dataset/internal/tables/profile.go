@@ -196,7 +196,8 @@ func (d *diagnosis) add(c profile.Column) {
 		d.problem("%q: %s not a %s, such as %q", c.Name, wording.Are(int(c.Invalid), "value", "values"), typeName(c.Type, c.Unit), c.InvalidExample)
 	}
 	if c.Missing > 0 && c.Type != core.ColIgnore && o.Missing == "error" && o.output(c.Name).Target == "" && (c.Type != core.ColText || len(o.Inputs) == 0) {
-		if d.missing = true; c.Missing > c.Invalid {
+		d.missing = true
+		if c.Missing > c.Invalid {
 			d.problem("%q is missing in %s", c.Name, wording.Plural(int(c.Missing-c.Invalid), "row"))
 		}
 	}

@@ -55,7 +55,8 @@ func (c *RowEncoder) schedule(item offload.Item, put putResult) error {
 // emitted immediately if the queue is idle.
 func (q *rowQueue) add(r *core.Record) error {
 	items, puts := q.items, q.puts
-	if q.items, q.puts = nil, nil; r.Err != nil {
+	q.items, q.puts = nil, nil
+	if r.Err != nil {
 		items, puts = nil, nil
 	}
 	if len(items) == 0 && q.Idle() {

@@ -161,7 +161,8 @@ func (c *RowEncoder) numberItems() {
 	items := map[int]int{} // list position, keyed by the index of the output buffer
 	for i := range c.Inputs {
 		if col := &c.Inputs[i]; c.Opts.isNegative(col.Name) {
-			if col.item = 1; i > 0 && c.Inputs[i-1].Name == col.Name {
+			col.item = 1
+			if i > 0 && c.Inputs[i-1].Name == col.Name {
 				col.item += c.Inputs[i-1].item
 			}
 			items[col.plane] = col.item
@@ -200,7 +201,8 @@ func (c *RowEncoder) encodeNegative(col *csvColumn) error {
 	} else if col.item == 1 {
 		col.Present, col.longest = col.Present+1, max(col.longest, len(c.negatives))
 	}
-	if c.Planes[col.plane] = c.Planes[col.plane][:0]; text != "" && col.Encoder != nil {
+	c.Planes[col.plane] = c.Planes[col.plane][:0]
+	if text != "" && col.Encoder != nil {
 		c.encodeText(col, text)
 	}
 	return c.Rows.CheckText(col.Name, text)

@@ -275,7 +275,8 @@ type sampledTarget struct {
 
 func (t *sampledTarget) add(rows *tablefile.Rows) {
 	row, labels := int32(len(t.missing)), []string{rows.Field(t.at)}
-	switch t.missing = append(t.missing, isMissing(rows, t.at, t.kind)); {
+	t.missing = append(t.missing, isMissing(rows, t.at, t.kind))
+	switch {
 	case t.kind == core.ColNumber:
 		t.heldColumn.add(rows, "")
 		return
@@ -313,7 +314,8 @@ func (t *sampledTarget) responses(n int) (all [][]float64) {
 			}
 		}
 		for i := range y {
-			if y[i] -= sum / present; t.missing[i] {
+			y[i] -= sum / present
+			if t.missing[i] {
 				y[i] = 0
 			}
 		}

@@ -133,7 +133,8 @@ func (o *CSV) each(ctx context.Context, e *core.Env, from core.Split, m *shard.M
 		o.Unknown = "zero"
 	}
 	o.fitted = m
-	if o.unlabelled = s.Unlabelled; o.unlabelled {
+	o.unlabelled = s.Unlabelled
+	if o.unlabelled {
 		o.setDefaultNames(m)
 	}
 	s.Part.Thresholds, s.Part.Validation.Thresholds = m.Borders, m.HeldBorders
@@ -166,7 +167,8 @@ func (o *CSV) each(ctx context.Context, e *core.Env, from core.Split, m *shard.M
 		}
 		return f(r)
 	})
-	if c.quantiles = newQuantileQueue(c, c.queue.emit); c.quantiles != nil {
+	c.quantiles = newQuantileQueue(c, c.queue.emit)
+	if c.quantiles != nil {
 		c.queue.emit = c.quantiles.add
 	}
 	return c.emitAll(kept)

@@ -35,7 +35,8 @@ func (o *CSV) values(m *shard.Manifest) (core.ValueEncoder, error) {
 		}
 		err := c.value(record)
 		r := core.NewRecord(c.Planes...)
-		if r.Warnings = c.RowWarnings; err == nil {
+		r.Warnings = c.RowWarnings
+		if err == nil {
 			core.SetChanges(&r, c.rowChanges())
 		}
 		return r, err
@@ -308,7 +309,8 @@ func KeepValues(r *core.Record, record any, keep []string) {
 	case map[string]any:
 		rows = append(rows, v)
 	case []map[string]any:
-		if rows = v; r.Forecast != nil {
+		rows = v
+		if r.Forecast != nil {
 			rows = v[r.Number:][:core.DetailsOf(r.Forecast).Window]
 		}
 	}

@@ -77,7 +77,8 @@ func (c *RowEncoder) warnings(p *core.Part, columns []csvColumn) []core.Warning 
 		if len(w.out) == before || !c.Opts.isOther(col.Name) || c.Rows.Columns[col.At].Bare != "" {
 			continue
 		}
-		if warned = append(warned, col.Name); len(warned) > MaxWarnedColumns {
+		warned = append(warned, col.Name)
+		if len(warned) > MaxWarnedColumns {
 			w.out = w.out[:before]
 		}
 	}
@@ -88,7 +89,8 @@ func (c *RowEncoder) warnings(p *core.Part, columns []csvColumn) []core.Warning 
 	w.warnSplitTime()
 	w.warnLists()
 	w.warnCollisions()
-	if w.warnConstant(); core.NotesOf(p).Trained {
+	w.warnConstant()
+	if core.NotesOf(p).Trained {
 		w.warnUnlisted()
 	}
 	return w.out
@@ -346,7 +348,8 @@ func (c *RowEncoder) checkRange(col *csvColumn, v float64) {
 	if c.Opts.isOther(col.Name) {
 		usual, far := c.others/10, float64(farRanges*(col.High-col.Low))
 		isFar := far > 0 && (v < col.Low-far || v > col.High+far) && len(c.RowWarnings)-c.gapWarnings < MaxWarnedColumns
-		if c.outside++; c.outside != usual+1 && !isFar {
+		c.outside++
+		if c.outside != usual+1 && !isFar {
 			return
 		}
 		if usual > 0 && c.outside > usual {
