@@ -120,8 +120,9 @@ func (f *file) beginParquet(data io.ReaderAt, size int64, wanted []shard.Column)
 	return nil
 }
 
-// featureReader is a reader whose schema includes Hugging Face feature metadata. The interface exists so that
-// [parquetfile.Reader] does not appear in method signatures. The comment on that type explains why it must not.
+// featureReader is a reader whose schema includes Hugging Face feature metadata. The interface keeps
+// [parquetfile.Reader] out of method signatures. Otherwise every package that can reach that type would compile
+// parquet-go's generics again, which slows down the build.
 type featureReader interface {
 	Classes(column int) []string
 	IsImage(column int) bool
