@@ -15,10 +15,10 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// backupPart is the number of bytes in a message of a backup.
+// backupPart is the size in bytes of the chunks in which a backup is streamed.
 const backupPart = 64 << 10
 
-// Backup sends the state.
+// Backup streams a backup of the replicated state to the client.
 func (a *admin) Backup(r *pb.BackupRequest, stream grpc.ServerStreamingServer[pb.BackupResponse]) error {
 	if _, err := a.jobs.leader(); err != nil {
 		return err
@@ -39,7 +39,8 @@ func (a *admin) Backup(r *pb.BackupRequest, stream grpc.ServerStreamingServer[pb
 	return nil
 }
 
-// Restore adds to the state what it lacks of a backup, and then asks the workers for the rest.
+// Restore merges a backup into the replicated state, adding only what the state lacks. It then asks the connected
+// workers for any changes that they remember and that are missing from the backup.
 func (a *admin) Restore(stream grpc.ClientStreamingServer[pb.RestoreRequest, pb.RestoreResponse]) error {
 	l, err := a.jobs.leader()
 	if err != nil {
@@ -49,10 +50,13 @@ func (a *admin) Restore(stream grpc.ClientStreamingServer[pb.RestoreRequest, pb.
 	if err != nil {
 		return err
 	}
+	// A newly created cluster may not have raised its log version yet, and the backup may need the newer version.
 	if a.c.fresh.Load() {
-		_ = a.c.upgrade(stream.Context()) // a backup that needs it fails with ErrLogVersion
+		// Ignore the error: if the backup needs the upgrade, the merge fails with ErrLogVersion.
+		_ = a.c.upgrade(stream.Context())
 	}
 
+	// Pause scheduling while the state is incomplete.
 	a.c.restoring.Add(1)
 	defer a.c.restoring.Add(-1)
 	state := a.c.fsm.Clone()
@@ -61,13 +65,18 @@ func (a *admin) Restore(stream grpc.ClientStreamingServer[pb.RestoreRequest, pb.
 	}
 	saved, err := a.c.files.Unpack(stream.Context(), packed, func(saved *cluster.State) error {
 		ops, err := merge(saved)
-		return cmp.Or(err, a.c.reconcile(ops[:min(len(ops), 1)]...)) // revocations count even if the files do not fit
+		// Commit the first operation, which holds the revocations, before the files are stored. Revocations must take
+		// effect even if there is no disk space for the files.
+		return cmp.Or(err, a.c.reconcile(ops[:min(len(ops), 1)]...))
 	})
-	if failure := a.c.toStatus(err); err != nil && status.Code(failure) != codes.Internal { // such as a full store
+	// An error with a status code of its own, such as a full blob store, keeps that code. Any other error means that
+	// the backup is unreadable.
+	if failure := a.c.toStatus(err); err != nil && status.Code(failure) != codes.Internal {
 		return failure
 	} else if err != nil {
 		return status.Errorf(codes.InvalidArgument, "the backup cannot be read: %v", err)
 	}
+	// Commit the remaining operations, now that the files which they refer to are stored.
 	ops, err := merge(saved)
 	if err != nil {
 		return a.c.toStatus(err)

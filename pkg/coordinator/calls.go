@@ -17,7 +17,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// callsConfig connects package calls to the leader.
+// callsConfig returns the dependencies of package calls, which tracks the client programs that wait for their jobs.
 func (l *leader) callsConfig() calls.Config {
 	c := l.c
 	return calls.Config{
@@ -31,7 +31,9 @@ func (l *leader) callsConfig() calls.Config {
 	}
 }
 
-// resumption returns the operation that resumes j. It gives up no checkpoint while workers may still be connecting.
+// resumption returns the operation that resumes j. While workers may still be reconnecting to a new leader, the
+// operation omits the list of present workers, so that no checkpoint is discarded only because its worker has not
+// arrived yet.
 func (l *leader) resumption(j *cluster.Job) *cluster.Resume {
 	if v := l.view(time.Now()); v.Settled {
 		return v.Resume(j)
@@ -39,7 +41,8 @@ func (l *leader) resumption(j *cluster.Job) *cluster.Resume {
 	return &cluster.Resume{Job: j.ID}
 }
 
-// firstRank returns the connection to rank 0 of a job, or nil if there is none now.
+// firstRank returns the connection to the job's first worker (rank 0). It returns nil if the job is not running or that
+// worker is not alive.
 func (l *leader) firstRank(j *cluster.Job) (grpc.ClientConnInterface, error) {
 	if j.Phase != cluster.Running || len(j.Members) == 0 {
 		return nil, nil
@@ -51,11 +54,15 @@ func (l *leader) firstRank(j *cluster.Job) (grpc.ClientConnInterface, error) {
 	return l.c.connTo(j.Members[0].Worker, address)
 }
 
-// callGate implements calls.Gate.
+// callGate implements [calls.Gate]. It looks up the job that an RPC refers to, and checks that the caller may access
+// that job.
 type callGate struct{ *jobs }
 
+// OfOwner returns the job with the given id, if the calling user may modify it.
 func (g callGate) OfOwner(ctx context.Context, id string) (*calls.Clients, *cluster.Job, error) {
-	id, err := g.c.awaitID(ctx, id) // no interceptor sees the messages of an upload
+	// Resolve the job reference here, because the interceptor that normally does so skips RPCs in which the client
+	// streams.
+	id, err := g.c.awaitID(ctx, id)
 	if err != nil {
 		return nil, nil, g.c.toStatus(err)
 	}
@@ -66,7 +73,8 @@ func (g callGate) OfOwner(ctx context.Context, id string) (*calls.Clients, *clus
 	return &l.clients, j, nil
 }
 
-// OfWorker is called in every step, so it asks no quorum.
+// OfWorker returns the job with the given key for a worker that trains it. Workers call this in every training step, so
+// it skips the quorum round trip that would confirm the leadership.
 func (g callGate) OfWorker(ctx context.Context, key string) (*calls.Clients, *cluster.Job, error) {
 	l := g.c.leading.Load()
 	if l == nil {
@@ -80,7 +88,8 @@ func (g callGate) OfWorker(ctx context.Context, key string) (*calls.Clients, *cl
 	return &l.clients, j, g.c.toStatus(err)
 }
 
-// attach implements [calls.Clients.Attach]. Its error is a gRPC status.
+// attach returns the existing job that a repeated request should continue, or an empty id if the request needs a new
+// job; see [calls.Clients.Attach]. Its error is a gRPC status.
 func (s *jobs) attach(ctx context.Context, r *pb.SubmitRequest, op *cluster.Submit) (id string, retry bool, err error) {
 	if op.AttachKey == "" {
 		return "", false, nil
@@ -95,7 +104,8 @@ func (s *jobs) attach(ctx context.Context, r *pb.SubmitRequest, op *cluster.Subm
 	defer context.AfterFunc(l.ctx, cancel)()
 
 	id, retry, err = l.clients.Attach(ctx, op, r.ResumeCancelled)
-	if l.ctx.Err() != nil { // its leases are out of date
+	// The leadership ended meanwhile, so the answer may rest on outdated information about which clients are connected.
+	if l.ctx.Err() != nil {
 		err = replica.ErrNotLeading
 	}
 	return id, retry, s.c.toStatus(err)

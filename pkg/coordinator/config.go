@@ -23,112 +23,123 @@ import (
 )
 
 const (
-	minPrepareMemory = 64 << 20 // a child needs some of it to start
+	minPrepareMemory = 64 << 20 // The child process that prepares data needs some memory just to start.
 	minSubmitTimeout = time.Second
 )
 
 // Config holds the settings of a coordinator. A duration of zero selects its default.
 type Config struct {
-	// ID is the node's name in the group. It must stay the same as long as DataDir exists.
+	// ID is the coordinator's name within its Raft group. It must not change as long as DataDir exists.
 	ID string
 	// Listen is the host:port to listen on, for gRPC and Raft.
 	Listen string
 	// Advertise is the host:port at which others reach this node; "" means Listen.
 	Advertise string
-	// Peers maps the ids of all coordinators, including this one, to their
-	// advertised addresses; empty means a group of one. It must be the same on
-	// all nodes when the group is bootstrapped; later `lockstep cluster` changes the members.
-	// A node that starts with its data at a new address tells the others, whose Peers may stay.
+	// Peers maps the ids of all coordinators, including this one, to their advertised addresses. If Peers is empty,
+	// this coordinator runs alone.
+	//
+	// Peers must be identical on all nodes when the group is bootstrapped. After that, use `lockstep cluster` to change
+	// the membership. A node that restarts with its data at a new address announces that address to the other nodes, so
+	// their Peers need no update.
 	Peers map[string]string
-	// Join makes a node without data wait until a group adds it, instead of bootstrapping one.
-	// Peers then names the members of that group and this node.
+	// Join makes a node with an empty DataDir wait to be added to an existing group, instead of bootstrapping a new
+	// group. Peers must then list the group's members and this node.
 	Join bool
 	// DataDir holds the Raft log and snapshots, and the blob store.
 	DataDir string
-	// DataRoots lists the directories, with absolute paths, whose files jobs may name; empty
-	// allows all files of this machine, but none to the role submit. DataDir and keys are never
-	// allowed, and uploads always.
+	// DataRoots lists the directories, as absolute paths, from which jobs may read files. If it is empty, jobs may read
+	// any file on this machine, except that users with the role "submit" may read none. Jobs can never read DataDir or
+	// private keys, and can always read their uploaded files.
 	DataRoots []string
-	// Private lists further files that jobs may never read, such as one that has a token.
+	// Private lists additional files that jobs may never read, such as a file that contains a token.
 	Private []string
-	// SentData is the largest number of bytes in the blob store, for uploads, checkpoints and
-	// models. 0 means the whole disk, with unneeded files trimmed to 100 GiB; a negative number does too, but refuses uploads.
+	// SentData limits the size in bytes of the blob store, which holds uploads, checkpoints and models. With 0, the
+	// store may fill the disk, and files that are no longer needed are evicted down to 100 GiB. A negative value acts
+	// like 0, but also rejects all uploads.
 	SentData int64
-	// SharedCache means that all workers have the same ImageCache, and read the shards of jobs from
-	// there. The blob store then gets no copy of them.
+	// SharedCache means that all workers share this coordinator's ImageCache directory and read their training shards
+	// from it. The shards are then not copied into the blob store.
 	SharedCache bool
-	// BaseInPlace means that the cluster lasts for one command on one machine. The files that models start from
-	// are then read where they are, and the blob store gets no copy. Recording the examination of a model is left to that command.
+	// BaseInPlace means that this is a temporary cluster, which runs on one machine for the duration of one command.
+	// Pretrained weights are then read from their original location instead of being copied into the blob store. The
+	// coordinator also does not record the evaluation of a finished model, because the command does that itself.
 	BaseInPlace bool
-	// ImageCache is a directory for prepared datasets, which the nodes of one machine can share; empty
-	// means one in DataDir. Jobs may not name its files.
+	// ImageCache is the directory in which prepared datasets are cached. The nodes on one machine can share it. The
+	// default is a subdirectory of DataDir. Jobs may not use its files as input.
 	ImageCache string
 	// Threads is the number of threads that prepare the data of a submitted job; 0 means GOMAXPROCS.
 	Threads int
-	// Children configures the processes that read jobs and their data. The commands set it. Without
-	// it, as in a program that calls Run itself, jobs are read in this process: a panic is an error
-	// of the job, but memory is not limited, and work that ignores SubmitTimeout is not ended.
+	// Children configures the child processes that parse submitted jobs and read their data. The lockstep commands
+	// always set it.
+	//
+	// If it is unset, as in a program that calls Run directly, jobs are read in the coordinator's own process. A panic
+	// is still reported as an error of the job, but memory use is unlimited, and work that ignores SubmitTimeout cannot
+	// be killed.
 	Children child.Config
-	// Kinds adds layers and recipes to those that job files may name. All programs
-	// of a cluster must have the same.
+	// Kinds registers custom layers and recipes that job files may use. All programs in a cluster must register the
+	// same Kinds.
 	Kinds nn.Kinds
 	// Security configures mutual TLS.
 	Security secure.Config
-	// Authority is a directory with ca.pem and ca-key.pem. With it the coordinator admits workers and
-	// users that have a token, and renews their certificates. If Security names no files, it also issues
-	// its own. All coordinators of a group need the same.
+	// Authority is the directory of the certificate authority, which contains ca.pem and ca-key.pem. If it is set, the
+	// coordinator issues certificates to workers and users that present a join token, and renews those certificates. If
+	// Security lists no files, the coordinator also issues its own certificate. All coordinators of a group must use
+	// the same authority.
 	Authority string
-	// Token, if not empty, is a token that admits workers for as long as it is set here and not revoked.
+	// Token is an optional join token for workers. It is valid as long as it is configured here and has not been
+	// revoked.
 	Token string
-	// PageToken is the path of a file with the token that lets browsers without a certificate use
-	// the web UI; it is made if there is none. Empty means that only certificates count.
+	// PageToken is the path of a file that contains the access token for the web UI. The token admits browsers that
+	// have no client certificate. The file is created if it does not exist. If PageToken is empty, no token is
+	// accepted.
 	PageToken string
-	// HTTPHosts lists host names by which browsers and Prometheus may reach this node, besides IP
-	// addresses, localhost, the machine's name and the name in Advertise.
+	// HTTPHosts lists additional host names under which browsers and Prometheus may reach this node. IP addresses,
+	// localhost, the machine's host name and the name in Advertise are always accepted.
 	HTTPHosts []string
-	// KeepRuns is the number of jobs whose measurements are kept for the web UI; the oldest go
-	// first. It is at least 1000, the number of succeeded jobs that are not archived. Default 1000.
+	// KeepRuns is the number of jobs whose training metrics are kept for the web UI. The oldest are deleted first. The
+	// default and the minimum is 1000, because that many succeeded jobs stay unarchived.
 	KeepRuns int
-	// KeepFor is how long jobs are kept after they have ended, with their checkpoints and models;
-	// 0 keeps those that have succeeded until they are deleted. It should be the same on all nodes.
+	// KeepFor is how long an ended job is kept, along with its checkpoints and model. With 0, succeeded jobs are kept
+	// until a user deletes them. It should be the same on all nodes.
 	KeepFor time.Duration
-	// TimeSlice is how long a job trains before it is suspended for that of another user who has no workers.
-	// It should be the same on all nodes. Default 15m.
+	// TimeSlice is how long a job may train before it is suspended in favor of a job from another user who has no
+	// workers. It should be the same on all nodes. Default 15m.
 	TimeSlice time.Duration
 	// Log receives structured logs; nil means none.
 	Log *zap.Logger
 
-	// ElectionTimeout is how long followers wait for a silent leader before they
-	// elect another. Failover takes about twice this time. It is longer if the disk of DataDir is slow,
-	// and must be at least twice the round trip between the coordinators. Default 1s.
+	// ElectionTimeout is how long followers wait without hearing from the leader before they elect a new one. A
+	// failover takes about twice this time. The timeout is extended automatically if DataDir is on a slow disk. It must
+	// be at least twice the round-trip time between the coordinators. Default 1s.
 	ElectionTimeout time.Duration
-	// HeartbeatInterval is the time between the heartbeats of a worker. With many workers it grows, up to
-	// a third of WorkerTTL. Default 500ms.
+	// HeartbeatInterval is the time between two heartbeats of a worker. In a large cluster the interval grows
+	// automatically, up to a third of WorkerTTL. Default 500ms.
 	HeartbeatInterval time.Duration
-	// WorkerTTL is how long a worker may be silent before it counts as lost. It must
-	// be at least three heartbeats, so that one late packet loses no worker. Default 3s.
+	// WorkerTTL is how long a worker may send nothing before it is considered lost. It must be at least three heartbeat
+	// intervals, so that a single late packet does not cause a worker to be dropped. Default 3s.
 	WorkerTTL time.Duration
 	// ReconnectGrace is how long a worker may take to reconnect after its stream
 	// broke, before it counts as lost. Default 500ms.
 	ReconnectGrace time.Duration
-	// SubmitTimeout is how long the check of a submitted job and its data may go without
-	// progress. Default 10m.
+	// SubmitTimeout is how long the validation of a submitted job and the preparation of its data may run without
+	// making progress. Default 10m.
 	SubmitTimeout time.Duration
-	// StallTimeout is how long the work of all members of a job may stand still before its generation is
-	// replaced; at least WorkerTTL counts. It doubles with every attempt that makes no progress. Default 2m.
+	// StallTimeout is how long all workers of a job may make no progress before the job is restarted on a newly formed
+	// ring of workers. Values below WorkerTTL are raised to WorkerTTL. The timeout doubles with every restart that
+	// makes no progress. Default 2m.
 	StallTimeout time.Duration
 
 	// Listener, if not nil, is used instead of listening on Listen.
 	Listener net.Listener
 
-	// Faults makes the disk and the clock misbehave, for tests.
+	// Faults injects disk and clock faults in tests.
 	Faults machine.Faults
 
-	// For tests: noSync does not wait for the disk, so that a crash of the machine loses the log.
+	// noSync disables fsync to speed up tests. A machine crash would then lose the Raft log.
 	noSync bool
-	// For tests: newestLog replaces buildinfo.LogVersion.
+	// newestLog overrides buildinfo.LogVersion in tests.
 	newestLog uint32
-	// For tests: selfTest replaces intake.SelfTest.
+	// selfTest overrides intake.SelfTest in tests.
 	selfTest func() error
 }
 
@@ -170,7 +181,7 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// raftNode returns the settings of the Raft node. c must have its defaults.
+// raftNode returns the configuration of the Raft node. Call withDefaults first.
 func (c Config) raftNode(state *replica.FSM) raftnode.Config {
 	return raftnode.Config{
 		ID: c.ID, Advertise: c.Advertise, DataDir: c.DataDir, Peers: c.Peers, Join: c.Join, ElectionTimeout: c.ElectionTimeout,

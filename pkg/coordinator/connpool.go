@@ -13,7 +13,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
 )
 
-// connPool holds one connection for each address that this node calls.
+// connPool caches one gRPC connection for each address that this node dials.
 type connPool struct {
 	options []grpc.DialOption
 
@@ -21,10 +21,11 @@ type connPool struct {
 	conns map[target]*grpc.ClientConn // nil after close
 }
 
-// target is an address, with the id of its worker if it is called through a tunnel.
+// target is the key of a cached connection. The worker id is set only for connections that go through a tunnel.
 type target struct{ address, worker string }
 
-// connectParams makes gRPC soon call a machine again. A connection may take the time timeout.
+// connectParams configures a short reconnect backoff, so that gRPC quickly notices when a machine is back. timeout is
+// the time allowed for each connection attempt.
 func connectParams(timeout time.Duration) grpc.DialOption {
 	return grpc.WithConnectParams(grpc.ConnectParams{
 		MinConnectTimeout: timeout,
@@ -37,7 +38,7 @@ func newConnPool(options []grpc.DialOption) *connPool {
 		options: append([]grpc.DialOption{
 			grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessage)),
 			grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 2 * keepaliveEvery, Timeout: keepaliveTimeout}),
-			connectParams(raftnode.RPCTimeout), // TCP, TLS and HTTP/2 take a round trip each
+			connectParams(raftnode.RPCTimeout), // The TCP, TLS and HTTP/2 handshakes take one round trip each.
 		}, options...),
 		conns: map[target]*grpc.ClientConn{},
 	}
@@ -48,7 +49,8 @@ func (p *connPool) get(address string) (*grpc.ClientConn, error) {
 	return p.cached(target{address: address}, func() (*grpc.ClientConn, error) { return grpc.NewClient(address, p.options...) })
 }
 
-// getTunnel is get for an unreachable worker.
+// getTunnel returns the connection to a worker that accepts no incoming connections. dial opens the tunnel that carries
+// the connection.
 func (p *connPool) getTunnel(worker, address string, dial tunnel.DialFunc) (*grpc.ClientConn, error) {
 	return p.cached(target{address, worker}, func() (*grpc.ClientConn, error) {
 		return tunnel.NewClient(address, dial, append(slices.Clip(p.options), connectParams(tunnel.AnswerTimeout)))

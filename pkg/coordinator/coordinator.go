@@ -43,16 +43,16 @@ import (
 )
 
 const (
-	proposeTimeout   = 2 * time.Second // for Raft to accept a proposal
-	barrierTimeout   = 5 * time.Second // for a new leader to apply the committed log
-	drainTimeout     = time.Second     // for calls to end at shutdown
-	maxMessage       = 64 << 20        // bytes of one gRPC message
-	window           = slowlink.Window // bytes that a caller may send before this node has read them
+	proposeTimeout   = 2 * time.Second // how long to wait for Raft to accept a proposal
+	barrierTimeout   = 5 * time.Second // how long a new leader waits to apply the committed log
+	drainTimeout     = time.Second     // how long shutdown waits for running RPCs
+	maxMessage       = 64 << 20        // maximum size of a gRPC message, in bytes
+	window           = slowlink.Window // gRPC flow-control window of a stream, in bytes
 	keepaliveEvery   = 5 * time.Second
 	keepaliveTimeout = 3 * time.Second
 )
 
-// Coordinator is one running node.
+// Coordinator is a running coordinator node.
 type Coordinator struct {
 	conf    Config
 	log     *zap.Logger
@@ -61,18 +61,18 @@ type Coordinator struct {
 	mux     *mux.Mux
 	raft    *raftnode.Node
 	server  *grpc.Server
-	joiners *grpc.Server // for connections without a certificate
+	joiners *grpc.Server // serves clients that have no certificate yet and want to join
 	webUI   *http.Server
-	access  *web.Access  // to the web UI; nil if everybody may use it
-	scrape  http.Handler // answers Prometheus
+	access  *web.Access  // controls access to the web UI; nil if the UI is open to everyone
+	scrape  http.Handler // serves the Prometheus metrics
 	health  *health.Server
 	conns   *connPool
 	forward *forwarder
 	guard   *diskGuard
-	leading atomic.Pointer[leader] // nil while this node does not lead
-	leaders atomic.Int64           // see observe
+	leading atomic.Pointer[leader] // nil unless this node is the leader
+	leaders atomic.Int64           // counts leader changes, for the metrics
 
-	toWorkers *connPool // see connTo
+	toWorkers *connPool // caches the connections to workers
 	tunnels   *tunnels
 	throttles sessions.Throttles
 	watchdog  watchdog.Watchdog
@@ -85,20 +85,24 @@ type Coordinator struct {
 	identity *identity.Service
 	files    *filestore.Store
 
-	stopping  context.Context // ends when the node begins to stop, so that long calls return
+	stopping  context.Context // is canceled when shutdown begins, so that long RPCs return
 	stop      context.CancelFunc
-	ended     context.Context // ends when Raft has been shut down
+	ended     context.Context // is canceled once Raft has shut down
 	end       context.CancelFunc
-	receivers sync.WaitGroup // the sessions' receiving goroutines
-	proposals atomic.Int64   // that Raft has not answered
-	closing   atomic.Bool    // no further proposals are accepted
-	fresh     atomic.Bool    // this node was the first leader of the cluster, and has met no member of an earlier release
-	restoring atomic.Int32   // restores under way, during which the state is incomplete and nothing is scheduled
+	receivers sync.WaitGroup // tracks the goroutines that read from worker sessions
+	proposals atomic.Int64   // counts the proposals that Raft has not answered yet
+	closing   atomic.Bool    // is set during shutdown to reject new proposals
+	// fresh is true if this node is the cluster's very first leader and has not seen a member that runs an older
+	// release.
+	fresh atomic.Bool
+	// restoring counts the backups that are being restored. Scheduling pauses meanwhile, because the state is
+	// incomplete.
+	restoring atomic.Int32
 }
 
-// Run runs a coordinator until ctx ends. A leader then hands its role to another
-// node, if there is one. Run returns an error if the configuration is wrong, or if
-// the storage or the listener fails. It does not wait for a disk that hangs.
+// Run runs a coordinator until ctx is canceled. If the node is the leader at that point, it transfers leadership to
+// another node, if there is one. Run returns an error if the configuration is invalid, or if the storage or the
+// listener fails. It returns even if the disk hangs.
 func Run(ctx context.Context, conf Config) error {
 	c, err := open(conf)
 	if err == nil {
@@ -113,7 +117,7 @@ func Run(ctx context.Context, conf Config) error {
 	return nil
 }
 
-// open opens the storage and listens. The caller must then call run.
+// open opens the node's storage, starts listening and starts Raft. The caller must then call run.
 func open(conf Config) (_ *Coordinator, err error) {
 	if err := conf.Validate(); err != nil {
 		return nil, err
@@ -146,7 +150,7 @@ func open(conf Config) (_ *Coordinator, err error) {
 		return nil, err
 	}
 	node := conf.raftNode(c.fsm)
-	node.OtherDirs = []string{filepath.Join(conf.DataDir, "sent")} // the blob store may be a mount of its own
+	node.OtherDirs = []string{filepath.Join(conf.DataDir, "sent")} // The blob store may be on a separate file system.
 	if c.raft, err = raftnode.Open(node); err != nil {
 		return nil, err
 	}
@@ -171,7 +175,7 @@ func open(conf Config) (_ *Coordinator, err error) {
 	return c, nil
 }
 
-// startRaft listens, and starts Raft on its share of the port.
+// startRaft opens the node's port and starts Raft. Raft shares the port with gRPC and the web UI.
 func (c *Coordinator) startRaft() error {
 	listener := c.conf.Listener
 	if listener != nil {
@@ -193,7 +197,8 @@ func (c *Coordinator) startRaft() error {
 	if err := c.connectToSelf(listener.Addr().String()); err != nil {
 		return errors.Join(err, listener.Close())
 	}
-	listener = new(congestion.Tuner).Listener(listener) // for the rings that it relays
+	// Tune TCP congestion control, because this port may relay the workers' all-reduce traffic.
+	listener = new(congestion.Tuner).Listener(listener)
 	c.mux = mux.New(listener, secure.ForJoiners(serverTLS, c.conf.Security.CA), c.revoked, c.raft.Admit, c.log)
 	network := raftnode.Network{Listener: c.mux.Raft(), TLS: clientTLS, Dialer: c.conf.Security.Dialer, Revoked: c.revoked,
 		MembersAt: c.membersAt, ClusterAt: c.clusterAt, Cluster: c.identity.ClusterID, Claimed: c.identity.Claimed, LogVersion: c.fsm.LogVersion}
@@ -204,8 +209,9 @@ func (c *Coordinator) startRaft() error {
 	return err
 }
 
-// connectToSelf makes calls to the advertised address go straight to the listener. A router that forwards a port
-// often does so only for callers outside.
+// connectToSelf makes this node's RPCs to its own advertised address go directly to its listener. The advertised
+// address may be a port that a router forwards, and many routers do not forward connections from inside their own
+// network.
 func (c *Coordinator) connectToSelf(listener string) error {
 	if listener == c.conf.Advertise || c.conf.Security.Dialer != nil {
 		return nil
@@ -219,9 +225,11 @@ func (c *Coordinator) connectToSelf(listener string) error {
 	return err
 }
 
-// dialSelf returns the connection to this node. Calls on it reach the leader, like those of any client.
+// dialSelf returns a connection to this node's own gRPC server. RPCs on that connection are forwarded to the leader
+// like those of any other client.
 func (c *Coordinator) dialSelf() (*grpc.ClientConn, error) { return c.conns.get(c.conf.Advertise) }
 
+// openServer creates the gRPC servers and the web UI, and registers all services.
 func (c *Coordinator) openServer() {
 	c.forward = &forwarder{id: c.conf.ID, address: c.conf.Advertise, dataDir: c.conf.DataDir, raft: c.raft, conns: c.conns,
 		leads: c.answers, stopping: c.stopping}
@@ -230,11 +238,12 @@ func (c *Coordinator) openServer() {
 	c.submissions = c.newSubmissions(jobs)
 	c.server = grpc.NewServer(
 		grpc.MaxRecvMsgSize(maxMessage),
-		// With windows of fixed size, gRPC sends no ping after each heartbeat of a worker.
+		// Use fixed flow-control windows. With dynamic windows, gRPC would send a ping after every worker heartbeat.
 		grpc.StaticStreamWindowSize(window),
 		grpc.StaticConnWindowSize(4*window),
 		grpc.WaitForHandlers(true),
-		// A ping may wait behind a whole download. It only frees what a dead caller has left: sessions have their heartbeats.
+		// The keepalive timeout is long because a ping may be queued behind a download. That is harmless: pings only
+		// free the resources of dead clients, and dead workers are detected by their heartbeats.
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: keepaliveEvery, Timeout: max(slowlink.Time(window), c.conf.WorkerTTL)}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}),
 		grpc.Creds(auth.Credentials()),
@@ -262,7 +271,7 @@ func (c *Coordinator) openServer() {
 	c.webUI = newWebUI(c)
 }
 
-// run serves until ctx ends, and then closes everything.
+// run serves requests until ctx is canceled, and then shuts the node down.
 func (c *Coordinator) run(ctx context.Context) error {
 	c.log.Info("coordinator started", zap.String("address", c.conf.Advertise), zap.Int("peers", len(c.raft.Members())))
 	g, ctx := errgroup.WithContext(ctx)
@@ -273,7 +282,8 @@ func (c *Coordinator) run(ctx context.Context) error {
 	g.Go(func() error { return c.raft.WatchGroup(ctx) })
 	for server, l := range map[*grpc.Server]net.Listener{c.server: c.mux.GRPC(), c.joiners: c.mux.Joiners()} {
 		g.Go(func() error {
-			if err := server.Serve(l); !errors.Is(err, grpc.ErrServerStopped) { // it was stopped before it started to serve
+			// ErrServerStopped only means that shutdown came before Serve.
+			if err := server.Serve(l); !errors.Is(err, grpc.ErrServerStopped) {
 				return err
 			}
 			return nil
@@ -307,9 +317,10 @@ func (c *Coordinator) run(ctx context.Context) error {
 	return c.raft.Disk().Run(ctx, g.Wait)
 }
 
-// shutdown transfers leadership, ends all calls and closes everything. Raft answers
-// every proposal within ElectionTimeout, but leaves some unanswered when it is shut
-// down. So it must be shut down after everything that waits for its answers.
+// shutdown transfers leadership, ends all RPCs and releases the node's resources.
+//
+// The order matters. A running Raft node answers every proposal within ElectionTimeout, but shutting it down can leave
+// proposals unanswered forever. Raft must therefore stop after every goroutine that waits for a proposal.
 func (c *Coordinator) shutdown(resign context.CancelFunc, followed <-chan struct{}) error {
 	c.health.Shutdown()
 	if c.leading.Load() != nil && len(c.raft.Voters()) > 1 {
@@ -319,8 +330,8 @@ func (c *Coordinator) shutdown(resign context.CancelFunc, followed <-chan struct
 	}
 	resign()
 	c.stop()
-	_ = c.webUI.Close() // of the listener, which the mux closes too
-	c.toWorkers.close() // and so its tunnels
+	_ = c.webUI.Close() // Ignore the error: it comes from closing the listener, which the mux also closes.
+	c.toWorkers.close() // This also closes the tunnels that those connections use.
 	c.joiners.Stop()
 	drained := time.AfterFunc(drainTimeout, c.server.Stop)
 	c.server.GracefulStop()

@@ -18,13 +18,15 @@ import (
 )
 
 const (
-	// The time to examine a model is a fiftieth of that of its training, within these bounds.
+	// A worker may spend 2% of a job's training time on evaluating the finished model, but no less than minExamineTime
+	// and no more than maxExamineTime.
 	minExamineTime, maxExamineTime = 2 * time.Second, 20 * time.Second
-	// loadTimeout is how much longer it may take to open model and data.
+	// loadTimeout is the extra time allowed for loading the model and the data before an evaluation.
 	loadTimeout = 20 * time.Second
 )
 
-// Describe returns the network and the data of a job, and how its model behaves.
+// Describe returns a description of a job's network and dataset. If the job has succeeded, the response also includes
+// an evaluation of the model (its "examination").
 func (s *jobs) Describe(ctx context.Context, r *pb.DescribeRequest) (*pb.DescribeResponse, error) {
 	l, err := s.leader()
 	if err != nil {
@@ -55,7 +57,8 @@ func (s *jobs) Describe(ctx context.Context, r *pb.DescribeRequest) (*pb.Describ
 	return d, nil
 }
 
-// examine lets a worker examine the model of a job, preferably one that has it and the data.
+// examine asks a worker to evaluate the finished model of a job, and returns the result as JSON. It tries the job's own
+// workers first, because they already have the model and the data.
 func (l *leader) examine(ctx context.Context, j *cluster.Job) ([]byte, error) {
 	budget := min(max(j.EndedAt.Sub(j.StartedAt)/50, minExamineTime), maxExamineTime)
 	ctx, cancel := context.WithTimeout(ctx, budget+loadTimeout)

@@ -14,13 +14,15 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/auth"
 )
 
-// locationCache keeps maxCachedLocations results, because the folds or trials of a command can end within moments. Only
-// the last one may have more than maxCachedLocationBytes.
+// maxCachedLocations is the number of results that a locationCache keeps. One is not enough, because the
+// cross-validation folds or search trials of one command can finish almost at once. A result larger than
+// maxCachedLocationBytes is kept only until the next result is added.
 const maxCachedLocations, maxCachedLocationBytes = 16, 2 << 20
 
-// locationCache holds the last results of withLocations, for which the command and every coordinator ask.
+// locationCache caches the latest results of withLocations. When a job finishes, the user's command and every
+// coordinator all request the same result.
 type locationCache struct {
-	lock    chan struct{} // is full while results are read or made
+	lock    chan struct{} // lock is a mutex whose wait can be canceled. It is held while results are read or computed.
 	results []cachedLocations
 }
 
@@ -29,7 +31,8 @@ type cachedLocations struct {
 	before, after []byte
 }
 
-// of returns what locate makes of a job's examination.
+// of returns the cached result for the given job and examination. On a cache miss, it calls locate and caches the
+// result.
 func (p *locationCache) of(ctx context.Context, job string, examination []byte, locate func() ([]byte, error)) ([]byte, error) {
 	select {
 	case p.lock <- struct{}{}:
@@ -50,8 +53,9 @@ func (p *locationCache) of(ctx context.Context, job string, examination []byte, 
 	return located, err
 }
 
-// withLocations adds to an examination that a worker made from shards where its worst predictions are in the
-// data files. If those cannot be read in time, the predictions keep their numbers in the split.
+// withLocations adds source file locations to the worst predictions in a model's evaluation (examination). The worker
+// that evaluated the model read only shards, so it could identify a record only by its index in the split. If the
+// source files cannot be read in time, the examination is returned unchanged.
 func (l *leader) withLocations(ctx context.Context, j *cluster.Job, examination []byte) []byte {
 	var found struct{ Worst []json.RawMessage }
 	if j.Shards == "" || json.Unmarshal(examination, &found) != nil || len(found.Worst) == 0 {
@@ -70,20 +74,22 @@ func (l *leader) withLocations(ctx context.Context, j *cluster.Job, examination 
 func (c *Coordinator) locate(ctx context.Context, j *cluster.Job, examination []byte) ([]byte, error) {
 	e := intake.Examined{Examination: examination, Spec: j.Spec, Root: j.DataRoot, Files: c.filesFor(auth.UserOf(ctx).Role),
 		Cache: c.conf.preparedDir(), Threads: c.conf.Threads}
-	for _, m := range [][]byte{j.TrainManifest, j.ValidationManifest, j.TestManifest} { // the last is examined
+	// The model was evaluated on the last of these splits that exists.
+	for _, m := range [][]byte{j.TrainManifest, j.ValidationManifest, j.TestManifest} {
 		if len(m) > 0 {
 			e.Manifest = m
 		}
 	}
 	if blobstore.IsID(j.DataRoot) {
-		if err := c.files.Fetch(ctx, j.DataRoot, 0); err != nil { // evicted files do not turn up
+		// Do not wait for missing files, because evicted files will not come back.
+		if err := c.files.Fetch(ctx, j.DataRoot, 0); err != nil {
 			return nil, err
 		}
 		tree, err := c.files.Blobs.Open(ctx, j.DataRoot)
 		if err != nil {
 			return nil, err
 		}
-		defer tree.Close() // it only has links to the files
+		defer tree.Close() // Ignore the error: the tree contains only links to the files.
 		e.Root, e.Files = tree.Root, intake.Files{Tree: tree.Dir(), List: tree.List}
 	}
 	return c.intake.Locate(ctx, e)

@@ -21,23 +21,26 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// What a coordinator does until it can write again:
+// This file handles a coordinator that cannot write to its disk. The behavior depends on whether other coordinators can
+// take over:
 //
-//	its disk   with other voters                        as the only voter
-//	is full    Raft makes it a follower                 a read-only leader answers reads
-//	hangs      it is fenced: it leaves Raft, and ends   it stays the leader, and answers reads;
-//	           and refuses calls, as if it were dead    calls in progress wait
+//	the disk   with other voters                        as the only voter
+//	is full    Raft demotes the node to a follower      the node answers reads as a read-only leader
+//	hangs      the node is fenced: it leaves Raft and   the node stays the leader and answers reads;
+//	           fails all RPCs, as if it were dead       RPCs in progress wait
 //
-// A fenced node forwards no calls, because it learns of no revocations. A loop that stands still counts as a disk
-// that hangs (internal/watchdog).
+// A fenced node does not even forward RPCs, because it would not learn that a caller's certificate has been revoked. A
+// stalled scheduling loop is treated like a hung disk (see internal/watchdog).
 
-// diskCheckEvery is the time between two looks at whether this node can write.
+// diskCheckEvery is how often the node checks whether it can write to its disk.
 const diskCheckEvery = time.Second
 
-// fenced reports whether the other coordinators must continue without this one.
+// fenced reports whether this node must stop taking part in the cluster, because its disk or its scheduling loop hangs
+// and other coordinators can take over.
 func (c *Coordinator) fenced() bool { return c.raft.Disk().Err() != nil && !c.raft.Alone() }
 
-// logHangs logs when the disk or a loop begins and ceases to hang, until ctx ends. It does nothing else, because the log may be on that disk.
+// logHangs logs a message whenever the disk or the scheduling loop starts or stops hanging. It runs until ctx is
+// canceled. It has no other duties, because logging may itself block on the hung disk.
 func (c *Coordinator) logHangs(ctx context.Context) {
 	for hung := false; ctxtime.Sleep(ctx, diskCheckEvery) == nil; {
 		err := c.raft.Disk().Err()
@@ -53,13 +56,14 @@ func (c *Coordinator) logHangs(ctx context.Context) {
 	}
 }
 
-// answers reports whether this node answers a call that is for the leader.
+// answers reports whether this node can handle the given leader-only RPC itself. A leader that cannot write to its disk
+// handles only read-only RPCs.
 func (c *Coordinator) answers(method string) bool {
 	l := c.leading.Load()
 	return l != nil && (onlyReads(method) || !l.readOnly && c.raft.Disk().Err() == nil)
 }
 
-// onlyReads reports whether a call for the leader leaves the state unchanged.
+// onlyReads reports whether the given leader-only RPC leaves the replicated state unchanged.
 func onlyReads(method string) bool {
 	switch method {
 	case pb.Jobs_List_FullMethodName, pb.Jobs_Get_FullMethodName, pb.Jobs_Logs_FullMethodName, pb.Jobs_Nodes_FullMethodName,
@@ -72,10 +76,11 @@ func onlyReads(method string) bool {
 	return false
 }
 
-// diskGuard has the interceptors that keep callers from waiting for a disk.
+// diskGuard provides the gRPC interceptors that keep clients from blocking on a hung disk.
 type diskGuard struct {
-	c        *Coordinator
-	handlers sync.WaitGroup // they may outlive their calls
+	c *Coordinator
+	// handlers tracks the handler goroutines, which keep running if their RPC returns early because the disk hangs.
+	handlers sync.WaitGroup
 }
 
 func (g *diskGuard) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
@@ -85,7 +90,8 @@ func (g *diskGuard) unary(ctx context.Context, req any, info *grpc.UnaryServerIn
 	return g.call(info.FullMethod, func() (any, error) { return handler(ctx, req) })
 }
 
-// join guards and forwards the calls of machines without a certificate.
+// join is the interceptor for clients that have no certificate yet. It guards their RPCs against a hung disk and
+// forwards them to the leader.
 func (g *diskGuard) join(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 	return g.call(info.FullMethod, func() (any, error) { return g.c.forward.unary(ctx, req, info, handler) })
 }
@@ -98,7 +104,8 @@ func (g *diskGuard) stream(srv any, stream grpc.ServerStream, info *grpc.StreamS
 	return err
 }
 
-// call runs a handler, but returns as soon as this node is fenced, so that the caller tries another one.
+// call runs an RPC handler. If the disk hangs and other coordinators can take over, call returns Unavailable without
+// waiting for the handler, so that the client tries another coordinator.
 func (g *diskGuard) call(method string, handle func() (any, error)) (any, error) {
 	if g.c.raft.Alone() || stateless(method) {
 		return handle()
@@ -123,7 +130,8 @@ func (g *diskGuard) call(method string, handle func() (any, error)) (any, error)
 	return nil, status.Error(codes.Unavailable, cannotWrite(g.c.conf.ID, hung))
 }
 
-// stateless reports whether a call needs neither the disk nor the replicated state: health checks, reflection and relays.
+// stateless reports whether an RPC needs neither the disk nor the replicated state. That is true of health checks,
+// reflection and tunnels between workers.
 func stateless(method string) bool {
 	return strings.HasPrefix(method, "/grpc.") || strings.HasPrefix(method, "/"+pb.Tunnels_ServiceDesc.ServiceName+"/")
 }
@@ -135,7 +143,8 @@ func cannotWrite(id string, cause error) string {
 	return fmt.Sprintf("coordinator %s cannot write its log: %v", id, cause)
 }
 
-// hungState is the part of [admin.State] that needs no disk.
+// hungState builds the response to [admin.State] while the disk hangs. It omits the fields that would require disk
+// access.
 func (c *Coordinator) hungState(cause error) *pb.StateResponse {
 	return &pb.StateResponse{Id: c.conf.ID, ClusterId: c.identity.ClusterID(), Version: buildinfo.Version(), Edition: buildinfo.Protocol,
 		LogVersion: c.fsm.LogVersion(), NewestLogVersion: c.conf.newestLog, Applied: c.raft.AppliedIndex(), Addresses: c.raft.Members(), Members: slices.Sorted(maps.Keys(c.raft.Members())),

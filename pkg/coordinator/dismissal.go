@@ -12,11 +12,15 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// dismissalTimeout bounds the wait until a member knows of its removal. Raft may pause for 10 s between two attempts.
+// dismissalTimeout is how long to wait for a removed coordinator to learn of its removal. It is this long because Raft
+// may back off for 10 s between two replication attempts.
 const dismissalTimeout = 15 * time.Second
 
-// dismissUnary holds back the answer to a removal until the member knows of it. The node that the client has called
-// waits, not the leader: it may be the removed member, which must have the answer before it stops.
+// dismissUnary is an interceptor that delays the response to a Remove request until the removed coordinator has learned
+// of its removal.
+//
+// The wait happens on the node that the client called, not on the leader. That node may be the removed coordinator
+// itself, which must receive the leader's response before it shuts down.
 func (c *Coordinator) dismissUnary(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 	r, ok := req.(*pb.RemoveRequest)
 	if !ok || len(metadata.ValueFromIncomingContext(ctx, forwardedKey)) > 0 {
@@ -31,8 +35,11 @@ func (c *Coordinator) dismissUnary(ctx context.Context, req any, _ *grpc.UnarySe
 	return answer, err
 }
 
-// awaitDismissal waits until a removed member knows of its removal or no longer answers. Until then it serves users, but
-// learns of no revocations. If Raft fails to tell it, the member finds no leader, asks the others and stops.
+// awaitDismissal waits until a removed coordinator has learned of its removal or stops responding. Until then, that
+// coordinator still serves users, although it no longer learns of revoked certificates.
+//
+// If Raft fails to deliver the removal, the coordinator eventually notices that it has no leader, asks the other
+// coordinators for the membership, and stops.
 func (c *Coordinator) awaitDismissal(ctx context.Context, id, address string) (timedOut bool) {
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, dismissalTimeout)
@@ -47,7 +54,7 @@ func (c *Coordinator) awaitDismissal(ctx context.Context, id, address string) (t
 	return time.Since(began) >= dismissalTimeout
 }
 
-// claimsMembership reports whether a coordinator answers, and counts itself among the members.
+// claimsMembership reports whether the coordinator at address responds and still lists itself as a member of the group.
 func (c *Coordinator) claimsMembership(ctx context.Context, id, address string) bool {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()

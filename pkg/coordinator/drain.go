@@ -21,7 +21,7 @@ type maintenance struct {
 	jobs *jobs
 }
 
-// Drain takes workers out of service, or returns them.
+// Drain takes workers out of service. If r.Undo is set, it puts them back into service.
 func (m *maintenance) Drain(ctx context.Context, r *pb.DrainRequest) (*pb.DrainResponse, error) {
 	l, err := m.jobs.leader()
 	if err != nil {

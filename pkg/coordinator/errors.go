@@ -42,7 +42,8 @@ func (c *Coordinator) toStatus(err error) error {
 	return status.Error(codes.Internal, err.Error())
 }
 
-// notLeader returns a status with the leader's address in its details.
+// notLeader returns a gRPC status whose details contain the current leader's address, so that the client can retry
+// there.
 func (c *Coordinator) notLeader(code codes.Code, message string) error {
 	return withDetail(code, message, &pb.NotLeader{LeaderAddress: c.leaderAddress()})
 }

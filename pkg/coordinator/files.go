@@ -20,7 +20,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// openFiles opens the stored files of this node.
+// openFiles opens this node's file store, which holds uploads, datasets, checkpoints and models.
 func (c *Coordinator) openFiles() (*filestore.Store, error) {
 	conf := c.conf
 	return filestore.Open(filestore.Config{
@@ -45,7 +45,7 @@ func (c Config) preparedDir() string {
 	return cmp.Or(c.ImageCache, filepath.Join(c.DataDir, "prepared"))
 }
 
-// disk describes the disk of this node.
+// disk returns the free and total space of the disk that holds DataDir.
 func (c Config) disk() *pb.Disk {
 	free, total := c.Faults.DiskSpace(c.DataDir)
 	return &pb.Disk{FreeBytes: free, TotalBytes: total}
@@ -62,7 +62,8 @@ func (l *leader) models() filestore.Models {
 	return filestore.Models{Store: l.c.files, Workers: fileHolders{l.sessions}}
 }
 
-// Download sends the model of a job or of the winner of a search.
+// Download streams the trained model of a job. Given the id of a hyperparameter search, it streams the model of the
+// best trial.
 func (s *jobs) Download(r *pb.DownloadRequest, stream pb.Jobs_DownloadServer) error {
 	l, err := s.leader()
 	if err != nil {
@@ -75,7 +76,8 @@ func (s *jobs) Download(r *pb.DownloadRequest, stream pb.Jobs_DownloadServer) er
 	if err := auth.UserOf(stream.Context()).CheckModel(j); err != nil {
 		return err
 	}
-	if r.Optimizer && !auth.UserOf(stream.Context()).SeesRecordsOf(j.Owner) { // it holds the gradients of the last batches
+	// The optimizer state contains gradients of the last batches, so it is as private as the training data.
+	if r.Optimizer && !auth.UserOf(stream.Context()).SeesRecordsOf(j.Owner) {
 		return status.Errorf(codes.PermissionDenied, "the optimizer's state of %s is as private as its data; ask its owner or an administrator for the file", j.ID)
 	}
 	if j.Phase != cluster.Succeeded {
@@ -115,29 +117,30 @@ func (s *datasets) List(context.Context, *pb.ListDataRequest) (*pb.ListDataRespo
 	return &pb.ListDataResponse{Versions: s.files.DataVersions()}, nil
 }
 
-// Remove forgets versions of a dataset.
+// Remove deletes versions of a named dataset.
 func (s *datasets) Remove(ctx context.Context, r *pb.RemoveDataRequest) (*pb.RemoveDataResponse, error) {
 	answer, err := s.files.RemoveData(ctx, r)
 	return answer, s.jobs.c.toStatus(err)
 }
 
-// filesFor returns the files of this machine that a user's jobs may read. Errors and models reveal
-// their content, so only administrators get any without --data-roots.
+// filesFor returns which of this machine's files the jobs of a user with the given role may read. Error messages and
+// trained models can reveal a file's contents. With TLS and without --data-roots, only administrators may therefore
+// read local files.
 func (c *Coordinator) filesFor(role secure.Role) intake.Files {
 	if c.conf.Security.Enabled() && role < secure.Admin && len(c.conf.DataRoots) == 0 {
 		return intake.Files{}
 	}
 	private := append([]string{c.conf.DataDir, c.conf.ImageCache, c.conf.Security.Key, c.conf.PageToken}, c.conf.Private...)
-	if c.conf.Authority != "" { // the key may be a link to a file of any name
+	if c.conf.Authority != "" { // List the CA key by its own path, because it may be a symlink to a file with any name.
 		private = append(private, secure.Files(c.conf.Authority, "ca").Key)
 	}
 	return intake.Files{Local: true, Roots: c.conf.DataRoots, Private: private}
 }
 
-// runsDir is the folder in the data directory for the measurements of jobs.
+// runsDir is the subdirectory of the data directory in which the training metrics of jobs are recorded.
 const runsDir = "runs"
 
-// newRecorder connects package recorder to this node.
+// newRecorder creates the recorder that saves the training metrics of all jobs on this node's disk.
 func (c *Coordinator) newRecorder() *recorder.Recorder {
 	return recorder.New(recorder.Config{
 		Dir: filepath.Join(c.conf.DataDir, runsDir), KeepRuns: c.conf.KeepRuns, Temporary: c.conf.BaseInPlace,

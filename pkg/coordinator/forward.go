@@ -26,30 +26,31 @@ import (
 )
 
 const (
-	// leaderTimeout is how long a call waits for a leader to be elected. With the default ElectionTimeout, a follower
-	// notices the loss within 3 s, and tries again within 4 s if the others had not noticed it yet.
+	// leaderTimeout is how long an RPC waits for a leader to be elected. It allows for two election attempts with the
+	// default ElectionTimeout: a follower notices a dead leader within 3 s, and campaigns again within 4 s if the other
+	// followers had not noticed yet.
 	leaderTimeout = 7 * time.Second
 	pollEvery     = 20 * time.Millisecond
-	// forwardedKey marks forwarded calls, so that they are not forwarded again.
+	// forwardedKey is the metadata key that marks a forwarded RPC, so that the RPC is not forwarded a second time.
 	forwardedKey = "lockstep-forwarded"
 )
 
-// forwarder takes calls to the leader.
+// forwarder provides the gRPC interceptors that forward RPCs from a follower to the leader.
 type forwarder struct {
-	id, address, dataDir string // of this node
+	id, address, dataDir string // These fields describe this node.
 	raft                 *raftnode.Node
 	conns                *connPool
-	leads                func(method string) bool // this node answers as the leader
+	leads                func(method string) bool // leads reports whether this node can handle the RPC itself, as the leader.
 	stopping             context.Context
 }
 
-// unavailable returns a status with the leader's address in its details.
+// unavailable returns an Unavailable status whose details contain the current leader's address.
 func (f *forwarder) unavailable(message string) error {
 	return withDetail(codes.Unavailable, message, &pb.NotLeader{LeaderAddress: f.raft.LeaderAddress()})
 }
 
-// route returns the connection to the leader, which must answer a call of Jobs, or nil
-// if this node leads. If there is no leader, it waits for one until the deadline.
+// route returns the connection on which to forward an RPC to the leader, or nil if this node should handle the RPC
+// itself. If there is no leader, route waits for an election until the deadline.
 func (f *forwarder) route(ctx context.Context, method string, deadline time.Time) (*grpc.ClientConn, error) {
 	again := time.NewTicker(pollEvery)
 	defer again.Stop()
@@ -77,7 +78,7 @@ func (f *forwarder) route(ctx context.Context, method string, deadline time.Time
 	}
 }
 
-// leaderless explains why there is no leader, as far as this node knows.
+// leaderless returns a message for users that explains the most likely reason why the cluster has no leader.
 func (f *forwarder) leaderless() string {
 	if err := f.raft.Disk().Err(); err != nil {
 		return cannotWrite(f.id, err)
@@ -88,7 +89,7 @@ func (f *forwarder) leaderless() string {
 	return fmt.Sprintf("no leader for %s: a quorum of the %d coordinators must be running, reach each other and have disk space", leaderTimeout, len(f.raft.Voters()))
 }
 
-// forwards reports whether the leader must answer calls of this method.
+// forwards reports whether the given RPC must be handled by the leader.
 func forwards(method string) bool {
 	return method == pb.Storage_Commit_FullMethodName || method == pb.Storage_MakeRoom_FullMethodName || method == pb.Recovery_Report_FullMethodName ||
 		strings.HasPrefix(method, "/"+pb.Jobs_ServiceDesc.ServiceName+"/") ||
@@ -107,9 +108,8 @@ func forwards(method string) bool {
 		strings.HasPrefix(method, "/"+pb.Group_ServiceDesc.ServiceName+"/") && method != pb.Group_State_FullMethodName
 }
 
-// unary answers a call or forwards it to the leader. Calls of Jobs may be
-// repeated, so if the leader fails before it answers, the call goes to the next one.
-// After a call that lasted longer than leaderTimeout, a new wait for a leader begins.
+// unary handles a unary RPC locally or forwards it to the leader. Forwarded RPCs are safe to repeat, so if the leader
+// fails before it responds, unary retries with the next leader.
 func (f *forwarder) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 	if !forwards(info.FullMethod) {
 		return handler(ctx, req)
@@ -117,6 +117,7 @@ func (f *forwarder) unary(ctx context.Context, req any, info *grpc.UnaryServerIn
 	if why := f.raft.NotMember(); why != "" {
 		return nil, f.unavailable(why)
 	}
+	// Give a submission a request id if it has none, so that a retry cannot create a second job.
 	if r, ok := req.(*pb.SubmitRequest); ok && r.RequestId == "" {
 		r.RequestId = rand.Text()
 	}
@@ -127,14 +128,16 @@ func (f *forwarder) unary(ctx context.Context, req any, info *grpc.UnaryServerIn
 	for {
 		began := time.Now()
 		answer, err := f.answer(ctx, req, info.FullMethod, handler, deadline)
-		if routed := time.Now(); routed.Sub(began) > leaderTimeout+time.Second { // longer than route waits
+		// The attempt took longer than route waits for an election, so the time went into the RPC itself. Start a new
+		// deadline for finding the next leader.
+		if routed := time.Now(); routed.Sub(began) > leaderTimeout+time.Second {
 			deadline = routed.Add(leaderTimeout)
 		}
 		if status.Code(err) != codes.Unavailable || time.Now().After(deadline) || ctx.Err() != nil || f.stopping.Err() != nil {
 			return answer, err
 		}
 		if md, _ := metadata.FromIncomingContext(ctx); len(md.Get(forwardedKey)) > 0 {
-			return nil, err // the node that forwarded the call retries
+			return nil, err // Leave the retry to the node that forwarded this RPC.
 		}
 		if err := ctxtime.Sleep(ctx, pollEvery); err != nil {
 			return nil, status.FromContextError(err).Err()
@@ -157,8 +160,8 @@ func (f *forwarder) answer(ctx context.Context, req any, method string, handler 
 	return reply, f.whileLeads(ctx, conn.Target(), func(ctx context.Context) error { return conn.Invoke(outgoing(ctx), method, req, reply) })
 }
 
-// whileLeads runs call, and cancels it when another node than the one at address becomes
-// the leader. The old leader may hang, which would otherwise go unnoticed for long.
+// whileLeads runs call, and cancels it if a node other than the one at address becomes the leader. Without this, an RPC
+// to a former leader that hangs would block for a long time.
 func (f *forwarder) whileLeads(ctx context.Context, address string, call func(context.Context) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var watch sync.WaitGroup
@@ -178,8 +181,8 @@ func (f *forwarder) whileLeads(ctx context.Context, address string, call func(co
 	return err
 }
 
-// stream does the same for calls that answer with a stream. If a stream breaks
-// off, the caller must repeat the call, because only the caller knows how far it got.
+// stream handles a streaming RPC locally or forwards it to the leader. Unlike unary, it never retries. If the stream
+// breaks, the client must repeat the RPC, because only the client knows where to resume.
 func (f *forwarder) stream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
 	if !forwards(info.FullMethod) {
 		return handler(srv, stream)
@@ -204,6 +207,7 @@ func (f *forwarder) stream(srv any, stream grpc.ServerStream, info *grpc.StreamS
 	return err
 }
 
+// relay forwards a streaming RPC over conn, and copies the responses back to the client.
 func relay(ctx context.Context, stream grpc.ServerStream, conn *grpc.ClientConn, method string) error {
 	req, reply, err := messages(method)
 	if err != nil {
@@ -213,13 +217,16 @@ func relay(ctx context.Context, stream grpc.ServerStream, conn *grpc.ClientConn,
 	if err != nil {
 		return err
 	}
-	for { // no call is answered before it is complete
+	// Forward all requests before reading any response. None of the forwarded RPCs responds before it has received its
+	// last request.
+	for {
 		if err := stream.RecvMsg(req); err == io.EOF {
 			break
 		} else if err != nil {
 			return err
 		}
-		if err := onward.SendMsg(req); err == io.EOF { // RecvMsg returns the status
+		// io.EOF means that the leader ended the stream. RecvMsg below returns the actual status.
+		if err := onward.SendMsg(req); err == io.EOF {
 			break
 		} else if err != nil {
 			return err
@@ -242,7 +249,8 @@ func relay(ctx context.Context, stream grpc.ServerStream, conn *grpc.ClientConn,
 	}
 }
 
-// outgoing returns the context for a forwarded call, with the mark of forwardedKey and the user.
+// outgoing returns the context for a forwarded RPC. Its metadata marks the RPC as forwarded and identifies the original
+// user.
 func outgoing(ctx context.Context) context.Context {
 	return metadata.AppendToOutgoingContext(auth.UserOf(ctx).OnBehalf(ctx), forwardedKey, "1")
 }

@@ -20,32 +20,38 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// A coordinator that --forget-others has left out may have decided more than the survivor. Once it has stopped
-// serving, it gives the survivor its state as a backup, and the models that are missing there. Each start repeats that.
+// After a quorum is lost, an operator can use --forget-others to continue with a single coordinator, the survivor. A
+// coordinator that was left out may have committed entries that the survivor never received. When such a coordinator
+// discovers that it was left out, it stops serving and sends its state to the survivor as a backup, followed by any
+// models that the survivor lacks. It repeats this handover each time it is started.
 
-// mergeTimeout bounds the merge of a state of cluster.MaxJobs jobs.
+// mergeTimeout is how long the survivor may take to merge a former coordinator's state, which can hold up to
+// cluster.MaxJobs jobs.
 const mergeTimeout = time.Hour
 
-// former is such a coordinator, without Raft and without a listener.
+// former is a coordinator that --forget-others has left out of the group. It only reads its stored state and files, and
+// runs neither Raft nor a server.
 type former struct {
 	conf  Config
 	state *cluster.State
 	files *filestore.Store
 }
 
-// noGroup is the group of a former coordinator, as far as reading its files needs one.
+// noGroup is a stub filestore.Group without members. It lets a former coordinator read its own files without running
+// Raft.
 type noGroup struct{ filestore.Group }
 
 func (noGroup) LeaderAddress() string   { return "" }
 func (noGroup) Members() raftnode.Peers { return nil }
 
-// retire hands over to the survivor, and returns the error that tells the operator what to do.
+// retire hands the data of a coordinator that was left out by --forget-others to the surviving coordinator. It always
+// returns an error, whose message gives the outcome and the operator's next step.
 func retire(ctx context.Context, conf Config, left *raftnode.LeftOut) error {
 	conf = conf.withDefaults()
 	f, state := &former{conf: conf}, replica.New()
 	lock, err := raftnode.Load(conf.raftNode(state))
 	if err == nil {
-		defer lock.Close() // nothing was written
+		defer lock.Close() // Ignore the error: nothing was written.
 		f.state = state.Clone()
 		f.files, err = filestore.Open(filestore.Config{ID: conf.ID, Dir: conf.DataDir, Limit: conf.SentData, KeepPrepared: true, Log: conf.Log, Read: state.Read, Group: noGroup{}})
 	}
@@ -60,7 +66,8 @@ func retire(ctx context.Context, conf Config, left *raftnode.LeftOut) error {
 	return fmt.Errorf("%w. It now has the jobs, models and revocations of %s, but no uploads or datasets: see `lockstep cluster report`; %s", left, conf.ID, left.Rejoin)
 }
 
-// handOver returns, with an error, the jobs whose models may be only here, the newest first.
+// handOver sends the state, and then the missing models, to the surviving coordinator at address. If that fails, it
+// also returns the ids of the jobs whose models may exist only on this machine.
 func (f *former) handOver(ctx context.Context, address string) (only []string, err error) {
 	models := map[string]*cluster.Job{}
 	for _, j := range slices.Backward(f.state.Jobs()) {
@@ -110,7 +117,7 @@ func (f *former) sendState(ctx context.Context, conn *grpc.ClientConn) (*pb.Repo
 	}
 	for part := range slices.Chunk(packed, backupPart) {
 		if stream.Send(&pb.RestoreRequest{State: part, FormerCoordinator: f.conf.ID}) != nil {
-			break // CloseAndRecv returns the reason
+			break // The stream has failed, and CloseAndRecv below returns the cause.
 		}
 	}
 	if _, err := stream.CloseAndRecv(); err != nil {

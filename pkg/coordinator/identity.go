@@ -8,13 +8,13 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/identity"
 )
 
-// identity returns the settings for certificates and tokens. c must have its defaults.
+// identity returns the settings for certificates and tokens. Call withDefaults first.
 func (c Config) identity() identity.Settings {
 	return identity.Settings{ID: c.ID, Advertise: c.Advertise, DataDir: c.DataDir, HTTPHosts: c.HTTPHosts,
 		Authority: c.Authority, Token: c.Token, Security: c.Security, Now: c.Faults.Now}
 }
 
-// openIdentity opens the part of this node that knows who belongs to the cluster.
+// openIdentity opens the identity service, which manages the cluster's id, join tokens, certificates and revocations.
 func (c *Coordinator) openIdentity() (*identity.Service, error) {
 	return identity.Open(identity.Config{
 		Settings: c.conf.identity(), Log: c.log, Revoked: c.revoked, Group: c.raft, Saved: c.raft.Variables(),

@@ -6,8 +6,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
 
-// jobLogger returns a function that logs the jobs that were queued or have ended since it was last
-// called. The log of each job says more, but an operator first looks at the coordinator's.
+// jobLogger returns a function that logs every job that was queued or has ended since the function's previous call.
+// Each job has a more detailed log of its own, but operators look at the coordinator's log first.
 func (l *leader) jobLogger() func() {
 	known := phases(l.c.fsm.Recent())
 	return func() {
@@ -19,7 +19,8 @@ func (l *leader) jobLogger() func() {
 				continue
 			}
 			changed = true
-			if j.Phase == cluster.Queued || old && j.Phase.Ended() { // jobs of a restored backup ended elsewhere
+			// Do not log a job that had already ended when it first appeared, because it came from a restored backup.
+			if j.Phase == cluster.Queued || old && j.Phase.Ended() {
 				l.log.Info("job "+string(j.Phase), zap.String("job", j.ID), zap.String("owner", j.Owner), zap.String("reason", j.Reason), zap.String("error", j.Error))
 			}
 		}

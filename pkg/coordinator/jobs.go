@@ -17,7 +17,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// pageSize leaves room in a message for the last job of a page, which may have a few megabytes.
+// pageSize is the size in bytes at which List ends a page of jobs. It is well below the message limit, because the job
+// that crosses it may add a few megabytes.
 const pageSize = maxMessage / 4
 
 // jobs implements the Jobs service. The interceptors in forward.go make sure that its
@@ -26,11 +27,11 @@ type jobs struct {
 	pb.UnimplementedJobsServer
 	pb.UnimplementedHistoryServer
 	c    *Coordinator
-	page int // bytes after which a page of the list of jobs ends
+	page int // is the size in bytes at which List ends a page
 }
 
-// leader returns the leader's part of this node, after a quorum has confirmed that
-// it leads. So what the caller reads next is at least as new as any earlier answer.
+// leader returns this node's leader state, after confirming with a quorum that the node is still the leader. Whatever
+// the caller reads next is therefore at least as recent as any earlier response.
 func (s *jobs) leader() (*leader, error) {
 	l := s.c.leading.Load()
 	if l == nil {
@@ -42,7 +43,7 @@ func (s *jobs) leader() (*leader, error) {
 	return l, nil
 }
 
-// owned returns the leader, and a job that the caller may change.
+// owned returns the leader state and the job with the given id. It fails if the calling user may not modify that job.
 func (s *jobs) owned(ctx context.Context, id string) (*leader, *cluster.Job, error) {
 	l, err := s.leader()
 	if err == nil {
@@ -56,7 +57,8 @@ func (s *jobs) owned(ctx context.Context, id string) (*leader, *cluster.Job, err
 	return l, j, s.c.toStatus(err)
 }
 
-// job returns a job as users see it now, but without a job file that is in the file store.
+// job returns a job both as a message for users, with its latest progress, and as it is stored in the replicated state.
+// The message omits a job file that is large enough to be kept in the file store; addSpec loads that file.
 func (l *leader) job(id string) (*pb.Job, *cluster.Job, error) {
 	j, err := l.c.fsm.Job(id)
 	if err != nil {
@@ -65,7 +67,8 @@ func (l *leader) job(id string) (*pb.Job, *cluster.Job, error) {
 	return l.toJob(j, l.occupants()), j, nil
 }
 
-// occupants returns a function that says who holds the workers, and finds that out once.
+// occupants returns a function that describes whose jobs currently occupy the workers. The description is computed on
+// the first call and then cached.
 func (l *leader) occupants() func() string {
 	return sync.OnceValue(func() string { return cluster.Occupants(l.c.fsm.Recent()) })
 }
@@ -85,13 +88,14 @@ func (l *leader) toJob(j *cluster.Job, occupants func() string) *pb.Job {
 		job.State, job.Reason = pb.JobState_JOB_STATE_WAITING, wait.Reason()
 		job.Wait, job.RecordsPerSecond = convert.ToWait(wait.Cause(), false), 0
 		if wait.Kind == cluster.AwaitsStore {
-			job.FeedLimit = "" // it would blame the loader
+			// Omit the hint that the client's data loader is too slow: the real cause is the full blob store.
+			job.FeedLimit = ""
 		}
 	}
 	return job
 }
 
-// warnSlow adds a warning to those of the jobs that are far slower than their estimate.
+// warnSlow adds a warning to each of the given jobs that runs much slower than the scheduler estimated.
 func (l *leader) warnSlow(jobs ...*pb.Job) {
 	if !slices.ContainsFunc(jobs, func(j *pb.Job) bool { return j.State == pb.JobState_JOB_STATE_RUNNING }) {
 		return
@@ -104,7 +108,7 @@ func (l *leader) warnSlow(jobs ...*pb.Job) {
 	}
 }
 
-// audit records in the log of a job who changed it.
+// audit adds an entry to the job's log that records which user made the given change.
 func (s *jobs) audit(ctx context.Context, job, change string) {
 	user := auth.UserOf(ctx).Name
 	if user == "" {
@@ -115,7 +119,7 @@ func (s *jobs) audit(ctx context.Context, job, change string) {
 	}
 }
 
-// wake makes the leader look at what has changed.
+// wake makes the scheduling loop run soon, if this node is the leader.
 func (s *jobs) wake() {
 	if l := s.c.leading.Load(); l != nil {
 		l.wake()
@@ -129,7 +133,7 @@ func (s *jobs) List(ctx context.Context, r *pb.ListRequest) (*pb.ListResponse, e
 		return nil, err
 	}
 	out, all, occupants := &pb.ListResponse{Archived: int64(len(s.c.fsm.Archived()))}, s.c.fsm.Jobs(), l.occupants()
-	ctx, cancel := context.WithTimeout(ctx, textTimeout) // for all jobs together
+	ctx, cancel := context.WithTimeout(ctx, textTimeout) // All jobs share one deadline for loading their job files.
 	defer cancel()
 	var last uint64
 	size := 0
@@ -153,7 +157,8 @@ func (s *jobs) List(ctx context.Context, r *pb.ListRequest) (*pb.ListResponse, e
 	return out, nil
 }
 
-// Get returns one job. Only here it also says why workers stay free, which takes a look at all of them.
+// Get returns one job. Unlike List, it also explains why a running job leaves some workers unused, which requires a
+// scan of all workers.
 func (s *jobs) Get(ctx context.Context, r *pb.GetRequest) (*pb.GetResponse, error) {
 	job, err := s.get(ctx, r.JobId)
 	if l := s.c.leading.Load(); l != nil && job.GetState() == pb.JobState_JOB_STATE_RUNNING {
@@ -175,7 +180,7 @@ func (s *jobs) get(ctx context.Context, id string) (*pb.Job, error) {
 	return job, err
 }
 
-// Cancel ends a job.
+// Cancel cancels a job, including one that is still being uploaded or prepared.
 func (s *jobs) Cancel(ctx context.Context, r *pb.CancelRequest) (*pb.CancelResponse, error) {
 	if u, err := s.c.submissions.End(ctx, r.JobId, cluster.Cancelled); err != nil {
 		return nil, err
@@ -183,7 +188,8 @@ func (s *jobs) Cancel(ctx context.Context, r *pb.CancelRequest) (*pb.CancelRespo
 		return &pb.CancelResponse{Job: &pb.Job{Id: u.ID, Name: u.Name, Owner: u.Owner, State: pb.JobState_JOB_STATE_CANCELLED, SubmittedAt: convert.ToTime(u.SubmittedAt)}}, nil
 	}
 
-	l, _, err := s.owned(ctx, r.JobId) // it must be a job: the operation would also cancel a search
+	// Check that the id belongs to a job, because the Cancel operation would also accept the id of a search.
+	l, _, err := s.owned(ctx, r.JobId)
 	if err == nil {
 		err = l.clients.Cancel(r)
 	}
@@ -198,7 +204,7 @@ func (s *jobs) Cancel(ctx context.Context, r *pb.CancelRequest) (*pb.CancelRespo
 	return &pb.CancelResponse{Job: job}, err
 }
 
-// Resume queues a job again.
+// Resume puts a cancelled or failed job back into the queue.
 func (s *jobs) Resume(ctx context.Context, r *pb.ResumeRequest) (*pb.ResumeResponse, error) {
 	if err := s.checkOwner(ctx, r.JobId); err != nil {
 		return nil, err
@@ -208,7 +214,9 @@ func (s *jobs) Resume(ctx context.Context, r *pb.ResumeRequest) (*pb.ResumeRespo
 		return nil, err
 	}
 	v := l.view(time.Now())
-	for ; !v.Settled; v = l.view(time.Now()) { // rarely takes longer than WorkerTTL
+	// After an election, wait for the workers to reconnect, because they may hold the job's checkpoints. This rarely
+	// takes longer than WorkerTTL.
+	for ; !v.Settled; v = l.view(time.Now()) {
 		if err := ctxtime.Sleep(ctx, pollEvery); err != nil {
 			return nil, s.c.toStatus(err)
 		}
@@ -231,7 +239,7 @@ func (s *jobs) Resume(ctx context.Context, r *pb.ResumeRequest) (*pb.ResumeRespo
 	return &pb.ResumeResponse{Job: job}, err
 }
 
-// Delete forgets a job or a search that has ended.
+// Delete removes a job or a hyperparameter search that has ended.
 func (s *jobs) Delete(ctx context.Context, r *pb.DeleteRequest) (*pb.DeleteResponse, error) {
 	if u, err := s.c.submissions.End(ctx, r.JobId, ""); u != nil || err != nil {
 		return &pb.DeleteResponse{}, err

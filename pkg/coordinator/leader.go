@@ -21,25 +21,28 @@ import (
 )
 
 const (
-	planEvery  = 100 * time.Millisecond
-	planRounds = 4 // rounds of planning and committing per turn of the loop
-	// countEvery is the time between two entries in the log that count the time for Config.KeepFor.
+	planEvery = 100 * time.Millisecond
+	// planRounds is the maximum number of times that one iteration of the scheduling loop plans and commits decisions.
+	planRounds = 4
+	// countEvery is how often the leader commits the elapsed time to the Raft log. The age of ended jobs, which
+	// Config.KeepFor limits, is measured by these entries.
 	countEvery = time.Minute
 )
 
-// leader holds what a node has only while it leads. It connects the parts that last for one leadership, such as the workers'
-// sessions, and runs the scheduling loop.
+// leader holds the state that a node has only while it is the Raft leader, such as the workers' sessions. It also runs
+// the scheduling loop. Each election win creates a new leader value.
 type leader struct {
 	c       *Coordinator
 	log     *zap.Logger
 	since   time.Time
-	ctx     context.Context // ends with the leadership
+	ctx     context.Context // is canceled when the leadership ends
 	end     context.CancelFunc
-	wakeups chan struct{}  // wakes the loop; has room for one
-	running sync.WaitGroup // its loops
-	// readOnly means that the log cannot be written. There are no loops and no sessions then.
+	wakeups chan struct{}  // wakes the scheduling loop; has a buffer of one
+	running sync.WaitGroup // tracks the leader's background goroutines
+	// readOnly is true if the Raft log cannot be written. A read-only leader runs no background loops and accepts no
+	// worker sessions.
 	readOnly bool
-	// counted is when the loop last counted the time that passes.
+	// counted is when the scheduling loop last committed the elapsed time.
 	counted time.Time
 
 	sessions    *sessions.Table
@@ -53,8 +56,8 @@ type leader struct {
 	locations   locationCache
 }
 
-// follow starts and stops the leader as Raft grants and revokes leadership, and as the disk fails and recovers (diskguard.go),
-// until ctx ends.
+// follow starts and stops the node's leader role until ctx is canceled. It reacts to Raft granting and revoking
+// leadership, and to the disk failing and recovering (see diskguard.go).
 func (c *Coordinator) follow(ctx context.Context) {
 	defer c.watchdog.Election.End()
 	defer c.stopLeading()
@@ -66,7 +69,9 @@ func (c *Coordinator) follow(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case elected = <-c.raft.LeaderCh():
-			if !c.readOnly() { // on a full disk, Raft may win elections and fail to write the first entry
+			// Keep a read-only leader running. On a full disk, Raft may repeatedly win an election and then step down
+			// because it cannot write its first entry.
+			if !c.readOnly() {
 				c.stopLeading()
 			}
 		case <-check.C:
@@ -95,7 +100,8 @@ func (c *Coordinator) follow(ctx context.Context) {
 	}
 }
 
-// leadReadOnly lets the only voter answer reads until it can commit again.
+// leadReadOnly starts a leader that answers only reads. A cluster's only voter uses it while the Raft log cannot be
+// written.
 func (c *Coordinator) leadReadOnly(ctx context.Context) {
 	if err := c.raft.Replay(); err != nil {
 		c.log.Error("cannot read the log", zap.Error(err))
@@ -121,9 +127,9 @@ func (c *Coordinator) stopLeading() {
 	}
 }
 
-// catchUp waits until this node has applied everything that former leaders committed, and the cluster has an id.
-// Before that it must not answer anybody. catchUp returns false if the node no longer
-// leads.
+// catchUp prepares a newly elected node for serving requests. It waits until the node has applied everything that
+// earlier leaders committed, and makes sure that the cluster has an id. It returns false if the node loses the
+// leadership meanwhile.
 func (c *Coordinator) catchUp(ctx context.Context) bool {
 	for {
 		err := c.raft.Barrier(barrierTimeout).Error()
@@ -134,7 +140,9 @@ func (c *Coordinator) catchUp(ctx context.Context) bool {
 		if err == nil {
 			err = c.admitReturn()
 		}
-		if err == nil && len(c.raft.Members()) == 1 { // a group waits for its members in awaitUpgrade
+		// A single coordinator can raise the log version right away. A larger group must wait for all members to
+		// support the version, which awaitUpgrade does in the background.
+		if err == nil && len(c.raft.Members()) == 1 {
 			err = c.upgrade(ctx)
 		}
 		if err == nil {
@@ -147,7 +155,8 @@ func (c *Coordinator) catchUp(ctx context.Context) bool {
 	}
 }
 
-// newLeader returns a leader that ends with ctx. Its loops do not run yet.
+// newLeader creates the state for a leadership that ends when ctx is canceled. It does not start the leader's
+// goroutines.
 func newLeader(ctx context.Context, c *Coordinator) *leader {
 	l := &leader{
 		c: c, log: c.log, since: time.Now(),
@@ -163,7 +172,8 @@ func newLeader(ctx context.Context, c *Coordinator) *leader {
 	return l
 }
 
-// view describes the live workers and the clients to cluster.Plan.
+// view returns the scheduler's input that is not replicated: the live workers, and the jobs that are waiting for their
+// clients.
 func (l *leader) view(now time.Time) cluster.View {
 	jobs := l.c.fsm.Recent()
 	v := l.sessions.View(jobs, now)
@@ -172,7 +182,7 @@ func (l *leader) view(now time.Time) cluster.View {
 	return v
 }
 
-// wake makes the loop run soon.
+// wake makes the scheduling loop run soon. It never blocks.
 func (l *leader) wake() {
 	select {
 	case l.wakeups <- struct{}{}:
@@ -180,7 +190,7 @@ func (l *leader) wake() {
 	}
 }
 
-// loop calls reconcile regularly, and whenever something has changed, until the leadership ends.
+// loop is the scheduling loop. It calls reconcile periodically and after every wake, until the leadership ends.
 func (l *leader) loop() {
 	tick := time.NewTicker(planEvery)
 	defer tick.Stop()
@@ -200,12 +210,14 @@ func (l *leader) loop() {
 		if err := l.reconcile(); err != nil && l.ctx.Err() == nil {
 			l.log.Warn("could not commit a decision", zap.Error(err))
 		}
-		_ = ctxtime.Sleep(l.ctx, l.sessions.Intervals().Rest) // the select notices the end
+		// Pause so that a large cluster cannot keep this loop permanently busy. Ignore the error: the select above
+		// notices when the leadership ends.
+		_ = ctxtime.Sleep(l.ctx, l.sessions.Intervals().Rest)
 	}
 }
 
-// reconcile drops silent workers, commits the decisions of cluster.Plan, sends orders to the
-// workers and commits their progress.
+// reconcile runs one iteration of the scheduling loop. It drops workers that have timed out, commits the decisions of
+// cluster.Plan, sends the resulting orders to the workers, and commits the jobs' progress.
 func (l *leader) reconcile() error {
 	l.sessions.Expire(time.Now())
 	l.sessions.Pace()
@@ -229,11 +241,12 @@ func (l *leader) reconcile() error {
 	return l.flush(time.Now())
 }
 
-// commit proposes all commands, so that Raft can write many at once, and calls done with each answer
-// in turn. It returns an error if this node no longer leads.
+// commit submits all commands to Raft before waiting for any result, so that Raft can write them in one batch. It then
+// calls done with each result, in order. It returns an error if this node is no longer the leader.
 func (l *leader) commit(ops []cluster.Op, done func(i int, err error)) error {
 	var answers []func() (string, error)
-	for began := time.Now(); len(answers) < len(ops) && time.Since(began) < proposeTimeout; { // later ones if Raft hangs
+	// Stop submitting if Raft is blocked. The remaining commands are left to a later iteration of the scheduling loop.
+	for began := time.Now(); len(answers) < len(ops) && time.Since(began) < proposeTimeout; {
 		answers = append(answers, l.c.proposeAsync(ops[len(answers)]))
 	}
 	var lost error
@@ -250,7 +263,8 @@ func (l *leader) commit(ops []cluster.Op, done func(i int, err error)) error {
 	return lost
 }
 
-// flush commits the progress that is due, and reports generations that have stalled.
+// flush commits the progress of running jobs when it is due. For a job whose workers have stopped reporting progress,
+// it commits that their ring is broken.
 func (l *leader) flush(now time.Time) error {
 	ops := l.countTime(now)
 	for _, j := range l.c.fsm.Recent() {
@@ -261,8 +275,9 @@ func (l *leader) flush(now time.Time) error {
 	return l.commit(ops, func(int, error) {})
 }
 
-// countTime returns the command that counts the time since the last one, if that is due. It does not depend
-// on the clock being right, nor on whether that is set meanwhile.
+// countTime returns the command that records how much time has elapsed since the previous such command, or nil if none
+// is due. It uses the monotonic clock, so a wall clock that is wrong or gets adjusted cannot cause jobs to expire
+// early.
 func (l *leader) countTime(now time.Time) []cluster.Op {
 	keep, passed := l.c.conf.KeepFor, now.Sub(l.counted)
 	if keep <= 0 || passed < min(countEvery, keep/10) {

@@ -12,7 +12,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Limit lists what the jobs of each user take and may take together. Administrators may change that.
+// Limit returns each user's quota and current usage. If the request changes a quota, which only administrators may do,
+// Limit applies that change first.
 func (a *admin) Limit(ctx context.Context, r *pb.LimitRequest) (*pb.LimitResponse, error) {
 	if _, err := a.jobs.leader(); err != nil {
 		return nil, err
@@ -30,7 +31,7 @@ func (a *admin) Limit(ctx context.Context, r *pb.LimitRequest) (*pb.LimitRespons
 	return &pb.LimitResponse{Users: a.c.users()}, nil
 }
 
-// users lists what the jobs of each user take and may take, as this node knows it.
+// users returns each user's quota and current usage, according to this node's copy of the state.
 func (c *Coordinator) users() []*pb.UserLimit {
 	var all []*pb.UserLimit
 	for _, u := range c.fsm.Users() {

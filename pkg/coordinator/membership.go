@@ -25,20 +25,21 @@ import (
 )
 
 const (
-	// joinTimeout bounds the wait until a new member has the state.
+	// joinTimeout is how long a new coordinator may take to copy the replicated state.
 	joinTimeout = time.Minute
-	// changeTimeout bounds the wait for Raft to accept a change of the members.
+	// changeTimeout is how long to wait for Raft to accept a membership change.
 	changeTimeout = 5 * time.Second
 )
 
-// admin implements the Group service. Except for State, its handlers run only on the leader.
+// admin implements the Group service, which administers the cluster. All of its handlers except State run only on the
+// leader.
 type admin struct {
 	pb.UnimplementedGroupServer
 	jobs *jobs
 	c    *Coordinator
 }
 
-// State describes this node.
+// State returns the status of this node, such as its version, its progress in the Raft log and its free disk space.
 func (a *admin) State(_ context.Context, r *pb.StateRequest) (*pb.StateResponse, error) {
 	out := &pb.StateResponse{
 		Id: a.c.conf.ID, ClusterId: a.c.identity.ClusterID(), Version: buildinfo.Version(), Edition: buildinfo.Protocol,
@@ -62,8 +63,8 @@ func (a *admin) State(_ context.Context, r *pb.StateRequest) (*pb.StateResponse,
 	return out, nil
 }
 
-// Add makes a coordinator a member: at first without a vote, so that the group does not depend
-// on it while it copies the state and the stored files.
+// Add adds a coordinator to the Raft group. The new coordinator starts as a non-voter, so that the quorum does not
+// depend on it while it copies the state and the stored files. It is promoted to a voter afterwards.
 func (a *admin) Add(ctx context.Context, r *pb.AddRequest) (*pb.AddResponse, error) {
 	if _, err := a.jobs.leader(); err != nil {
 		return nil, err
@@ -97,8 +98,8 @@ func (a *admin) Add(ctx context.Context, r *pb.AddRequest) (*pb.AddResponse, err
 	if err := a.c.raft.Promote(r.Id, r.Address, changeTimeout); err != nil {
 		return nil, a.changeStatus(err)
 	}
-	// A member that has not heard of the new vote refuses to elect the newcomer, whose log may be the longest.
-	// So the group could not yet survive the loss of this node.
+	// Wait until the other members have applied the promotion. Until then they would refuse to vote for the new
+	// coordinator, although its log may be the longest, so the group might not survive the loss of this leader.
 	for _, n := range a.c.coordinators(ctx) {
 		if !n.Alive || n.Trouble != "" {
 			continue
@@ -111,7 +112,7 @@ func (a *admin) Add(ctx context.Context, r *pb.AddRequest) (*pb.AddResponse, err
 	return &pb.AddResponse{}, nil
 }
 
-// changeStatus returns the status of a change of the members that has failed.
+// changeStatus converts the error of a failed membership change to a gRPC status.
 func (a *admin) changeStatus(err error) error {
 	if errors.Is(err, raftnode.ErrConflict) {
 		return status.Error(codes.FailedPrecondition, err.Error())
@@ -119,7 +120,8 @@ func (a *admin) changeStatus(err error) error {
 	return a.c.toStatus(fmt.Errorf("%w: %w", replica.ErrNotLeading, err))
 }
 
-// checkJoiner checks that the process at the address is the one to add.
+// checkJoiner checks that the process at r.Address is the coordinator named in the request, and that it is able to join
+// this group.
 func (a *admin) checkJoiner(ctx context.Context, r *pb.AddRequest, known raftnode.Peers) error {
 	state, err := a.c.stateOf(ctx, r.Address)
 	switch {
@@ -135,7 +137,8 @@ func (a *admin) checkJoiner(ctx context.Context, r *pb.AddRequest, known raftnod
 	return a.checkDistance(ctx, r)
 }
 
-// checkDistance refuses a joiner whose round trip is too long in each of a few calls.
+// checkDistance rejects a joining coordinator whose round-trip time is too long for Raft. It tries up to five times,
+// and one fast response is enough.
 func (a *admin) checkDistance(ctx context.Context, r *pb.AddRequest) error {
 	const calls = 5
 	trip := changeTimeout
@@ -163,10 +166,12 @@ func (c *Coordinator) stateOf(ctx context.Context, address string) (*pb.StateRes
 	if err != nil {
 		return nil, err
 	}
-	return pb.NewGroupClient(conn).State(ctx, &pb.StateRequest{}, grpc.WaitForReady(true)) // it may be starting
+	// Wait for the connection, because the other coordinator may still be starting.
+	return pb.NewGroupClient(conn).State(ctx, &pb.StateRequest{}, grpc.WaitForReady(true))
 }
 
-// membersAt is raftnode.Network.MembersAt.
+// membersAt asks another coordinator for the group's members. It returns nil if that coordinator does not respond or
+// belongs to another cluster. It implements [raftnode.Network.MembersAt].
 func (c *Coordinator) membersAt(ctx context.Context, id, address string) raftnode.Peers {
 	if state, err := c.stateOf(ctx, address); err == nil && state.Id == id && len(state.Members) > 0 && !c.identity.Foreign(state.ClusterId) {
 		return state.Addresses
@@ -174,7 +179,8 @@ func (c *Coordinator) membersAt(ctx context.Context, id, address string) raftnod
 	return nil
 }
 
-// clusterAt is raftnode.Network.ClusterAt. It does not wait for a node that is down.
+// clusterAt asks another coordinator for the id of its cluster. If that coordinator is down, clusterAt returns ""
+// without waiting. It implements [raftnode.Network.ClusterAt].
 func (c *Coordinator) clusterAt(ctx context.Context, id, address string) string {
 	conn, err := c.conns.get(address)
 	if err != nil {
@@ -186,7 +192,8 @@ func (c *Coordinator) clusterAt(ctx context.Context, id, address string) string 
 	return ""
 }
 
-// caughtUp waits until the coordinator at the address has applied what is committed now.
+// caughtUp waits until the coordinator at address has applied all log entries that were committed when caughtUp was
+// called.
 func (a *admin) caughtUp(ctx context.Context, address string) error {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
@@ -202,7 +209,8 @@ func (a *admin) caughtUp(ctx context.Context, address string) error {
 	}
 }
 
-// Remove ends the membership of a coordinator, unless the others could not elect a leader then.
+// Remove removes a coordinator from the Raft group. It fails if too few of the remaining voters are healthy to form a
+// quorum.
 func (a *admin) Remove(ctx context.Context, r *pb.RemoveRequest) (*pb.RemoveResponse, error) {
 	if _, err := a.jobs.leader(); err != nil {
 		return nil, err
@@ -231,6 +239,7 @@ func (a *admin) Remove(ctx context.Context, r *pb.RemoveRequest) (*pb.RemoveResp
 		}
 		return nil, a.c.notLeader(codes.Unavailable, r.Id+" handed over, to be removed by the new leader")
 	}
+	// Before the coordinator leaves, make sure that a quorum of the remaining coordinators has its files.
 	if err := a.c.files.Evacuate(ctx, r.Id); err != nil {
 		return nil, err
 	}

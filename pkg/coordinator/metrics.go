@@ -11,8 +11,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/live"
 )
 
-// observe counts the leaders that this node hears of, and notes when it reaches a coordinator
-// again, until Raft is shut down.
+// observe registers a Raft observer that counts leader changes for the metrics, and that logs when an unreachable
+// coordinator responds again.
 func (c *Coordinator) observe() {
 	c.raft.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
 		switch event := o.Data.(type) {
@@ -23,12 +23,12 @@ func (c *Coordinator) observe() {
 		case raft.ResumedHeartbeatObservation:
 			c.log.Info("a coordinator answers again", zap.String("coordinator", string(event.PeerID)))
 		}
-		return false // nobody else wants to know
+		return false // The filter does all the work, so the event need not be delivered to a channel.
 	}))
 }
 
-// metrics lists what this node tells Prometheus. Each node knows the jobs; only the leader knows
-// the workers, and how far jobs have come since the last commit.
+// metrics lists the Prometheus metrics that this node exports. Every node exports the job counts. Only the leader
+// exports the metrics about workers and live training progress, because that information is not replicated.
 func (c *Coordinator) metrics() []metrics.Family {
 	one := func(name, help string, value func() float64) metrics.Family {
 		return metrics.Family{Name: name, Help: help, Read: metrics.One(value)}
@@ -89,7 +89,7 @@ func (c *Coordinator) diskMetric(name, help string, value func() float64) metric
 
 func (c *Coordinator) raftStates(add func(float64, ...string)) {
 	now := c.raft.State()
-	if c.fenced() { // Raft may be stuck as the leader
+	if c.fenced() { // Report a fenced node as a follower, even if Raft is stuck in the leader state.
 		now = raft.Follower
 	}
 	for state, name := range map[raft.RaftState]string{raft.Leader: "leader", raft.Follower: "follower", raft.Candidate: "candidate"} {

@@ -19,7 +19,8 @@ import (
 )
 
 const (
-	// A coordinator lags if it is still behind after lagTimeout, and after lagCalls calls: a distant one needs as many round trips.
+	// A coordinator is reported as lagging only if it is still behind after both lagTimeout and lagCalls polls. The
+	// number of polls matters for a distant coordinator, which needs that many round trips to catch up.
 	lagTimeout = 500 * time.Millisecond
 	lagCalls   = 3
 
@@ -32,7 +33,8 @@ func (s *jobs) Nodes(ctx context.Context, _ *pb.NodesRequest) (*pb.NodesResponse
 	if err != nil {
 		return nil, err
 	}
-	if err := s.c.stalled(); err != nil { // it no longer knows which workers are alive
+	// A leader whose scheduling loop is stuck has outdated information about which workers are alive.
+	if err := s.c.stalled(); err != nil {
 		return nil, status.Error(codes.Unavailable, cannotWrite(s.c.conf.ID, err))
 	}
 	return &pb.NodesResponse{ClusterId: s.c.identity.ClusterID(), Coordinators: s.c.coordinators(ctx), Workers: l.sessions.List(), JobsWithoutModel: s.c.jobsWithoutModel(),
@@ -48,7 +50,7 @@ func (c *Coordinator) jobsWithoutModel() (ids []string) {
 	return ids
 }
 
-// coordinators lists the nodes of the group. It checks concurrently which are alive.
+// coordinators lists all coordinators of the group with their health. It probes the other coordinators concurrently.
 func (c *Coordinator) coordinators(ctx context.Context) []*pb.Coordinator {
 	var out []*pb.Coordinator
 	var wg sync.WaitGroup
@@ -82,8 +84,8 @@ func (c *Coordinator) describeSelf(node *pb.Coordinator) {
 	}
 }
 
-// probeCoordinator finds out whether another coordinator answers and takes part in the decisions of the group:
-// whether it soon applies what this one has applied now.
+// probeCoordinator checks the health of another coordinator, and records the result in node. A healthy coordinator
+// responds, and soon catches up with the log entries that this node has applied.
 func (c *Coordinator) probeCoordinator(ctx context.Context, node *pb.Coordinator) {
 	conn, err := c.conns.get(node.Address)
 	if err != nil {
@@ -100,7 +102,7 @@ func (c *Coordinator) probeCoordinator(ctx context.Context, node *pb.Coordinator
 		case status.Code(err) == codes.Unimplemented:
 			node.Alive, node.Trouble = true, "it runs an older release"
 			return
-		case err == nil && state.Id != node.Id: // another one has its address now
+		case err == nil && state.Id != node.Id: // A different coordinator now listens at this address.
 			return
 		case err == nil && c.incompatible(state) != "":
 			node.Trouble = c.incompatible(state)

@@ -10,8 +10,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
 )
 
-// drainProposals refuses further proposals, and waits for the answers to those whose callers have
-// given up. Their goroutines would otherwise outlive Run.
+// drainProposals rejects new proposals, and waits for Raft to answer the pending ones. Each pending proposal has a
+// goroutine, even if its caller has given up, and those goroutines must not outlive Run.
 func (c *Coordinator) drainProposals() {
 	c.closing.Store(true)
 	for deadline := time.Now().Add(2 * c.conf.ElectionTimeout); c.proposals.Load() > 0 && time.Now().Before(deadline); {
@@ -25,13 +25,12 @@ func (c *Coordinator) endRaft() error {
 	return c.raft.Shutdown().Error()
 }
 
-// propose commits a command through Raft and returns the state machine's answer. It
-// waits until the command is committed or this node no longer leads, which the node
-// notices within ElectionTimeout.
+// propose commits a command through Raft and returns the state machine's result. It blocks until the command is
+// committed or this node loses the leadership, which the node notices within ElectionTimeout.
 func (c *Coordinator) propose(op cluster.Op) (job string, err error) { return c.proposeAsync(op)() }
 
-// proposeAsync gives a command to Raft. The function that it returns waits for the answer, as propose
-// does. Commands are applied in the order in which one goroutine offers them.
+// proposeAsync submits a command to Raft, and returns a function that waits for the result. Commands that are submitted
+// by the same goroutine are applied in that order.
 func (c *Coordinator) proposeAsync(op cluster.Op) (answer func() (job string, err error)) {
 	if err := c.fsm.Allows(op); err != nil {
 		return func() (string, error) { return "", err }
@@ -48,7 +47,8 @@ func (c *Coordinator) proposeAsync(op cluster.Op) (answer func() (job string, er
 	future := c.raft.Apply(data, proposeTimeout)
 	result := make(chan error, 1)
 	go func() {
-		result <- future.Error() // waits forever if Raft is shut down before it looks at the command
+		// This blocks forever if Raft shuts down before it processes the command, so it needs its own goroutine.
+		result <- future.Error()
 		c.proposals.Add(-1)
 	}()
 	return func() (string, error) {

@@ -9,15 +9,17 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
 )
 
-// Survivor describes a coordinator that ForgetOthers has made the only one.
+// Survivor describes the coordinator that remains as the group's only member after [ForgetOthers].
 type Survivor struct {
-	Jobs int       // the number of jobs that it has
-	Last time.Time // when it last heard of a decision; zero if unknown
+	Jobs int       // the number of unarchived jobs in its state
+	Last time.Time // when it last received a log entry; zero if unknown
 }
 
-// ForgetOthers makes the coordinator with the data in conf.DataDir the only member of its group, after
-// a quorum was lost for good. Neither it nor the others may run. If the others start again with their old data, they
-// may elect a leader of their own. As soon as they reach the survivor, they stop and hand over what only they have.
+// ForgetOthers recovers from the permanent loss of a quorum. It makes the coordinator whose data are in conf.DataDir
+// the only member of its group. All coordinators, including this one, must be stopped.
+//
+// If the other coordinators are later restarted with their old data, they may elect a leader of their own. As soon as
+// they reach the survivor, they stop and send it any data that it lacks.
 func ForgetOthers(conf Config) (Survivor, error) {
 	if err := conf.Validate(); err != nil {
 		return Survivor{}, fmt.Errorf("coordinator: %w", err)

@@ -13,10 +13,13 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/replica"
 )
 
-// Clients name a job or search by its cluster.Reference once they know that. The leader replaces it by the id
-// before a handler sees the request, so no call reaches another job with that id.
+// A job id can be reused after the cluster is restored from an older state. Clients therefore identify a job or a
+// search by its cluster.Reference, which also includes the submission time. The interceptors in this file replace the
+// reference with the plain id before the handler sees the request, so that an RPC never acts on a different job with
+// the same id.
 
-// returnTimeout is how long a call waits for a worker to bring back a job that the cluster has forgotten.
+// returnTimeout is how long an RPC waits for an unknown job to reappear. After a restore, a worker may still report a
+// job that the backup did not contain.
 const returnTimeout = 10 * time.Second
 
 func (c *Coordinator) resolveUnary(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
@@ -45,6 +48,7 @@ func (s resolvingStream) RecvMsg(req any) error {
 	return s.c.resolve(s.Context(), req)
 }
 
+// resolve replaces a reference in the request's job_id or search_id field with the plain id.
 func (c *Coordinator) resolve(ctx context.Context, req any) error {
 	message, ok := req.(proto.Message)
 	if !ok {
@@ -63,6 +67,8 @@ func (c *Coordinator) resolve(ctx context.Context, req any) error {
 	return nil
 }
 
+// awaitID returns the id of the job or search that reference identifies. If the reference is unknown, awaitID waits for
+// returnTimeout, and for any restore in progress, in case the job is recovered.
 func (c *Coordinator) awaitID(ctx context.Context, reference string) (id string, err error) {
 	for deadline := time.Now().Add(returnTimeout); ; {
 		c.fsm.Read(func(s *cluster.State) { id, err = s.Resolve(reference) })
@@ -70,7 +76,8 @@ func (c *Coordinator) awaitID(ctx context.Context, reference string) (id string,
 			return id, nil
 		}
 		switch {
-		case c.leading.Load() == nil: // its state may be behind
+		// A follower's state may be outdated, so only the leader can report that a job does not exist.
+		case c.leading.Load() == nil:
 			return "", replica.ErrNotLeading
 		case c.restoring.Load() > 0:
 			deadline = time.Now().Add(returnTimeout)

@@ -12,8 +12,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// The sources of a cluster.Reconcile. The last two are followed by a name. They identify a source in logs and backups, so
-// they must never change.
+// These strings describe where the data of a cluster.Reconcile operation were recovered from. The last two are prefixes
+// that are followed by a node's name. They are stored in Raft logs and backups, so they must never change.
 const (
 	backupSource = "a backup"
 	workerSource = sessions.WorkerSource
@@ -26,7 +26,8 @@ type recovery struct {
 	jobs *jobs
 }
 
-// Report says what came back after the cluster went back in time, what was found since, and what is lost.
+// Report summarizes the recovery after the cluster was reset to an older state, for example by restoring a backup. It
+// lists what was restored, what workers and former coordinators have contributed since, and what is still lost.
 func (r *recovery) Report(context.Context, *pb.ReportRequest) (*pb.ReportResponse, error) {
 	l, err := r.jobs.leader()
 	if err != nil {
@@ -52,7 +53,7 @@ func (r *recovery) Report(context.Context, *pb.ReportRequest) (*pb.ReportRespons
 	return out, nil
 }
 
-// reconcile commits operations in order. Its error is a gRPC status.
+// reconcile commits, in order, operations that merge recovered data into the state. Its error is a gRPC status.
 func (c *Coordinator) reconcile(ops ...*cluster.Reconcile) error {
 	for _, op := range ops {
 		if _, err := c.propose(op); err != nil {
@@ -65,7 +66,9 @@ func (c *Coordinator) reconcile(ops ...*cluster.Reconcile) error {
 	return nil
 }
 
-// admitReturn commits that this node's data have gone back in time, if they have. A new leader calls it before it gives an id.
+// admitReturn checks whether this node's data were reset to an older state, for example by starting from a copy of the
+// data directory, and commits that fact if so. A new leader must call it before assigning any job id, because ids may
+// have been used that the older state does not contain.
 func (c *Coordinator) admitReturn() error {
 	return c.raft.Returned(func(how string) error { return c.reconcile(&cluster.Reconcile{Source: how, WentBack: true}) })
 }

@@ -21,29 +21,32 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// What the owner of a certificate may do, by role. Calls are checked where they arrive: a follower
-// forwards only what is allowed, as a machine.
+// This file defines which RPCs each certificate role may call. Permissions are checked on the node that first receives
+// an RPC. A follower forwards only permitted RPCs, and authenticates to the leader with its own machine certificate.
 
-// requiredRole returns the role that a call needs. Those that are not listed need more than they may.
+// requiredRole returns the minimum role for calling an RPC. An RPC that is not listed here requires the highest role,
+// Machine, so that a forgotten entry is safe.
 func requiredRole(method string) secure.Role {
 	switch method {
 	case pb.Jobs_List_FullMethodName, pb.Jobs_Get_FullMethodName, pb.Jobs_Watch_FullMethodName, pb.Jobs_Logs_FullMethodName,
 		pb.Jobs_Nodes_FullMethodName, pb.Jobs_Download_FullMethodName, pb.History_Describe_FullMethodName, pb.History_Trace_FullMethodName,
 		pb.Searches_List_FullMethodName, pb.Searches_Get_FullMethodName, pb.Searches_Watch_FullMethodName,
-		pb.Pending_List_FullMethodName, pb.DataSets_List_FullMethodName, pb.Renewal_Renew_FullMethodName, pb.Group_Limit_FullMethodName: // which itself refuses changes
+		// The Limit handler itself rejects changes by users who are not administrators.
+		pb.Pending_List_FullMethodName, pb.DataSets_List_FullMethodName, pb.Renewal_Renew_FullMethodName, pb.Group_Limit_FullMethodName:
 		return secure.View
 	case pb.Files_Missing_FullMethodName, pb.Files_Send_FullMethodName, pb.DataSets_Add_FullMethodName, pb.DataSets_Remove_FullMethodName,
 		pb.Submissions_Progress_FullMethodName, pb.Supervision_Poll_FullMethodName, pb.Supervision_Weights_FullMethodName,
 		pb.Feed_Poll_FullMethodName, pb.Feed_Append_FullMethodName, pb.Planning_Survey_FullMethodName, pb.Calls_Collect_FullMethodName,
 		pb.Uploads_CheckRoom_FullMethodName, pb.Uploads_Describe_FullMethodName, pb.Pending_Announce_FullMethodName, pb.Pending_Withdraw_FullMethodName:
 		return secure.Submit
-	case pb.Recovery_Report_FullMethodName, pb.Storage_Commit_FullMethodName: // the second restores the models of a backup
+	// Administrators call Storage.Commit to restore the models of a backup.
+	case pb.Recovery_Report_FullMethodName, pb.Storage_Commit_FullMethodName:
 		return secure.Admin
 	case pb.Group_State_FullMethodName, pb.Identities_RecordIdentity_FullMethodName:
 		return secure.Machine
 	}
 	switch service, _, _ := strings.Cut(strings.TrimPrefix(method, "/"), "/"); {
-	case strings.HasPrefix(service, "grpc."): // health and reflection
+	case strings.HasPrefix(service, "grpc."): // These are gRPC's health and reflection services.
 		return secure.View
 	case service == pb.Jobs_ServiceDesc.ServiceName, service == pb.History_ServiceDesc.ServiceName, service == pb.Searches_ServiceDesc.ServiceName:
 		return secure.Submit
@@ -54,7 +57,8 @@ func requiredRole(method string) secure.Role {
 	return secure.Machine
 }
 
-// forWorkers reports whether workers that have joined with a token may make a call.
+// forWorkers reports whether a worker that joined with a token, and so has only the Worker role, may call the given
+// RPC.
 func forWorkers(method string) bool {
 	switch service, _, _ := strings.Cut(strings.TrimPrefix(method, "/"), "/"); service {
 	case pb.Sessions_ServiceDesc.ServiceName, pb.Files_ServiceDesc.ServiceName, pb.Tunnels_ServiceDesc.ServiceName, pb.Renewal_ServiceDesc.ServiceName,
@@ -65,8 +69,8 @@ func forWorkers(method string) bool {
 		method == pb.Feed_Await_FullMethodName || method == pb.Feed_Read_FullMethodName
 }
 
-// checkOwner returns an error if the user may change only jobs and searches of their own, and this is
-// another's.
+// checkOwner returns an error if the job, search or submission with the given id belongs to another user, and the
+// caller's role only allows modifying the caller's own jobs.
 func (s *jobs) checkOwner(ctx context.Context, id string) error {
 	who := auth.UserOf(ctx)
 	var owner string
@@ -78,19 +82,20 @@ func (s *jobs) checkOwner(ctx context.Context, id string) error {
 		owner = u.Owner
 	}
 	if who.Role > secure.Submit || owner == "" || owner == who.Name {
-		return nil // what follows reports a job that is not there
+		return nil // An unknown id also passes, because the handler reports it as not found.
 	}
 	return status.Errorf(codes.PermissionDenied, "%s belongs to %s: your certificate has the role %s, which only allows to change your own jobs; ask %s or an administrator",
 		id, owner, who.Role, owner)
 }
 
-// gate checks each call and each request to the web UI.
+// gate authenticates and authorizes every RPC and every request to the web UI.
 type gate struct {
 	identity *identity.Service
 	raft     *raftnode.Node
 }
 
-// serves returns an error for the certificate of a user or worker while this node cannot learn of revocations.
+// serves returns an error if cert belongs to a user or worker and this node has stopped receiving log entries. Such a
+// node cannot know whether the certificate has been revoked.
 func (g gate) serves(cert *x509.Certificate) error {
 	if cert == nil || secure.CertifiedRole(cert) == secure.Machine {
 		return nil
@@ -139,11 +144,11 @@ func (g gate) stream(srv any, stream grpc.ServerStream, info *grpc.StreamServerI
 	return handler(srv, stream)
 }
 
-// certificateKey is the key under which the context of a request to the web UI has the visitor's certificate.
+// certificateKey is the context key for the client certificate of a web UI request.
 type certificateKey struct{}
 
-// page refuses what viewers ask for on the web UI, except to see something, and all that workers and
-// members of other clusters ask for.
+// page wraps the web UI's handler with access control. It rejects all requests from workers and from members of other
+// clusters, and allows users with the role "view" only GET and HEAD requests.
 func (g gate) page(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		cert, _ := r.Context().Value(certificateKey{}).(*x509.Certificate)

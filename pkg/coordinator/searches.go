@@ -26,7 +26,7 @@ type searches struct {
 	jobs *jobs
 }
 
-// Submit checks the job, its data and its search section, and starts the search.
+// Submit starts a hyperparameter search, after validating the job file, its data and its search section.
 func (s *searches) Submit(ctx context.Context, r *pb.SubmitSearchRequest) (*pb.SubmitSearchResponse, error) {
 	if r.Job == nil || r.Parallel < 0 {
 		return nil, status.Error(codes.InvalidArgument, "a search needs a job, and parallel must not be negative")
@@ -40,6 +40,7 @@ func (s *searches) Submit(ctx context.Context, r *pb.SubmitSearchRequest) (*pb.S
 	defer leave()
 	ctx, release := s.c.files.HoldShards(ctx)
 	defer release()
+	// Validate the job with its default settings first. The trials are variations of this baseline.
 	var baseline *intake.Checked
 	err = l.submissions.CheckListed(ctx, r.Job, func(ctx context.Context) (err error) {
 		baseline, err = s.c.checker.Check(ctx, r.Job)
@@ -64,7 +65,9 @@ func (s *searches) Submit(ctx context.Context, r *pb.SubmitSearchRequest) (*pb.S
 		return nil, s.c.toStatus(err)
 	}
 	for _, root := range op.Uploads {
-		if s.c.files.Blobs.VerifyList(ctx, root) { // later trials may parse it, when the client is gone
+		// Verify the upload now, because later trials may read it when the client is no longer there to send it again.
+		// Fetch any damaged file from another coordinator.
+		if s.c.files.Blobs.VerifyList(ctx, root) {
 			if s.c.files.Fetch(ctx, root, s.c.files.CopyTimeout) != nil {
 				return nil, jobcheck.Refusal(filestore.ErrDamaged)
 			}
@@ -117,7 +120,7 @@ func (s *searches) get(ctx context.Context, id string) (*pb.Search, error) {
 	return l.toWholeSearch(ctx, h)
 }
 
-// Watch sends the search whenever it changes, until it has ended.
+// Watch streams the state of a search whenever it changes, until the search has ended.
 func (s *searches) Watch(r *pb.WatchSearchRequest, stream pb.Searches_WatchServer) error {
 	l, err := s.jobs.leader()
 	if err != nil {
@@ -163,7 +166,8 @@ func (s *searches) Cancel(ctx context.Context, r *pb.CancelSearchRequest) (*pb.C
 	return &pb.CancelSearchResponse{Search: m}, err
 }
 
-// toWholeSearch is toSearch with the request. If that cannot be read it is empty, so that the results still show.
+// toWholeSearch is like toSearch, but also loads the original request from the file store. If the request cannot be
+// read, it is left empty and the error is noted, so that users still see the search's results.
 func (l *leader) toWholeSearch(ctx context.Context, h *cluster.Search) (*pb.Search, error) {
 	ctx, cancel := context.WithTimeout(ctx, textTimeout)
 	defer cancel()
@@ -176,7 +180,8 @@ func (l *leader) toWholeSearch(ctx context.Context, h *cluster.Search) (*pb.Sear
 	return l.toSearch(&whole)
 }
 
-// toSearch returns a search as users see it, but without a request that is in the file store. Its error is a gRPC status.
+// toSearch converts a search to the message that users receive. The message omits a request that is large enough to be
+// kept in the file store. The error is a gRPC status.
 func (l *leader) toSearch(h *cluster.Search) (*pb.Search, error) {
 	m := &pb.Search{Id: h.ID, Reference: cluster.Reference(h.ID, h.SubmittedAt), Name: h.Name, State: convert.ToState(h.Phase), Reason: l.searches.Reason(h), Owner: h.Owner,
 		SubmittedAt: convert.ToTime(h.SubmittedAt), EndedAt: convert.ToTime(h.EndedAt), Metric: h.Metric, Split: h.Split, Maximize: h.Maximize, Planned: int32(h.Planned)}

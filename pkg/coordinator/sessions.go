@@ -16,7 +16,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// maxElectionWait limits the wait for an election in Connect. Workers of all releases give up after 3 s.
+// maxElectionWait is how long Connect waits for an election to finish. It must stay below 3 s, after which workers of
+// all releases give up.
 const maxElectionWait = 2 * time.Second
 
 // sessionService implements the Sessions service.
@@ -25,21 +26,24 @@ type sessionService struct {
 	c *Coordinator
 }
 
-// awaitElection waits briefly if the leader has just fallen silent. Workers may notice that before the followers do.
-// One that is sent on, or back to that leader, can wait at a dead address until the next leader takes it for lost.
+// awaitElection briefly delays a connecting worker while an election may be under way.
+//
+// Workers can notice a dead leader before the followers do. If this node redirected such a worker right away, the
+// worker could end up waiting at a dead address until the new leader declares it lost.
 func (c *Coordinator) awaitElection(ctx context.Context) {
 	timeout := c.conf.ElectionTimeout
 	for began := time.Now(); c.leading.Load() == nil && c.stopping.Err() == nil && time.Since(began) < maxElectionWait; {
 		silence := time.Since(c.raft.LastContact())
 		follows := c.raft.State() == raft.Follower && c.leaderAddress() != "" && silence < timeout
-		isolated := silence > 4*timeout // the others may have a leader
+		// After such a long silence, this node is probably cut off, and the other nodes may have a leader.
+		isolated := silence > 4*timeout
 		if follows || isolated || ctxtime.Sleep(ctx, pollEvery) != nil {
 			return
 		}
 	}
 }
 
-// Connect runs the session of a worker, if this node leads.
+// Connect serves a worker's session stream. If this node is not the leader, Connect redirects the worker to the leader.
 func (s *sessionService) Connect(stream pb.Sessions_ConnectServer) error {
 	s.c.awaitElection(stream.Context())
 	l := s.c.leading.Load()
@@ -49,10 +53,11 @@ func (s *sessionService) Connect(stream pb.Sessions_ConnectServer) error {
 	return l.streams.Serve(stream)
 }
 
-// reachTimeout is how long TCP may take to connect to a worker that counts as reachable.
+// reachTimeout is the timeout for the TCP connection that tests whether a worker is reachable.
 const reachTimeout = time.Second
 
-// addressProblem returns why other machines cannot connect to a worker, or "".
+// addressProblem tests whether other machines can connect to a worker's advertised address. It returns the reason if
+// they cannot, and "" if they can.
 func (c *Coordinator) addressProblem(ctx context.Context, hello *pb.Hello) string {
 	if secure.Loopback(hello.Address) && !secure.Loopback(c.conf.Advertise) {
 		return "other machines cannot call a loopback address"
@@ -64,7 +69,7 @@ func (c *Coordinator) addressProblem(ctx context.Context, hello *pb.Hello) strin
 	return ""
 }
 
-// openSessions creates the parts of a new leader that deal with workers.
+// openSessions creates the components with which a new leader manages its workers.
 func (l *leader) openSessions() {
 	c := l.c
 	l.sessions = sessions.NewTable(l.ctx, l.since, sessions.Config{

@@ -10,12 +10,13 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Submit checks a job and its data, and queues it. The stages are in internal/submissions/submit.go.
+// Submit validates a job and its data, and queues the job. The stages of a submission are listed in
+// internal/submissions/submit.go.
 func (s *jobs) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitResponse, error) {
 	return s.c.submissions.Submit(ctx, r)
 }
 
-// newChecker connects package jobcheck to this node.
+// newChecker creates the checker that validates submitted jobs and prepares their data.
 func (c *Coordinator) newChecker() *jobcheck.Checker {
 	conf := c.conf
 	return jobcheck.New(jobcheck.Config{
@@ -38,7 +39,7 @@ type knownWorkers struct {
 	*planning.Surveyor
 }
 
-// newSubmissions connects package submissions to this node.
+// newSubmissions creates the service that takes jobs from a user's request to the queue.
 func (c *Coordinator) newSubmissions(jobs *jobs) *submissions.Service {
 	return &submissions.Service{Config: submissions.Config{
 		State: c.fsm, Propose: c.propose, Files: c.files, Intake: c.intake, Checker: c.checker, Log: c.log,

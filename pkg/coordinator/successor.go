@@ -9,8 +9,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// transferLeadership hands over to a voter that works. Raft alone chooses by the logs, so in an idle cluster it may
-// choose one that is down.
+// transferLeadership transfers leadership to a healthy voter. Raft on its own picks the voter with the most recent log,
+// and in an idle cluster that may be a node that is down.
 func (c *Coordinator) transferLeadership(ctx context.Context) error {
 	id := c.successor(ctx)
 	for _, s := range c.raft.GetConfiguration().Configuration().Servers {
@@ -18,10 +18,12 @@ func (c *Coordinator) transferLeadership(ctx context.Context) error {
 			return c.raft.LeadershipTransferToServer(s.ID, s.Address).Error()
 		}
 	}
-	return c.raft.LeadershipTransfer().Error() // one may only have been slow
+	// No voter was found healthy, but one may just have been slow to respond. Let Raft choose.
+	return c.raft.LeadershipTransfer().Error()
 }
 
-// successor returns the id of the first other voter that answers and has applied the log, or "".
+// successor probes the other voters concurrently, and returns the id of the first that is healthy and has caught up
+// with the log. It returns "" if there is none.
 func (c *Coordinator) successor(ctx context.Context) (first string) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -18,7 +18,8 @@ type planningService struct {
 	jobs *jobs
 }
 
-// Survey describes the workers that a job of the caller may use.
+// Survey describes the workers that are available to the calling user's jobs. If the request repeats an earlier one
+// whose job can be continued, Survey instead returns that job and the scale that was chosen for it.
 func (p *planningService) Survey(ctx context.Context, r *pb.SurveyRequest) (*pb.SurveyResponse, error) {
 	if j := calls.Planned(p.jobs.c.fsm.Clone(), auth.UserOf(ctx).Name, r); j != nil {
 		return &pb.SurveyResponse{EarlierJobId: j.ID, ScaleOverride: j.Call.Scale}, nil
@@ -38,7 +39,8 @@ func (p *planningService) Survey(ctx context.Context, r *pb.SurveyRequest) (*pb.
 	return answer, nil
 }
 
-// survey describes the workers, once they have had time to find a new leader. Its error is a gRPC status.
+// survey describes the workers that are available to the calling user. After an election, it first waits for the
+// workers to reconnect. Its error is a gRPC status.
 func (s *jobs) survey(ctx context.Context, r *pb.SurveyRequest) (*survey.Cluster, error) {
 	l, err := s.leader()
 	for err == nil && !l.readOnly && !l.view(time.Now()).Settled {
@@ -54,7 +56,8 @@ func (s *jobs) survey(ctx context.Context, r *pb.SurveyRequest) (*survey.Cluster
 	return l.surveyor.Survey(ctx, r)
 }
 
-// estimateBenchmark prices a step on each number of the usable workers. It returns nil unless the request has a benchmark.
+// estimateBenchmark estimates the duration of a training step for each possible number of workers. It returns nil if
+// the request is not a benchmark.
 func (s *jobs) estimateBenchmark(ctx context.Context, r *pb.SubmitRequest, op *cluster.Submit) (*pb.BenchmarkEstimate, error) {
 	if r.Benchmark == nil {
 		return nil, nil

@@ -8,12 +8,13 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Large job files and manifests are in the file store, not in the state; see cluster.Texts.
+// Large job files and manifests, together called texts, are kept in the file store instead of the replicated state. See
+// cluster.Texts.
 
-// textTimeout is how long an answer to a user waits for texts that only other coordinators have.
+// textTimeout is how long an RPC waits for a large job file or manifest that must be fetched from another coordinator.
 const textTimeout = 5 * time.Second
 
-// addSpec gives a job as users see it its job file, or a warning if that cannot be read.
+// addSpec loads the job file of j into job.SpecYaml. If the file cannot be read, addSpec adds a warning to job instead.
 func (c *Coordinator) addSpec(ctx context.Context, job *pb.Job, j *cluster.Job) {
 	ctx, cancel := context.WithTimeout(ctx, textTimeout)
 	defer cancel()

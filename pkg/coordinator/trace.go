@@ -14,7 +14,7 @@ import (
 // traceTimeout is how long a worker may take to send its trace.
 const traceTimeout = 10 * time.Second
 
-// Trace asks a worker of a job what it did in the last steps.
+// Trace fetches the execution trace of a job's most recent steps from one of its workers.
 func (s *jobs) Trace(ctx context.Context, r *pb.TraceRequest) (*pb.TraceResponse, error) {
 	l, err := s.leader()
 	if err != nil {
@@ -38,13 +38,13 @@ func (s *jobs) Trace(ctx context.Context, r *pb.TraceRequest) (*pb.TraceResponse
 	ctx, cancel := context.WithTimeout(ctx, traceTimeout)
 	defer cancel()
 	answer, err := pb.NewInspectionClient(conn).Trace(ctx, &pb.TraceRequest{JobId: j.Key})
-	if err != nil { // FAILED_PRECONDITION, because the caller need not repeat it
+	if err != nil { // Return FailedPrecondition whatever the worker's error was, so that the client does not retry.
 		return nil, status.Errorf(codes.FailedPrecondition, "worker %s: %s", r.WorkerId, status.Convert(err).Message())
 	}
 	return answer, nil
 }
 
-// member reports whether a worker is in the last ring of a job.
+// member reports whether the worker is one of the job's current or most recent workers.
 func member(j *cluster.Job, worker string) bool {
 	for _, m := range j.Members {
 		if m.Worker == worker {

@@ -14,15 +14,17 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// tunnels implements the Tunnels service. A relay outlives the leadership in which it began.
+// tunnels implements the Tunnels service, which relays traffic between workers that cannot connect to each other
+// directly. An open relay keeps running even if this node loses the leadership.
 type tunnels struct {
 	tunnel.Exchange
 	c       *Coordinator
-	relays  atomic.Int64 // that are open
-	relayed atomic.Int64 // bytes
+	relays  atomic.Int64 // counts the open relays
+	relayed atomic.Int64 // counts the relayed bytes
 }
 
-// Open asks a worker to call another one back, and relays if it answers here.
+// Open connects the calling worker to a worker that it cannot dial. It asks the target worker to call back. If the
+// target calls this coordinator rather than the calling worker, Open relays the traffic between the two.
 func (t *tunnels) Open(stream pb.Tunnels_OpenServer) error {
 	l, r := t.c.leading.Load(), tunnel.RequestOf(stream.Context())
 	if l == nil {
@@ -39,7 +41,8 @@ func (t *tunnels) Open(stream pb.Tunnels_OpenServer) error {
 	})
 }
 
-// connTo returns the connection to a worker. Only the leader can call an unreachable one.
+// connTo returns a gRPC connection to a worker. If the worker accepts no incoming connections, the connection uses a
+// tunnel, which only the leader can set up.
 func (c *Coordinator) connTo(worker, address string) (*grpc.ClientConn, error) {
 	if l := c.leading.Load(); l == nil || !l.sessions.Unreachable(worker) {
 		return c.toWorkers.get(address)
@@ -53,7 +56,7 @@ func (c *Coordinator) connTo(worker, address string) (*grpc.ClientConn, error) {
 	})
 }
 
-// countedConn adds the bytes of both directions to a counter.
+// countedConn is a net.Conn that adds all bytes read and written to a counter.
 type countedConn struct {
 	net.Conn
 	bytes *atomic.Int64

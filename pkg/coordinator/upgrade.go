@@ -18,20 +18,24 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// How coordinators of two releases form a group. Each states the log version of the cluster, not that of its program,
-// in the Raft handshake and in State. The previous release therefore accepts it until the leader commits a
-// cluster.Upgrade, and refuses it afterwards, before it gets an entry that it cannot read.
+// This file implements rolling upgrades, during which coordinators of two releases form one group.
+//
+// The log version determines which commands may be written to the Raft log. In the Raft handshake and in the State RPC,
+// each coordinator advertises the cluster's current log version, not the newest version that its program supports.
+// Coordinators of the previous release therefore accept an upgraded peer until the leader commits a cluster.Upgrade.
+// After that they reject the peer, so they never receive an entry that they cannot decode.
 
 // upgradeEvery is the time between two attempts to raise the log version.
 const upgradeEvery = time.Second
 
-// upgradePending reports whether this program reads a newer log version than the cluster writes.
+// upgradePending reports whether this program supports a newer Raft log version than the cluster currently uses.
 func (c *Coordinator) upgradePending() (pending bool) {
 	c.fsm.Read(func(s *cluster.State) { pending = !s.Writes(c.conf.newestLog) })
 	return pending
 }
 
-// awaitUpgrade raises the log version as soon as that is possible, unless the leadership ends first.
+// awaitUpgrade keeps trying to raise the cluster's log version to the newest that this program supports. It returns
+// when that succeeds or the leadership ends.
 func (l *leader) awaitUpgrade() {
 	for l.c.upgrade(l.ctx) != nil {
 		if ctxtime.Sleep(l.ctx, upgradeEvery) != nil {
@@ -40,7 +44,8 @@ func (l *leader) awaitUpgrade() {
 	}
 }
 
-// upgrade raises the log version as far as it can, and names the member that keeps it below that of this program.
+// upgrade raises the cluster's log version to the newest that all coordinators support. If that is older than this
+// program's version, the error identifies the coordinator that holds the cluster back.
 func (c *Coordinator) upgrade(ctx context.Context) error {
 	if !c.upgradePending() {
 		return nil
@@ -63,8 +68,11 @@ func (c *Coordinator) upgrade(ctx context.Context) error {
 	return obstacle
 }
 
-// commonLog returns the newest log version that all members say they read, also those without a vote, and an error unless
-// that is this program's. A fresh cluster has no earlier release to go back to, so it needs answers only from a quorum.
+// commonLog returns the newest log version that all members support, including non-voters. If that is older than this
+// program's version, obstacle explains why.
+//
+// Normally every member must respond. For a newly created cluster a quorum is enough, because there is no earlier
+// release to roll back to.
 func (c *Coordinator) commonLog(ctx context.Context, members raftnode.Peers) (version uint32, obstacle error) {
 	version = c.conf.newestLog
 	absent := 0
@@ -90,18 +98,20 @@ func (c *Coordinator) commonLog(ctx context.Context, members raftnode.Peers) (ve
 	return version, obstacle
 }
 
-// noteFresh sets c.fresh. A new leader calls it before it gives the cluster an id.
+// noteFresh records in c.fresh whether the cluster is newly created. A new leader must call it before assigning the
+// cluster's id, because a missing id is the sign of a new cluster.
 func (c *Coordinator) noteFresh() {
 	c.fsm.Read(func(s *cluster.State) { c.fresh.Store(len(s.IDs()) == 0 && s.Empty()) })
 }
 
-// canQueue returns an error unless all coordinators can read a job. One that cannot would not know, as the leader,
-// which workers compute its edition.
+// canQueue returns an error if the job needs a newer log version than some coordinator supports. If such a coordinator
+// became the leader, it could not tell which workers implement the job's numerics version (its edition).
 func (c *Coordinator) canQueue(ctx context.Context, op *cluster.Submit) error {
 	if c.fsm.Allows(op) == nil {
 		return nil
 	}
-	if err := c.upgrade(ctx); err != nil && c.fsm.Allows(op) != nil { // a new cluster may not have got to it yet
+	// Try to raise the log version now, because a new cluster may not have done so yet.
+	if err := c.upgrade(ctx); err != nil && c.fsm.Allows(op) != nil {
 		return fmt.Errorf("%w, and this job needs lockstep %s on each: %w; if it has its edition only for mixed or int8 precision, use %s",
 			cluster.ErrLogVersion, buildinfo.Number, err, remedy.Set("edition", edition.First))
 	}
@@ -112,7 +122,7 @@ func newestLogOf(state *pb.StateResponse) uint32 {
 	return max(state.NewestLogVersion, state.LogVersion)
 }
 
-// incompatible says why another coordinator cannot be in this group, or returns "".
+// incompatible returns the reason why another coordinator's release cannot work with this group, or "" if it can.
 func (c *Coordinator) incompatible(state *pb.StateResponse) string {
 	var why string
 	switch own := c.fsm.LogVersion(); {

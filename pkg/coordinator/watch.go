@@ -18,16 +18,15 @@ import (
 )
 
 const (
-	// watchEvery is the minimum time between two messages of a stream. Changes in between
-	// are sent together. A slow watcher needs no queue, because it reads the current state
-	// whenever it is ready.
+	// watchEvery is the minimum interval between two updates on a watch stream. Changes within the interval are
+	// combined into one update. Slow clients need no queue, because each update is built from the current state.
 	watchEvery = pacing.MinWatch
-	// maxMessagePoints is the maximum number of points in one message.
+	// maxMessagePoints is the maximum number of per-step metrics (points) in one message.
 	maxMessagePoints = 2000
 )
 
-// awaitChange waits for the next change, and for at least pacing.Intervals.Watch. It returns an error if the
-// stream must end.
+// awaitChange blocks until changed is closed, but at least for the minimum interval between two updates of a watch
+// stream. It returns an error if the RPC is canceled or the leadership ends.
 func (l *leader) awaitChange(ctx context.Context, changed <-chan struct{}) error {
 	if err := ctxtime.Sleep(ctx, l.sessions.Intervals().Watch); err != nil {
 		return status.FromContextError(err).Err()
@@ -42,7 +41,7 @@ func (l *leader) awaitChange(ctx context.Context, changed <-chan struct{}) error
 	}
 }
 
-// Watch sends the job whenever it changes, and its points, until the job has ended.
+// Watch streams a job's state whenever it changes, along with its per-step metrics, until the job has ended.
 func (s *jobs) Watch(r *pb.WatchRequest, stream pb.Jobs_WatchServer) error {
 	l, err := s.leader()
 	if err == nil {
@@ -51,6 +50,7 @@ func (s *jobs) Watch(r *pb.WatchRequest, stream pb.Jobs_WatchServer) error {
 	if err != nil {
 		return err
 	}
+	// While the job's owner watches with Attends set, the job counts as having a connected client.
 	if r.Attends && s.checkOwner(stream.Context(), r.JobId) == nil {
 		end, err := l.clients.Attend(r.JobId, r.Lease)
 		if err != nil {
@@ -65,7 +65,7 @@ func (s *jobs) Watch(r *pb.WatchRequest, stream pb.Jobs_WatchServer) error {
 	for {
 		changed := s.c.fsm.Changed()
 		now := l.progress.Version(r.JobId)
-		if now == last && now.Job != nil { // another job has changed
+		if now == last && now.Job != nil { // The notification was about a different job, so there is nothing to send.
 			if err := l.awaitChange(stream.Context(), changed); err != nil {
 				return err
 			}
@@ -77,9 +77,11 @@ func (s *jobs) Watch(r *pb.WatchRequest, stream pb.Jobs_WatchServer) error {
 			return err
 		}
 		job.Replaced = r.Attends && state.Call.Replaced(r.Lease)
-		if job.Replaced && r.Lease == 0 { // release 0.8 shows only this
+		// Clients of release 0.8 ignore the Replaced field, so also add a warning, which they do display.
+		if job.Replaced && r.Lease == 0 {
 			job.Warnings = append(job.Warnings, cluster.ErrReplaced.Error()+", so this one only watches; with lockstep 0.8, interrupting it may still cancel the job")
 		}
+		// After a rollback, the job repeats some steps. Rewind, so that the new metrics of those steps are sent.
 		for ; known < len(job.Rollbacks); known++ {
 			step = min(step, job.Rollbacks[known])
 		}
@@ -101,7 +103,8 @@ func (s *jobs) Watch(r *pb.WatchRequest, stream pb.Jobs_WatchServer) error {
 	}
 }
 
-// sendUpdate sends some points, and with the first of them the job if it has changed.
+// sendUpdate sends the per-step metrics (points), split into messages of limited size. If job differs from before, the
+// first message also carries job.
 func sendUpdate(stream pb.Jobs_WatchServer, before, job *pb.Job, points []*pb.StepPoint) error {
 	if proto.Equal(job, before) {
 		job = nil
@@ -118,8 +121,7 @@ func sendUpdate(stream pb.Jobs_WatchServer, before, job *pb.Job, points []*pb.St
 	return stream.Send(&pb.WatchResponse{Job: job})
 }
 
-// Logs sends a job's events. If asked to follow, it continues with new events until the
-// job has ended.
+// Logs streams the events in a job's log. If r.Follow is set, it keeps streaming new events until the job has ended.
 func (s *jobs) Logs(r *pb.LogsRequest, stream pb.Jobs_LogsServer) error {
 	l, err := s.leader()
 	if err != nil {
@@ -154,13 +156,15 @@ func (s *jobs) Logs(r *pb.LogsRequest, stream pb.Jobs_LogsServer) error {
 	}
 }
 
-// eventsAfter returns the events of j that are still kept, except the first sent ones.
+// eventsAfter returns the events in j's log that the client has not received, given that the first `sent` events were
+// already sent. The log is bounded, so some older events may be gone.
 func eventsAfter(j *cluster.Job, sent int64) []cluster.Event {
 	n := min(int64(len(j.Events)), max(0, j.Logged-sent))
 	return j.Events[int64(len(j.Events))-n:]
 }
 
-// awaitJob waits while the submission with an id may still become a job. If it ends without one, awaitJob returns the reason as a gRPC status.
+// awaitJob waits while the job with the given id is still being uploaded or prepared. If the submission fails or is
+// cancelled before the job is queued, awaitJob returns the reason as a gRPC status.
 func (l *leader) awaitJob(ctx context.Context, id string) error {
 	for {
 		changed := l.c.fsm.Changed()

@@ -15,8 +15,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/webbackend"
 )
 
-// newWebUI returns the server of the web UI, which shows the runs that this node has recorded,
-// and of the metrics.
+// newWebUI returns the HTTP server for the web UI and the Prometheus metrics. The UI shows the training runs that this
+// node has recorded.
 func newWebUI(c *Coordinator) *http.Server {
 	backend := c.webBackend()
 	server := web.Server(web.Handler(web.Config{Runs: c.recorder.Store, Index: c.recorder.Index, Hosts: secure.HostNames(c.conf.Advertise, c.conf.HTTPHosts...), Access: c.access, Metrics: c.scrape,
@@ -36,16 +36,17 @@ func newWebUI(c *Coordinator) *http.Server {
 	return server
 }
 
-// visibleOnPage returns what the visitor of the web UI may see of an examination.
+// visibleOnPage removes from a model's evaluation (examination) any training data that the web UI's visitor may not
+// see.
 func visibleOnPage(ctx context.Context, owner string, examination []byte) []byte {
 	if who, known := ctx.Value(auth.VisitorKey{}).(auth.Caller); known {
 		return who.Visible(owner, examination)
 	}
-	return examination // plain mode
+	return examination // Without TLS there are no user identities, so everything is visible.
 }
 
-// webAccess says who may use the web UI. Without TLS that is everybody who reaches it, unless there
-// is a token; then only programs on this machine need none.
+// webAccess returns the access rules for the web UI. Without TLS and without a token, it returns nil, and anyone who
+// can reach the UI may use it. With a token but without TLS, connections from this machine are exempt from the token.
 func webAccess(conf Config) (*web.Access, error) {
 	if conf.PageToken == "" && !conf.Security.Enabled() {
 		return nil, nil
@@ -64,7 +65,7 @@ func webAccess(conf Config) (*web.Access, error) {
 	return access, nil
 }
 
-// webBackend connects package webbackend to this node.
+// webBackend returns the backend through which the web UI submits and controls jobs.
 func (c *Coordinator) webBackend() webbackend.Backend {
 	return webbackend.Backend{DialSelf: c.dialSelf, Job: c.fsm.Job}
 }
