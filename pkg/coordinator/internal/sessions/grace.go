@@ -6,27 +6,33 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
 
-// maxGraceFactor limits how long a leader waits while no missing member of a job returns, as a multiple of WorkerTTL.
+// maxGraceFactor bounds the grace period for reconnecting workers. The leader stops waiting once no missing worker has
+// reconnected for maxGraceFactor times WorkerTTL.
 const maxGraceFactor = 5
 
-// arrivalGrace decides whether a leader may take absent workers for lost; see cluster.View.Settled.
+// arrivalGrace keeps a leader from declaring workers lost too early.
 //
-//	         all members are back, or nobody arrives or queues any more, or no member returns for long
+// A new leader starts without sessions, so right after an election every worker looks absent. The leader therefore
+// waits for the workers of its jobs to reconnect. Only when the wait has ended, which is called settled, do absent
+// workers count as lost (see cluster.View.Settled).
+//
+//	         all workers are back, or no more workers arrive or queue, or none has returned for a long time
 //	waiting -----------------------------------------------------------------------------------------> settled
 //	   ^                                                                                                  |
-//	   +------------------------------- admissions become congested --------------------------------------+
+//	   +------------------------- workers start to queue for admission again -----------------------------+
 //
-// A new leader starts waiting. There is no limit on the wait while members return, because thousands take minutes.
-// The table's lock guards it.
+// The wait has no time limit as long as workers keep returning, because admitting thousands of them takes minutes.
+// Table.mu guards all fields.
 type arrivalGrace struct {
 	settled    bool
-	congested  bool      // at the last update
+	congested  bool      // whether workers were queuing for admission at the last update
 	began      time.Time // when the wait began
-	returned   int       // the members that have opened a session since then
-	lastReturn time.Time // when that number last rose
+	returned   int       // how many of the jobs' workers have reconnected since began
+	lastReturn time.Time // when returned last increased
 }
 
-// settledLocked updates t.grace, and reports whether absent workers are lost.
+// settledLocked updates the grace period for reconnecting workers. It reports whether the scheduler may treat absent
+// workers as lost.
 func (t *Table) settledLocked(now time.Time, jobs []*cluster.Job) bool {
 	s, congested := &t.grace, t.congestedLocked(now)
 	if congested && !s.congested && s.settled {
@@ -46,8 +52,8 @@ func (t *Table) settledLocked(now time.Time, jobs []*cluster.Job) bool {
 	return s.settled || missing == 0
 }
 
-// countMembersLocked counts the workers that jobs have reserved: those that are missing, and those whose
-// session has opened since the given time.
+// countMembersLocked counts the workers that the given jobs have reserved. missing is the number that have no usable
+// session, and returned is the number that have opened a session since the given time.
 func (t *Table) countMembersLocked(jobs []*cluster.Job, since time.Time) (missing, returned int) {
 	count := func(worker string) {
 		s := t.sessions[worker]
@@ -71,7 +77,8 @@ func (t *Table) countMembersLocked(jobs []*cluster.Job, since time.Time) (missin
 	return missing, returned
 }
 
-// Settled reports whether the last View found that absent workers count as lost.
+// Settled reports whether the grace period for reconnecting workers was over at the last call of View. Only then do
+// absent workers count as lost.
 func (t *Table) Settled() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

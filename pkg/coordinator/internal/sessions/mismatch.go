@@ -13,8 +13,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/convert"
 )
 
-// clearBlameInMixedRing takes the blame out of a mismatch in a ring of several releases, where a vote may only show which release has
-// more workers. The job is still rolled back, and then fails.
+// clearBlameInMixedRing keeps workers from being blamed for diverging results if the job's workers run different
+// lockstep releases. A majority vote would then show only which release has more workers, not which machine is faulty.
+// The job is still rolled back, and then fails.
 func (srv *Server) clearBlameInMixedRing(j *cluster.Job, op *cluster.Mismatch) {
 	releases := srv.releases(j, append([]string{op.Worker}, op.Suspects...))
 	if len(releases) < 2 {
@@ -27,11 +28,14 @@ func (srv *Server) clearBlameInMixedRing(j *cluster.Job, op *cluster.Mismatch) {
 		"install one release on all workers, then resume the job", strings.Join(releases, " and ")))
 }
 
-// releases returns the known releases of the members of j and of some other workers, in order.
+// releases returns the distinct lockstep releases that the members of j and the given extra workers run, in ascending
+// order.
 func (srv *Server) releases(j *cluster.Job, workers []string) []string {
 	found := map[string]bool{}
 	for _, m := range j.Members {
-		found[m.Release] = true // it may have restarted, or not yet have found this leader
+		// Include the release recorded in the job, because the worker may have restarted since, or may not have
+		// connected to this leader yet.
+		found[m.Release] = true
 		workers = append(workers, m.Worker)
 	}
 

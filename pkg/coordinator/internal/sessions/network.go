@@ -9,7 +9,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// recordMeasurement keeps a report about the speed of a worker or its network. It returns false for others.
+// recordMeasurement stores a worker's report about its throughput or its network. It returns false if m is any other
+// kind of message.
 func (srv *Server) recordMeasurement(s *session, job string, m *pb.ConnectRequest) bool {
 	srv.mu.Lock()
 	defer srv.mu.Unlock()
@@ -26,10 +27,11 @@ func (srv *Server) recordMeasurement(s *session, job string, m *pb.ConnectReques
 	return true
 }
 
-// toNetwork translates a worker's report about the network, and averages its times per step with earlier ones.
+// toNetwork converts a worker's network report. It smooths the reported times per step by averaging them with the
+// earlier reports in meter.
 func toNetwork(job string, n *pb.Network, meter *placement.Meter) cluster.Network {
 	seconds := func(s float64) time.Duration { return time.Duration(math.Round(s * float64(time.Second))) }
-	if n.Steps == 0 { // part of a step would lower the mean
+	if n.Steps == 0 { // Keep a report without a complete step out of the average, which its short times would lower.
 		meter = new(placement.Meter)
 	}
 	steps := float64(max(n.Steps, 1))

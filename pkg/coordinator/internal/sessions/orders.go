@@ -11,18 +11,19 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Dispatcher sends the workers their orders. Only the scheduling loop may call SendOrders.
+// Dispatcher sends orders to the workers, such as to train a job or to leave it. Only the scheduling loop may call
+// SendOrders.
 type Dispatcher struct {
 	*Table
 	loadJob func(context.Context, *cluster.Job) (*cluster.Job, error)
 	propose func(cluster.Op) (job string, err error)
 
 	texts   assignedTexts
-	cleaned string // the key of the last deleted job that cleanLocked has seen
+	cleaned string // is the key of the last deleted job that cleanLocked has handled
 }
 
-// NewDispatcher returns the dispatcher for the sessions of a table. loadJob adds to a job those of its texts that are in the
-// file store, and propose commits a command.
+// NewDispatcher returns a Dispatcher for the sessions in t. loadJob returns a job with its large job file and manifests
+// loaded from the file store. propose commits a command through Raft.
 func NewDispatcher(t *Table, loadJob func(context.Context, *cluster.Job) (*cluster.Job, error), propose func(cluster.Op) (string, error)) *Dispatcher {
 	d := &Dispatcher{Table: t, loadJob: loadJob, propose: propose}
 	if deleted := t.State.Deleted(); len(deleted) > 0 {
@@ -31,17 +32,18 @@ func NewDispatcher(t *Table, loadJob func(context.Context, *cluster.Job) (*clust
 	return d
 }
 
-// Wait returns when the goroutines that SendOrders has started have ended. Call it after the leadership has ended.
+// Wait waits for the goroutines that SendOrders has started. Call it after the leadership has ended.
 func (d *Dispatcher) Wait() { d.texts.loading.Wait() }
 
-// workerRole holds the role of a worker process in the replicated state.
+// workerRole describes what a worker process should be doing, according to the replicated state.
 type workerRole struct {
 	job         *cluster.Job // nil if the worker should be idle
 	incarnation string
 	invited     bool
 }
 
-// SendOrders sends every worker the assignments, invitations and releases that it has not received.
+// SendOrders compares the replicated state with the orders that each worker has received, and queues any missing orders
+// to train, prepare or leave a job.
 func (d *Dispatcher) SendOrders() {
 	jobs, deleted := d.State.Recent(), d.State.Deleted()
 	roles, byKey := map[string]workerRole{}, make(map[string]*cluster.Job, len(jobs))
@@ -66,7 +68,8 @@ func (d *Dispatcher) SendOrders() {
 		}
 		want := roles[id]
 		if want.incarnation != s.hello.Incarnation {
-			want = workerRole{} // it restarted, so the scheduler must decide first
+			// The worker has restarted since it was assigned. Treat it as idle until the scheduler decides again.
+			want = workerRole{}
 		}
 		if want.job != nil && want.job.Turn.Saving {
 			s.suspendLocked(want.job)
@@ -81,8 +84,9 @@ func (d *Dispatcher) SendOrders() {
 	}
 }
 
-// cleanLocked lets some worker delete what is left of newly deleted jobs if no connected one has files
-// of them: there may be copies of their checkpoints.
+// cleanLocked makes sure that some worker cleans up after each newly deleted job, because external copies of the job's
+// checkpoints may remain. If no connected worker holds files of the job, cleanLocked marks an arbitrary worker as a
+// holder, so that deleteLocked sends that worker the order to delete.
 func (d *Dispatcher) cleanLocked(deleted []string) {
 	if len(deleted) == 0 || deleted[len(deleted)-1] == d.cleaned {
 		return
@@ -109,8 +113,8 @@ func (d *Dispatcher) cleanLocked(deleted []string) {
 	}
 }
 
-// deleteLocked makes a worker delete its files of deleted jobs. Those of archived jobs are only forgotten: the
-// worker evicts them.
+// deleteLocked orders a worker to delete its files of deleted jobs. For an archived job, it only stops tracking the
+// files, because the worker evicts them on its own.
 func (d *Dispatcher) deleteLocked(s *session, jobs map[string]*cluster.Job, deleted []string) {
 	for key := range s.held {
 		if jobs[key] != nil {
@@ -137,8 +141,9 @@ func (s *session) forgetLocked(key string) {
 	delete(s.handOvers, key)
 }
 
-// interruptLocked releases the worker again, and at once, from jobs whose last step it may still compute, if
-// that step is lost. If the other members hang, nothing else would end it.
+// interruptLocked aborts a training step that can no longer complete. A worker that leaves a job is normally allowed to
+// finish its current step. If the job has since stopped or its ring has broken, this sends a second release that takes
+// effect at once. Otherwise the worker could wait forever for peers that hang.
 func (s *session) interruptLocked(want workerRole, jobs map[string]*cluster.Job) {
 	for _, key := range slices.Sorted(maps.Keys(s.finishing)) {
 		switch j := jobs[key]; {
@@ -151,7 +156,8 @@ func (s *session) interruptLocked(want workerRole, jobs map[string]*cluster.Job)
 	}
 }
 
-// orderLocked assigns or invites the worker to the job of its role, and releases it from other jobs.
+// orderLocked releases the worker from the jobs that it should no longer work on. It then sends the assignment or
+// invitation for want.job, unless the worker already has it.
 func (d *Dispatcher) orderLocked(s *session, want workerRole, jobs map[string]*cluster.Job) {
 	for _, key := range slices.Sorted(maps.Keys(s.assigned)) {
 		j := jobs[key]
@@ -182,7 +188,8 @@ func (d *Dispatcher) orderLocked(s *session, want workerRole, jobs map[string]*c
 	s.sendLocked(&pb.ConnectResponse{Message: &pb.ConnectResponse_Assignment{Assignment: a}})
 }
 
-// newcomersLocked returns the connected workers that j has invited, in the order of their invitations, up to one of them.
+// newcomersLocked returns the connected workers that have been invited to join j, in the order of their invitations.
+// The list ends with the worker last.
 func (d *Dispatcher) newcomersLocked(j *cluster.Job, last string) (all []*pb.Member) {
 	for _, i := range slices.SortedFunc(slices.Values(j.Invited), func(a, b cluster.Invitation) int {
 		return cmp.Or(a.At.Compare(b.At), cmp.Compare(a.Worker, b.Worker))
@@ -197,8 +204,9 @@ func (d *Dispatcher) newcomersLocked(j *cluster.Job, last string) (all []*pb.Mem
 	return all
 }
 
-// keepsLocked reports whether an idle worker stays with j. A waiting job may need the state that the worker
-// holds, and so may a job that is about to get a new generation.
+// keepsLocked reports whether a worker without a current assignment should keep j's training state in memory. A job
+// that is waiting for more workers may need that state, and so may a running job whose set of workers is about to
+// change.
 func (s *session) keepsLocked(j *cluster.Job) bool {
 	if j.Phase == cluster.Running {
 		return j.Member(s.hello.WorkerId) != nil
@@ -206,10 +214,14 @@ func (s *session) keepsLocked(j *cluster.Job) bool {
 	return !j.Phase.Ended() && s.invited != j.Key
 }
 
-// releaseLocked takes the worker out of a job. The worker keeps only the states on its disk. Those are
-// what it reported in this session: its checkpoints in the job may have been on a disk that it lost.
+// releaseLocked orders the worker to leave a job. The worker drops the training state from memory and keeps only its
+// checkpoints on disk.
+//
+// Only the checkpoints that the worker reported in this session count. The job's own list may include checkpoints on a
+// disk that the worker has since lost.
 func (s *session) releaseLocked(key string, j *cluster.Job) {
-	release := &pb.Release{JobId: key, Generation: math.MaxUint64, Reason: "no such job", Ended: true} // workers of release 0.8 read the reasons
+	// Do not reword the reasons: workers of release 0.8 parse them.
+	release := &pb.Release{JobId: key, Generation: math.MaxUint64, Reason: "no such job", Ended: true}
 	if j != nil {
 		s.dropMemoryLocked(key)
 		release.Generation, release.Reason = j.Generation, "the job is "+string(j.Phase)

@@ -13,20 +13,23 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// An unreachable worker is checked again after a pause that doubles.
+// minRecheck and maxRecheck bound the exponential backoff between checks of an unreachable worker.
 const minRecheck, maxRecheck = 2 * time.Second, 5 * time.Minute
 
-// reachability is what a session knows about its worker's address. The table's lock guards verdict.
+// reachability records whether a worker accepts incoming connections at its advertised address. Table.mu guards
+// verdict.
 type reachability struct {
-	// verdict is nil until the first check has ended. Until then the worker gets no job.
+	// verdict is the result of the latest reachability check. It is nil until the first check has finished, and the
+	// worker gets no job until then.
 	verdict         *pb.Reachability
-	source          string        // the IP address from which the worker has connected
-	via             string        // the leader's address to which it has connected
-	recheckRequests chan struct{} // asks for another check; has room for one
+	source          string        // the IP address from which the worker connected
+	via             string        // the leader's local address on which that connection arrived
+	recheckRequests chan struct{} // triggers another check; has a buffer of one
 }
 
-// newReachability starts with the verdict of an earlier session, so that a worker that reconnects
-// is not delayed. old may be nil.
+// newReachability returns the initial reachability of a new session. It reuses the result of an earlier check if there
+// is one, so that a reconnecting worker need not wait for a new check. old is the worker's previous session, and may be
+// nil.
 func newReachability(ctx context.Context, hello *pb.Hello, old *session) reachability {
 	r := reachability{verdict: hello.Reachability, source: "unknown", recheckRequests: make(chan struct{}, 1)}
 	if p, ok := peer.FromContext(ctx); ok && p.Addr != nil {
@@ -44,7 +47,8 @@ func newReachability(ctx context.Context, hello *pb.Hello, old *session) reachab
 	return r
 }
 
-// origin returns cluster.Worker.Origin.
+// origin returns "" if the worker is reachable. Otherwise it returns the IP address from which the worker connected,
+// which distinguishes workers that have the same private address.
 func (r *reachability) origin() string {
 	if r.verdict.GetProblem() == "" {
 		return ""
@@ -52,7 +56,7 @@ func (r *reachability) origin() string {
 	return r.source
 }
 
-// recheck asks for another check soon.
+// recheck requests another reachability check. It never blocks.
 func (r *reachability) recheck() {
 	select {
 	case r.recheckRequests <- struct{}{}:
@@ -60,8 +64,8 @@ func (r *reachability) recheck() {
 	}
 }
 
-// watchReachability checks a worker's address until its session ends: at once, when others fail to reach it, and
-// from time to time while it is unreachable.
+// watchReachability tests whether a worker accepts incoming connections, until the worker's session ends. It tests once
+// at the start, again whenever other workers fail to connect, and periodically while the worker is unreachable.
 func (srv *Server) watchReachability(s *session) {
 	for pause := minRecheck; s.hello.Tunnels; pause = min(2*pause, maxRecheck) {
 		release, err := srv.awaitCheck(s)
@@ -93,8 +97,8 @@ func (srv *Server) watchReachability(s *session) {
 	}
 }
 
-// awaitCheck waits until it is a worker's turn to be checked. One that has a verdict can work meanwhile, so
-// it lets the workers go first that wait for their admission.
+// awaitCheck waits for a free slot to check a worker's reachability. A worker that has been checked before can work in
+// the meantime, so its check waits until no other workers are queuing for admission.
 func (srv *Server) awaitCheck(s *session) (release func(), err error) {
 	srv.mu.Lock()
 	known := s.reach.verdict != nil
@@ -110,7 +114,7 @@ func (srv *Server) awaitCheck(s *session) (release func(), err error) {
 	return srv.Throttles.rechecks.Acquire(s.ctx)
 }
 
-// setVerdict records the result of a check, and tells the worker.
+// setVerdict records the result of a reachability check, and sends it to the worker.
 func (srv *Server) setVerdict(s *session, problem string) {
 	srv.mu.Lock()
 	was := s.reach.verdict.GetProblem()

@@ -10,20 +10,21 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// A worker of another protocol exits when it is refused, so the leader remembers it for longer than a lost one.
+// The leader lists workers that it rejected for an incompatible protocol version. It remembers them for much longer
+// than lost workers, because a rejected worker exits and does not try again.
 const (
 	refusalTTL  = 7 * 24 * time.Hour
 	maxRefusals = 2000
 )
 
-// refusedWorker is a worker whose protocol is not the leader's.
+// refusedWorker is a worker that was rejected because its protocol version differs from the leader's.
 type refusedWorker struct {
 	id, address, version string
 	protocol             uint32
 	at                   time.Time
 }
 
-// refusals has the last refusal of each worker, oldest first.
+// refusals lists the rejected workers, oldest first. Each worker appears at most once.
 type refusals []refusedWorker
 
 func (all *refusals) add(h *pb.Hello, now time.Time) {
@@ -47,7 +48,7 @@ func (r refusedWorker) worker(drained bool) *pb.Worker {
 		Incompatible: fmt.Sprintf("it has protocol %d, the leader has %d; install lockstep %s there, and start it again", r.protocol, buildinfo.Protocol, buildinfo.Version())}
 }
 
-// refuse remembers a worker of another protocol.
+// refuse records that a worker was rejected because of its protocol version.
 func (t *Table) refuse(hello *pb.Hello) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -15,9 +15,9 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// handle processes one message. If the state machine refuses the report, that is only
-// logged, because the worker's next order corrects it. An error ends the session; it means
-// that this node no longer leads.
+// handle processes one message from a worker. If the state machine rejects the worker's report, handle only logs that,
+// because the worker's next order corrects the situation. An error means that this node is no longer the leader, and
+// ends the session.
 func (srv *Server) handle(s *session, m *pb.ConnectRequest) error {
 	if srv.ctx.Err() != nil {
 		return srv.NotLeader(codes.FailedPrecondition, "the leader changed")
@@ -41,8 +41,9 @@ func (srv *Server) handle(s *session, m *pb.ConnectRequest) error {
 	}
 	op := operation(worker, j.ID, m)
 	if saved, ok := op.(*cluster.Saved); ok && (saved.Known(j) || s.leaving && !saved.Copied) {
-		// Workers repeat these reports in every session, and urgent ones wait behind them. The job does not
-		// wait for what a worker saves while it stops, unless others can get it.
+		// Skip the Raft commit for a checkpoint that is already known. Workers repeat these reports in every new
+		// session, and urgent reports would queue behind them. Also skip a checkpoint that exists only on a worker that
+		// is shutting down, so that the job does not wait for that worker to return.
 		srv.recordSaved(s, key, saved.Cursor)
 		return nil
 	}
@@ -65,7 +66,7 @@ func (srv *Server) handle(s *session, m *pb.ConnectRequest) error {
 	return nil
 }
 
-// handleStatus processes a message that is not a report about one job.
+// handleStatus processes a message that is not a training report, such as a heartbeat.
 func (srv *Server) handleStatus(s *session, m *pb.ConnectRequest) error {
 	switch {
 	case m.GetRecalled() != nil:
@@ -87,7 +88,8 @@ func (srv *Server) handleStatus(s *session, m *pb.ConnectRequest) error {
 	return nil
 }
 
-// proposeReport proposes a worker's report, after the progress that came before it.
+// proposeReport commits a worker's report through Raft. It first commits the job's pending progress, so that the log
+// keeps the order in which the reports arrived.
 func (srv *Server) proposeReport(worker, job string, op cluster.Op) error {
 	if before := srv.Progress.TakeUncommitted(job); before != nil {
 		if _, err := srv.Propose(before); errors.Is(err, replica.ErrNotLeading) {
@@ -104,7 +106,7 @@ func (srv *Server) proposeReport(worker, job string, op cluster.Op) error {
 	return nil
 }
 
-// recordLeaving records that the worker stops.
+// recordLeaving records that the worker has begun to shut down.
 func (srv *Server) recordLeaving(s *session) {
 	srv.mu.Lock()
 	s.leaving, s.stopped = true, s.hello.Incarnation
@@ -121,13 +123,13 @@ func (srv *Server) recordSaved(s *session, key string, at cluster.Cursor) {
 	srv.Wake()
 }
 
-// jobKey returns the key of the job that a message is about, or "".
+// jobKey returns the key of the job that m reports on, or "" if m is not such a report.
 func jobKey(m *pb.ConnectRequest) string {
 	return cmp.Or(m.GetProgress().GetJobId(), m.GetPace().GetJobId(), m.GetNetwork().GetJobId(), m.GetCheckpointSaved().GetJobId(), m.GetRingBroken().GetJobId(),
 		m.GetJobDone().GetJobId(), m.GetJobFailed().GetJobId(), m.GetNote().GetJobId(), m.GetMismatch().GetJobId())
 }
 
-// operation translates a worker's report about a job.
+// operation converts a worker's report about a job to the operation that records the report in the replicated state.
 func operation(worker, job string, m *pb.ConnectRequest) cluster.Op {
 	switch m := m.Message.(type) {
 	case *pb.ConnectRequest_CheckpointSaved:
@@ -152,8 +154,8 @@ func operation(worker, job string, m *pb.ConnectRequest) cluster.Op {
 	return &cluster.Note{Job: job, Worker: worker, Message: convert.Truncate(m.GetNote().GetMessage()), Topic: topic, Lasting: topic == wire.TopicUnderflow}
 }
 
-// recordReady records that a worker has answered an invitation. If that was withdrawn, even in an earlier
-// session, the worker gets a release.
+// recordReady records that a worker has finished preparing a job that it was invited to join. If the invitation has
+// been withdrawn, possibly during an earlier session, the next round of orders releases the worker from the job.
 func (srv *Server) recordReady(s *session, key string) {
 	j, err := srv.State.ByKey(key)
 	srv.mu.Lock()
@@ -167,7 +169,8 @@ func (srv *Server) recordReady(s *session, key string) {
 	srv.Wake()
 }
 
-// handleRecalled processes the answer to a Recall.
+// handleRecalled processes the receipts of finished jobs that a worker returns in response to a Recall. The worker can
+// then be given jobs again.
 func (srv *Server) handleRecalled(s *session, answer *pb.Recalled) error {
 	if s.sealer == nil {
 		return nil

@@ -15,13 +15,13 @@ import (
 // helloTimeout bounds the wait for the first message of a session.
 const helloTimeout = 5 * time.Second
 
-// Progress is the part of live.Tracker that takes the workers' reports.
+// Progress receives the workers' reports of their training progress. [live.Tracker] implements it.
 type Progress interface {
 	Report(worker string, j *cluster.Job, m *pb.Progress)
 	TakeUncommitted(job string) cluster.Op
 }
 
-// Server runs the streams of the workers, and keeps a Table up to date. All its fields must be set.
+// Server serves the workers' session streams, and keeps the Table up to date. All fields must be set.
 type Server struct {
 	*Table
 	Progress Progress
@@ -29,25 +29,27 @@ type Server struct {
 	Propose func(cluster.Op) (job string, err error)
 	// VerifyLeader returns an error unless a quorum confirms that this coordinator still leads.
 	VerifyLeader func() error
-	// NotLeader returns a gRPC status that sends the worker to the new leader.
+	// NotLeader returns a gRPC status that redirects the worker to the new leader.
 	NotLeader func(code codes.Code, message string) error
-	// WithIdentity adds to the messages of a stream what workers must know about certificates; see identity.Service.Session.
+	// WithIdentity wraps a stream so that its outgoing messages also carry the certificate information that workers
+	// need, such as revocations. See identity.Service.Session.
 	WithIdentity func(pb.Sessions_ConnectServer) pb.Sessions_ConnectServer
 	// AddressProblem returns why other machines cannot connect to a worker, or "" if they can.
 	AddressProblem func(context.Context, *pb.Hello) string
-	// Go starts a goroutine that the coordinator waits for when it stops.
+	// Go runs a function in a goroutine that the coordinator waits for at shutdown.
 	Go func(func())
 }
 
-// Serve runs one session. This goroutine sends orders, and a second one receives the worker's messages. The second
-// can only end after Serve has returned, because that is what interrupts its read.
+// Serve runs one worker's session. The calling goroutine sends orders, and a second goroutine receives the worker's
+// messages. The receiver may outlive Serve, because gRPC interrupts its read only when the handler returns.
 func (srv *Server) Serve(stream pb.Sessions_ConnectServer) error {
 	admitted, err := srv.Throttles.sessions.TryAcquire(stream.Context(), admitTimeout)
 	if err != nil {
 		return status.Errorf(codes.ResourceExhausted, "coordinator %s cannot admit this worker yet: %v", srv.ID, err)
 	}
 	defer admitted()
-	// A former leader would release workers from jobs that it does not know yet.
+	// Confirm the leadership first. A deposed leader has outdated state, and would order workers to leave jobs that it
+	// has not heard of.
 	if err := srv.VerifyLeader(); err != nil {
 		return srv.NotLeader(codes.FailedPrecondition, err.Error())
 	}
@@ -90,12 +92,12 @@ func (srv *Server) awaitHello(hellos <-chan *pb.Hello, recvErr <-chan error) (*p
 	}
 }
 
-// send sends orders until the session ends. It also sends a message without an order with every
-// heartbeat, so that the worker soon notices if this node hangs.
+// send writes the queued orders to the worker until the session ends. It also sends a heartbeat at regular intervals,
+// so that the worker quickly notices if this node hangs.
 func (srv *Server) send(session *session, stream pb.Sessions_ConnectServer, recvErr <-chan error) error {
 	beat := time.NewTimer(session.heartbeat)
 	defer beat.Stop()
-	var memo *pb.Memo // the last one sent
+	var memo *pb.Memo // the recovery data that was last sent to this worker
 	for {
 		select {
 		case m := <-session.out:
@@ -151,8 +153,8 @@ func (srv *Server) receive(stream pb.Sessions_ConnectServer, hellos chan<- *pb.H
 	}
 }
 
-// recordSeen records that the worker is alive, whether its message is still being handled, and when its
-// certificate ends.
+// recordSeen records that a message has arrived from the worker. busy is true while the message is being handled, which
+// keeps the worker from timing out. For a heartbeat, recordSeen also stores when the worker's certificate expires.
 func (srv *Server) recordSeen(s *session, m *pb.ConnectRequest, busy bool) {
 	srv.mu.Lock()
 	defer srv.mu.Unlock()

@@ -14,69 +14,75 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// queueLength is the number of orders that may wait to be sent to one worker. If the
-// queue is full the worker is dropped, so that it never blocks the leader.
+// queueLength is the maximum number of unsent orders for one worker. If the queue is full, the worker is disconnected,
+// so that a slow worker never blocks the leader.
 const queueLength = 256
 
-// errSuperseded ends a session when its worker opens another.
+// errSuperseded is the reason for ending a session when the same worker opens a new session.
 var errSuperseded = errors.New("the worker opened another session")
 
-// session is one worker as the leader sees it. It moves through
+// session is the leader's record of one worker. Its states are:
 //
-//	           enter                 leave (stream broke, silent, too slow)
+//	           Enter                 leave (stream broke, timed out, too slow)
 //	(unknown) -------> connected -----------------------------------------> left
 //	                       ^                                                 |
-//	                       +------------------- enter -----------------------+
+//	                       +------------------- Enter -----------------------+
 //
-// The table's lock guards all but out, ctx and sealer.
+// Table.mu guards all fields except out, ctx and sealer.
 type session struct {
-	hello        *pb.Hello
-	release      string // of hello.Version
-	out          chan *pb.ConnectResponse
-	ctx          context.Context // ends with the session
-	cancel       context.CancelCauseFunc
-	connected    bool
-	leaving      bool   // the worker stops, and only reports what it finishes; set by the goroutine that receives
-	stopped      string // the last incarnation of the worker that was leaving, also in an earlier session
+	hello     *pb.Hello
+	release   string // the worker's lockstep release, parsed from hello.Version
+	out       chan *pb.ConnectResponse
+	ctx       context.Context // is canceled when the session ends
+	cancel    context.CancelCauseFunc
+	connected bool
+	// leaving is true if the worker is shutting down, and only reports the work that it is finishing. Only the
+	// receiving goroutine sets it.
+	leaving bool
+	// stopped identifies the worker's last process (incarnation) that announced its shutdown. It carries over from
+	// earlier sessions.
+	stopped      string
 	opened       time.Time
-	heartbeat    time.Duration // the interval that the worker was told
-	minTTL       time.Duration // replaces a shorter Config.WorkerTTL
-	seen         time.Time     // when its last message arrived
-	busy         bool          // that message is being committed, so later ones wait unread
+	heartbeat    time.Duration // the heartbeat interval that was sent to the worker
+	minTTL       time.Duration // raises Config.WorkerTTL for a worker that runs at low priority
+	seen         time.Time     // when the worker's last message arrived
+	busy         bool          // true while the last message is being handled, so that later messages are not read
 	left         time.Time
 	throughput   cluster.Pace
 	throughputAt time.Time
 	network      cluster.Network
-	paces, steps placement.Meter // average the reports for throughput and network
+	paces, steps placement.Meter // running averages of the reported throughput and step times
 	networkAt    time.Time
-	// invited is the key of the job to which the last assignment only invited it, and ready that of the job whose
-	// invitation it answered at readyAt, by the leader's clock.
+	// invited is the key of the job that the worker was last invited to join. ready is the key of the job that the
+	// worker has finished preparing, and readyAt is when the leader received that report.
 	invited, ready string
 	readyAt        time.Time
-	load           *pb.Load // the last one reported
-	// certificateEnds is when the worker's certificate ends; nil if it has none.
+	load           *pb.Load // the load in the worker's last heartbeat
+	// certificateEnds is when the worker's certificate expires, or nil if the worker has no certificate.
 	certificateEnds *timestamppb.Timestamp
 	reach           reachability
-	tunnels         atomic.Int32 // that it has requested, and that have not ended
-	// These maps have the keys of jobs.
+	tunnels         atomic.Int32 // counts the open tunnels that this worker has requested
+	// held maps a job's key to the position of the most advanced training state that the worker has for that job. The
+	// following maps also use job keys.
 	held   map[string]cluster.Cursor
-	saved  map[string]cluster.Cursor // the part of held that is on the worker's disk
-	joined map[string]uint64         // see cluster.Worker
-	// assigned maps each job that the worker may be working on to the last generation
-	// that was assigned to it, or 0 if the worker already had the job when it connected.
+	saved  map[string]cluster.Cursor // like held, but only for checkpoints on the worker's disk
+	joined map[string]uint64         // the last generation (set of workers) of each job that included this worker
+	// assigned has an entry for each job that the worker may be working on. The value is the last generation (set of
+	// workers) that was sent to the worker, or 0 if the worker already had the job when it connected.
 	assigned map[string]uint64
-	// finishing has the jobs whose release allowed the worker to finish its step.
+	// finishing contains the jobs that the worker was ordered to leave after finishing its current step.
 	finishing map[string]bool
 	handOvers map[string]handOver
-	// saving is the last order to save a suspended job, and vacated the last that the worker has answered.
+	// saving is the last order to checkpoint and leave a job that is being suspended. vacated is the last such order
+	// that the worker has confirmed.
 	saving  saveOrder
 	vacated generationOf
 
-	sealer    *memoSealer // nil unless the worker may carry memos
-	recalling bool        // it has yet to answer a Recall
+	sealer    *memoSealer // nil unless the worker is trusted to store recovery data
+	recalling bool        // true until the worker has responded to a request for its receipts
 }
 
-// noteHeld records the states that the worker of a new session has announced.
+// noteHeld records the training states that the worker listed in its Hello message.
 func (s *session) noteHeld() {
 	for _, h := range s.hello.Held {
 		s.held[h.JobId], s.joined[h.JobId] = convert.FromCursor(h.Cursor), h.Generation
@@ -94,7 +100,8 @@ func (s *session) leaveLocked(at time.Time, why error) {
 	s.cancel(why)
 }
 
-// alive reports whether the worker counts as alive.
+// alive reports whether the worker is considered alive. A connected worker must have been heard from within WorkerTTL,
+// and a disconnected worker has ReconnectGrace to return.
 func (s *session) alive(now time.Time, conf *Config) bool {
 	if s.leaving {
 		return false
@@ -105,15 +112,15 @@ func (s *session) alive(now time.Time, conf *Config) bool {
 	return now.Sub(s.left) < conf.ReconnectGrace
 }
 
-// holdsLocked records that the worker has the state at this cursor, or a later one.
+// holdsLocked records that the worker has a job's training state at the given position or later.
 func (s *session) holdsLocked(job string, at cluster.Cursor) {
 	if known, ok := s.held[job]; !ok || at.Compare(known) > 0 {
 		s.held[job] = at
 	}
 }
 
-// brokeLocked records the state that the worker has after its ring broke. That may be less than it
-// had announced, if a checkpoint on its disk was damaged.
+// brokeLocked records which training state the worker still has after its all-reduce ring broke. That state may be
+// older than the worker reported before, if a checkpoint on its disk turned out to be corrupt.
 func (s *session) brokeLocked(j *cluster.Job, b *pb.RingBroken) {
 	if saved, ok := s.saved[j.Key]; ok && b.Generation == j.Generation && (b.Held == nil || convert.FromCursor(b.Held).Compare(saved) < 0) {
 		delete(s.saved, j.Key)
@@ -124,7 +131,7 @@ func (s *session) brokeLocked(j *cluster.Job, b *pb.RingBroken) {
 	}
 }
 
-// savedLocked records that the worker has the state at this cursor on its disk.
+// savedLocked records that the worker has a checkpoint of the job at the given position on its disk.
 func (s *session) savedLocked(job string, at cluster.Cursor) {
 	s.holdsLocked(job, at)
 	if known, ok := s.saved[job]; !ok || at.Compare(known) > 0 {

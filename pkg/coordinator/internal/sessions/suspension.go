@@ -8,24 +8,25 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// The orders that suspend a job; pkg/cluster/suspend.go has the sequence.
+// This file sends the orders that suspend a job, which means that its workers save a checkpoint and become free for
+// other jobs. pkg/cluster/suspend.go describes the whole sequence.
 
-// handOverAgain is the time after which a worker is asked again for a checkpoint that has not arrived.
+// handOverAgain is how long the leader waits for a requested checkpoint upload before it asks the worker again.
 const handOverAgain = 10 * time.Minute
 
-// generationOf names a generation of the job with a key.
+// generationOf identifies one generation (a fixed set of workers) of a job.
 type generationOf struct {
 	key    string
 	number uint64
 }
 
-// saveOrder is an order to save a suspended job.
+// saveOrder is an order to checkpoint and leave a job that is being suspended.
 type saveOrder struct {
 	generationOf
 	orderly bool
 }
 
-// suspendLocked makes a member of a suspended job save its state and leave.
+// suspendLocked orders a worker of a job that is being suspended to save a checkpoint and leave the job.
 func (s *session) suspendLocked(j *cluster.Job) {
 	order := saveOrder{generationOf{j.Key, j.Generation}, j.Orderly}
 	if s.saving == order || s.vacated == order.generationOf || len(s.out) > queueLength/2 {
@@ -39,16 +40,18 @@ func (s *session) suspendLocked(j *cluster.Job) {
 	}}})
 }
 
-// vacatedLocked records that the worker has left a suspended job, and has only the states on its disk.
+// vacatedLocked records that the worker has left a suspended job. The worker has dropped the job's state from memory,
+// and keeps only its checkpoints.
 func (s *session) vacatedLocked(g generationOf) {
 	if g != s.saving.generationOf {
-		return // repeated in a new session
+		return // Ignore a confirmation that the worker repeats from an earlier session.
 	}
 	s.vacated = g
 	s.dropMemoryLocked(g.key)
 }
 
-// dropMemoryLocked records that the worker has no state of a job but those that it has reported to be on its disk.
+// dropMemoryLocked records that the worker no longer has a job's training state in memory. Only the checkpoints that it
+// has reported remain.
 func (s *session) dropMemoryLocked(key string) {
 	delete(s.held, key)
 	if at, ok := s.saved[key]; ok {
@@ -56,7 +59,8 @@ func (s *session) dropMemoryLocked(key string) {
 	}
 }
 
-// handOverLocked asks one worker to upload the checkpoint of a waiting job, if the coordinators lack it.
+// handOverLocked asks one worker to upload the checkpoint of a job that is waiting for workers, if the coordinators
+// have no copy. The job can then continue on any worker.
 func (d *Dispatcher) handOverLocked(j *cluster.Job) {
 	k := j.Handover()
 	if k == nil {
@@ -74,13 +78,14 @@ func (d *Dispatcher) handOverLocked(j *cluster.Job) {
 	s.sendLocked(&pb.ConnectResponse{Message: &pb.ConnectResponse_Release{Release: &pb.Release{JobId: j.Key, Generation: j.Generation, HandOver: true}}})
 }
 
-// handOver records the last request for a checkpoint.
+// handOver records which checkpoint a worker was last asked to upload, and when.
 type handOver struct {
 	cursor cluster.Cursor
 	at     time.Time
 }
 
-// hasCheckpointLocked reports whether the worker, whose session may be nil, can upload a checkpoint.
+// hasCheckpointLocked reports whether the worker is connected and has a checkpoint of the job at the given position or
+// later. s may be nil.
 func (s *session) hasCheckpointLocked(key string, at cluster.Cursor) bool {
 	if s == nil || !s.connected || s.leaving {
 		return false

@@ -20,13 +20,13 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// pollEvery is the time between two looks at a condition that a caller waits for.
+// pollEvery is the polling interval for callers that wait for a condition.
 const pollEvery = 20 * time.Millisecond
 
 // lostWorkerTTL is how long a lost worker stays in the list of nodes.
 const lostWorkerTTL = time.Hour
 
-// State is the part of the replicated state that sessions read; see replica.FSM.
+// State is the part of the replicated state that this package reads. [replica.FSM] implements it.
 type State interface {
 	Recent() []*cluster.Job
 	ByKey(key string) (*cluster.Job, error)
@@ -36,9 +36,9 @@ type State interface {
 	Changed() <-chan struct{}
 }
 
-// Config connects a Table to a leader.
+// Config holds the settings and dependencies of a Table.
 type Config struct {
-	// These are the settings of the same names in coordinator.Config.
+	// These fields are copied from the fields of the same names in coordinator.Config.
 	ID, Authority                                string
 	HeartbeatInterval, WorkerTTL, ReconnectGrace time.Duration
 
@@ -46,36 +46,38 @@ type Config struct {
 	// Now returns the wall-clock time for the scheduler and the replicated state. Timeouts use the monotonic clock instead.
 	Now   func() time.Time
 	State State
-	// Reconcile commits what a worker remembers and the cluster has forgotten. Its error is a gRPC status.
+	// Reconcile commits data that was recovered from a worker after a restore. Its error is a gRPC status.
 	Reconcile func(...*cluster.Reconcile) error
 	// Restoring reports whether a backup is being restored. The state is incomplete then, so workers get no orders.
 	Restoring func() bool
 	// Wake makes the scheduling loop run soon.
 	Wake func()
 
-	// Throttles and Tunnels belong to the coordinator, because work in them can outlast a leadership.
+	// Throttles and Tunnels are owned by the coordinator rather than by the Table, because a throttled operation or a
+	// tunnel can outlive the leadership.
 	Throttles Throttles
 	Tunnels   *tunnel.Exchange
-	// HandshakesCongested reports whether connections queue for their TLS handshake, or one was refused after the given time.
+	// HandshakesCongested reports whether connections are queuing for their TLS handshake, or whether one was rejected
+	// after the given time.
 	HandshakesCongested func(after time.Time) bool
 }
 
-// Table holds the sessions of all workers during one leadership.
+// Table holds the sessions of all workers. Each leadership has its own Table.
 type Table struct {
 	Config
-	ctx    context.Context // ends with the leadership
+	ctx    context.Context // is canceled when the leadership ends
 	since  time.Time       // when the leadership began
 	sealer *memoSealer
 	paced  atomic.Pointer[pacing.Intervals]
 
-	mu       sync.Mutex          // guards what follows, and the sessions themselves
+	mu       sync.Mutex          // guards the fields below, and the fields of each session
 	sessions map[string]*session // by worker id
 	grace    arrivalGrace
 	arrivals arrivals
 	refused  refusals
 }
 
-// NewTable returns the empty table of a leadership that began at since, and that ends with ctx.
+// NewTable returns an empty Table for a leadership that began at since and ends when ctx is canceled.
 func NewTable(ctx context.Context, since time.Time, conf Config) *Table {
 	t := &Table{
 		Config: conf, ctx: ctx, since: since, sealer: newMemoSealer(conf.State, conf.Authority),
@@ -85,8 +87,8 @@ func NewTable(ctx context.Context, since time.Time, conf Config) *Table {
 	return t
 }
 
-// Enter opens a session for a worker, in place of any older one. It refuses workers of
-// another protocol, and a worker whose id belongs to another process that is still alive.
+// Enter opens a session for a worker, replacing any earlier session of that worker. It rejects a worker with a
+// different protocol version, and a worker whose id is in use by another live process.
 func (t *Table) Enter(ctx context.Context, hello *pb.Hello) (*session, error) {
 	if hello.Edition != buildinfo.Protocol {
 		if auth.CheckWorkerName(ctx, hello.WorkerId) == nil {
@@ -117,6 +119,8 @@ func (t *Table) Enter(ctx context.Context, hello *pb.Hello) (*session, error) {
 	}}}
 	t.mu.Lock()
 	if old := t.sessions[hello.WorkerId]; old != nil && old.connected {
+		// A different process with the same id is a duplicate if the old process still sends heartbeats. Otherwise the
+		// worker has restarted.
 		if old.hello.Incarnation != hello.Incarnation && time.Since(old.seen) < 3*old.heartbeat {
 			t.mu.Unlock()
 			return nil, status.Errorf(codes.AlreadyExists, "worker id %q is in use by the worker at %s: give each worker its own --id",
@@ -151,8 +155,8 @@ func (t *Table) leave(s *session, why error) {
 	t.Wake()
 }
 
-// Expire ends sessions that have been silent for too long, and forgets workers that
-// were lost long ago.
+// Expire ends the sessions of workers that have timed out. It also removes workers that have been disconnected for
+// lostWorkerTTL.
 func (t *Table) Expire(now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -176,7 +180,7 @@ func (t *Table) DisconnectAll(why error) {
 	}
 }
 
-// MembersHold records that all members of a job have its state at a cursor, or a later one.
+// MembersHold records that all workers of a job have its training state at the given position or later.
 func (t *Table) MembersHold(j *cluster.Job, at cluster.Cursor) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -187,10 +191,11 @@ func (t *Table) MembersHold(j *cluster.Job, at cluster.Cursor) {
 	}
 }
 
-// Intervals returns how often the leader should do its periodic work, as of the last call of Pace.
+// Intervals returns how often the leader should do its periodic work, as computed by the last call of Pace.
 func (t *Table) Intervals() *pacing.Intervals { return t.paced.Load() }
 
-// Pace adapts t.paced to the size of the cluster. A new leader knows that from the jobs, before their workers have arrived.
+// Pace recomputes the intervals of the leader's periodic work from the size of the cluster. It also counts the workers
+// of running jobs, so that a new leader has the right size before those workers have reconnected.
 func (t *Table) Pace() {
 	var members, running int
 	for _, j := range t.State.Recent() {
@@ -202,7 +207,7 @@ func (t *Table) Pace() {
 	defer t.mu.Unlock()
 	connected := 0
 	for _, s := range t.sessions {
-		if s.connected { // lost ones stay listed for an hour
+		if s.connected { // Count only connected workers, because lost workers stay in the table for an hour.
 			connected++
 		}
 	}

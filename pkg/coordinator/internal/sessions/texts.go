@@ -14,22 +14,23 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// textRetry is the pause between two attempts to read the texts for an assignment.
+// textRetry is the pause between two attempts to load a job's large job file and manifests.
 const textRetry = time.Second
 
-// assignedTexts holds the stored texts of the jobs that have workers. It reads them in the background, because the
-// leader's loop, its only user, must not wait for a disk or another coordinator.
+// assignedTexts caches the large job files and manifests ("texts") of the jobs that have workers, because assignments
+// must include them. It loads them from the file store in the background. Its only user is the scheduling loop, which
+// must not block on a disk or on another coordinator.
 type assignedTexts struct {
 	byKey   map[string]*textLoad
 	loading sync.WaitGroup
 }
 
 type textLoad struct {
-	job    atomic.Pointer[cluster.Job] // with its texts; nil until they are read
+	job    atomic.Pointer[cluster.Job] // the job with its job file and manifests; nil until they are loaded
 	cancel context.CancelFunc
 }
 
-// update begins to load the texts for the jobs of some roles, and drops all others.
+// update starts loading the job files and manifests of the jobs in roles, and evicts those of all other jobs.
 func (t *assignedTexts) update(ctx context.Context, roles map[string]workerRole, load func(context.Context, *cluster.Job, *textLoad)) {
 	needed := map[string]*textLoad{}
 	for _, p := range roles {
@@ -53,7 +54,8 @@ func (t *assignedTexts) update(ctx context.Context, roles map[string]workerRole,
 	t.byKey = needed
 }
 
-// assignment returns the assignment of a job that the last update has seen, or nil if its texts are not read yet.
+// assignment returns the message that assigns j to a worker, or nil if j's job file and manifests are still loading. j
+// must have been included in the last call of update.
 func (t *assignedTexts) assignment(j *cluster.Job) *pb.Assignment {
 	whole := j
 	if load := t.byKey[j.Key]; load != nil {
@@ -67,7 +69,8 @@ func (t *assignedTexts) assignment(j *cluster.Job) *pb.Assignment {
 	return a
 }
 
-// loadTexts tries to read the texts of a job until ctx ends. It fails the job if they are lost.
+// loadTexts loads a job's large job file and manifests, and retries until that succeeds or ctx is canceled. If the
+// files are permanently lost, it marks the job as failed.
 func (d *Dispatcher) loadTexts(ctx context.Context, j *cluster.Job, into *textLoad) {
 	for first := true; first || ctxtime.Sleep(ctx, textRetry) == nil; first = false {
 		whole, err := d.loadJob(ctx, j)
@@ -79,9 +82,11 @@ func (d *Dispatcher) loadTexts(ctx context.Context, j *cluster.Job, into *textLo
 			return
 		case gone != nil || ctx.Err() != nil:
 		case errors.Is(err, filestore.ErrTextLost):
-			_, _ = d.propose(&cluster.Fail{Job: j.ID, Generation: now.Generation, Error: err.Error() + "; then resume this job"}) // or after the next attempt
+			// Ignore the error: the next attempt proposes the failure again.
+			_, _ = d.propose(&cluster.Fail{Job: j.ID, Generation: now.Generation, Error: err.Error() + "; then resume this job"})
 		case first:
-			_, _ = d.propose(&cluster.Note{Job: j.ID, Worker: d.ID, Message: "waiting: " + err.Error()}) // or the next leader does
+			// Ignore the error: if this node has lost the leadership, the next leader adds the note.
+			_, _ = d.propose(&cluster.Note{Job: j.ID, Worker: d.ID, Message: "waiting: " + err.Error()})
 		}
 	}
 }

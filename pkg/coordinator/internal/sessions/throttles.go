@@ -7,27 +7,28 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/throttle"
 )
 
-// admitTimeout limits the time that a worker queues for a session. Together with its wait for the TLS handshake, that is
-// less than the time after which it gives up, so no work is done for a worker that has left.
+// admitTimeout is how long a connecting worker may queue for admission. This wait plus the wait for the TLS handshake
+// is shorter than the worker's own timeout, so the leader wastes no work on a worker that has already given up.
 const admitTimeout = time.Second
 
-// Throttles bound the steps by which a leader admits a worker after the TLS handshake, which the mux bounds.
+// Throttles limit how many workers can be in each stage of connecting at the same time. The first stage, the TLS
+// handshake, is limited separately by package mux.
 type Throttles struct {
-	sessions *throttle.Throttle // from the call to the Welcome
-	checks   *throttle.Throttle // of addresses for which there is no verdict: the worker gets no job before
-	rechecks *throttle.Throttle // of other addresses
+	sessions *throttle.Throttle // limits session setup, from the Connect RPC to the Welcome message
+	checks   *throttle.Throttle // limits first reachability checks, which a worker needs before it gets a job
+	rechecks *throttle.Throttle // limits repeated reachability checks
 }
 
-// NewThrottles returns the throttles of one coordinator.
+// NewThrottles returns the admission limits for one coordinator.
 func NewThrottles() Throttles {
 	return Throttles{sessions: throttle.New(16), checks: throttle.New(16), rechecks: throttle.New(4)}
 }
 
-// arrivals has the times at which the last sessions opened, the newest first. It has room for as many as
-// a coordinator admits at once.
+// arrivals detects bursts of connecting workers. It records when the most recent sessions were opened, newest first.
+// Its length equals the number of workers that a coordinator admits concurrently.
 type arrivals struct {
 	last      [16]time.Time
-	lastBurst time.Time // when they last were all within a second
+	lastBurst time.Time // the last time that all entries of last fell within one second
 }
 
 func (a *arrivals) add(now time.Time) {
@@ -38,16 +39,19 @@ func (a *arrivals) add(now time.Time) {
 	}
 }
 
-// congestedLocked reports whether workers may queue for their admission, or back off because they were refused. They
-// also queue at followers, which they ask for the leader. Of that the leader sees only a crowd that arrives. A cluster
-// that needs no spread is too small to be refused there.
+// congestedLocked reports whether some workers may still be queuing for admission, or backing off after being rejected.
+//
+// Workers also queue at followers, which they ask for the leader's address. The leader cannot see those queues, so it
+// takes a recent burst of arrivals as a sign of them. It ignores bursts in a small cluster (Spread is 0), whose
+// followers do not reject workers.
 func (t *Table) congestedLocked(now time.Time) bool {
-	after := now.Add(-wire.MaxBusyBackoff - time.Second) // the second is for connecting
+	after := now.Add(-wire.MaxBusyBackoff - time.Second) // The extra second allows for the time to connect.
 	burst := t.paced.Load().Spread > 0 && t.arrivals.lastBurst.After(after)
 	return burst || t.HandshakesCongested(after) || t.Throttles.sessions.Congested(after) || t.Throttles.checks.Congested(after)
 }
 
-// Admitting reports whether the leader waits for workers that queue. Unlike congestion, that cannot last for ever.
+// Admitting reports whether the leader is still waiting for workers that are queuing to connect. This always becomes
+// false eventually, even if the congestion lasts, because the grace period for reconnecting workers ends.
 func (t *Table) Admitting() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -13,12 +13,13 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// maxRelays is the number of tunnels that one worker may request at once: about twenty for its ring, and the others for
-// files. Each buffers at most one window per direction.
+// maxRelays is the maximum number of tunnels that one worker may have open through the coordinator. A worker needs
+// about twenty for its all-reduce ring, and uses the rest for file transfers. Each tunnel buffers at most one
+// flow-control window per direction.
 const maxRelays = 128
 
-// Relay handles a worker's request for a tunnel to another worker. It asks the callee to call back, and passes that connection
-// to serve, which relays between the two. Its error is a gRPC status.
+// Relay handles a worker's request for a tunnel to another worker. It asks the target worker to call back, and passes
+// the resulting connection to serve, which relays the traffic between the two workers. Its error is a gRPC status.
 func (t *Table) Relay(ctx context.Context, r tunnel.Request, serve func(net.Conn) error) error {
 	t.mu.Lock()
 	caller := t.sessions[r.Caller]
@@ -49,8 +50,10 @@ func (t *Table) Dial(ctx context.Context, worker string) (net.Conn, error) {
 	return conn, err
 }
 
-// mayRelay reports whether to relay between two workers of which neither reaches the other. If the leader reaches
-// both on the same network, that has a fault, which the scheduler handles; or a verdict is outdated.
+// mayRelay reports whether the leader should relay between two workers that cannot connect to each other.
+//
+// It refuses if the leader can reach both workers on the same network. In that case either the network has a fault,
+// which the scheduler handles, or a reachability check is outdated, so mayRelay requests new checks.
 func (t *Table) mayRelay(a, b *session) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -62,7 +65,8 @@ func (t *Table) mayRelay(a, b *session) bool {
 	return false
 }
 
-// callBack sends a callback to a worker, and returns its tunnel if it answers here.
+// callBack asks a worker, through its session, to open a connection. It returns that connection if the worker opens it
+// to this coordinator.
 func (t *Table) callBack(ctx context.Context, worker string, c *pb.Callback) (net.Conn, *session, error) {
 	answer, done := t.Tunnels.Expect(c.Ticket)
 	defer done()
@@ -88,7 +92,8 @@ func (t *Table) callBack(ctx context.Context, worker string, c *pb.Callback) (ne
 	}
 }
 
-// Unreachable reports whether a worker is known to accept no connections, so that only Dial reaches it.
+// Unreachable reports whether a worker is known to accept no incoming connections. Use [Table.Dial] to connect to such
+// a worker.
 func (t *Table) Unreachable(worker string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

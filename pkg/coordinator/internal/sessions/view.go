@@ -10,16 +10,18 @@ import (
 )
 
 const (
-	// A reported throughput or network counts for ThroughputTTL or for throughputSteps, whichever is longer.
-	// That is also how long a worker stays out of a job that it left because it was slow.
+	// A worker's throughput and network measurements stay valid for ThroughputTTL or for throughputSteps training
+	// steps, whichever is longer. A worker that was removed from a job for being slow is kept out of that job for the
+	// same time.
 	ThroughputTTL   = 5 * time.Minute
 	throughputSteps = 50
 )
 
-// View describes the live workers to cluster.Plan. jobs are those that are not archived.
-// The caller must add the settings and the clients.
+// View describes the live workers as input for the scheduler, cluster.Plan. jobs must list all unarchived jobs. The
+// caller fills in the view's remaining fields, which are the settings and Clients.
 func (t *Table) View(jobs []*cluster.Job, now time.Time) cluster.View {
-	slow := map[string]time.Duration{} // job -> how long its measurements count, if longer than ThroughputTTL
+	// slow maps the id of a job with slow steps to the time for which its measurements stay valid.
+	slow := map[string]time.Duration{}
 	for _, j := range jobs {
 		if ttl := throughputSteps * j.Timing.Step(); ttl > ThroughputTTL {
 			slow[j.ID] = ttl
@@ -56,7 +58,7 @@ func (t *Table) View(jobs []*cluster.Job, now time.Time) cluster.View {
 	return v
 }
 
-// workerLocked describes the worker, without its measurements of a job.
+// workerLocked describes the worker for the scheduler. It leaves the throughput and network measurements empty.
 func (s *session) workerLocked() cluster.Worker {
 	w := cluster.Worker{
 		ID: s.hello.WorkerId, Address: s.hello.Address, Origin: s.reach.origin(), Incarnation: s.hello.Incarnation,
@@ -73,8 +75,9 @@ func (s *session) workerLocked() cluster.Worker {
 	return w
 }
 
-// edition returns the newest edition that the worker computes.
+// edition returns the newest numerics version (edition) that the worker supports.
 func (s *session) edition() uint32 { return max(s.hello.NewestEdition, edition.First) }
 
-// usableLocked reports whether the worker is connected, its address was checked, and it has said which jobs it has finished.
+// usableLocked reports whether the worker can be given a job. It must be connected, its reachability must have been
+// checked, and it must have answered any request for the receipts of its finished jobs.
 func (s *session) usableLocked() bool { return s.connected && s.reach.verdict != nil && !s.recalling }

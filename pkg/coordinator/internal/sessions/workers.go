@@ -15,7 +15,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// List lists the workers that have a session, had one recently, or are drained.
+// List describes the workers for users, sorted by id. It includes the workers that are connected, that disconnected or
+// were rejected recently, or that are drained.
 func (t *Table) List() []*pb.Worker {
 	state, now := t.State.Clone(), time.Now()
 	all := map[string]*pb.Worker{}
@@ -25,7 +26,7 @@ func (t *Table) List() []*pb.Worker {
 	t.mu.Lock()
 	for id, s := range t.sessions {
 		if s.connected && !s.usableLocked() {
-			continue // for a moment, while its address is checked
+			continue // Hide a worker for the brief time until its reachability check has finished.
 		}
 		w := &pb.Worker{
 			Id: id, Address: s.hello.Address, Alive: s.alive(now, &t.Config), Faulty: state.Quarantined(id, s.hello.Incarnation), Drained: all[id] != nil,
@@ -52,7 +53,8 @@ func (t *Table) List() []*pb.Worker {
 	return slices.SortedFunc(maps.Values(all), func(a, b *pb.Worker) int { return cmp.Compare(a.Id, b.Id) })
 }
 
-// addWork records what a job needs of the listed workers.
+// addWork fills in j's id and lanes for the workers in all that j uses. It also marks a drained worker as still
+// draining if j needs that worker.
 func addWork(all map[string]*pb.Worker, j *cluster.Job) {
 	needs := func(id, job string, lanes []int32) {
 		if w := all[id]; w != nil {
@@ -77,7 +79,8 @@ func addWork(all map[string]*pb.Worker, j *cluster.Job) {
 	}
 }
 
-// Sample returns up to n of the workers that are alive, compute an edition and may get data that require some labels, others each time.
+// Sample returns up to n live workers that have the required labels, are not drained, and support the numerics version
+// minEdition. The choice varies from call to call.
 func (t *Table) Sample(n int, required string, minEdition uint32) (all []cluster.Member) {
 	state := t.State.Clone()
 	t.mu.Lock()
@@ -90,7 +93,7 @@ func (t *Table) Sample(n int, required string, minEdition uint32) (all []cluster
 	return all
 }
 
-// Serving returns the workers without those that are known to lack some labels.
+// Serving returns a copy of workers that omits any worker known to lack one of the required labels.
 func (t *Table) Serving(workers []cluster.Member, required string) []cluster.Member {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -100,7 +103,8 @@ func (t *Table) Serving(workers []cluster.Member, required string) []cluster.Mem
 	})
 }
 
-// awaitAny waits until one of the workers is alive, while they may still look for this new leader.
+// awaitAny waits until at least one of the given workers is alive. It waits only during the first WorkerTTL of the
+// leadership, while workers may still be reconnecting.
 func (t *Table) awaitAny(ctx context.Context, workers []cluster.Member) error {
 	alive := func(m cluster.Member) bool { return t.AddressOf(m.Worker) != "" }
 	for time.Since(t.since) < t.WorkerTTL && !slices.ContainsFunc(workers, alive) {
@@ -121,7 +125,8 @@ func (t *Table) AddressOf(worker string) string {
 	return ""
 }
 
-// Free returns the workers that are alive, have no job, are not quarantined, and may get data that require some labels.
+// Free returns the idle workers that may receive a job's data. Such a worker is alive, is neither quarantined nor
+// drained, and has the required labels.
 func (t *Table) Free(required string) (free []*pb.Hello) {
 	busy, state := map[string]bool{}, t.State.Clone()
 	for _, j := range state.Recent() {
@@ -142,8 +147,9 @@ func (t *Table) Free(required string) (free []*pb.Hello) {
 	return free
 }
 
-// Fits returns an error if the job needs more memory than any worker has. Without workers, or if
-// one does not know its memory, it returns nil: the scheduler lets the job wait for workers that hold it.
+// Fits returns an error if the job needs more memory than any eligible worker has. It returns nil if there are no
+// eligible workers, or if the memory of one is unknown. The scheduler then lets the job wait for workers that are large
+// enough.
 func (t *Table) Fits(op *cluster.Submit) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -209,7 +215,8 @@ func (t *Table) LastArrival() time.Time {
 	return t.arrivals.last[0]
 }
 
-// Holders returns the workers that may have the files of a job. Those that are not alive have no address.
+// Holders returns the workers that may have a job's checkpoints or model. The address is empty for a worker that is not
+// alive.
 func (t *Table) Holders(ctx context.Context, j *cluster.Job) ([]cluster.Member, error) {
 	err := t.awaitAny(ctx, j.Members)
 	all := slices.Clone(j.Members)
