@@ -8,11 +8,11 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// stepPoints holds the points of a job. The Series leaves out most steps of a long one, so for a client that logs
-// losses the latest are kept whole.
+// stepPoints holds the per-step metrics (points) of a job. The embedded Series downsamples a long job to bound its
+// memory. If the client logs the loss of every step, the most recent points are also kept in full, in latest.
 type stepPoints struct {
 	runs.Series
-	latest []*pb.StepPoint // at most 2 * runs.MaxSteps
+	latest []*pb.StepPoint // holds at most 2 * runs.MaxSteps points
 }
 
 func (s *stepPoints) add(point *pb.StepPoint, whole bool) {
@@ -25,7 +25,7 @@ func (s *stepPoints) add(point *pb.StepPoint, whole bool) {
 	if len(s.latest) == 2*runs.MaxSteps {
 		s.latest = slices.Delete(s.latest, 0, runs.MaxSteps)
 	}
-	if s.Last() == point { // and not a repetition
+	if s.Last() == point { // Skip a point that the Series rejected because it repeats an earlier step.
 		s.latest = append(s.latest, point)
 	}
 }
@@ -36,7 +36,7 @@ func (s *stepPoints) rollBack(rollbacks []int64) {
 	}
 }
 
-// after returns the points of the steps after one.
+// after returns the points of all steps after the given step.
 func (s *stepPoints) after(step int64) []*pb.StepPoint {
 	points := s.After(step)
 	if len(s.latest) == 0 {

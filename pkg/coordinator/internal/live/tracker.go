@@ -1,12 +1,14 @@
 // Package live tracks the progress of running jobs in the leader's memory.
 //
-// Workers report their progress many times per second, which is too often for the Raft log. The leader therefore keeps the latest
-// report of each job in a [Tracker], and serves users from there. Its scheduling loop asks [Tracker.Due] what to commit: the cursor
-// every two seconds, and the results of an epoch at once. The losses of single steps are never committed.
+// One worker of each job reports its progress about twice per second, which is too often for the Raft log. The leader
+// therefore keeps the latest report of each job in a [Tracker], and serves users from there. The scheduling loop asks
+// [Tracker.Due] what to commit. The job's position (its cursor) is committed every two seconds, and the results of an
+// epoch immediately. Per-step metrics, called points, are never committed.
 //
-// A new leader starts with the committed progress, and with the steps that its coordinator has recorded on disk.
+// A new leader starts with the committed progress, and with the points that its coordinator has recorded on disk.
 //
-// The reports also show that a job is alive. If none arrives for too long, Due returns the command that breaks up the job's ring.
+// The reports also show that a job is alive. If none arrives for too long, Due returns the command that marks the job's
+// ring of workers as broken, so that the scheduler starts a new one.
 package live
 
 import (
@@ -23,13 +25,14 @@ import (
 // flushEvery is the time between two commits of a job's progress, unless an epoch ends earlier.
 const flushEvery = 2 * time.Second
 
-// maxPast is the number of ended jobs whose points are kept.
+// maxPast is the number of ended jobs whose per-step metrics are kept in memory.
 const maxPast = 20
 
-// maxUncommittedWait is how much of a wait for a client the next leader may mistake for training time.
+// maxUncommittedWait is how long a job may wait for its client before that waiting time is committed. After a failover,
+// any uncommitted waiting time is wrongly counted as training time.
 const maxUncommittedWait = 30 * time.Second
 
-// State is the part of the replicated state that a Tracker reads; see replica.FSM.
+// State is the part of the replicated state that a Tracker reads. [replica.FSM] implements it.
 type State interface {
 	Job(id string) (*cluster.Job, error)
 	Recent() []*cluster.Job
@@ -37,33 +40,37 @@ type State interface {
 	Notify()
 }
 
-// Workers is the part of sessions.Table that a Tracker uses. The Tracker calls it with its own lock held.
+// Workers is the part of sessions.Table that a Tracker uses. The Tracker calls these methods while holding its own
+// lock.
 type Workers interface {
 	Settled() bool
 	MembersHold(j *cluster.Job, at cluster.Cursor)
 }
 
-// Clients is the part of calls.Clients that knows whether a job waits for its client.
+// Clients reports whether a job is blocked on its client program, for example in a callback. [calls.Clients] implements
+// it.
 type Clients interface {
 	Wait(j *cluster.Job, now time.Time) (wait cluster.ClientWait, waits bool)
 }
 
-// Config connects a Tracker to a leader. All its fields must be set.
+// Config holds the dependencies of a Tracker. All fields must be set.
 type Config struct {
 	State   State
 	Workers Workers
 	Clients Clients
-	// Recorded returns the steps of a job that are on this coordinator's disk, which earlier leaders may have received.
+	// Recorded returns a job's per-step metrics from this coordinator's disk. They include steps that were reported to
+	// earlier leaders.
 	Recorded func(job string, after int64) []*pb.StepPoint
-	// StallTimeout is how long the first attempt to train a job may go without a report.
+	// StallTimeout is how long a running job may go without a progress report before it is restarted. The timeout
+	// doubles with each further attempt that makes no progress.
 	StallTimeout time.Duration
 }
 
-// Tracker holds the progress of all jobs during one leadership.
+// Tracker holds the live progress of all jobs. Each leadership has its own Tracker.
 type Tracker struct {
 	Config
 
-	mu   sync.Mutex              // guards jobs and its values
+	mu   sync.Mutex              // guards jobs and the values in it
 	jobs map[string]*jobProgress // by id
 }
 
@@ -72,30 +79,31 @@ func NewTracker(conf Config) *Tracker {
 	return &Tracker{Config: conf, jobs: map[string]*jobProgress{}}
 }
 
-// jobProgress holds what only the leader knows about a job's current generation: progress that
-// is not yet committed, and measurements that never are. The Tracker's lock guards it.
+// jobProgress holds the unreplicated progress of a job on its current set of workers (its generation). That includes
+// progress that is not committed yet, and measurements that are never committed. Tracker.mu guards all fields.
 type jobProgress struct {
 	generation uint64
 	cursor     cluster.Cursor
 	history    []cluster.EpochResult
 	rate       float64 // records per second
-	fraction   float64 // of the step at the cursor that is computed
+	fraction   float64 // the completed fraction of the current step
 	steps      stepPoints
-	reported   time.Time // when the generation last reported, or was first seen
-	flushed    time.Time // when its progress was last given to Raft
-	dirty      bool      // there is newer progress
-	reports    int       // counts reports of progress
+	reported   time.Time // when a worker last reported, or when the generation was first seen
+	flushed    time.Time // when the progress was last submitted to Raft
+	dirty      bool      // true if the progress has changed since flushed
+	reports    int       // increases with every update, so that watchers can detect changes
 
-	waited time.Duration // for the job's client, since flushed
+	waited time.Duration // how long the job has waited for its client since flushed
 }
 
-// liveLocked returns the live part of j's current generation.
+// liveLocked returns the live progress of j, and creates it if necessary. When j has moved to a new set of workers
+// (generation), the progress restarts from the committed state.
 func (t *Tracker) liveLocked(j *cluster.Job) *jobProgress {
 	p := t.jobs[j.ID]
 	if p == nil {
 		p = &jobProgress{}
 		p.steps.rollBack(j.Provenance.Rollbacks)
-		for _, step := range t.Recorded(j.ID, 0) { // received by an earlier leader
+		for _, step := range t.Recorded(j.ID, 0) { // Start with the steps that were recorded under earlier leaders.
 			p.steps.Add(step)
 		}
 		t.jobs[j.ID] = p
@@ -107,13 +115,14 @@ func (t *Tracker) liveLocked(j *cluster.Job) *jobProgress {
 	return p
 }
 
-// Version identifies what users see of a job: it changes whenever that does.
+// Version is a comparable value that changes whenever a job or its live progress changes. Watchers use it to skip
+// updates.
 type Version struct {
-	Job     *cluster.Job // nil if there is none
+	Job     *cluster.Job // nil if the job does not exist
 	reports int
 }
 
-// Version returns the current version of the job with an id.
+// Version returns the current [Version] of the job with the given id.
 func (t *Tracker) Version(id string) Version {
 	j, _ := t.State.Job(id)
 	t.mu.Lock()
@@ -125,7 +134,7 @@ func (t *Tracker) Version(id string) Version {
 	return s
 }
 
-// ForgetEnded drops the live parts of ended jobs, except the last maxPast of them.
+// ForgetEnded frees the live progress of ended jobs, except for the newest maxPast of them.
 func (t *Tracker) ForgetEnded() {
 	jobs := t.State.Recent()
 	t.mu.Lock()
@@ -147,7 +156,7 @@ func (t *Tracker) ForgetEnded() {
 	t.jobs = kept
 }
 
-// takeLocked returns the command that commits the progress, and marks it as committed.
+// takeLocked returns the command that commits the job's progress, and marks that progress as flushed.
 func (p *jobProgress) takeLocked(j *cluster.Job, now time.Time) cluster.Op {
 	op := &cluster.Progress{Job: j.ID, Generation: p.generation, Cursor: p.cursor, History: cluster.Since(p.history, cluster.Epochs(j.History)), Waited: p.waited}
 	p.dirty, p.flushed = false, now
@@ -155,7 +164,7 @@ func (p *jobProgress) takeLocked(j *cluster.Job, now time.Time) cluster.Op {
 	return op
 }
 
-// Report records a worker's report about its job.
+// Report records a worker's progress report for j.
 func (t *Tracker) Report(worker string, j *cluster.Job, m *pb.Progress) {
 	if !j.Phase.Holds() {
 		return
@@ -163,16 +172,19 @@ func (t *Tracker) Report(worker string, j *cluster.Job, m *pb.Progress) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	p := t.liveLocked(j)
-	p.reported = time.Now() // also by a worker that finishes a step of the last generation: the members wait for it
+	// Any report resets the stall timeout, even from a worker that is finishing its last step before leaving the job,
+	// because the current workers wait for that step.
+	p.reported = time.Now()
 	current := m.Generation == j.Generation && j.Member(worker) != nil
-	// The last steps of a generation may arrive after the next has begun. They count, since a rollback changes the key.
+	// The last points from the job's previous set of workers may arrive after the next set has started. They are still
+	// valid: a rollback would have changed the job's key, and the report would not have reached this job.
 	if current || m.Generation < j.Generation {
 		for _, point := range m.Points {
 			p.steps.add(point, j.Callbacks.WithLosses)
 		}
 	}
 	if !current || m.Cursor == nil {
-		return // the work of this rank advances, or its generation has ended: nothing else counts
+		return // The report is either from an outdated generation or only a sign of life, so it has no progress to record.
 	}
 	cursor, history := convert.FromCursor(m.Cursor), cluster.Continue(p.history, convert.FromHistory(m.History))
 	if cluster.Epochs(history) > j.Epochs {
@@ -182,15 +194,16 @@ func (t *Tracker) Report(worker string, j *cluster.Job, m *pb.Progress) {
 	p.dirty = p.dirty || cursor != p.cursor || cluster.Epochs(history) > cluster.Epochs(p.history)
 	p.cursor, p.rate, p.fraction, p.history = cursor, m.RecordsPerSecond, m.StepFraction, history
 	if _, waits := t.Clients.Wait(j, p.reported); waits {
-		p.rate = 0 // workers repeat the rate of their last step
+		p.rate = 0 // The job is blocked on its client, but workers keep reporting the throughput of their last step.
 	}
-	// Ranks differ by at most one step, so every member has at least the state of the step before this one. Record that
-	// under the lock, so that the scheduler knows it before the cursor can be committed.
+	// The job's workers are at most one step apart, so all of them have at least the state of the previous step. Record
+	// that while holding the lock, so that the scheduler has this information before the new position can be committed.
 	t.Workers.MembersHold(j, cursor.Back(j.StepsPerEpoch))
 	t.State.Notify()
 }
 
-// CountWait records that a running job has waited for its client, and tells its watchers if that lasts.
+// CountWait adds to the time that a running job has spent waiting for its client. If the job is still waiting,
+// CountWait also notifies its watchers.
 func (t *Tracker) CountWait(j *cluster.Job, waited time.Duration) {
 	var logged bool
 	t.State.Read(func(s *cluster.State) { logged = s.Writes(5) })
@@ -213,8 +226,8 @@ func (t *Tracker) CountWait(j *cluster.Job, waited time.Duration) {
 	}
 }
 
-// TakeUncommitted returns the command that commits a job's newest progress, or nil if that is
-// committed already.
+// TakeUncommitted returns the command that commits a job's latest progress, and marks that progress as flushed. It
+// returns nil if there is nothing new to commit.
 func (t *Tracker) TakeUncommitted(id string) cluster.Op {
 	j, err := t.State.Job(id)
 	if err != nil {
@@ -229,7 +242,8 @@ func (t *Tracker) TakeUncommitted(id string) cluster.Op {
 	return p.takeLocked(j, time.Now())
 }
 
-// Due returns the command about a job's progress that must be committed now, or nil.
+// Due returns the command that should be committed for j now, or nil. The command either records j's latest progress,
+// or marks j's ring of workers as broken because no progress was reported in time.
 func (t *Tracker) Due(j *cluster.Job, now time.Time) cluster.Op {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -273,7 +287,7 @@ func (t *Tracker) EachRunning(do func(*cluster.Job, Sample)) {
 	}
 }
 
-// PointsAfter returns the measurements of a job's steps after the given one.
+// PointsAfter returns a job's per-step metrics for all steps after the given step.
 func (t *Tracker) PointsAfter(j *cluster.Job, step int64) []*pb.StepPoint {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -284,7 +298,7 @@ func (t *Tracker) PointsAfter(j *cluster.Job, step int64) []*pb.StepPoint {
 	return t.Recorded(j.ID, step)
 }
 
-// ToJob returns a job as users see it, with its latest progress.
+// ToJob converts j to the message that users receive, including progress that is not committed yet.
 func (t *Tracker) ToJob(j *cluster.Job) *pb.Job {
 	t.mu.Lock()
 	defer t.mu.Unlock()
