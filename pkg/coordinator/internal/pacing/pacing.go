@@ -1,22 +1,25 @@
 // Package pacing decides how often a leader does its periodic work.
 //
-// A leader exchanges heartbeats with every worker, looks at every worker in each iteration of its scheduling loop, and streams the
-// progress of every job. At fixed intervals, that work would grow with the cluster until it left no CPU time for Raft, and the
-// leader would lose its lease. The intervals therefore grow with the number of workers and of running jobs. A small cluster gets
-// the shortest ones.
+// A leader exchanges heartbeats with every worker, visits every worker in each iteration of its scheduling loop, and
+// streams the progress of every job. At fixed intervals, that work would grow with the cluster until it left no CPU
+// time for Raft, and the leader would lose its leadership. The intervals therefore grow with the number of workers and
+// of running jobs. A small cluster gets the shortest intervals.
 package pacing
 
 import "time"
 
 const (
-	restPerWorker      = 200 * time.Microsecond // many times what a worker adds to a turn of the loop
+	// restPerWorker is the pause that each worker adds between two iterations of the scheduling loop. It is many times
+	// longer than the CPU time that a worker adds to an iteration.
+	restPerWorker      = 200 * time.Microsecond
 	maxRest            = time.Second
-	heartbeatPerWorker = time.Millisecond     // 1,000 heartbeats per second in each direction
-	spreadPerWorker    = 5 * time.Millisecond // 200 admissions per second
+	heartbeatPerWorker = time.Millisecond     // limits the total to 1,000 heartbeats per second in each direction
+	spreadPerWorker    = 5 * time.Millisecond // spreads reconnecting workers out to 200 per second
 	watchPerJob        = 15 * time.Millisecond
 )
 
-// Unspread is the number of workers that may all arrive at a new leader at once.
+// Unspread is the largest number of workers that may all reconnect to a new leader at the same moment. In a larger
+// cluster, the reconnects are spread over time.
 const Unspread = 100
 
 // MinWatch and MaxWatch are the bounds of Intervals.Watch.
@@ -24,17 +27,20 @@ const MinWatch, MaxWatch = 100 * time.Millisecond, 5 * time.Second
 
 // Intervals holds the intervals of a leader's periodic work.
 type Intervals struct {
-	// Rest is the pause between two turns of the loop. A turn looks at every worker, and every worker that connects asks
-	// for one, so without a pause the cost of a failover would grow with the square of their number.
+	// Rest is the pause between two iterations of the scheduling loop. Each iteration visits every worker, and every
+	// connecting worker triggers an iteration. Without a pause, the cost of a failover would be quadratic in the number
+	// of workers.
 	Rest      time.Duration
 	Heartbeat time.Duration
-	// Spread is the time over which the workers arrive at the next leader.
+	// Spread is the period over which the workers spread their reconnects after a failover.
 	Spread time.Duration
-	// Watch is the time between two messages of a stream about a job. Every coordinator watches and records every job.
+	// Watch is the minimum interval between two updates on a stream that watches a job. It grows with the number of
+	// running jobs, because every coordinator watches every job in order to record its metrics.
 	Watch time.Duration
 }
 
-// For returns the intervals for a cluster of some size. minHeartbeat and workerTTL are the configured values.
+// For returns the intervals for a cluster with the given numbers of workers and running jobs. minHeartbeat and
+// workerTTL come from the coordinator's configuration.
 func For(workers, runningJobs int, minHeartbeat, workerTTL time.Duration) Intervals {
 	return Intervals{
 		Rest:      min(time.Duration(workers)*restPerWorker, maxRest),
