@@ -16,18 +16,21 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// admission is a request on its way through the admitting stages; see stages.
+// admission holds the state of a submit request during the admitting stages, which run before the job's data are
+// prepared. The function stages lists them.
 type admission struct {
 	*Manager
 	request *pb.SubmitRequest
-	head    intake.Head // what the job file says, before any data are read
-	// entry is the submission to store for the request. It is nil if the state cannot keep one; see describeSubmission.
+	head    intake.Head // the settings from the job file that are known without reading any data
+	// entry is the record to store in the replicated state while the job is being prepared. It is nil if no such record
+	// can be stored; describeSubmission lists the reasons.
 	entry *cluster.Submission
-	// isNew is false for the retry of a request whose submission is already past its upload.
+	// isNew is false if the request is a retry, and the first attempt has already finished its upload.
 	isNew bool
 }
 
-// attachRepeated answers a repeated call with its earlier job, if the request alone shows that it is the same call.
+// attachRepeated handles a user who runs the same command again. If the request alone proves that it matches an earlier
+// job, attachRepeated responds with that job, and no data are read.
 func (a *admission) attachRepeated(ctx context.Context) (*pb.SubmitResponse, error) {
 	if a.entry == nil || !a.isNew {
 		return nil, nil
@@ -35,8 +38,8 @@ func (a *admission) attachRepeated(ctx context.Context) (*pb.SubmitResponse, err
 	return a.attachByInput(ctx, a.request, a.entry)
 }
 
-// checkUserLimits refuses a job that exceeds the limits of its user, before the client is asked to upload any files.
-// If the files have arrived already, storing the submission checks the limits.
+// checkUserLimits rejects a job that would exceed its user's quota, before the client is asked to upload any files. If
+// the files have already been uploaded, the quota is checked later, when the submission is stored.
 func (a *admission) checkUserLimits(ctx context.Context) (*pb.SubmitResponse, error) {
 	if a.entry != nil && a.entry.Upload != "" {
 		return nil, nil
@@ -44,8 +47,9 @@ func (a *admission) checkUserLimits(ctx context.Context) (*pb.SubmitResponse, er
 	return nil, a.admits(ctx, a.request)
 }
 
-// queueUnlisted runs the queuing stages at once for a request that gets no submission. Either the state cannot keep one, or
-// the check is about to refuse the job because its start weights were not uploaded.
+// queueUnlisted runs the queuing stages directly, without first storing a submission in the replicated state. It
+// applies if no submission can be stored, or if the job's initial weights were not uploaded, in which case validation
+// is about to reject the job anyway.
 func (a *admission) queueUnlisted(ctx context.Context) (*pb.SubmitResponse, error) {
 	lacksWeights := a.entry != nil && a.entry.Upload == "" && a.head.Dataset != "" && len(a.head.Weights) > 0
 	if a.entry != nil && !lacksWeights {
@@ -54,8 +58,8 @@ func (a *admission) queueUnlisted(ctx context.Context) (*pb.SubmitResponse, erro
 	return a.queue(ctx, a.request, "", nil)
 }
 
-// checkUploadOwner refuses the upload of another user. A submission reserves disk space for its upload, so this must come
-// before the submission is stored.
+// checkUploadOwner rejects a request that refers to another user's upload. It must run before the submission is stored,
+// because storing it reserves disk space for the upload.
 func (a *admission) checkUploadOwner(ctx context.Context) (*pb.SubmitResponse, error) {
 	if !a.isNew || !blobstore.IsID(a.request.DataRoot) {
 		return nil, nil
@@ -66,8 +70,9 @@ func (a *admission) checkUploadOwner(ctx context.Context) (*pb.SubmitResponse, e
 	return nil, nil
 }
 
-// compareFiles serves a client that has sent the digests of its files to find out whether it must upload them. The refusal
-// tells it to do so if this coordinator does not have the same files.
+// compareFiles handles a client that has sent only the digests of its files, to find out whether it can skip the
+// upload. If this coordinator does not have identical local files, compareFiles returns the error that makes the client
+// upload them.
 func (a *admission) compareFiles(ctx context.Context) (*pb.SubmitResponse, error) {
 	if !a.isNew || a.entry.Upload != "" || len(a.request.FileDigests) == 0 {
 		return nil, nil
@@ -91,7 +96,8 @@ func (a *admission) listAndQueue(ctx context.Context) (answer *pb.SubmitResponse
 	return answer, err
 }
 
-// submitDetached stores a submission with its request, and waits for its preparation.
+// submitDetached submits a job that is prepared even if its client disconnects. It stores the whole request with the
+// submission, and then waits for the preparation to finish.
 func (m *Manager) submitDetached(ctx context.Context, r *pb.SubmitRequest, u *cluster.Submission) (_ *pb.SubmitResponse, err error) {
 	if u.Request, err = proto.Marshal(r); err != nil {
 		return nil, m.Status(err)
@@ -104,9 +110,11 @@ func (m *Manager) submitDetached(ctx context.Context, r *pb.SubmitRequest, u *cl
 	p := m.prepare(keyOf(u))
 	switch {
 	case id == "":
-		return m.queue(ctx, r, "", nil) // a retry gets its job, if that has the same content
+		// This request id already has a job. The queuing stages return that job if the request's content is the same.
+		return m.queue(ctx, r, "", nil)
 	case p == nil:
-		return nil, status.Errorf(codes.Unavailable, "%s has changed meanwhile", id) // the retry finds out how
+		// Unavailable makes the client retry, and the retry sees the submission's new state.
+		return nil, status.Errorf(codes.Unavailable, "%s has changed meanwhile", id)
 	}
 
 	select {

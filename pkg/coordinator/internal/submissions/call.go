@@ -11,11 +11,12 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// followsVersion is the log version that has cluster.Follows.
+// followsVersion is the Raft log version that introduced cluster.Follows.
 const followsVersion = 7
 
-// describeCall adds to op what a request says about its client. During an upgrade, the client does without what
-// some coordinators cannot read.
+// describeCall copies the request's information about its client into op, such as the owner and the callbacks. During a
+// rolling upgrade, it clears any fields that some coordinators cannot decode yet, and the client runs without those
+// features.
 func (s *Service) describeCall(ctx context.Context, r *pb.SubmitRequest, op *cluster.Submit) {
 	op.Owner, op.RequestID = auth.UserOf(ctx).Name, r.RequestId
 	op.Supervised, op.WithOptimizer = r.Supervised, r.WithOptimizer
@@ -23,15 +24,17 @@ func (s *Service) describeCall(ctx context.Context, r *pb.SubmitRequest, op *clu
 	op.Follows = cluster.Follows{Job: convert.Truncate(r.Follows.GetReference()), Epochs: r.Follows.GetEpochs(), Steps: r.Follows.GetSteps()}
 	op.AttachKey = calls.Key(r.AttachKey)
 	op.Call = cluster.Call{Leased: r.WantsLease, Digest: calls.Key(r.CallDigest), Scale: convert.Truncate(r.ScaleOverride)}
-	_ = s.Checker.CanQueue(ctx, op) // raises the log version if it can
+	// Ignore the error: the call is only an attempt to raise the log version, so that Trim has less to clear.
+	_ = s.Checker.CanQueue(ctx, op)
 	s.State.Read(func(s *cluster.State) { s.Trim(op) })
 
 	if op.WithOptimizer && op.Call.Leased && op.ModelBytes > 0 {
-		op.ModelBytes += int64(op.Cost.StateBytes) * 2 / 3 // the two moments of Adam
+		// Also count Adam's two moments, which are stored along with the model.
+		op.ModelBytes += int64(op.Cost.StateBytes) * 2 / 3
 	}
 }
 
-// accepted completes the answer to a request that has got a job.
+// accepted completes the response to a request whose job has been queued, or that has attached to an existing job.
 func (s *Service) accepted(ctx context.Context, op *cluster.Submit, id string, attached bool, answer *pb.SubmitResponse) (*pb.SubmitResponse, error) {
 	s.Wake()
 	j, err := s.State.Job(id)

@@ -14,17 +14,18 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// checkLimits returns an error if the limits of its user keep a job out, before its data are read.
+// checkLimits returns an error if the job would exceed its user's quota. It does not read the job's data.
 func (s *Service) checkLimits(ctx context.Context, r *pb.SubmitRequest) error {
 	user := auth.UserOf(ctx).Name
 	if r.ValidateOnly || s.State.Admits(user, r.RequestId, math.MaxInt) == nil || calls.MayAttach(s.State.Clone(), user, r.AttachKey) {
 		return nil
 	}
-	head, _ := s.Intake.Read(ctx, intake.Request{Job: r}) // the check reports an error
+	head, _ := s.Intake.Read(ctx, intake.Request{Job: r}) // Ignore the error: validation reports an invalid job file later.
 	return s.State.Admits(user, r.RequestId, head.MinWorkers)
 }
 
-// admits is checkLimits without the predecessors of a request. Its error is a gRPC status.
+// admits checks the user's quota like checkLimits. If the quota is exceeded, admits drops the user's abandoned uploads
+// of the same job, and checks again. Its error is a gRPC status.
 func (m *Manager) admits(ctx context.Context, r *pb.SubmitRequest) error {
 	if m.checkLimits(ctx, r) == nil {
 		return nil
@@ -37,7 +38,7 @@ func (m *Manager) isAtLimit(u *cluster.Submission) bool {
 	return m.State.Admits(u.Owner, u.RequestID, 1) != nil
 }
 
-// dropPredecessorsOf is dropPredecessors for a request.
+// dropPredecessorsOf drops the calling user's abandoned uploads of the job that r describes. See dropPredecessors.
 func (m *Manager) dropPredecessorsOf(ctx context.Context, r *pb.SubmitRequest) {
 	key := callKey(ctx, r.RequestId)
 	isOther := func(u *cluster.Submission) bool {
@@ -51,10 +52,13 @@ func (m *Manager) dropPredecessorsOf(ctx context.Context, r *pb.SubmitRequest) {
 	}
 }
 
-// dropPredecessors drops the uploads of the same job whose clients have gone, so that a user can start over at once. If one may
-// keep u out, it waits until that is known.
+// dropPredecessors drops earlier uploads of the same job whose clients have disconnected, so that a user can start over
+// immediately.
+//
+// An earlier upload may block u by using up disk space or the user's quota. In that case, dropPredecessors waits until
+// it is clear whether that upload's client is still connected.
 func (m *Manager) dropPredecessors(ctx context.Context, u *cluster.Submission) {
-	const goneAfter = 5 * time.Second // five heartbeats
+	const goneAfter = 5 * time.Second // Uploading clients send a heartbeat every second.
 
 	began := time.Now()
 	for _, other := range m.State.Submissions() {
@@ -66,7 +70,8 @@ func (m *Manager) dropPredecessors(ctx context.Context, u *cluster.Submission) {
 		for (other.Upload != "" || m.isAtLimit(u)) && inDoubt() && ctxtime.Sleep(ctx, pollEvery) == nil {
 		}
 		if m.silence(other) >= goneAfter {
-			_, _ = m.endSubmission(other, "", "its client has started over") // or after SilentAfter
+			// Ignore the error: Supervise drops the submission anyway after SilentAfter.
+			_, _ = m.endSubmission(other, "", "its client has started over")
 		}
 	}
 }

@@ -20,10 +20,11 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// LogVersion is the log version that has submissions.
+// LogVersion is the Raft log version that introduced submissions.
 const LogVersion = 7
 
-// CheckListed lists the check of a request that leads to no job of its own, while work runs.
+// CheckListed runs work, and meanwhile shows r to users as a submission that is being prepared. It is for requests that
+// are validated but do not become a job themselves, such as hyperparameter searches.
 func (m *Manager) CheckListed(ctx context.Context, r *pb.SubmitRequest, work func(context.Context) error) error {
 	r = proto.CloneOf(r)
 	r.ValidateOnly = true
@@ -33,8 +34,9 @@ func (m *Manager) CheckListed(ctx context.Context, r *pb.SubmitRequest, work fun
 	return work(ctx)
 }
 
-// putUploading stores the submission of a request whose files are still to come, if the state can keep it. upload is the id of
-// their list, once its room is checked. The error is a gRPC status.
+// putUploading stores a submission in the uploading phase for a request whose files have not arrived yet. It returns an
+// empty id if no submission can be stored. upload is the id of the upload's file list, or "" if disk space for the
+// upload has not been checked yet. The error is a gRPC status.
 func (m *Manager) putUploading(ctx context.Context, r *pb.SubmitRequest, upload string) (id string, err error) {
 	key := callKey(ctx, r.RequestId)
 	m.requests.change(key, func(q *request) { q.lastSeen = time.Now() })
@@ -54,13 +56,15 @@ func withoutFiles(r *pb.SubmitRequest) *pb.SubmitRequest {
 	return &pb.SubmitRequest{RequestId: r.RequestId, JobYaml: r.JobYaml, FileName: r.FileName, Overrides: r.Overrides, AttachKey: r.AttachKey, ValidateOnly: r.ValidateOnly}
 }
 
-// put stores a submission, if the limits of its owner allow it. It returns no id if the request has a job. The error is a gRPC status.
+// put stores a submission in the replicated state, if its owner's quota allows it. It returns an empty id if the
+// request already has a job. The error is a gRPC status.
 func (m *Manager) put(ctx context.Context, u *cluster.Submission) (id string, err error) {
 	old := m.submission(keyOf(u))
 	if old == nil {
 		m.dropPredecessors(ctx, u)
 	}
-	if err := ctx.Err(); err != nil { // its client may have withdrawn it already
+	// Store nothing for a canceled RPC, because the client may already have withdrawn the submission.
+	if err := ctx.Err(); err != nil {
 		return "", m.Status(err)
 	}
 
@@ -70,12 +74,16 @@ func (m *Manager) put(ctx context.Context, u *cluster.Submission) (id string, er
 	if id != "" && (old == nil || old.Phase != u.Phase) {
 		m.Log.Info("job "+string(u.Phase), zap.String("job", id), zap.String("owner", u.Owner))
 	}
-	m.Files.AdmitSubmitted(ctx) // so that its end is noticed, however soon that is
+	// Register the upload with the file store right away, so that the store notices the submission's end even if that
+	// comes very soon.
+	m.Files.AdmitSubmitted(ctx)
 	return id, m.Status(err)
 }
 
-// describeSubmission returns what the state keeps of a request whose files have arrived. It returns nil if the request has a mistake
-// that the check reports at once, or if the state cannot keep it.
+// describeSubmission builds the record that represents a request in the replicated state while its data are prepared.
+//
+// It returns nil if the request has an error that validation will report immediately. It also returns nil if
+// submissions cannot be stored, because the cluster is temporary or its log version is too old.
 func (s *Service) describeSubmission(ctx context.Context, r *pb.SubmitRequest) (*cluster.Submission, intake.Head) {
 	state := s.State.Clone()
 	if r.DataRoot == blobstore.Unsent || s.Temporary || !state.Writes(LogVersion) {
@@ -92,7 +100,8 @@ func (s *Service) describeSubmission(ctx context.Context, r *pb.SubmitRequest) (
 	}
 
 	who, texts := auth.UserOf(ctx), append([]string{string(r.JobYaml)}, r.Overrides...)
-	hasSecrets := !slices.Equal(pathscope.RedactAll(texts), texts) // which the log must not keep
+	// A request with credentials must not be written to the Raft log, so it cannot be detached.
+	hasSecrets := !slices.Equal(pathscope.RedactAll(texts), texts)
 	u := &cluster.Submission{Phase: cluster.Preparing, Name: cmp.Or(head.Name, "job"), Owner: who.Name, Role: who.Role.String(), RequestID: r.RequestId,
 		Priority: head.Priority, MinWorkers: head.MinWorkers, Settings: settingsOf(r), CheckOnly: r.ValidateOnly}
 	if !r.ValidateOnly {
@@ -109,7 +118,8 @@ func (s *Service) describeSubmission(ctx context.Context, r *pb.SubmitRequest) (
 
 	var version cluster.DataVersion
 	if name, number, err := pathscope.ParseData(head.Dataset); err == nil {
-		if version, err = state.DataVersion(name, number); err == nil { // the check reports an unknown one
+		// Ignore an unknown dataset here, because validation reports it later.
+		if version, err = state.DataVersion(name, number); err == nil {
 			u.Data = cluster.DataRef(name, version.Number)
 		}
 	}
@@ -117,7 +127,7 @@ func (s *Service) describeSubmission(ctx context.Context, r *pb.SubmitRequest) (
 	return u, head
 }
 
-// settingsOf returns the overrides of a request as its job will list them, but shortened.
+// settingsOf returns a request's setting overrides for display, with credentials redacted and long values truncated.
 func settingsOf(r *pb.SubmitRequest) (settings []string) {
 	for _, s := range pathscope.RedactAll(r.Overrides) {
 		if s != defaults.DropField {

@@ -19,7 +19,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// pendingServer implements the Pending service. It runs on the leader.
+// pendingServer implements the Pending service, which manages jobs that are not queued yet. Its handlers run only on
+// the leader.
 type pendingServer struct {
 	pb.UnimplementedPendingServer
 	*Service
@@ -35,7 +36,9 @@ func (s *pendingServer) List(ctx context.Context, _ *pb.ListPendingRequest) (*pb
 	answer := &pb.ListPendingResponse{}
 	for _, u := range m.State.Submissions() {
 		if u.Phase == cluster.Uploading && m.Now().Sub(u.SubmittedAt) < time.Second && m.requests.get(keyOf(u)).progress == nil {
-			continue // it is listed with its first progress, unless it is complete by then
+			// Hide a new upload for up to a second, until it reports progress. A very quick upload is then never
+			// listed.
+			continue
 		}
 
 		j := &pb.PendingJob{Id: u.ID, Name: u.Name, Owner: u.Owner, Priority: int32(u.Priority), Phase: string(u.Phase), SubmittedAt: convert.ToTime(u.SubmittedAt),
@@ -48,15 +51,18 @@ func (s *pendingServer) List(ctx context.Context, _ *pb.ListPendingRequest) (*pb
 	return answer, nil
 }
 
-// VisibleError returns why a submission has ended, as far as the caller may know.
+// VisibleError returns the reason why a submission ended. It hides the details of a failure from callers who may not
+// see the owner's data.
 func VisibleError(ctx context.Context, u *cluster.Submission) string {
-	if u.Phase == cluster.Failed && !auth.UserOf(ctx).SeesRecordsOf(u.Owner) { // it may quote them
+	// The error message may quote training records.
+	if u.Phase == cluster.Failed && !auth.UserOf(ctx).SeesRecordsOf(u.Owner) {
 		return "refused; its owner and administrators see why"
 	}
 	return u.Error
 }
 
-// Announce admits a job before its files are sent, and notes that its client is there.
+// Announce lists a job as uploading before its files arrive, if the user's quota allows it. The client repeats the RPC
+// as a heartbeat during the upload.
 func (s *pendingServer) Announce(ctx context.Context, r *pb.AnnounceRequest) (_ *pb.AnnounceResponse, err error) {
 	m, err := s.VerifyLeading()
 	if err != nil {
@@ -83,20 +89,25 @@ func (s *pendingServer) Announce(ctx context.Context, r *pb.AnnounceRequest) (_ 
 		return nil, cancelledError(u)
 	case u != nil && !u.Phase.Ended():
 		return &pb.AnnounceResponse{Listed: true, Preparing: u.Phase == cluster.Preparing}, nil
-	case len(r.Job.JobYaml) == 0: // the next call has it
+	// This heartbeat has no job file. The response shows that the job is not listed, so the client includes the file
+	// next time.
+	case len(r.Job.JobYaml) == 0:
 		return &pb.AnnounceResponse{}, nil
 	}
 
+	// If the upload was dropped because its client went silent, reserve disk space for it again.
 	var droppedUpload string
 	m.requests.change(key, func(q *request) { droppedUpload = q.droppedUpload })
 	if droppedUpload != "" {
 		_, err := m.admitUpload(ctx, r.Job, droppedUpload, true)
-		if err != nil && ctx.Err() != nil { // the next call tries again
+		// The RPC was canceled. Keep droppedUpload, so that the next heartbeat tries again.
+		if err != nil && ctx.Err() != nil {
 			return nil, err
 		}
 
 		m.requests.change(key, func(q *request) { q.droppedUpload = "" })
-		if status.Code(err) == codes.ResourceExhausted { // other errors leave it listed without room
+		// Only a lack of disk space or quota is fatal. After any other error, list the job without a reservation.
+		if status.Code(err) == codes.ResourceExhausted {
 			return nil, err
 		}
 	}
@@ -104,7 +115,8 @@ func (s *pendingServer) Announce(ctx context.Context, r *pb.AnnounceRequest) (_ 
 	return &pb.AnnounceResponse{Listed: id != ""}, err
 }
 
-// lookUp answers an announcement that lists nothing.
+// lookUp handles an Announce request that has no request id. It stores nothing. It only checks the user's quota, and
+// reports whether an identical earlier job already has a result.
 func (m *Manager) lookUp(ctx context.Context, r *pb.SubmitRequest) (*pb.AnnounceResponse, error) {
 	if err := m.Checker.MayPrepare(); err != nil {
 		return nil, jobcheck.Refusal(err)
@@ -116,7 +128,8 @@ func (m *Manager) lookUp(ctx context.Context, r *pb.SubmitRequest) (*pb.Announce
 	return &pb.AnnounceResponse{HasResult: m.hasResult(ctx, r)}, nil
 }
 
-// hasResult reports whether a request, whose files need not have arrived, repeats the call of a job that has succeeded.
+// hasResult reports whether r repeats the request of a job that has already succeeded. The request's files need not
+// have been uploaded.
 func (s *Service) hasResult(ctx context.Context, r *pb.SubmitRequest) bool {
 	if !blobstore.IsID(r.DataRoot) || !calls.MayAttach(s.State.Clone(), auth.UserOf(ctx).Name, r.AttachKey) {
 		return false
@@ -129,7 +142,8 @@ func (s *Service) hasResult(ctx context.Context, r *pb.SubmitRequest) bool {
 	return j != nil && j.Phase.Ended()
 }
 
-// Withdraw drops one of the caller's submissions, unless it has ended.
+// Withdraw drops one of the calling user's submissions, unless it has already failed or been cancelled. If the job is
+// already queued or will be prepared anyway, the response contains its id.
 func (s *pendingServer) Withdraw(ctx context.Context, r *pb.WithdrawRequest) (*pb.WithdrawResponse, error) {
 	m, err := s.VerifyLeading()
 	if err != nil {
@@ -154,7 +168,8 @@ func (s *pendingServer) Withdraw(ctx context.Context, r *pb.WithdrawRequest) (*p
 	return &pb.WithdrawResponse{}, nil
 }
 
-// End cancels or deletes the submission with an id for a user, and returns nil if there is none.
+// End cancels the submission with the given id on behalf of the calling user, or deletes it if to is empty. It returns
+// nil if there is no such submission.
 func (s *Service) End(ctx context.Context, id string, to cluster.Phase) (*cluster.Submission, error) {
 	for {
 		m, u := s.Leading(), s.State.SubmissionByID(id)
@@ -175,13 +190,13 @@ func (s *Service) End(ctx context.Context, id string, to cluster.Phase) (*cluste
 		}
 
 		ended, err := m.endSubmission(u, to, "cancelled by "+cmp.Or(auth.UserOf(ctx).Name, "the user"))
-		if ended || err != nil { // otherwise it has moved on
+		if ended || err != nil { // If the submission changed its phase in the meantime, loop and look at it again.
 			return u, s.Status(err)
 		}
 	}
 }
 
-// Events returns the log of a job that is not queued.
+// Events returns the event log of a submission, which is a job that has not been queued.
 func Events(ctx context.Context, u *cluster.Submission) *pb.LogsResponse {
 	events := []cluster.Event{{At: u.Since, Message: strings.TrimSuffix(string(u.Phase)+": "+VisibleError(ctx, u), ": ")}}
 	if u.Since.After(u.SubmittedAt) {

@@ -24,36 +24,40 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// The leader prepares the submissions of the state (pkg/cluster/submissions.go), whether or not a call of Submit waits for them.
+// The leader prepares the submissions in the replicated state (pkg/cluster/submissions.go), whether or not a Submit RPC
+// is waiting for them. When the client disconnects, the outcome depends on the submission:
 //
-//	a submission that is      and has no client
-//	uploading                 is dropped after SilentAfter; its client announces it again if it returns
-//	preparing, detached       goes on, also under a new leader; if it is refused, it stays as failed
-//	preparing, not detached   is dropped when its call ends, or if that has not reached a new leader after SilentAfter
+//	uploading                 It is dropped after SilentAfter. If the client returns, it announces the job again.
+//	preparing, detached       Preparation continues, even under a new leader. If the job is rejected, it stays listed as failed.
+//	preparing, not detached   It is dropped when the RPC ends, or after SilentAfter if the client never reaches a new leader.
 //
-// A refusal that a client receives leaves no trace in the state.
+// If the client is there to receive a rejection, the submission is removed from the state.
 
 const (
 	// SilentAfter is how long a client may be silent before its submission is dropped.
 	SilentAfter = 30 * time.Second
-	// RetryFor is how long a preparation without a client waits for other coordinators, or for files that only they have.
+	// RetryFor is how long the leader keeps retrying the preparation of a job whose client has disconnected. A retry
+	// helps if other coordinators, or files that only they have, are temporarily unavailable.
 	RetryFor = 10 * time.Minute
-	// keepRefusedFor is how long failed and cancelled submissions stay listed, without --keep-for.
+	// keepRefusedFor is how long failed and cancelled submissions stay listed if --keep-for is not set.
 	keepRefusedFor = 7 * 24 * time.Hour
 )
 
-// preparation turns a detached submission into a job.
+// preparation is the background task that validates and queues a detached submission, which is a submission that does
+// not need its client to stay connected.
 type preparation struct {
 	done   chan struct{} // closed once answer or err is set
 	answer *pb.SubmitResponse
 	err    error
 }
 
-// Supervise continues the preparations that have no client, and drops what has expired, until the leadership ends.
+// Supervise looks after the submissions once per second until the leadership ends. It starts preparing those that need
+// no client (detached submissions), and drops those that have expired or whose client has disappeared.
 func (m *Manager) Supervise() {
 	defer m.requests.wait()
 	for ctxtime.Sleep(m.ctx, time.Second) == nil {
-		for _, u := range m.State.Submissions() { // what fails is done again in the next round
+		// Errors are ignored in this loop, because the next round repeats whatever failed.
+		for _, u := range m.State.Submissions() {
 			switch {
 			case u.Phase == cluster.Preparing && u.Detached:
 				m.prepare(keyOf(u))
@@ -68,13 +72,14 @@ func (m *Manager) Supervise() {
 	}
 }
 
-// silence returns for how long this leader has not heard of the client of a submission.
+// silence returns how long it has been since this leader heard from the submission's client.
 func (m *Manager) silence(u *cluster.Submission) (d time.Duration) {
 	m.requests.change(keyOf(u), func(q *request) { d = q.silence() })
 	return d
 }
 
-// prepareInCall lists a submission that is not detached while work runs. The errors of both are gRPC statuses.
+// prepareInCall runs work as part of the client's RPC, and lists u as a submission for that time. work must return a
+// gRPC status as its error, and so does prepareInCall.
 func (m *Manager) prepareInCall(ctx context.Context, u *cluster.Submission, work func(context.Context) error) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
@@ -94,8 +99,8 @@ func (m *Manager) prepareInCall(ctx context.Context, u *cluster.Submission, work
 	return err
 }
 
-// prepare returns the preparation of a detached submission, which it starts if necessary.
-// It returns nil if the state no longer has the submission in that phase, or if the leadership has ended.
+// prepare returns the background task that prepares a detached submission, and starts the task if it is not running. It
+// returns nil if the submission is no longer in the preparing phase, or if the leadership has ended.
 func (m *Manager) prepare(key requestKey) (p *preparation) {
 	m.requests.change(key, func(q *request) {
 		if u := m.submission(key); q.preparation == nil && u != nil && u.Phase == cluster.Preparing && u.Detached && m.ctx.Err() == nil {
@@ -119,7 +124,8 @@ func (m *Manager) startPreparation(u *cluster.Submission) (*preparation, context
 	return p, stop
 }
 
-// checkWithRetries is check with retries, for RetryFor, while the submission has no client that would repeat it.
+// checkWithRetries calls check, and retries temporary failures with backoff for up to RetryFor. It does not retry while
+// a client is waiting, because that client retries the request itself.
 func (m *Manager) checkWithRetries(ctx context.Context, u *cluster.Submission) (*pb.SubmitResponse, error) {
 	var waited time.Duration
 	for pause := time.Second; ; pause = min(2*pause, time.Minute) {
@@ -140,9 +146,10 @@ func (m *Manager) checkWithRetries(ctx context.Context, u *cluster.Submission) (
 	}
 }
 
-// check checks and queues the job of a detached submission. Its error is a gRPC status.
+// check validates and queues a job from the request that is stored with its submission. Its error is a gRPC status.
 func (m *Manager) check(ctx context.Context, u *cluster.Submission) (_ *pb.SubmitResponse, err error) {
-	defer panics.Catch(&err) // it would end each leader in turn
+	// Turn a panic into an error. Otherwise the stored request would crash every new leader in turn.
+	defer panics.Catch(&err)
 
 	r := &pb.SubmitRequest{}
 	text, err := m.Files.Text(ctx, u.Request, u.StoredRequest)
@@ -153,9 +160,12 @@ func (m *Manager) check(ctx context.Context, u *cluster.Submission) (_ *pb.Submi
 		return nil, status.Errorf(codes.Internal, "cannot read the request of %s: %v; submit it again", u.ID, err)
 	}
 
-	if u.Upload != "" && m.HasPeers() { // so that the next leader has the files
+	// Replicate the upload first, so that another leader could take over the preparation.
+	if u.Upload != "" && m.HasPeers() {
 		if r.Upload != nil {
-			_, _ = m.ownList(ctx, r) // only the last leader may have written it; FetchOwn reports an error
+			// Write the upload's file list again, because it may exist only on the previous leader. Ignore the error:
+			// FetchOwn below reports any problem.
+			_, _ = m.ownList(ctx, r)
 		}
 		if err := m.Files.FetchOwn(ctx, u.Upload); err != nil {
 			return nil, jobcheck.Refusal(err)
@@ -167,7 +177,8 @@ func (m *Manager) check(ctx context.Context, u *cluster.Submission) (_ *pb.Submi
 	return m.queue(ctx, r, u.Input, nil)
 }
 
-// finish records the outcome of a preparation, and hands it to those who wait. If a proposal fails, the next round finds the same.
+// finish records the outcome of a background preparation in the replicated state, and wakes the RPCs that wait for it.
+// Failed proposals are ignored, because Supervise then prepares the submission again and reaches the same outcome.
 func (m *Manager) finish(ctx context.Context, u *cluster.Submission, p *preparation) {
 	key := keyOf(u)
 	now, hasClient := m.submission(key), m.requests.get(key).calls > 0
@@ -176,15 +187,18 @@ func (m *Manager) finish(ctx context.Context, u *cluster.Submission, p *preparat
 		p.err = m.Status(replica.ErrNotLeading)
 	case now != nil && now.Phase == cluster.Cancelled:
 		p.answer, p.err = nil, cancelledError(now)
-	case p.err != nil && ctx.Err() != nil: // a retry that has just arrived begins anew
+	// The submission was withdrawn. Return Unavailable, so that a retry that has just joined this preparation starts
+	// over.
+	case p.err != nil && ctx.Err() != nil:
 		p.err = status.Error(codes.Unavailable, "the submission was withdrawn")
-	case now == nil: // it is queued
+	case now == nil: // The job was queued, which removed its submission.
 	case p.err != nil && !hasClient:
 		m.Invalid.Add(1)
 		m.Log.Info("job failed", zap.String("job", u.ID), zap.String("owner", u.Owner), zap.String("error", firstLineOf(p.err)))
 		_, _ = m.Propose(endCommand(u, cluster.Failed, convert.Truncate(status.Convert(p.err).Message())))
-	case status.Code(p.err) == codes.Unavailable: // its client repeats the call, or else the next round does
-	case missesFiles(p.err): // its client sends them
+	// Keep the submission. Either its client retries, or Supervise starts the preparation again.
+	case status.Code(p.err) == codes.Unavailable:
+	case missesFiles(p.err): // Return to the uploading phase, so that the client can send the missing files.
 		again := *u
 		again.Phase, again.Request, again.StoredRequest = cluster.Uploading, nil, cluster.Blob{}
 		_, _ = m.Propose(&cluster.PutSubmission{Submission: again, FilesLost: true})
@@ -196,18 +210,20 @@ func (m *Manager) finish(ctx context.Context, u *cluster.Submission, p *preparat
 	close(p.done)
 }
 
-// drop removes a submission whose client gets its outcome: an error, or the job of an earlier call, or the result of a check.
+// drop removes a submission whose outcome is delivered directly to its client. The outcome may be an error, an existing
+// job that the request attached to, or the result of a validate-only request.
 func (m *Manager) drop(u *cluster.Submission, outcome error) {
 	why := "it needs no job of its own"
 	if outcome != nil {
 		why = firstLineOf(outcome)
 	}
-	if id, _ := m.Propose(endCommand(u, "", "")); id != "" { // or after SilentAfter
+	// Ignore the error: Supervise drops the submission anyway after SilentAfter.
+	if id, _ := m.Propose(endCommand(u, "", "")); id != "" {
 		m.Log.Info("job dropped", zap.String("job", id), zap.String("owner", u.Owner), zap.String("reason", why))
 	}
 }
 
-// missesFiles reports whether a gRPC status asks for an upload.
+// missesFiles reports whether err is a gRPC status that asks the client to upload files.
 func missesFiles(err error) bool {
 	return slices.ContainsFunc(status.Convert(err).Details(), func(detail any) bool {
 		_, ok := detail.(*pb.DataMissing)
@@ -223,7 +239,8 @@ func cancelledError(u *cluster.Submission) error {
 	return status.Errorf(codes.FailedPrecondition, "%s was cancelled before it was queued", u.ID)
 }
 
-// endSubmission ends a submission and its preparation. It reports whether the submission was still in its phase.
+// endSubmission moves a submission to the phase to, or deletes it if to is empty, and cancels its preparation. ended is
+// false if the submission had already left the phase u.Phase.
 func (m *Manager) endSubmission(u *cluster.Submission, to cluster.Phase, why string) (ended bool, err error) {
 	id, err := m.Propose(endCommand(u, to, why))
 	if id == "" || u.Phase.Ended() {

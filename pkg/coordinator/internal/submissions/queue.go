@@ -10,21 +10,22 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// candidate is a job on its way through the queuing stages; see stages.
+// candidate holds the state of a job during the queuing stages, which prepare its data and commit it. The function
+// stages lists them.
 type candidate struct {
 	*Service
-	written *pb.SubmitRequest // as the client sent it
+	written *pb.SubmitRequest // the request as the client sent it
 	input   string
 	tried   []string
 
 	// The stages fill in the other fields, in this order.
-	plan     expansion             // the request with a definite number of machines
+	plan     expansion             // the request with "machines: all" resolved
 	op       *cluster.Submit       // the command that queues the job
-	advice   []string              // notes for the client that do not go into the job's log
+	advice   []string              // notes that are shown to the client but not stored in the job's log
 	estimate *pb.BenchmarkEstimate // nil unless the job is a benchmark
 }
 
-// answer returns the response with the notes that the job has so far.
+// answer returns a response that contains the notes collected so far.
 func (c *candidate) answer() *pb.SubmitResponse {
 	return &pb.SubmitResponse{Notes: slices.Concat(c.op.Notes, c.advice), Benchmark: c.estimate}
 }
@@ -35,7 +36,7 @@ func (c *candidate) chooseMachines(ctx context.Context) (_ *pb.SubmitResponse, e
 	return nil, err
 }
 
-// checkJob checks the job and prepares its data. This is the stage that takes long.
+// checkJob validates the job and prepares its data. This is the slowest stage.
 func (c *candidate) checkJob(ctx context.Context) (*pb.SubmitResponse, error) {
 	checked, err := c.Checker.Check(ctx, c.plan.request)
 	if err != nil {
@@ -46,7 +47,7 @@ func (c *candidate) checkJob(ctx context.Context) (*pb.SubmitResponse, error) {
 	return nil, nil
 }
 
-// advise collects the warnings and the estimate for the client. A request that only validates its job ends here.
+// advise collects warnings and, for a benchmark, the estimated step times. A validate-only request ends at this stage.
 func (c *candidate) advise(ctx context.Context) (_ *pb.SubmitResponse, err error) {
 	r := c.plan.request
 	c.advice = append(c.Intake.Unsearched(ctx, intake.Request{Job: r}), c.Checker.IdleWarning(c.op)...)
@@ -57,7 +58,8 @@ func (c *candidate) advise(ctx context.Context) (_ *pb.SubmitResponse, err error
 	return c.answer(), nil
 }
 
-// attachPrepared answers a repeated call with its earlier job, now that the prepared data and the resolved settings can be compared.
+// attachPrepared handles a user who runs the same command again. If an earlier job has the same prepared data and
+// resolved settings, attachPrepared responds with that job instead of queuing a new one.
 func (c *candidate) attachPrepared(ctx context.Context) (*pb.SubmitResponse, error) {
 	c.op.Settings = pathscope.RedactAll(c.op.Settings)
 	c.describeCall(ctx, c.plan.request, c.op)
@@ -70,8 +72,9 @@ func (c *candidate) attachPrepared(ctx context.Context) (*pb.SubmitResponse, err
 	return c.accepted(ctx, c.op, id, !retry, c.answer())
 }
 
-// replanBorrowed starts over if the plan was borrowed from an earlier job that this one does not continue after all. That job
-// has other data, or still has a client.
+// replanBorrowed restarts the queuing stages if the plan for "machines: all" was copied from an earlier job that this
+// request does not continue after all. That happens if the earlier job has different data, or if its client is still
+// connected.
 func (c *candidate) replanBorrowed(ctx context.Context) (*pb.SubmitResponse, error) {
 	if !c.plan.borrowed || c.op.Resumes != nil {
 		return nil, nil
@@ -87,7 +90,7 @@ func (c *candidate) replicateData(ctx context.Context) (*pb.SubmitResponse, erro
 	return nil, c.Files.ReplicateUpload(ctx, c.op.DataRoot)
 }
 
-// commit stores the job's shards, and commits the job through Raft.
+// commit stores the job's data shards in the file store, and then commits the job through Raft.
 func (c *candidate) commit(ctx context.Context) (*pb.SubmitResponse, error) {
 	op := c.op
 	release, err := c.Files.StoreShards(ctx, op)
@@ -96,7 +99,8 @@ func (c *candidate) commit(ctx context.Context) (*pb.SubmitResponse, error) {
 	}
 	defer release()
 
-	// The client need not be told its own name, so that note goes only into the job's log.
+	// Build the response first, so that the "submitted by" note appears only in the job's log and is not echoed to the
+	// submitter.
 	answer := c.answer()
 	if op.Owner != "" {
 		op.Notes = append(slices.Clip(op.Notes), "submitted by "+op.Owner)

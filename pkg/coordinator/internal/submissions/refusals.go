@@ -13,7 +13,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// noteRefusal counts and logs the error of a request, unless it is only checked, or its client only has to repeat it or to send its files.
+// noteRefusal logs a rejected submission and counts it for the metrics. It skips validate-only requests, and errors
+// that only ask the client to retry or to upload its files.
 func (s *Service) noteRefusal(ctx context.Context, r *pb.SubmitRequest, err error) {
 	refused := status.Convert(err)
 	switch {
@@ -29,7 +30,7 @@ func (s *Service) noteRefusal(ctx context.Context, r *pb.SubmitRequest, err erro
 	s.Log.Info("submission refused", zap.String("file", convert.Truncate(r.FileName)), zap.String("owner", auth.UserOf(ctx).Name), zap.String("reason", firstLineOf(err)))
 }
 
-// firstLineOf returns the beginning of the message of a gRPC status.
+// firstLineOf returns the first line of a gRPC status message, truncated if it is very long.
 func firstLineOf(err error) string {
 	line, _, _ := strings.Cut(status.Convert(err).Message(), "\n")
 	return convert.Truncate(line)

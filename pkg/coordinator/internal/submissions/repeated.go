@@ -19,12 +19,15 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// A repeated call is first looked up by its input: its request, with digests in place of its files. If that finds no job, the
-// data are prepared, and package calls compares the results.
+// When a user runs the same command again, the new request should continue the earlier job. This file implements the
+// fast path, which finds that job by a digest of the request and of its files (cluster.Call.Input). If that finds no
+// job, the data are prepared, and package calls compares the prepared results.
 
-// identify sets the Digest and the Input of the submission of a request. dataset is the data root of its named dataset.
+// identify computes the digests by which a repeated request is recognized. u.Digest covers the request. u.Input also
+// covers the job's data, and is set only if the data can be identified without reading them. dataset is the data root
+// of the job's named dataset, if it uses one.
 func identify(u *cluster.Submission, r *pb.SubmitRequest, head intake.Head, dataset string) {
-	content := proto.CloneOf(r) // without what the same call may change
+	content := proto.CloneOf(r) // Clear the fields that may differ between two runs of the same command.
 	content.FileName, content.RequestId = head.Name, ""
 	content.PackedImages, content.TableBytes = 0, 0
 	content.Detach, content.ResumeCancelled, content.WantsLease = false, false, false
@@ -33,7 +36,8 @@ func identify(u *cluster.Submission, r *pb.SubmitRequest, head intake.Head, data
 	var complete bool
 	switch {
 	case head.Dataset != "" && len(head.Weights) == 0, head.Dataset == "" && coversFiles(r.FileDigests, head):
-		content.DataRoot, complete = "", true // so the same before and after an upload
+		// Clear the data root, so that the digest is the same before and after the files are uploaded.
+		content.DataRoot, complete = "", true
 	case r.Upload != nil || blobstore.IsID(r.DataRoot):
 		complete = true
 	}
@@ -45,7 +49,8 @@ func identify(u *cluster.Submission, r *pb.SubmitRequest, head intake.Head, data
 	}
 }
 
-// coversFiles reports whether the digests of a request, by "field: file", include all files of its job.
+// coversFiles reports whether digests has an entry for every data file and weights file of the job. The keys of digests
+// have the form "field: file".
 func coversFiles(digests map[string]string, head intake.Head) bool {
 	var covered []string
 	for key := range digests {
@@ -57,7 +62,8 @@ func coversFiles(digests map[string]string, head intake.Head) bool {
 	return len(covered) > 0 && !slices.ContainsFunc(files, func(file string) bool { return !slices.Contains(covered, file) })
 }
 
-// attachByInput attaches a repeated call to its job without a look at the data. It returns no answer if the call needs a check.
+// attachByInput looks for an earlier job with the same request digest, and attaches the client to that job without
+// reading any data. It returns a nil response if the request must go through normal validation.
 func (m *Manager) attachByInput(ctx context.Context, r *pb.SubmitRequest, u *cluster.Submission) (*pb.SubmitResponse, error) {
 	if err := m.awaitOrphans(ctx, u); err != nil {
 		return nil, m.Status(err)
@@ -67,12 +73,13 @@ func (m *Manager) attachByInput(ctx context.Context, r *pb.SubmitRequest, u *clu
 		return nil, nil
 	}
 
-	op := &cluster.Submit{Name: j.Name, Spec: j.Spec, Texts: j.Texts, Data: j.Data, Cost: j.Cost, Fed: j.Fed, // as much as attaching needs
+	// Copy only the fields that Attach needs from the existing job.
+	op := &cluster.Submit{Name: j.Name, Spec: j.Spec, Texts: j.Texts, Data: j.Data, Cost: j.Cost, Fed: j.Fed,
 		TrainManifest: j.TrainManifest, TestManifest: j.TestManifest, ValidationManifest: j.ValidationManifest,
 		Lanes: j.Lanes, MinWorkers: j.MinWorkers, MaxWorkers: j.MaxWorkers, PreferWorkers: j.PreferWorkers}
 	m.describeCall(ctx, r, op)
 	op.Call.Input = u.Input
-	op.Call.Digest, op.Call.Scale = j.Call.Digest, j.Call.Scale // of "machines: all"
+	op.Call.Digest, op.Call.Scale = j.Call.Digest, j.Call.Scale // Keep the existing job's plan for "machines: all".
 	id, retry, err := m.Attach(ctx, r, op)
 	if id == "" || err != nil {
 		return nil, err
@@ -84,7 +91,8 @@ func (m *Manager) attachByInput(ctx context.Context, r *pb.SubmitRequest, u *clu
 	return m.accepted(ctx, op, id, !retry, &pb.SubmitResponse{Notes: op.Notes})
 }
 
-// awaitOrphans waits for the earlier submissions of the same call that have lost their clients, so that u can attach to their jobs.
+// awaitOrphans waits for any earlier run of the same command that is still being prepared after losing its client. u
+// can then attach to the resulting job instead of creating a duplicate.
 func (m *Manager) awaitOrphans(ctx context.Context, u *cluster.Submission) error {
 	isOrphan := func(other *cluster.Submission) bool {
 		isSameCall := u.AttachKey != "" && other.AttachKey == u.AttachKey && other.Owner == u.Owner && other.Digest == u.Digest
@@ -98,7 +106,8 @@ func (m *Manager) awaitOrphans(ctx context.Context, u *cluster.Submission) error
 			return nil
 		}
 		if own := m.submission(keyOf(u)); own != nil && own.Phase == cluster.Uploading {
-			_, _ = m.endSubmission(own, "", "it repeats the call of "+all[i].ID) // or after SilentAfter
+			// Ignore the error: Supervise drops the submission anyway after SilentAfter.
+			_, _ = m.endSubmission(own, "", "it repeats the call of "+all[i].ID)
 		}
 
 		now := m.requests.get(keyOf(all[i])).progress

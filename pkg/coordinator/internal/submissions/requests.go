@@ -13,12 +13,15 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// requests tracks the requests to submit a job: their progress, and whether their clients are connected. Only the leader knows
-// that. A new leader learns it again. Most have a submission in the state; those during an upgrade from release 0.9 have none.
+// requests tracks the progress of each submit request, and whether its client is still connected. This information is
+// not replicated, so a new leader rebuilds it from the clients' RPCs.
+//
+// Most requests also have a submission in the replicated state. Requests made during an upgrade from release 0.9 have
+// none.
 type requests struct {
-	preparing sync.WaitGroup // Go is called with mu
+	preparing sync.WaitGroup // tracks the background preparations; hold mu when calling its Go method
 
-	mu    sync.Mutex // guards byKey and its values
+	mu    sync.Mutex // guards byKey and the values in it
 	byKey map[requestKey]*request
 }
 
@@ -31,15 +34,16 @@ func callKey(ctx context.Context, requestID string) requestKey {
 }
 
 type request struct {
-	calls         int                            // of Submit, which wait for it
-	lastSeen      time.Time                      // when its client last called
-	stop          context.CancelFunc             // ends its last preparation; nil before the first
-	preparation   *preparation                   // of a detached submission
-	droppedUpload string                         // the id of the list of an upload that was dropped for its silence
-	progress      *pb.SubmissionProgressResponse // never changed, only replaced
+	calls         int                            // the number of Submit RPCs that are waiting for this request
+	lastSeen      time.Time                      // when the client last made an RPC
+	stop          context.CancelFunc             // cancels the latest preparation; nil if none has started
+	preparation   *preparation                   // the running background preparation, if the submission is detached
+	droppedUpload string                         // the id of an upload that was dropped because the client went silent
+	progress      *pb.SubmissionProgressResponse // is replaced on each update, and never modified in place
 }
 
-// silence returns for how long nobody has worked on the request.
+// silence returns how long ago the client was last heard from. It returns 0 while an RPC or a background preparation is
+// active.
 func (q *request) silence() time.Duration {
 	if q.calls > 0 || q.preparation != nil {
 		return 0
@@ -47,7 +51,8 @@ func (q *request) silence() time.Duration {
 	return time.Since(q.lastSeen)
 }
 
-// change calls f with the lock. A request that is unknown begins as one that was just heard of.
+// change calls f on the request with the given key, while holding the lock. An unknown request is first created, with
+// the current time as lastSeen.
 func (all *requests) change(key requestKey, f func(*request)) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -57,14 +62,15 @@ func (all *requests) change(key requestKey, f func(*request)) {
 	f(all.byKey[key])
 }
 
-// get returns a copy of a request, which is zero if it is unknown.
+// get returns a copy of the request with the given key, or the zero value if there is none.
 func (all *requests) get(key requestKey) request {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	return *cmp.Or(all.byKey[key], &request{})
 }
 
-// attend counts a call until leave is called, and returns the context for its progress.
+// attend marks the request as having a waiting RPC until leave is called. Progress that is reported to the returned
+// context becomes the request's progress.
 func (all *requests) attend(ctx context.Context, key requestKey) (_ context.Context, leave func()) {
 	count := func(calls int) {
 		all.change(key, func(q *request) {
@@ -80,7 +86,7 @@ func (all *requests) attend(ctx context.Context, key requestKey) (_ context.Cont
 	return all.track(ctx, key), func() { count(-1) }
 }
 
-// track returns a context whose progress reports are those of a request.
+// track returns a context that stores any progress reported to it as the progress of the given request.
 func (all *requests) track(ctx context.Context, key requestKey) context.Context {
 	return progress.With(ctx, func(doing string, done, total int64) {
 		if doing != "" {
@@ -89,9 +95,10 @@ func (all *requests) track(ctx context.Context, key requestKey) context.Context 
 	})
 }
 
-// forgetSilent bounds the table.
+// forgetSilent removes requests whose clients have been silent for a long time, so that the table does not grow without
+// bound.
 func (all *requests) forgetSilent() {
-	const longestSleep = 7 * 24 * time.Hour // of a client
+	const longestSleep = 7 * 24 * time.Hour // A client whose machine was asleep can resume its upload for this long.
 
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -100,26 +107,29 @@ func (all *requests) forgetSilent() {
 	})
 }
 
-// wait returns when all preparations have. The leadership must have ended, so that none begins.
+// wait waits for all background preparations to finish. The leadership must already have ended, so that no new
+// preparation can start.
 func (all *requests) wait() {
 	all.mu.Lock()
-	preparing := &all.preparing // the lock is a barrier: one that has seen the leadership is counted by now
+	// Taking the lock acts as a barrier. Any preparation that started before the leadership ended has now been added to
+	// the WaitGroup.
+	preparing := &all.preparing
 	all.mu.Unlock()
 	preparing.Wait()
 }
 
-// submission returns the submission of a request, or nil.
+// submission returns the request's record in the replicated state, or nil if there is none.
 func (s *Service) submission(key requestKey) *cluster.Submission {
 	return s.State.FindSubmission(func(u *cluster.Submission) bool { return keyOf(u) == key })
 }
 
-// progressServer implements the Submissions service. It runs on the leader.
+// progressServer implements the Submissions service. Its handler runs only on the leader.
 type progressServer struct {
 	pb.UnimplementedSubmissionsServer
 	*Service
 }
 
-// Progress returns how far the check of one of the caller's jobs has come.
+// Progress returns how far the preparation of one of the calling user's jobs has advanced.
 func (s *progressServer) Progress(ctx context.Context, r *pb.SubmissionProgressRequest) (*pb.SubmissionProgressResponse, error) {
 	if m := s.Leading(); m != nil {
 		if p := m.requests.get(callKey(ctx, r.RequestId)).progress; p != nil {

@@ -9,15 +9,16 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// stage is one step of a submission. It returns an answer or an error to end the submission, and neither to let the next
-// stage run. The error is a gRPC status.
+// stage is one step in submitting a job. A stage that returns a response or an error ends the submission. If it returns
+// neither, the next stage runs. The error is a gRPC status.
 type stage[T any] func(T, context.Context) (*pb.SubmitResponse, error)
 
-// stages returns the stages of a submission in their order.
+// stages returns the stages of submitting a job, in order.
 //
-// The admitting stages (admit.go) run during the client's RPC. They answer or refuse what they can before the data are prepared,
-// and the last of them starts the queuing stages (queue.go). Those may take hours. If the submission is detached, they continue
-// without the client, and a new leader runs them again from the beginning.
+// The admitting stages (admit.go) run during the client's RPC. They answer or reject the request early if that is
+// possible without preparing the data. The last admitting stage starts the queuing stages (queue.go), which may take
+// hours. If the client asked to detach, the queuing stages continue without the client, and a new leader restarts them
+// from the beginning.
 func stages() (admitting []stage[*admission], queuing []stage[*candidate]) {
 	admitting = []stage[*admission]{
 		(*admission).attachRepeated,
@@ -39,7 +40,8 @@ func stages() (admitting []stage[*admission], queuing []stage[*candidate]) {
 	return admitting, queuing
 }
 
-// runStages runs stages until one of them ends the submission. The last stage always does.
+// runStages runs the stages in order until one returns a response or an error. The last stage always returns one of the
+// two.
 func runStages[T any](ctx context.Context, state T, stages []stage[T]) (answer *pb.SubmitResponse, err error) {
 	for _, run := range stages {
 		answer, err = run(state, ctx)
@@ -73,10 +75,11 @@ func (s *Service) Submit(ctx context.Context, r *pb.SubmitRequest) (answer *pb.S
 	return runStages(ctx, a, admitting)
 }
 
-// queue runs the queuing stages for an admitted request. input becomes the job's cluster.Call.Input. tried lists the plans of
-// earlier jobs that have turned out not to fit; see calls.Planned.
+// queue runs the queuing stages for a request that has been admitted. input is the digest of the request and its data,
+// which is stored as the job's cluster.Call.Input. tried lists the plans for "machines: all" that were copied from
+// earlier jobs and turned out not to apply.
 func (s *Service) queue(ctx context.Context, r *pb.SubmitRequest, input string, tried []string) (*pb.SubmitResponse, error) {
-	// Until the job is committed, nothing else keeps its upload and its shards from being evicted.
+	// Keep the job's upload and shards from being evicted. Nothing else protects them until the job is committed.
 	ctx, release := s.Files.HoldShards(ctx)
 	defer release()
 

@@ -14,13 +14,13 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// uploadsServer implements the Uploads service. It runs on the leader.
+// uploadsServer implements the Uploads service. Its handlers run only on the leader.
 type uploadsServer struct {
 	pb.UnimplementedUploadsServer
 	*Service
 }
 
-// CheckRoom reserves the room of an upload, or refuses one that would not fit.
+// CheckRoom reserves disk space for an upload, and rejects the upload if it does not fit.
 func (s *uploadsServer) CheckRoom(ctx context.Context, r *pb.SubmitRequest) (_ *pb.CheckRoomResponse, err error) {
 	defer func() { s.noteRefusal(ctx, r, err) }()
 	id, err := s.ownList(ctx, r)
@@ -30,12 +30,14 @@ func (s *uploadsServer) CheckRoom(ctx context.Context, r *pb.SubmitRequest) (_ *
 	return s.admitUpload(ctx, r, id, r.Detach)
 }
 
-// admitUpload is CheckRoom for the list with an id. If its client announces it, it gets a submission.
+// admitUpload reserves disk space for the upload whose file list has the given id. If announced is true, meaning that
+// the client sends heartbeats during the upload, admitUpload also stores a submission so that the job is listed.
 func (s *Service) admitUpload(ctx context.Context, r *pb.SubmitRequest, id string, announced bool) (_ *pb.CheckRoomResponse, err error) {
 	m := s.Leading()
 	announced = announced && m != nil
 	if announced {
-		m.dropPredecessorsOf(ctx, r) // they may keep the room that it needs
+		// Abandoned uploads of the same job may be holding the disk space that this upload needs.
+		m.dropPredecessorsOf(ctx, r)
 	}
 
 	answer := &pb.CheckRoomResponse{}
@@ -44,7 +46,9 @@ func (s *Service) admitUpload(ctx context.Context, r *pb.SubmitRequest, id strin
 			return jobcheck.Refusal(err)
 		}
 
-		mayCount := r.Upload == nil && len(r.JobYaml) > 0 && r.TableBytes == 0 // other clients read no tables
+		// Ample lets a client skip reading its tables to measure their size. Only clients that send this form of
+		// request do such reading.
+		mayCount := r.Upload == nil && len(r.JobYaml) > 0 && r.TableBytes == 0
 		answer.Ample = mayCount && s.Files.HasAmpleRoom(ctx, id)
 		if announced {
 			_, err = m.putUploading(ctx, r, id)
@@ -57,7 +61,8 @@ func (s *Service) admitUpload(ctx context.Context, r *pb.SubmitRequest, id strin
 	return answer, nil
 }
 
-// ownList returns the id of the list of the caller's upload.
+// ownList returns the id of the file list that describes the calling user's upload. If the request contains the list
+// itself, ownList stores it first.
 func (s *Service) ownList(ctx context.Context, r *pb.SubmitRequest) (string, error) {
 	if r.Upload != nil {
 		return s.Files.PutList(ctx, cmp.Or(r.Upload.Root, "/"), r.Upload)
@@ -65,7 +70,9 @@ func (s *Service) ownList(ctx context.Context, r *pb.SubmitRequest) (string, err
 	return r.DataRoot, s.Files.CheckOwnList(ctx, r.DataRoot)
 }
 
-// AdmitOnFollower is an interceptor for a follower that takes the files of an upload without a submission: only it sees them arrive.
+// AdmitOnFollower is a gRPC interceptor that makes a follower reserve disk space for an upload after the leader has
+// accepted the CheckRoom request. It applies to uploads that have no submission in the replicated state, because only
+// the follower that receives their files can see them arrive.
 func (s *Service) AdmitOnFollower(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 	answer, err := handler(ctx, req)
 	if r, ok := req.(*pb.SubmitRequest); ok && err == nil && info.FullMethod == pb.Uploads_CheckRoom_FullMethodName && s.Leading() == nil {
@@ -76,7 +83,7 @@ func (s *Service) AdmitOnFollower(ctx context.Context, req any, info *grpc.Unary
 	return answer, err
 }
 
-// Describe finds the splits of the caller's upload.
+// Describe inspects the calling user's uploaded files, and returns the dataset splits that it finds in them.
 func (s *uploadsServer) Describe(ctx context.Context, r *pb.DescribeUploadRequest) (*pb.DescribeUploadResponse, error) {
 	if r.Upload.GetRoot() != "" {
 		return nil, jobcheck.Refusal(errors.New("upload.root must be empty: give the paths as the job should name them"))
@@ -92,9 +99,9 @@ func (s *uploadsServer) Describe(ctx context.Context, r *pb.DescribeUploadReques
 	if err != nil {
 		return nil, jobcheck.Refusal(filestore.Evicted(err))
 	}
-	defer tree.Close() // the next start removes what is left
+	defer tree.Close() // Ignore the error: any leftover files are removed when the coordinator next starts.
 
-	r.Upload = nil // it may list millions of files
+	r.Upload = nil // Do not pass the file list to the child process, because it may have millions of entries.
 	defer s.Files.Preparing()()
 	found, err := s.Intake.Describe(ctx, intake.Request{Describe: r, Files: intake.Files{Tree: tree.Dir(), List: tree.List},
 		Cache: s.Checker.Cache, Threads: s.Checker.Threads})
