@@ -1,14 +1,22 @@
-// Package jobcheck turns a request to submit a job into the command that queues the job.
+// Package jobcheck validates a submitted job, and builds the command that queues it.
 //
-// The check reads the job file, fills in its defaults, and prepares its training data as shards. Package intake does that work in
-// a child process, so that bad input cannot harm the coordinator. This package finds the files for it, which can be in three places:
+// A check parses the job file strictly, fills in its defaults, encodes the training data as shards with a manifest, and
+// fits the network to the records. All problems are reported together, with line and column. The user's machine has
+// already pinned any pretrained models, and the check fills in the defaults that depend on the data, so workers receive
+// a complete job.
 //
-//   - on the coordinator's own disks, as far as the user may read them (files.go);
-//   - in the blob store, because the client has uploaded them (files.go, upload.go);
+// The coordinator never parses what users send. Package intake does that work in a child process, with limits on its
+// memory and on its time without progress, so that bad input cannot harm the coordinator. This package locates the
+// input files, which can be in three places:
+//
+//   - on the coordinator's own disks, if the user may read them there (files.go);
+//   - in the blob store, if the client has uploaded them. The job's data root is then the hash of the upload's file list
+//     (files.go, upload.go);
 //   - in a named dataset of the cluster (dataset.go).
 //
-// A check can take minutes, so only a few run at once, and idle workers help (package encoders). A check commits no job.
-// Package submissions does that for the jobs of users, and package hpsearch for the trials of a search.
+// A check can take minutes, so only a few run at once, and idle workers help (package encoders). A check does not
+// commit the job. Package submissions does that for the jobs of users, and package hpsearch for the trials of a
+// hyperparameter search.
 package jobcheck
 
 import (
@@ -35,22 +43,23 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// State is the part of the replicated state that a Checker reads; see replica.FSM.
+// State is the part of the replicated state that a Checker reads. [replica.FSM] implements it.
 type State interface {
 	Clone() *cluster.State
 	FindSubmission(is func(*cluster.Submission) bool) *cluster.Submission
 }
 
-// Workers is what the leader knows about its workers; see sessions.Table and planning.Surveyor.
+// Workers provides the leader's information about its workers. sessions.Table and planning.Surveyor implement it
+// together.
 type Workers interface {
 	Free(requiredLabels string) []*pb.Hello
 	Fits(*cluster.Submit) error
 	Available(ctx context.Context, requiredLabels string) *survey.Cluster
 }
 
-// Config connects a Checker to a coordinator.
+// Config holds the settings and dependencies of a Checker.
 type Config struct {
-	// These are the settings of the same names in coordinator.Config.
+	// These fields are copied from the fields of the same names in coordinator.Config.
 	ID, Listen, Advertise    string
 	Threads                  int
 	SubmitTimeout            time.Duration
@@ -58,30 +67,31 @@ type Config struct {
 
 	// Cache is the directory for prepared datasets.
 	Cache string
-	// Parallel is the number of jobs whose data are prepared at once; see intake.Queue.Slots.
+	// Parallel is the maximum number of jobs whose data are prepared at the same time. See intake.Queue.Slots.
 	Parallel int
-	// SelfTest returns an error if this build of the program prepares data wrongly.
+	// SelfTest returns an error if this build of the program encodes known test data incorrectly.
 	SelfTest func() error
-	// LocalFiles returns the files of this machine that the jobs of a user may read.
+	// LocalFiles returns which of this machine's files a user with the given role may use in a job.
 	LocalFiles func(secure.Role) intake.Files
 
 	Intake *intake.Intake
 	Files  *filestore.Store
 	State  State
 	Log    *zap.Logger
-	// Workers returns nil while this coordinator does not lead.
+	// Workers returns the leader's view of the workers, or nil if this coordinator is not the leader.
 	Workers    func() Workers
 	DialWorker encoders.DialFunc
-	// CanQueue returns an error unless all coordinators can read a job. During an upgrade some may not.
+	// CanQueue returns an error if the job needs a newer log version than some coordinator supports, which can happen
+	// during a rolling upgrade.
 	CanQueue func(context.Context, *cluster.Submit) error
 	// Status turns an error into a gRPC status.
 	Status func(error) error
 }
 
-// Checker checks the jobs that one coordinator receives.
+// Checker validates the jobs that one coordinator receives, and prepares their data.
 type Checker struct {
 	Config
-	// Prepare is Receive, unless a test has replaced it.
+	// Prepare does the work of Check. It is set to [Checker.Receive], and is a field so that tests can replace it.
 	Prepare func(context.Context, *pb.SubmitRequest) (*intake.Checked, error)
 
 	queue intake.Queue
@@ -94,11 +104,13 @@ func New(conf Config) *Checker {
 	return c
 }
 
-// Check reads the data of a submitted job, for as long as that advances. Its error is a gRPC status.
+// Check validates a submitted job and prepares its data. It has no overall deadline, but fails if the work makes no
+// progress for SubmitTimeout. Its error is a gRPC status.
 func (c *Checker) Check(ctx context.Context, r *pb.SubmitRequest) (*intake.Checked, error) {
 	ctx, cancel := progress.WithStallTimeout(ctx, c.SubmitTimeout)
 	defer cancel()
 	op, err := c.Prepare(ctx, r)
+	// If any cached shards were corrupt, prepare the data again to replace them.
 	if err == nil && !r.ValidateOnly && c.Files.DropDamagedShards(ctx, &op.Submit) {
 		op, err = c.Prepare(ctx, r)
 	}
@@ -116,7 +128,8 @@ func (c *Checker) Check(ctx context.Context, r *pb.SubmitRequest) (*intake.Check
 	return nil, Refusal(err)
 }
 
-// IdleWarning returns a note if a job has too few lanes for the workers that are free, or else nil.
+// IdleWarning returns a warning if a job cannot use all idle workers because it has too few lanes. Lanes are the fixed
+// slices of each batch, and every worker needs at least one. Otherwise IdleWarning returns nil.
 func (c *Checker) IdleWarning(op *cluster.Submit) []string {
 	workers := c.Workers()
 	limitedByUser := op.MaxWorkers < op.Lanes || op.Cost.Plan.Machines > 0
@@ -131,11 +144,15 @@ func (c *Checker) IdleWarning(op *cluster.Submit) []string {
 		"and a global_batch of at least that, which changes the result", op.Lanes, free, remedy.Set("lanes", free))}
 }
 
-// errSelfTest means that the leader's build is at fault, and not the job: replace that build.
+// errSelfTest means that the coordinator's build failed its self-test. The job is not at fault, and the operator must
+// replace that build.
 var errSelfTest = errors.New("prepares no records for other machines")
 
-// MayPrepare returns errSelfTest if other machines could get records from a build that fails its self-test.
-// The leader's checksums define the records of a job, so no worker would notice a difference.
+// MayPrepare returns errSelfTest if this build fails its self-test for encoding data. A coordinator that only listens
+// on loopback is exempt, because it serves no other machines.
+//
+// The test is needed because the leader's checksums define a job's records. No worker could detect that the leader had
+// encoded them incorrectly.
 func (c *Checker) MayPrepare() error {
 	if secure.Loopback(c.Listen) && secure.Loopback(c.Advertise) {
 		return nil
@@ -146,7 +163,7 @@ func (c *Checker) MayPrepare() error {
 	return nil
 }
 
-// Refusal returns the status of a job that cannot be queued.
+// Refusal converts the reason why a job cannot be queued to a gRPC status.
 func Refusal(err error) error {
 	if errors.Is(err, blobstore.ErrFull) {
 		return status.Error(codes.ResourceExhausted, err.Error())

@@ -18,15 +18,16 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// receiveNamed checks a submitted job that refers to a named dataset. The job then names the
-// version that it uses, and its data root is that of the version. If it starts from weights, the
-// file was sent with it, and its data root has the files of both.
+// receiveNamed validates a job that uses one of the cluster's named datasets. It pins the job to a specific version of
+// the dataset, and uses that version's files as the job's data root. If the job also uploaded initial weights, the data
+// root combines the dataset's files with the weights.
 func (c *Checker) receiveNamed(ctx context.Context, r *pb.SubmitRequest, head intake.Head) (*intake.Checked, error) {
 	ref := head.Dataset
 	isOwn := func(u *cluster.Submission) bool {
 		return u.Owner == auth.UserOf(ctx).Name && u.RequestID == r.RequestId
 	}
-	if u := c.State.FindSubmission(isOwn); u != nil && u.Data != "" { // a later version may have been added since
+	// Keep the dataset version that was current at submission, because a newer version may have been added since.
+	if u := c.State.FindSubmission(isOwn); u != nil && u.Data != "" {
 		ref = u.Data
 	}
 
@@ -46,7 +47,9 @@ func (c *Checker) receiveNamed(ctx context.Context, r *pb.SubmitRequest, head in
 		}
 	}
 	op, err := c.receiveSent(ctx, pinned, head, set.Ref)
-	if _, missing := errors.AsType[*intake.MissingData](err); missing { // the check may have dropped a damaged file of the dataset
+	// Validation may have deleted a corrupt file of the dataset. Look the dataset up again, to report that loss instead
+	// of asking for an upload.
+	if _, missing := errors.AsType[*intake.MissingData](err); missing {
 		_, _, lost := c.Files.LookUp(ctx, set.Ref)
 		err = cmp.Or(lost, err)
 	}
@@ -58,13 +61,15 @@ func (c *Checker) receiveNamed(ctx context.Context, r *pb.SubmitRequest, head in
 	return op, nil
 }
 
-// joinWeights adds the weights that were sent with a job, below the data root sent, to its files.
+// joinWeights adds a job's uploaded weights to the files under r.DataRoot, and updates r to refer to them. sent is the
+// data root of the upload that contains the weights.
 func joinWeights(ctx context.Context, store *filestore.Store, files map[string]string, sent string, r *pb.SubmitRequest) (err error) {
 	if err := store.FetchOwn(ctx, sent); err != nil {
 		return err
 	}
 	for _, field := range slices.Sorted(maps.Keys(files)) {
-		if hub.IsRef(files[field]) { // its place does not depend on the data root
+		// A Hugging Face Hub reference needs no new path, because its location does not depend on the data root.
+		if hub.IsRef(files[field]) {
 			continue
 		}
 		file, err := store.Blobs.Place(sent, files[field])

@@ -16,8 +16,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Receive checks a submitted job on the files that it names: those that were sent with it or
-// for a named dataset, or those of this machine that jobs may read.
+// Receive locates a submitted job's files, validates the job and prepares its data. The files may come from an upload,
+// from a named dataset, or from the directories of this machine that jobs may read.
 func (c *Checker) Receive(ctx context.Context, r *pb.SubmitRequest) (*intake.Checked, error) {
 	if err := c.MayPrepare(); err != nil {
 		return nil, err
@@ -35,7 +35,7 @@ func (c *Checker) Receive(ctx context.Context, r *pb.SubmitRequest) (*intake.Che
 	return c.receiveRead(ctx, r, head)
 }
 
-// receiveRead is Receive for a request without an Upload message, whose job file has been read.
+// receiveRead continues Receive after the job file has been parsed into head. r must not contain an Upload message.
 func (c *Checker) receiveRead(ctx context.Context, r *pb.SubmitRequest, head intake.Head) (*intake.Checked, error) {
 	switch {
 	case head.Dataset != "":
@@ -48,7 +48,7 @@ func (c *Checker) receiveRead(ctx context.Context, r *pb.SubmitRequest, head int
 	})
 }
 
-// checkWhenAllowed calls check when the queue of preparations allows it.
+// checkWhenAllowed waits for a free slot in the queue of data preparations, and then calls check.
 func (c *Checker) checkWhenAllowed(ctx context.Context, r *pb.SubmitRequest, head intake.Head, check func(context.Context) (*intake.Checked, error)) (op *intake.Checked, err error) {
 	claim := intake.Claim{Owner: auth.UserOf(ctx).Name, Priority: head.Priority, Data: fmt.Sprintf("%q %q", r.DataRoot, head.Data)}
 	if c.State.Clone().AllowsPriority(claim.Owner, claim.Priority) != nil {
@@ -62,8 +62,8 @@ func (c *Checker) checkWhenAllowed(ctx context.Context, r *pb.SubmitRequest, hea
 	return op, err
 }
 
-// checkFiles checks a job on these files, and returns the command that queues it. Only workers with the
-// required labels help.
+// checkFiles validates a job against the given files, and returns the command that queues the job. Idle workers help to
+// encode the data, but only if they have the required labels.
 func (c *Checker) checkFiles(ctx context.Context, r *pb.SubmitRequest, files intake.Files, required string) (*intake.Checked, error) {
 	defer c.Files.PreparingIn(ctx)()
 	pool := c.NewEncoders(ctx, required)
@@ -76,10 +76,11 @@ func (c *Checker) checkFiles(ctx context.Context, r *pb.SubmitRequest, files int
 	return &checked, err
 }
 
-// NewEncoders returns a pool of the free workers that have some labels. It must be closed.
+// NewEncoders returns a pool of the idle workers that have the required labels. The caller must close the pool.
 func (c *Checker) NewEncoders(ctx context.Context, required string) *encoders.Pool {
 	free := func() []*pb.Hello {
-		if workers := c.Workers(); workers != nil && !c.SharedCache { // otherwise they have the leader's cores
+		// Workers that share the cache run on the leader's own cores, so their help would not speed anything up.
+		if workers := c.Workers(); workers != nil && !c.SharedCache {
 			return workers.Free(required)
 		}
 		return nil
@@ -87,14 +88,16 @@ func (c *Checker) NewEncoders(ctx context.Context, required string) *encoders.Po
 	return encoders.NewPool(ctx, free, c.DialWorker, c.Log)
 }
 
-// receiveSent checks a job on files that were sent. It may use the named dataset with a DataRef.
+// receiveSent validates a job whose files are in the blob store. dataset is the reference of the named dataset that the
+// job uses, or "".
 func (c *Checker) receiveSent(ctx context.Context, r *pb.SubmitRequest, head intake.Head, dataset string) (*intake.Checked, error) {
 	for repaired := false; ; repaired = true {
 		if err := c.Files.FetchOwn(ctx, r.DataRoot); err != nil {
 			return nil, err
 		}
 
-		// The check verifies only the files that it uses. A damaged one may cause any error.
+		// A corrupt file can cause any kind of error, and validation verifies only the files that it uses. So after a
+		// failure, verify all files. If one was corrupt, fetch it again and retry once.
 		op, err := c.checkWhenAllowed(ctx, r, head, func(ctx context.Context) (*intake.Checked, error) {
 			return c.checkSent(ctx, r, head.Labels, dataset)
 		})
@@ -104,7 +107,7 @@ func (c *Checker) receiveSent(ctx context.Context, r *pb.SubmitRequest, head int
 	}
 }
 
-// checkSent is receiveSent for files that are here.
+// checkSent validates a job whose files are all present in this coordinator's blob store.
 func (c *Checker) checkSent(ctx context.Context, r *pb.SubmitRequest, required, dataset string) (*intake.Checked, error) {
 	copied, notes, err := c.Files.CopiedLabels(ctx, r.DataRoot, dataset)
 	if err != nil {
@@ -129,7 +132,8 @@ func (c *Checker) checkSent(ctx context.Context, r *pb.SubmitRequest, required, 
 	return op, errors.Join(err, tree.Close())
 }
 
-// available describes the workers for the notes of a job. It is nil if there are none, or if the request wants no such notes.
+// available describes the available workers, which validation uses to write advice for the user. It returns nil if
+// there are no workers, or if the request has turned that advice off.
 func (c *Checker) available(ctx context.Context, r *pb.SubmitRequest, required string) *survey.Cluster {
 	workers := c.Workers()
 	if workers == nil || r.OmitClusterNotes {

@@ -11,8 +11,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// receiveUpload checks a job whose files an Upload message lists. It turns the request into the
-// one that package client would have made: the list is a file, and its id the data root.
+// receiveUpload validates a job whose files are listed in the request's Upload message. It first converts the request
+// to the form that package client sends, in which the file list is stored as a blob and the list's id is the data root.
 func (c *Checker) receiveUpload(ctx context.Context, r *pb.SubmitRequest) (*intake.Checked, error) {
 	if r.DataRoot != "" {
 		return nil, errors.New("data_root and upload are both set; give data_root for files of the cluster, or upload for files that were sent")
