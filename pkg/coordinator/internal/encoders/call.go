@@ -14,7 +14,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// encodeCall is one call of Encoding.Encode.
+// encodeCall is one Encoding.Encode stream to a worker. It can carry many tasks at once.
 type encodeCall struct {
 	ctx         context.Context
 	cancel      context.CancelCauseFunc
@@ -22,11 +22,12 @@ type encodeCall struct {
 	setup       []byte
 	requests    chan *pb.EncodeRequest
 
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards the fields below
 	lastID  int64
-	kept    map[intake.Tag]bool // the results that the worker had when the call began
+	kept    map[intake.Tag]bool // the tasks whose results the worker had cached when the stream opened
 	waiting map[int64]chan []byte
-	silence *time.Timer // runs while tasks wait, and restarts with each result
+	// silence cancels the stream if the worker returns no result for encodeTimeout while tasks are pending.
+	silence *time.Timer
 }
 
 func newEncodeCall(ctx context.Context, setupNumber int, setup []byte) *encodeCall {
@@ -36,7 +37,7 @@ func newEncodeCall(ctx context.Context, setupNumber int, setup []byte) *encodeCa
 	return c
 }
 
-// exchange sends requests and delivers responses until the call ends.
+// exchange opens the stream, and then sends tasks and delivers their results until the stream ends.
 func (c *encodeCall) exchange(conn grpc.ClientConnInterface) error {
 	defer c.silence.Stop()
 	stream, err := pb.NewEncodingClient(conn).Encode(c.ctx, grpc.MaxCallRecvMsgSize(maxEncodeMessage))
@@ -50,7 +51,7 @@ func (c *encodeCall) exchange(conn grpc.ClientConnInterface) error {
 			select {
 			case r := <-c.requests:
 				r.Setup = setup
-				_ = stream.Send(r) // Recv returns the reason
+				_ = stream.Send(r) // Ignore the error: Recv below returns the cause.
 			case <-c.ctx.Done():
 				return
 			}
@@ -84,7 +85,8 @@ func (c *encodeCall) deliver(r *pb.EncodeResponse) {
 	}
 }
 
-// keeps reports whether the worker has the result of a task from an earlier call. c may be nil.
+// keeps reports whether the worker has cached the result of the task with this tag from an earlier stream. c may be
+// nil.
 func (c *encodeCall) keeps(tag intake.Tag) bool {
 	if c == nil {
 		return false
@@ -94,7 +96,7 @@ func (c *encodeCall) keeps(tag intake.Tag) bool {
 	return c.kept[tag]
 }
 
-// run returns the result of a task.
+// run sends one task to the worker and waits for its result.
 func (c *encodeCall) run(ctx context.Context, input []byte) ([]byte, error) {
 	result := make(chan []byte, 1)
 	c.mu.Lock()
@@ -122,7 +124,7 @@ func (c *encodeCall) run(ctx context.Context, input []byte) ([]byte, error) {
 	}
 }
 
-// forgetResults sends the empty request, at which a worker drops its results.
+// forgetResults makes a worker discard its cached results, by sending it an empty request.
 func forgetResults(ctx context.Context, conn grpc.ClientConnInterface) error {
 	ctx, cancel := context.WithTimeout(ctx, encodeTimeout)
 	defer cancel()
@@ -131,7 +133,7 @@ func forgetResults(ctx context.Context, conn grpc.ClientConnInterface) error {
 		return err
 	}
 
-	_ = stream.Send(&pb.EncodeRequest{}) // Recv returns the reason
+	_ = stream.Send(&pb.EncodeRequest{}) // Ignore the error: Recv below returns the cause.
 	if _, err := stream.Recv(); !errors.Is(err, io.EOF) {
 		return err
 	}

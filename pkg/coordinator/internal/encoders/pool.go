@@ -1,10 +1,11 @@
 // Package encoders lets idle workers help the leader prepare a dataset.
 //
-// Before a job is queued, a child process of the leader decodes its images and tokenizes its texts. For a large dataset that would
-// take long on one machine, so the child splits the work into tasks of tens of milliseconds each. A [Pool] sends those tasks to the
-// workers that have no job, over one gRPC stream per worker (call.go).
+// Before a job is queued, a child process of the leader decodes the job's images and tokenizes its texts. For a large
+// dataset that would be slow on one machine, so the child splits the work into tasks of tens of milliseconds each. A
+// [Pool] sends those tasks to the workers that have no job, over one gRPC stream per worker (call.go).
 //
-// The pool promises nothing. The child repeats a task that fails for any reason, so a worker may be lost, or get a job, at any time.
+// The pool is best-effort. The child process repeats any task that fails, so a worker may be lost, or be given a job,
+// at any time.
 package encoders
 
 import (
@@ -26,15 +27,17 @@ import (
 )
 
 const (
-	// maxEncodeMessage bounds the bytes of a task and of its result. Larger ones stay on the leader.
+	// maxEncodeMessage is the maximum size in bytes of a task or its result. Larger tasks run on the leader.
 	maxEncodeMessage = 60 << 20
-	// encodeTimeout is how long a worker with tasks may return none. A task takes tens of milliseconds.
+	// encodeTimeout is how long a worker with pending tasks may go without returning a result. A task normally takes
+	// tens of milliseconds.
 	encodeTimeout = 30 * time.Second
-	// encodeBackoff is how long a worker gets no tasks after its call has failed.
+	// encodeBackoff is how long a worker gets no tasks after its stream has failed.
 	encodeBackoff = 10 * time.Second
-	// tasksPerThread keeps a thread busy while its last result and its next task travel.
+	// tasksPerThread is the number of tasks in flight for each thread of a worker. With two, a thread stays busy while
+	// its previous result and its next task are on the network.
 	tasksPerThread = 2
-	// refreshEvery is the time between two looks for free workers.
+	// refreshEvery is how often the pool updates its list of idle workers.
 	refreshEvery = 200 * time.Millisecond
 )
 
@@ -43,7 +46,7 @@ var errNoEncoder = errors.New("no worker can take the task")
 // DialFunc returns the connection to a worker.
 type DialFunc func(worker, address string) (*grpc.ClientConn, error)
 
-// Pool holds the free workers that help with the check of one job. Pass it to intake.WithWorkers.
+// Pool holds the idle workers that help to encode the data of one job. Pass it to intake.WithWorkers.
 type Pool struct {
 	ctx  context.Context
 	dial DialFunc
@@ -51,11 +54,11 @@ type Pool struct {
 	free func() []*pb.Hello
 	work sync.WaitGroup
 
-	mu        sync.Mutex // guards what follows
+	mu        sync.Mutex // guards the fields below
 	refreshed time.Time
 	workers   map[string]*encoder // by id
-	done      map[string]int      // worker -> the tasks that it has finished
-	asked     map[string]string   // worker -> its address, if it has got a task
+	done      map[string]int      // the number of finished tasks, by worker id
+	asked     map[string]string   // the address of each worker that has received a task, by worker id
 	repeated  int
 	reused    int
 }
@@ -68,16 +71,17 @@ type encoder struct {
 	failed  time.Time
 }
 
-// NewPool returns a pool for the check of one job. It must be closed. free returns the workers that have no job and may get
-// the job's data, and dial returns the connection to one of them.
+// NewPool returns a pool for encoding the data of one job. The caller must close it. free returns the idle workers that
+// may receive the job's data, and dial returns the connection to a worker.
 func NewPool(ctx context.Context, free func() []*pb.Hello, dial DialFunc, log *zap.Logger) *Pool {
 	return &Pool{ctx: ctx, free: free, dial: dial, log: log, workers: map[string]*encoder{}, done: map[string]int{}, asked: map[string]string{}}
 }
 
-// Candidates returns the free workers that may get tasks.
+// Candidates returns the idle workers that can take tasks, which are those that run the same release as the leader.
 func (p *Pool) Candidates() []*pb.Hello { return slices.DeleteFunc(p.free(), ofAnotherRelease) }
 
-// ofAnotherRelease reports whether a worker might ignore a setting of a task, and then seem to be faulty.
+// ofAnotherRelease reports whether a worker runs a different lockstep release. Such a worker might ignore a setting of
+// a task, return a different result, and then be mistaken for a faulty machine.
 func ofAnotherRelease(worker *pb.Hello) bool {
 	return buildinfo.CompareReleases(worker.Version, buildinfo.Version()) != 0
 }
@@ -95,7 +99,7 @@ func (p *Pool) Size() (size int) {
 	return size
 }
 
-// refreshLocked adds the workers that have become free, and hangs up on those that no longer are.
+// refreshLocked adds the workers that have become idle, and closes the streams to workers that are no longer idle.
 func (p *Pool) refreshLocked() {
 	old := p.workers
 	p.workers, p.refreshed = map[string]*encoder{}, time.Now()
@@ -127,7 +131,8 @@ func (w *encoder) hangUp() {
 	}
 }
 
-// Run runs a task on the worker that has kept its result, or else on the one with the most unused slots.
+// Run runs one task on a worker. It prefers a worker that has the task's result cached, and otherwise picks the worker
+// with the most free slots.
 func (p *Pool) Run(ctx context.Context, setupNumber int, setup, input []byte) ([]byte, error) {
 	if len(setup)+len(input) > maxEncodeMessage {
 		return nil, errNoEncoder
@@ -156,13 +161,14 @@ func (p *Pool) Run(ctx context.Context, setupNumber int, setup, input []byte) ([
 	return nil, err
 }
 
-// acquire takes a slot. It returns nil if there is none.
+// acquire picks a worker for a task, reserves one of its slots, and opens a stream to it if necessary. It returns nil
+// if no worker has a free slot.
 func (p *Pool) acquire(setupNumber int, setup []byte, tag intake.Tag) (best *encoder, _ *encodeCall) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	most := 0
 	for _, w := range p.workers {
-		if w.call.keeps(tag) { // it needs no thread
+		if w.call.keeps(tag) { // Returning a cached result takes no CPU time, so this worker needs no free slot.
 			best = w
 			break
 		}
@@ -190,7 +196,8 @@ func (p *Pool) acquire(setupNumber int, setup []byte, tag intake.Tag) (best *enc
 	return best, best.call
 }
 
-// Forget makes all workers that have got a task drop their results, even those that are no longer free.
+// Forget makes every worker that has received a task discard its cached results, even a worker that is no longer idle.
+// It is called when a worker's result turns out to be wrong.
 func (p *Pool) Forget() {
 	p.mu.Lock()
 	asked := maps.Clone(p.asked)
@@ -211,7 +218,7 @@ func (p *Pool) Forget() {
 	calls.Wait()
 }
 
-// Close ends all calls, and returns a note for the job's log if workers were asked.
+// Close closes all streams. If workers finished any tasks, it returns a summary for the job's log.
 func (p *Pool) Close() (notes []string) {
 	defer p.work.Wait()
 	p.mu.Lock()
