@@ -14,7 +14,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// EstimateBenchmark estimates the time of a job's step on each number of the workers that it may use.
+// EstimateBenchmark estimates the duration of a job's training step for each number of workers that the job could use.
 func (s *Surveyor) EstimateBenchmark(ctx context.Context, op *cluster.Submit) *pb.BenchmarkEstimate {
 	state := s.State()
 	usable := cluster.UsableBy(state, s.View(time.Now()), auth.UserOf(ctx).Name, labels.Union(op.Labels, state.DataLabels(op.Data)))
@@ -26,7 +26,8 @@ func (s *Surveyor) EstimateBenchmark(ctx context.Context, op *cluster.Submit) *p
 	return &pb.BenchmarkEstimate{StepSeconds: stepSeconds(op, usable.Workers, link), RoundSteps: int32(cmp.Or(op.Cost.LocalSteps, 1))}
 }
 
-// stepSeconds returns BenchmarkEstimate.StepSeconds for some workers, the fastest first.
+// stepSeconds estimates the duration of a training step on 1, 2, 3, … of the given workers, in seconds. workers must be
+// sorted with the fastest first.
 func stepSeconds(op *cluster.Submit, workers []cluster.Worker, link cost.Link) []float64 {
 	capacity := func(w cluster.Worker) int { return placement.Capacity(op.Cost.Memory, op.Lanes, w.Memory, w.Threads) }
 	workers = slices.DeleteFunc(slices.Clone(workers), func(w cluster.Worker) bool { return w.Edition < op.MinEdition || capacity(w) == 0 })

@@ -16,29 +16,33 @@ import (
 )
 
 const (
-	// linkProbeTTL is how long a probe counts.
+	// linkProbeTTL is how long the result of a network probe stays valid.
 	linkProbeTTL = time.Hour
-	// The two rounds of a probe go on without the workers that take longer than this.
+	// A network probe measures first the latency and then the bandwidth. Each phase ignores workers that do not respond
+	// within its timeout.
 	latencyProbeTimeout, rateProbeTimeout = 5 * time.Second, 10 * time.Second
 )
 
-// linkProbe has the worst values of the links in a ring of machines. The zero value knows nothing.
+// linkProbe is the result of measuring the network links in a ring of machines. It holds the lowest bandwidth and the
+// highest latency of any link. The zero value means that nothing was measured.
 type linkProbe struct {
 	bitsPerSecond float64
-	links         int // whose rate is known
+	links         int // the number of links whose bandwidth was measured
 	latency       time.Duration
-	at            time.Time // when it ended
+	at            time.Time // when the probe finished
 }
 
-// linkProbes keeps the recent probes of a leader. The zero value is ready.
+// linkProbes caches the results of recent network probes. The zero value is ready to use.
 type linkProbes struct {
-	mu     sync.Mutex // guards what follows
+	mu     sync.Mutex // guards the fields below
 	recent map[string]linkProbe
-	// probing is closed when the running probe ends; nil if there is none. Two at once would each see half of the rate.
+	// probing is closed when the running probe finishes, and is nil if no probe is running. Only one probe may run at a
+	// time, because two concurrent probes would each measure half of the bandwidth.
 	probing chan struct{}
 }
 
-// measureLink asks a worker to measure a link. It returns nil if that fails.
+// measureLink asks the worker from to measure its network link to another worker. It returns nil if the measurement
+// fails.
 type measureLink func(ctx context.Context, from cluster.Worker, r *pb.MeasureLinkRequest) *pb.MeasureLinkResponse
 
 func probeKey(u cluster.Usable) string {
@@ -49,7 +53,7 @@ func probeKey(u cluster.Usable) string {
 	return key.String()
 }
 
-// get returns the recent probe of some machines, or the zero value.
+// get returns the cached probe result for the machines in u, or the zero value if there is none.
 func (p *linkProbes) get(u cluster.Usable) linkProbe {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -57,7 +61,8 @@ func (p *linkProbes) get(u cluster.Usable) linkProbe {
 	return p.recent[probeKey(u)]
 }
 
-// refresh probes machines that have no recent probe. Callers that wait for a probe share its result, even a failure.
+// refresh probes the network between the machines in u, unless a recent result is cached. Concurrent callers share one
+// probe's result, even if that probe fails.
 func (p *linkProbes) refresh(ctx context.Context, u cluster.Usable, measure measureLink) {
 	began := time.Now()
 	needed := func() bool {
@@ -74,7 +79,7 @@ func (p *linkProbes) refresh(ctx context.Context, u cluster.Usable, measure meas
 			}
 			continue
 		}
-		if needed() { // another probe may have ended just before acquire
+		if needed() { // Check again, because another probe may have finished just before acquire.
 			p.run(ctx, u, measure)
 		}
 		p.release()
@@ -82,7 +87,8 @@ func (p *linkProbes) refresh(ctx context.Context, u cluster.Usable, measure meas
 	}
 }
 
-// acquire returns nil if the caller may probe, and must then call release. Otherwise it returns the channel to wait for.
+// acquire tries to take the right to run a probe. On success it returns nil, and the caller must call release.
+// Otherwise it returns a channel that is closed when the running probe finishes.
 func (p *linkProbes) acquire() <-chan struct{} {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -100,7 +106,8 @@ func (p *linkProbes) release() {
 	p.probing = nil
 }
 
-// run probes first the latency, on links without load, and then the rate, unless a job has measured it.
+// run probes the network and caches the result. It measures the latency first, while the links are idle. It then
+// measures the bandwidth, unless a training job has already done so.
 func (p *linkProbes) run(ctx context.Context, u cluster.Usable, measure measureLink) {
 	var probe linkProbe
 	for _, link := range measure.ring(ctx, u.Machines, false, latencyProbeTimeout) {
@@ -114,7 +121,7 @@ func (p *linkProbes) run(ctx context.Context, u cluster.Usable, measure measureL
 			probe.links++
 		}
 	}
-	if ctx.Err() != nil { // the slowest links may be missing
+	if ctx.Err() != nil { // Do not cache an interrupted probe, because its slowest links may be missing.
 		return
 	}
 
@@ -127,7 +134,8 @@ func (p *linkProbes) run(ctx context.Context, u cluster.Usable, measure measureL
 	p.recent[probeKey(u)] = probe
 }
 
-// ring lets all machines measure their link to the next at once, as an all-reduce uses them. It omits the failures.
+// ring makes every machine measure its link to the next machine in the ring. All links are measured at the same time,
+// because an all-reduce also uses them at the same time. Failed measurements are left out of the result.
 func (measure measureLink) ring(ctx context.Context, machines []cluster.Worker, rate bool, timeout time.Duration) []*pb.MeasureLinkResponse {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -143,7 +151,8 @@ func (measure measureLink) ring(ctx context.Context, machines []cluster.Worker, 
 	return slices.DeleteFunc(links, func(link *pb.MeasureLinkResponse) bool { return link == nil })
 }
 
-// measureLink calls a real worker. Those of release 0.8 answer probes, but send none.
+// measureLink asks a worker over gRPC to measure one link. It fails for workers of release 0.8, which can be the target
+// of a measurement but cannot start one.
 func (s *Surveyor) measureLink(ctx context.Context, from cluster.Worker, r *pb.MeasureLinkRequest) (link *pb.MeasureLinkResponse) {
 	conn, err := s.Dial(from.ID, from.Address)
 	if err == nil {

@@ -27,7 +27,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Surveyor describes the workers during one leadership. All its exported fields must be set.
+// Surveyor describes the cluster's workers and their network. Each leadership has its own Surveyor. All exported fields
+// must be set.
 type Surveyor struct {
 	// State returns a copy of the replicated state.
 	State func() *cluster.State
@@ -40,8 +41,8 @@ type Surveyor struct {
 	probes linkProbes
 }
 
-// Survey describes the workers that a job of the calling user may use. If the request asks for it, Survey first probes their
-// network. Its error is a gRPC status.
+// Survey describes the workers that are available to the calling user's jobs. If r.Probe is set, it first measures the
+// network between them. Its error is a gRPC status.
 func (s *Surveyor) Survey(ctx context.Context, r *pb.SurveyRequest) (*survey.Cluster, error) {
 	state := s.State()
 	required := labels.Union(r.Labels, state.DataLabels(r.Dataset))
@@ -59,7 +60,8 @@ func (s *Surveyor) Survey(ctx context.Context, r *pb.SurveyRequest) (*survey.Clu
 	return describeWorkers(usable, s.probes.get(usable)), nil
 }
 
-// Available describes the workers for the notes of a job, without a probe. It is nil if there are none.
+// Available is like Survey, but never probes the network, and returns nil if no worker is available. It supplies the
+// advice that users get when they submit a job.
 func (s *Surveyor) Available(ctx context.Context, required string) *survey.Cluster {
 	usable := cluster.UsableBy(s.State(), s.View(time.Now()), auth.UserOf(ctx).Name, required)
 	if len(usable.Workers) == 0 {
@@ -68,7 +70,8 @@ func (s *Surveyor) Available(ctx context.Context, required string) *survey.Clust
 	return describeWorkers(usable, s.probes.get(usable))
 }
 
-// describeWorkers prefers a complete probe to what a job has measured since, so that a repeated command gets the same plan.
+// describeWorkers summarizes the workers' memory, cores, speeds and network. For the bandwidth, it prefers a complete
+// network probe over later measurements by training jobs, so that repeating a command yields the same plan.
 func describeWorkers(u cluster.Usable, probe linkProbe) *survey.Cluster {
 	rate, source := u.AssumedBitsPerSecond, survey.Assumed
 	switch {
@@ -106,7 +109,8 @@ func describeWorkers(u cluster.Usable, probe linkProbe) *survey.Cluster {
 	return &c
 }
 
-// coreSpeeds returns survey.Cluster.Speeds. It prices a step, because twice the threads are not twice as fast.
+// coreSpeeds returns each worker's speed per core, fastest first, as if every worker had the given number of cores. It
+// compares step times from the cost model, because speed does not grow linearly with the number of threads.
 func coreSpeeds(workers []cluster.Worker, cores int) (speeds []float64) {
 	seconds := func(speed float64, threads int) float64 {
 		return cost.Job{Lanes: 1, Forward: 1e12}.Step([]cost.Worker{{Speed: speed, Threads: threads}}, cost.Link{}).Compute
