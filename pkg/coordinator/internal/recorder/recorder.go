@@ -1,8 +1,10 @@
-// Package recorder keeps the measurements of all jobs on a coordinator's disk, for the web UI and for later leaders.
+// Package recorder saves the training metrics of all jobs on a coordinator's disk, for the web UI and for later
+// leaders.
 //
-// The losses of single steps are too many for the Raft log, so only the leader receives them, and it keeps them in memory. To make
-// them outlast the leader, every coordinator watches every job through the same RPC as a user does, and writes what it receives to a
-// run: a folder in the format of package runs. Each coordinator therefore has all measurements, whichever of them leads.
+// Per-step metrics are too numerous for the Raft log, so only the leader receives them, and it keeps them in memory. To
+// make them outlive the leader, every coordinator watches every job through the same RPC that users call. It writes
+// what it receives to a run, which is a directory in the format of package runs. Each coordinator therefore has all
+// metrics, whichever of them is the leader.
 //
 // Recording takes one goroutine and one stream for each job that has not ended.
 package recorder
@@ -28,53 +30,56 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// recordEvery is the time between two searches for new jobs to record.
+// recordEvery is how often the Recorder looks for new jobs to record.
 const recordEvery = time.Second
 
-// pruneAfter is the number of runs that are recorded between two deletions of old ones, which look at every run.
+// pruneAfter is the number of new runs after which old runs are pruned. Pruning is infrequent because it scans every
+// run.
 const pruneAfter = 100
 
-// State is the part of the replicated state that a Recorder reads; see replica.FSM.
+// State is the part of the replicated state that a Recorder reads. [replica.FSM] implements it.
 type State interface {
 	Job(id string) (*cluster.Job, error)
 	Recent() []*cluster.Job
 }
 
-// Config connects a Recorder to a coordinator.
+// Config holds the settings and dependencies of a Recorder.
 type Config struct {
 	// Dir is the directory for the runs, and KeepRuns is the number of runs to keep there.
 	Dir      string
 	KeepRuns int
-	// Temporary means that the coordinator ends with the command that started it.
+	// Temporary means that the coordinator shuts down when the command that started it exits.
 	Temporary bool
 
 	State    State
 	Searches hpsearch.State
-	// Text returns a text of a job, which may be in the blob store.
+	// Text returns the content of a job's field, such as its job file, which is either stored inline or in the blob
+	// store.
 	Text func(ctx context.Context, inline []byte, stored cluster.Blob) ([]byte, error)
-	// DialSelf returns the connection to this coordinator, which forwards calls to the leader.
+	// DialSelf returns a connection to this coordinator, which forwards RPCs to the leader.
 	DialSelf func() (*grpc.ClientConn, error)
 	Log      *zap.Logger
 }
 
-// Recorder records the jobs of a cluster on one coordinator.
+// Recorder saves the training metrics of all of a cluster's jobs on one coordinator's disk.
 type Recorder struct {
 	Config
 	Store runs.Store
-	Index *runs.Index // lists them on the web UI
+	Index *runs.Index // lists the recorded runs for the web UI
 
 	trials hpsearch.Labeler
-	// complete has the jobs that had ended when their runs were found complete; only Run uses it.
+	// complete caches the ended jobs that are known to be fully recorded. Only the goroutine of Run uses it.
 	complete map[*cluster.Job]bool
 
 	mu   sync.Mutex      // guards busy
 	busy map[string]bool // jobs that are being recorded
 
-	// After a restore all jobs need a run at once. catchingUp bounds the work for those that have ended, which would
-	// starve Raft, and the other two the stored texts in memory.
+	// After a backup is restored, all of its jobs must be recorded at once, so these semaphores limit the load.
+	// catchingUp limits how many ended jobs are recorded concurrently, so that Raft is not starved. beginning and
+	// describing limit how many large job files and manifests are in memory.
 	catchingUp, beginning, describing slots
 
-	following sync.WaitGroup // the goroutines that record them
+	following sync.WaitGroup // tracks the goroutines that record jobs
 }
 
 // New returns a Recorder. It records nothing until Run is called.
@@ -85,10 +90,10 @@ func New(conf Config) *Recorder {
 		trials: hpsearch.Labeler{State: conf.Searches, Runs: store, Log: conf.Log}}
 }
 
-// Run records jobs until ctx ends, and returns when all their files are written.
+// Run records jobs until ctx is canceled. It returns after all files have been written.
 func (r *Recorder) Run(ctx context.Context) {
 	defer r.following.Wait()
-	r.following.Go(func() { _, _ = r.Index.List() }) // so that the web UI opens quickly the first time
+	r.following.Go(func() { _, _ = r.Index.List() }) // Warm up the index, so that the web UI's first page loads quickly.
 	for unpruned := pruneAfter; ctxtime.Sleep(ctx, recordEvery) == nil; {
 		unpruned += r.beginAll(ctx)
 		if unpruned > pruneAfter {
@@ -99,13 +104,15 @@ func (r *Recorder) Run(ctx context.Context) {
 	}
 }
 
-// beginAll starts to record the jobs that need it, and returns their number.
+// beginAll starts recording every job that is not recorded yet, and returns how many it started.
 func (r *Recorder) beginAll(ctx context.Context) (begun int) {
 	jobs := r.State.Recent()
 	complete := make(map[*cluster.Job]bool, len(jobs))
 	for _, j := range jobs {
 		switch {
-		case r.Recording(j.ID), intake.IsBenchmark(j), r.Recording(j.Follows.Job): // a successor copies the finished run
+		// A job that continues an earlier job must wait until that job is fully recorded, because its run starts with a
+		// copy of the earlier run.
+		case r.Recording(j.ID), intake.IsBenchmark(j), r.Recording(j.Follows.Job):
 		case r.complete[j] || j.Phase.Ended() && r.Store.Has(j.ID):
 			complete[j] = true
 		default:
@@ -127,7 +134,8 @@ func (r *Recorder) Recording(job string) bool {
 	return r.busy[job]
 }
 
-// prune deletes the runs beyond KeepRuns, except those of jobs that are not archived, which would be recorded again.
+// prune deletes the oldest runs until KeepRuns remain. It spares the runs of unarchived jobs, because those would
+// immediately be recorded again.
 func (r *Recorder) prune() {
 	if err := r.Index.Prune(r.KeepRuns, func(id string) bool {
 		j, err := r.State.Job(id)
@@ -162,18 +170,20 @@ func (r *Recorder) follow(ctx context.Context, id string) {
 	}
 }
 
-// begin records what never changes of a job, and reports whether that includes its job file.
+// begin records the parts of a job that never change, such as its job file. hasSpec is false if the job file could not
+// be read.
 func (r *Recorder) begin(ctx context.Context, run *runs.Recorder) (hasSpec bool, err error) {
 	j, err := r.State.Job(run.ID())
 	if err != nil {
-		return false, nil // it was deleted
+		return false, nil // The job was deleted, so there is nothing to record.
 	}
 	defer r.beginning.takeIf(j.Texts != cluster.Texts{})()
 	r.trials.Join(run, j)
 	if f := j.Follows; f.Job != "" {
 		r.Store.Extend(run, runs.Follows{Run: f.Job, Epochs: f.Epochs, Steps: f.Steps})
 	}
-	about, _ := r.Text(ctx, j.About, j.Texts.About) // describe tries again
+	// Ignore the error: describe fetches the description again when the job has ended.
+	about, _ := r.Text(ctx, j.About, j.Texts.About)
 	spec, unread := r.Text(ctx, j.Spec, j.Texts.Spec)
 	if unread == nil {
 		err = run.SetJobFile(spec)
@@ -192,7 +202,7 @@ func (s slots) takeIf(needed bool) (release func()) {
 	return func() { <-s }
 }
 
-// copy watches a job until it has ended, and passes all updates to its recorder.
+// copy watches a job until it has ended, and writes every update to run.
 func (r *Recorder) copy(ctx context.Context, run *runs.Recorder) error {
 	conn, err := r.DialSelf()
 	if err != nil {
@@ -215,18 +225,21 @@ func (r *Recorder) copy(ctx context.Context, run *runs.Recorder) error {
 				}
 			}
 		}
-		if errors.Is(err, io.EOF) || ctx.Err() != nil || status.Code(err) == codes.NotFound { // the last if it was deleted
+		// Stop if the job has ended, the coordinator is shutting down, or the job was deleted (NotFound).
+		if errors.Is(err, io.EOF) || ctx.Err() != nil || status.Code(err) == codes.NotFound {
 			return nil
 		}
-		if err := ctxtime.Sleep(ctx, recordEvery); err != nil { // the leader changed
+		// The stream broke, usually because the leader changed. Wait, and then watch again.
+		if err := ctxtime.Sleep(ctx, recordEvery); err != nil {
 			return nil
 		}
 	}
 }
 
-// describe records the network, the data and the behaviour of a job that has ended.
+// describe records the description of an ended job's network and dataset, and the evaluation of its model.
 func (r *Recorder) describe(ctx context.Context, run *runs.Recorder) error {
-	if ctx.Err() != nil || r.Temporary { // this node ends with the command, which keeps the run itself
+	// A temporary coordinator skips this step, because the command that started it records the run itself.
+	if ctx.Err() != nil || r.Temporary {
 		return nil
 	}
 	conn, err := r.DialSelf()
@@ -238,12 +251,13 @@ func (r *Recorder) describe(ctx context.Context, run *runs.Recorder) error {
 	}
 	d, err := pb.NewHistoryClient(conn).Describe(ctx, &pb.DescribeRequest{JobId: run.ID()})
 	if err != nil {
-		return nil // the job is gone, or this node stops: the run is worth keeping without
+		// The job was deleted, or this node is shutting down. The run is still worth keeping without the description.
+		return nil
 	}
 	return run.Describe(d)
 }
 
-// events returns the log of a job as this node knows it.
+// events returns a job's event log from this node's copy of the replicated state.
 func (r *Recorder) events(id string) []*pb.Event {
 	j, err := r.State.Job(id)
 	if err != nil {
@@ -252,12 +266,14 @@ func (r *Recorder) events(id string) []*pb.Event {
 	return convert.ToEvents(j.Events)
 }
 
-// Steps returns the recorded steps of a job after the given one.
+// Steps returns a job's recorded per-step metrics for all steps after the given step.
 func (r *Recorder) Steps(id string, after int64) []*pb.StepPoint {
 	all, err := r.Store.Steps(id)
 	if err != nil {
 		return nil
 	}
+	// If the job continues an earlier job, its run also contains the earlier job's steps. Renumber the steps so that
+	// they count from the start of this job.
 	var before cluster.Follows
 	if j, err := r.State.Job(id); err == nil {
 		before = j.Follows
