@@ -1,15 +1,17 @@
-// Package watchdog notices when a loop of the leader is blocked.
+// Package watchdog detects when one of the leader's loops is stuck.
 //
-// Raft sends its heartbeats from goroutines of its own. If the leader's scheduling loop hangs, the other coordinators therefore
-// see a healthy leader and hold no election, although no job is scheduled any more. Each [Loop] reports its steps to a [Watchdog],
-// which raises an alarm when one of them takes too long. The coordinator then behaves as if its disk hung, and gives up the leadership.
+// Raft sends its heartbeats from its own goroutines. If the leader's scheduling loop hangs, the other coordinators
+// therefore still see a healthy leader and hold no election, although no job is scheduled any more. Each [Loop] reports
+// its steps to a [Watchdog], which raises an alarm when a step takes too long. The coordinator then behaves as if its
+// disk hung: it stops serving, and gives up the leadership.
 //
-// The watchdog must work whatever the cause is. It takes no lock that a loop holds while it works, and it does not log.
+// The watchdog must work whatever the cause of the hang is. It takes no lock that a loop holds while working, and it
+// does not log.
 //
 // A leader that is merely slow should keep its role, so three rules prevent false alarms:
 //
 //   - Every step counts as progress, however long the whole iteration of the loop takes.
-//   - Time counts only while the checks run on schedule. Otherwise the whole process is starved of CPU time, or suspended.
+//   - Time counts only while the checks run on schedule. A late check means that the whole process was starved of CPU time, or suspended.
 //   - The timeouts double after each alarm that ends by itself.
 package watchdog
 
@@ -23,33 +25,37 @@ import (
 )
 
 const (
-	// stepTimeout is for a step that only computes.
+	// stepTimeout is how long a loop may spend in a step that only computes.
 	stepTimeout = 30 * time.Second
-	// commitTimeout is for a wait for Raft in which no entry is applied. It allows for four writes to very slow disks.
+	// commitTimeout is how long a loop may wait for Raft while no log entry is applied. It allows for four writes to
+	// very slow disks.
 	commitTimeout = 2 * time.Minute
-	// lateCheck is the time between two checks from which on the process counts as starved or suspended.
+	// lateCheck is the gap between two checks at which the whole process is assumed to have been starved of CPU time or
+	// suspended. Such a gap does not count toward a timeout.
 	lateCheck = 1250 * time.Millisecond
-	// forgetAlarms is the time after the last alarm at which the timeouts return to normal.
+	// forgetAlarms is how long after the last alarm the doubled timeouts return to their normal values.
 	forgetAlarms = 24 * time.Hour
 )
 
-// ErrStalled means that a loop of the coordinator stands still: call another coordinator.
+// ErrStalled means that one of the coordinator's loops is stuck. The caller should try another coordinator.
 var ErrStalled = errors.New("its scheduling loop stands still")
 
-// Watchdog watches the loops on which scheduling depends. Only one goroutine may call Check.
+// Watchdog monitors the two loops that scheduling depends on. Only one goroutine may call Check.
 type Watchdog struct {
-	Election   Loop // Coordinator.follow
-	Scheduling Loop // leader.loop
+	Election   Loop // the loop in Coordinator.follow, which starts and stops the leader
+	Scheduling Loop // the scheduling loop, leader.loop
 
 	checked   time.Time
-	change    <-chan struct{} // as last given to Check
+	change    <-chan struct{} // the channel that was passed to the previous Check
 	stalled   bool
 	alarms    int
 	recovered time.Time // when the last alarm ended
 }
 
-// Check returns ErrStalled while a loop stands still. Call it every second, with the channel that announces the next change
-// of the replicated state: that is another one after each change.
+// Check returns ErrStalled while a loop is stuck. Call it once per second.
+//
+// change is the channel that will signal the next change of the replicated state. That channel is replaced after each
+// change, so Check compares it with the previous one to detect that Raft is making progress.
 func (w *Watchdog) Check(now time.Time, change <-chan struct{}) error {
 	passed := now.Sub(w.checked)
 	if passed >= lateCheck {
@@ -74,17 +80,17 @@ func (w *Watchdog) Check(now time.Time, change <-chan struct{}) error {
 	return fmt.Errorf("%w (for %s): restart that coordinator; its log has the stack traces", ErrStalled, idle.Round(time.Second))
 }
 
-// Loop records the progress of one loop. The zero value is a loop that does not run.
+// Loop records the progress of one monitored loop. The zero value represents a loop that is not running.
 type Loop struct {
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards the fields below
 	timeout time.Duration
 	idle    time.Duration
 }
 
-// Step records that the loop begins to compute something.
+// Step records that the loop has made progress and is starting a computation, which may take up to stepTimeout.
 func (l *Loop) Step() { l.begin(stepTimeout) }
 
-// AwaitRaft records that the loop begins something that may wait for Raft.
+// AwaitRaft records that the loop has made progress and may now block on Raft, for up to commitTimeout.
 func (l *Loop) AwaitRaft() { l.begin(commitTimeout) }
 
 // End records that the loop has returned.
@@ -96,7 +102,8 @@ func (l *Loop) begin(timeout time.Duration) {
 	l.timeout, l.idle = timeout, 0
 }
 
-// overdue adds to the time without progress. It returns that time if it exceeds the timeout, and otherwise 0.
+// overdue adds passed to the time for which the loop has made no progress. It returns that total if it exceeds the
+// loop's timeout, and otherwise 0.
 func (l *Loop) overdue(passed time.Duration, applied bool, doublings int) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -111,9 +118,9 @@ func (l *Loop) overdue(passed time.Duration, applied bool, doublings int) time.D
 	return l.idle
 }
 
-// StackTraces says where the goroutines are. Those with equal stacks are listed once.
+// StackTraces returns the stack traces of all goroutines. Goroutines with identical stacks are listed once.
 func StackTraces() string {
 	var text strings.Builder
-	_ = pprof.Lookup("goroutine").WriteTo(&text, 1) // a builder does not fail
+	_ = pprof.Lookup("goroutine").WriteTo(&text, 1) // Writing to a strings.Builder cannot fail.
 	return text.String()
 }
