@@ -1,8 +1,9 @@
-// Package webbackend carries out what a visitor asks for on a coordinator's web UI, such as to submit or to cancel a job.
+// Package webbackend carries out the actions that visitors request in a coordinator's web UI, such as submitting or
+// cancelling a job.
 //
-// Every coordinator serves the web UI, but only the leader can change anything. A [Backend] therefore calls its own coordinator
-// over gRPC, in the name of the visitor, and the call is forwarded to the leader like that of any other client. The Backend turns
-// gRPC statuses into the plain errors that the web UI shows.
+// Every coordinator serves the web UI, but only the leader can change anything. A [Backend] therefore calls its own
+// coordinator over gRPC on behalf of the visitor, and the RPC is forwarded to the leader like any other client's. The
+// Backend converts gRPC statuses to the plain errors that the web UI displays.
 package webbackend
 
 import (
@@ -22,7 +23,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Backend implements the interfaces and functions of web.Config that act on the cluster.
+// Backend implements the actions that the web UI performs on the cluster. Its methods are plugged into web.Config.
 type Backend struct {
 	// DialSelf returns the connection to this coordinator.
 	DialSelf func() (*grpc.ClientConn, error)
@@ -30,7 +31,7 @@ type Backend struct {
 	Job func(id string) (*cluster.Job, error)
 }
 
-// connect returns a connection to this node, and the context in which to call it for the visitor of the web UI.
+// connect returns a connection to this coordinator, and a context that makes RPCs on behalf of the web UI's visitor.
 func (b Backend) connect(ctx context.Context) (context.Context, *grpc.ClientConn, error) {
 	if who, ok := ctx.Value(auth.VisitorKey{}).(auth.Caller); ok {
 		ctx = who.OnBehalf(ctx)
@@ -39,13 +40,13 @@ func (b Backend) connect(ctx context.Context) (context.Context, *grpc.ClientConn
 	return ctx, conn, err
 }
 
-// jobs is connect for the Jobs service.
+// jobs is like connect, but returns a client for the Jobs service.
 func (b Backend) jobs(ctx context.Context) (context.Context, pb.JobsClient, error) {
 	ctx, conn, err := b.connect(ctx)
 	return ctx, pb.NewJobsClient(conn), err
 }
 
-// withoutStatus removes what gRPC puts before the message.
+// withoutStatus converts a gRPC status to a plain error, without the "rpc error: code = …" prefix.
 func withoutStatus(err error) error {
 	if s, ok := status.FromError(err); ok && err != nil {
 		return errors.New(s.Message())
@@ -53,7 +54,7 @@ func withoutStatus(err error) error {
 	return err
 }
 
-// Nodes implements web.Cluster.
+// Nodes lists the cluster's coordinators and workers. It implements [web.Cluster].
 func (b Backend) Nodes(ctx context.Context) (*pb.NodesResponse, error) {
 	ctx, jobs, err := b.jobs(ctx)
 	if err != nil {
@@ -63,7 +64,8 @@ func (b Backend) Nodes(ctx context.Context) (*pb.NodesResponse, error) {
 	return nodes, withoutStatus(err)
 }
 
-// Submit implements web.Cluster.
+// Submit submits a job for the visitor. If the cluster lacks the job's files, the error explains how to provide them.
+// Submit implements [web.Cluster].
 func (b Backend) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitResponse, error) {
 	ctx, jobs, err := b.jobs(ctx)
 	if err != nil {
@@ -85,10 +87,10 @@ func (b Backend) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitRes
 	return answer, withoutStatus(err)
 }
 
-// ChooseData is the remedy for a job whose files the cluster lacks.
+// ChooseData is the advice that is shown when the cluster does not have a job's files.
 const ChooseData = "choose the files on your machine to upload them, or use a named dataset"
 
-// Missing implements web.Files.
+// Missing returns those of the given files that still need to be uploaded. It implements [web.Files].
 func (b Backend) Missing(ctx context.Context, files []*pb.FilePart) ([]*pb.FilePart, error) {
 	ctx, conn, err := b.connect(ctx)
 	if err != nil {
@@ -98,7 +100,7 @@ func (b Backend) Missing(ctx context.Context, files []*pb.FilePart) ([]*pb.FileP
 	return missing.GetFiles(), withoutStatus(err)
 }
 
-// Send implements web.Files.
+// Send uploads the chunks that next returns, until next returns io.EOF. It implements [web.Files].
 func (b Backend) Send(ctx context.Context, next func() (*pb.FileChunk, error)) error {
 	ctx, conn, err := b.connect(ctx)
 	if err != nil {
@@ -117,13 +119,16 @@ func (b Backend) Send(ctx context.Context, next func() (*pb.FileChunk, error)) e
 	}
 
 	_, refusal := stream.CloseAndRecv()
-	if errors.Is(err, io.EOF) { // the last chunk is sent, or the store has ended the stream
+	// io.EOF means that either all chunks were sent or the server closed the stream. In both cases, the server's status
+	// is the result.
+	if errors.Is(err, io.EOF) {
 		return withoutStatus(refusal)
 	}
 	return withoutStatus(err)
 }
 
-// CheckRoom implements web.Uploads. It leaves other objections than a lack of room to the calls that follow.
+// CheckRoom returns an error if an upload would exceed the disk space or a quota. It ignores all other errors, because
+// the RPCs that follow report them. CheckRoom implements [web.Uploads].
 func (b Backend) CheckRoom(ctx context.Context, r *pb.SubmitRequest) error {
 	ctx, conn, err := b.connect(ctx)
 	if err != nil {
@@ -135,7 +140,7 @@ func (b Backend) CheckRoom(ctx context.Context, r *pb.SubmitRequest) error {
 	return nil
 }
 
-// Describe implements web.Uploads.
+// Describe returns the dataset splits that the leader finds in the visitor's upload. It implements [web.Uploads].
 func (b Backend) Describe(ctx context.Context, r *pb.DescribeUploadRequest) (*pb.DescribeUploadResponse, error) {
 	ctx, conn, err := b.connect(ctx)
 	if err != nil {
@@ -153,7 +158,8 @@ func (b Backend) Describe(ctx context.Context, r *pb.DescribeUploadRequest) (*pb
 	return found, withoutStatus(err)
 }
 
-// DataRoot implements web.Config.DataRoot.
+// DataRoot returns the location of a job's data, which is a directory or the id of an upload. It implements
+// [web.Config.DataRoot].
 func (b Backend) DataRoot(job string) (string, error) {
 	j, err := b.Job(job)
 	if err != nil || j.Abridged() {
@@ -162,7 +168,8 @@ func (b Backend) DataRoot(job string) (string, error) {
 	return j.DataRoot, nil
 }
 
-// Progress implements web.Config.Progress.
+// Progress returns how far the preparation of one of the visitor's jobs has advanced. It implements
+// [web.Config.Progress].
 func (b Backend) Progress(ctx context.Context, requestID string) (*pb.SubmissionProgressResponse, error) {
 	ctx, conn, err := b.connect(ctx)
 	if err != nil {
@@ -172,17 +179,18 @@ func (b Backend) Progress(ctx context.Context, requestID string) (*pb.Submission
 	return p, withoutStatus(err)
 }
 
-// Pending implements web.Config.Pending.
+// Pending returns the jobs that are still being uploaded or prepared. It implements [web.Config.Pending].
 func (b Backend) Pending(ctx context.Context) []*pb.PendingJob {
 	ctx, conn, err := b.connect(ctx)
 	if err != nil {
 		return nil
 	}
-	answer, _ := pb.NewPendingClient(conn).List(ctx, &pb.ListPendingRequest{}) // the page shows what the list of nodes reports
+	// Ignore the error: the web UI also requests the list of nodes, and displays any error from that request.
+	answer, _ := pb.NewPendingClient(conn).List(ctx, &pb.ListPendingRequest{})
 	return answer.GetJobs()
 }
 
-// Announce implements web.Config.Announce.
+// Announce lists a job as uploading while the visitor sends its files. It implements [web.Config.Announce].
 func (b Backend) Announce(ctx context.Context, r *pb.AnnounceRequest) error {
 	ctx, conn, err := b.connect(ctx)
 	if err == nil {
@@ -191,10 +199,10 @@ func (b Backend) Announce(ctx context.Context, r *pb.AnnounceRequest) error {
 	if code := status.Code(err); code == codes.FailedPrecondition || code == codes.ResourceExhausted {
 		return withoutStatus(err)
 	}
-	return nil // only the listing suffers
+	return nil // Ignore other errors. They only keep the job from being listed, and the upload can continue.
 }
 
-// Withdraw implements web.Config.Withdraw.
+// Withdraw drops one of the visitor's jobs that is not queued yet. It implements [web.Config.Withdraw].
 func (b Backend) Withdraw(ctx context.Context, requestID string) error {
 	ctx, conn, err := b.connect(ctx)
 	if err != nil {
@@ -204,7 +212,7 @@ func (b Backend) Withdraw(ctx context.Context, requestID string) error {
 	return withoutStatus(err)
 }
 
-// Steer implements web.Cluster.
+// Steer resumes a job if resume is true, and cancels the job otherwise. It implements [web.Cluster].
 func (b Backend) Steer(ctx context.Context, job string, resume bool) error {
 	ctx, jobs, err := b.jobs(ctx)
 	if err != nil {
@@ -218,7 +226,8 @@ func (b Backend) Steer(ctx context.Context, job string, resume bool) error {
 	return withoutStatus(err)
 }
 
-// Model sends the model of a job, as web.Config wants it.
+// Model downloads a job's trained model. It calls begin once with the size in bytes, and writes the model to the
+// returned writer. It implements [web.Config.Model].
 func (b Backend) Model(ctx context.Context, job string, begin func(size int64) io.Writer) error {
 	ctx, jobs, err := b.jobs(ctx)
 	if err != nil {
@@ -244,7 +253,7 @@ func (b Backend) Model(ctx context.Context, job string, begin func(size int64) i
 			to = begin(part.GetTotalBytes())
 		}
 		if _, err := to.Write(part.GetData()); err != nil {
-			return err // the browser has gone
+			return err // The browser has closed the connection.
 		}
 	}
 }
