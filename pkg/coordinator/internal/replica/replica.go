@@ -1,11 +1,12 @@
 // Package replica holds one coordinator's copy of the replicated state.
 //
-// Raft delivers the committed commands to every coordinator in the same order, and each of them applies the commands to
-// its own [cluster.State]. That type has all the rules, but it knows nothing about Raft and is not safe for concurrent use.
-// [FSM] adds both: it is the finite state machine that Raft drives, and it lets RPC handlers read the state meanwhile.
+// Raft delivers the committed commands to every coordinator in the same order, and each coordinator applies them to its
+// own [cluster.State]. That type implements all the rules, but it is independent of Raft and is not safe for concurrent
+// use. [FSM] wraps it as the finite state machine that Raft drives, and adds the locking that lets RPC handlers read
+// the state concurrently.
 //
-// A command never modifies a job in place. It stores a modified copy, so the caller may keep and read any job that it got
-// from an FSM without holding a lock. To read several values consistently, use [FSM.Read] or [FSM.Clone].
+// A command never modifies a job in place. It stores a modified copy, so the caller may keep and read any job that it
+// got from an FSM without holding a lock. To read several values consistently, use [FSM.Read] or [FSM.Clone].
 package replica
 
 import (
@@ -19,21 +20,22 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
 
-// ErrNotLeading means that this node does not lead, or lost the leadership during the
-// call. The caller must ask the leader. The command may have been committed anyway.
+// ErrNotLeading means that this node is not the leader, or lost the leadership during the call. The caller should retry
+// at the leader. A proposed command may have been committed despite this error.
 var ErrNotLeading = errors.New("this coordinator does not lead")
 
-// FSM adapts cluster.State to Raft. All rules are in pkg/cluster.
+// FSM wraps a cluster.State as a Raft state machine, and makes it safe for concurrent reads. The rules for changing the
+// state are all in pkg/cluster.
 type FSM struct {
 	changed *signal // fires after every change
-	// Logged is the highest cluster.Upgrade that the log had before Raft started.
+	// Logged is the highest log version that any cluster.Upgrade entry in the stored log had set when Raft started.
 	Logged uint32
 
 	mu    sync.RWMutex // guards state: Raft writes, handlers read
 	state *cluster.State
 }
 
-// Applied is the state machine's answer, which Apply returns through Raft.
+// Applied is the result of applying one command. Raft passes it from Apply back to the proposer.
 type Applied struct {
 	Job string
 	Err error
@@ -42,7 +44,8 @@ type Applied struct {
 // New returns an FSM with an empty state.
 func New() *FSM { return &FSM{changed: newSignal(), state: cluster.NewState()} }
 
-// CheckEntry is called for each stored entry before Raft starts.
+// CheckEntry returns an error if a stored log entry cannot be decoded. It also records log version upgrades in
+// f.Logged. It is called for each stored entry before Raft starts.
 func (f *FSM) CheckEntry(data []byte) error {
 	c, err := cluster.Decode(data)
 	if upgrade, ok := c.Op.(*cluster.Upgrade); ok {
@@ -51,23 +54,23 @@ func (f *FSM) CheckEntry(data []byte) error {
 	return err
 }
 
-// LogVersion returns the version that another node must read to copy this one's log. After a restart, a leader sends
-// entries that it has not Applied yet.
+// LogVersion returns the log version that another node must support in order to replicate this node's log. It includes
+// upgrades that are stored but not applied yet, because a restarted leader sends entries before it has applied them.
 func (f *FSM) LogVersion() uint32 {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	return max(f.Logged, f.state.LogVersion())
 }
 
-// Allows returns an error if op is too new for the cluster; see cluster.State.
+// Allows returns an error if op needs a newer log version than the cluster currently uses.
 func (f *FSM) Allows(op cluster.Op) error {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	return f.state.Allows(op)
 }
 
-// Apply is called by Raft, in log order, on one goroutine. If the state machine
-// refuses the command, Apply returns that as the answer.
+// Apply applies one committed log entry to the state. Raft calls it in log order, from a single goroutine. The result
+// is an [Applied], which contains the error if the state rejected the command.
 func (f *FSM) Apply(l *raft.Log) any {
 	c, err := cluster.Decode(l.Data)
 	if err != nil {
@@ -82,7 +85,8 @@ func (f *FSM) Apply(l *raft.Log) any {
 	return Applied{job, err}
 }
 
-// Snapshot is called by Raft between calls of Apply. It copies only pointers.
+// Snapshot returns a point-in-time copy of the state for Raft to persist. Raft calls it between calls of Apply. It is
+// cheap, because it copies only pointers.
 func (f *FSM) Snapshot() (raft.FSMSnapshot, error) {
 	return fsmSnapshot{f.Clone()}, nil
 }
@@ -105,11 +109,11 @@ func (f *FSM) Restore(r io.ReadCloser) error {
 // so that no change is missed.
 func (f *FSM) Changed() <-chan struct{} { return f.changed.next() }
 
-// Notify wakes all who wait for a change. The leader calls it when something changes that users see but that is not
-// replicated, such as the progress of a job.
+// Notify wakes everyone who waits on a channel from Changed. The leader calls it after a change that users can see but
+// that is not replicated, such as a job's live progress.
 func (f *FSM) Notify() { f.changed.fire() }
 
-// Read lends the state to use, which must not keep or change it.
+// Read calls use with the state, while holding the read lock. use must not modify the state or keep a reference to it.
 func (f *FSM) Read(use func(*cluster.State)) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
@@ -123,7 +127,7 @@ func (f *FSM) Job(id string) (*cluster.Job, error) {
 	return f.state.Job(id)
 }
 
-// ByKey returns the job that workers know by this key.
+// ByKey returns the job with the given key. Workers identify jobs by key, because keys are unique across clusters.
 func (f *FSM) ByKey(key string) (*cluster.Job, error) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
@@ -137,33 +141,34 @@ func (f *FSM) Recent() []*cluster.Job {
 	return f.state.Recent()
 }
 
-// Archived returns the other jobs, oldest first.
+// Archived returns the archived jobs, oldest first.
 func (f *FSM) Archived() []*cluster.Job {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	return f.state.Archived()
 }
 
-// Jobs returns both, oldest first.
+// Jobs returns all jobs, including archived jobs, oldest first.
 func (f *FSM) Jobs() []*cluster.Job {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	return f.state.Jobs()
 }
 
-// Submissions returns the jobs that are not queued yet; see cluster.State.
+// Submissions returns the records of jobs that have not been queued, for example because their data are still being
+// uploaded or prepared.
 func (f *FSM) Submissions() []*cluster.Submission {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	return f.state.Submissions()
 }
 
-// SubmissionByID returns the submission with an id, or nil.
+// SubmissionByID returns the submission with the given id, or nil.
 func (f *FSM) SubmissionByID(id string) *cluster.Submission {
 	return f.FindSubmission(func(u *cluster.Submission) bool { return u.ID == id })
 }
 
-// FindSubmission returns the oldest submission for which is returns true, or nil.
+// FindSubmission returns the oldest submission that satisfies the given predicate, or nil.
 func (f *FSM) FindSubmission(is func(*cluster.Submission) bool) *cluster.Submission {
 	for _, u := range f.Submissions() {
 		if is(u) {
@@ -173,21 +178,21 @@ func (f *FSM) FindSubmission(is func(*cluster.Submission) bool) *cluster.Submiss
 	return nil
 }
 
-// Deleted returns the keys of deleted jobs; see cluster.State.
+// Deleted returns the keys of deleted jobs, whose files may still be on the workers' disks.
 func (f *FSM) Deleted() []string {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	return f.state.Deleted()
 }
 
-// Admits returns an error if a user may not have one more job; see cluster.State.
+// Admits returns an error if one more job with the given number of workers would exceed the user's quota.
 func (f *FSM) Admits(user, requestID string, workers int) error {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	return f.state.Admits(user, requestID, workers)
 }
 
-// Users returns what users may have, and what they have.
+// Users returns each user's quota and current usage.
 func (f *FSM) Users() []cluster.Usage {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
@@ -201,7 +206,7 @@ func (f *FSM) Clone() *cluster.State {
 	return f.state.Clone()
 }
 
-// Plan runs cluster.Plan.
+// Plan runs the scheduler, cluster.Plan, on the current state, and returns its decisions.
 func (f *FSM) Plan(v cluster.View) []cluster.Decision {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
@@ -217,7 +222,7 @@ func (s fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 		_, err = sink.Write(b)
 	}
 	if err != nil {
-		_ = sink.Cancel() // the error that matters is the first
+		_ = sink.Cancel() // Ignore Cancel's error, and report the original error.
 		return fmt.Errorf("snapshot: %w", err)
 	}
 	return sink.Close()
@@ -239,7 +244,8 @@ func (f *FSM) Searches() []*cluster.Search {
 	return f.state.Searches()
 }
 
-// Reference returns the reference of a job or search, or "" if it is gone.
+// Reference returns the [cluster.Reference] of a job or search, which stays unique even if the id is reused. It returns
+// "" if the id is unknown.
 func (f *FSM) Reference(id string) string {
 	if j, err := f.Job(id); err == nil {
 		return cluster.Reference(id, j.SubmittedAt)

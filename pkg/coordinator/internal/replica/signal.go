@@ -10,8 +10,8 @@ type signal struct {
 
 func newSignal() *signal { return &signal{ch: make(chan struct{})} }
 
-// next returns a channel that the next fire closes. Call it before reading the data,
-// so that no change is missed.
+// next returns a channel that is closed by the next call of fire. Call next before reading the watched data, so that no
+// change is missed.
 func (s *signal) next() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
