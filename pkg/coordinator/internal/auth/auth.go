@@ -1,13 +1,14 @@
-// Package auth tells the handler of an RPC who is calling, and which training data that user may see.
+// Package auth identifies the caller of an RPC, and decides which training data that caller may see.
 //
-// The mux completes the TLS handshake before gRPC sees a connection, and [Credentials] passes the name and the role from the
-// client's certificate on to gRPC. There are two ways to ask who is on the other side:
+// Package mux completes the TLS handshake before gRPC sees a connection, and [Credentials] passes the name and the role
+// from the client's certificate on to gRPC. A handler can ask for two identities:
 //
-//   - [CallerOf] returns the owner of the connection.
-//   - [UserOf] returns the user for whom the call is made. The two differ when a follower forwards a call to the leader, or when
-//     the web UI calls for a visitor. The coordinator then names the user in the call's metadata, which only machines may do.
+//   - [CallerOf] returns the peer that opened the connection.
+//   - [UserOf] returns the user on whose behalf the RPC is made. The two differ when a follower forwards an RPC to the leader, or when
+//     the web UI makes an RPC for a visitor. The coordinator then puts the user in the RPC's metadata, which is trusted only from
+//     peers with the Machine role.
 //
-// In plain mode, without TLS, nobody has a name. The role that each RPC requires is listed in roles.go of package coordinator.
+// Without TLS, callers have no name. The role that each RPC requires is listed in roles.go of package coordinator.
 package auth
 
 import (
@@ -26,28 +27,30 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/mux"
 )
 
-// A machine that calls for a user names the user and their role under these keys.
+// When a coordinator makes an RPC on behalf of a user, it passes the user's name and role under these gRPC metadata
+// keys.
 const (
 	UserKey = "lockstep-user-bin"
 	roleKey = "lockstep-role"
 )
 
-// Caller describes the other side of a connection, as gRPC keeps it.
+// Caller is the name and role of a client. gRPC stores it as the connection's AuthInfo.
 type Caller struct {
 	secure.Role
-	Name string // in its certificate; empty in plain mode
+	Name string // the name in the client's certificate; empty without TLS
 }
 
 // AuthType implements credentials.AuthInfo.
 func (Caller) AuthType() string { return "role" }
 
-// Certified is the caller of a connection, with the certificate that it has shown.
+// Certified is a Caller together with the certificate that the caller presented.
 type Certified struct {
 	Caller
-	Cert *x509.Certificate // nil in plain mode
+	Cert *x509.Certificate // nil without TLS
 }
 
-// callers tells gRPC the roles of connections that the mux has secured.
+// callers implements gRPC transport credentials for connections whose TLS handshake package mux has already done. It
+// only extracts the client's identity from the connection.
 type callers struct {
 	credentials.TransportCredentials
 }
@@ -61,21 +64,22 @@ func (callers) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, e
 
 func (c callers) Clone() credentials.TransportCredentials { return c }
 
-// OfConn returns the owner of a connection that the mux has accepted.
+// OfConn returns the name and role of the client on a connection that package mux has accepted.
 func OfConn(conn net.Conn) Caller {
 	return Caller{secure.RoleOf(mux.Unwrap(conn)), secure.NameOf(mux.Unwrap(conn))}
 }
 
-// NewContext returns a context in which UserOf returns user. The leader needs it for work that continues after the user's call
-// has ended.
+// NewContext returns a context for which UserOf returns user. The leader uses it for background work that continues
+// after the user's RPC has ended.
 func NewContext(ctx context.Context, user Caller) context.Context {
 	return peer.NewContext(ctx, &peer.Peer{AuthInfo: user})
 }
 
-// CallerOf returns the owner of the connection on which a call has arrived.
+// CallerOf returns the peer that opened the connection on which an RPC arrived. For a forwarded RPC that is a
+// coordinator; use [UserOf] to get the user.
 func CallerOf(ctx context.Context) Caller { return CertifiedOf(ctx).Caller }
 
-// CertifiedOf returns what CallerOf does, together with the caller's certificate.
+// CertifiedOf is like CallerOf, but also returns the caller's certificate.
 func CertifiedOf(ctx context.Context) (who Certified) {
 	if p, _ := peer.FromContext(ctx); p != nil {
 		switch info := p.AuthInfo.(type) {
@@ -88,8 +92,8 @@ func CertifiedOf(ctx context.Context) (who Certified) {
 	return who
 }
 
-// UserOf returns who made a call: the caller or, if a machine calls for a user, that user. In plain
-// mode nobody has a name.
+// UserOf returns the user who made an RPC. That is normally the connection's peer. If a coordinator made the RPC on
+// behalf of a user, UserOf returns that user instead. Without TLS, callers have no name.
 func UserOf(ctx context.Context) Caller {
 	who := CallerOf(ctx)
 	md, _ := metadata.FromIncomingContext(ctx)
@@ -103,12 +107,13 @@ func UserOf(ctx context.Context) Caller {
 	return who
 }
 
-// OnBehalf returns the context of a call that this node makes for a user.
+// OnBehalf returns a context for outgoing RPCs that this coordinator makes on behalf of the user c.
 func (c Caller) OnBehalf(ctx context.Context) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, UserKey, c.Name, roleKey, c.Role.String())
 }
 
-// CheckWorkerName refuses a worker that has joined and calls itself by another name than its certificate does.
+// CheckWorkerName returns an error if the caller has a worker certificate that was issued for a name other than id.
+// This keeps one worker from impersonating another.
 func CheckWorkerName(ctx context.Context, id string) error {
 	if who := CallerOf(ctx); who.Role == secure.Worker && who.Name != id {
 		return status.Errorf(codes.FailedPrecondition, "the certificate of worker %s was issued to %s: set --id to that", id, who.Name)
@@ -116,5 +121,5 @@ func CheckWorkerName(ctx context.Context, id string) error {
 	return nil
 }
 
-// VisitorKey is the key under which the context of a request to the web UI has its Caller. In plain mode there is none.
+// VisitorKey is the context key under which a web UI request stores its Caller. The value is absent if TLS is disabled.
 type VisitorKey struct{}

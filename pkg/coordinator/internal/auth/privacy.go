@@ -12,19 +12,20 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
 
-// Records and uploads are for their owner and for administrators. Named datasets are for all who may
-// submit jobs.
+// Training records and uploads are visible only to their owner and to administrators. Named datasets are available to
+// every user who may submit jobs.
 
-// publicFindings lists the parts of a model.Examination that show no record.
+// publicFindings lists the JSON fields of a model's evaluation (model.Examination) that reveal no training record, and
+// that anyone may therefore see.
 var publicFindings = []string{"data", "output", "records", "of", "classes", "confusion"}
 
-// SeesRecordsOf reports whether the caller may see the training records of a user.
+// SeesRecordsOf reports whether the caller may see the training records of the user owner.
 func (c Caller) SeesRecordsOf(owner string) bool {
 	return c.Role >= secure.Admin || owner != "" && c.Name == owner
 }
 
-// CheckModel returns an error if the model of a job holds records that the caller may not see. That of a
-// recommender has the items of every user.
+// CheckModel returns an error if a job's model contains training records that the caller may not see. For example, a
+// recommender model stores the items that each person in its data interacted with.
 func (c Caller) CheckModel(j *cluster.Job) error {
 	if c.SeesRecordsOf(j.Owner) || !j.HoldsRecords() {
 		return nil
@@ -32,7 +33,8 @@ func (c Caller) CheckModel(j *cluster.Job) error {
 	return status.Errorf(codes.PermissionDenied, "the model of %s is a recommender, which holds the items of every user in its data; ask its owner or an administrator for the file", j.ID)
 }
 
-// Visible returns what the caller may see of the examination of an owner's model.
+// Visible returns the part of a model's evaluation (examination) that the caller may see. For anyone but the model's
+// owner and administrators, it removes the fields that could reveal training records.
 func (c Caller) Visible(owner string, examination []byte) []byte {
 	if c.SeesRecordsOf(owner) {
 		return examination
@@ -43,6 +45,6 @@ func (c Caller) Visible(owner string, examination []byte) []byte {
 	}
 	maps.DeleteFunc(parts, func(name string, _ json.RawMessage) bool { return !slices.Contains(publicFindings, name) })
 	parts["private"] = json.RawMessage("true")
-	public, _ := json.Marshal(parts) // all are valid
+	public, _ := json.Marshal(parts) // This cannot fail, because all parts are valid JSON.
 	return public
 }
