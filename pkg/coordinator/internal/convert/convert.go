@@ -18,15 +18,16 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// FromCursor converts a cursor. A nil cursor is the start of the training.
+// FromCursor converts a training position (epoch and step) from its protobuf form. A nil cursor means the start of
+// training.
 func FromCursor(c *pb.Cursor) cluster.Cursor {
 	return cluster.Cursor{Epoch: c.GetEpoch(), Step: c.GetStep()}
 }
 
-// ToCursor converts a cursor.
+// ToCursor converts a training position (epoch and step) to its protobuf form.
 func ToCursor(c cluster.Cursor) *pb.Cursor { return &pb.Cursor{Epoch: c.Epoch, Step: c.Step} }
 
-// FromHistory converts the results of epochs that a worker has reported.
+// FromHistory converts the per-epoch results that a worker has reported from their protobuf form.
 func FromHistory(in []*pb.EpochResult) []cluster.EpochResult {
 	var out []cluster.EpochResult
 	for _, r := range in {
@@ -54,7 +55,7 @@ func FromHistory(in []*pb.EpochResult) []cluster.EpochResult {
 	return out
 }
 
-// ToHistory converts the results of epochs.
+// ToHistory converts per-epoch results to their protobuf form.
 func ToHistory(in []cluster.EpochResult) []*pb.EpochResult {
 	var out []*pb.EpochResult
 	for _, r := range in {
@@ -85,7 +86,7 @@ func floats[To, From ~float64](in map[string]From) map[string]To {
 	return out
 }
 
-// ToMembers converts the members of a ring.
+// ToMembers converts the list of a job's workers to its protobuf form.
 func ToMembers(in []cluster.Member) []*pb.Member {
 	var out []*pb.Member
 	for _, m := range in {
@@ -98,7 +99,7 @@ func ToMembers(in []cluster.Member) []*pb.Member {
 	return out
 }
 
-// ToCheckpoint converts a checkpoint, which may be nil.
+// ToCheckpoint converts a checkpoint record to its protobuf form. It returns nil if k is nil.
 func ToCheckpoint(k *cluster.Checkpoint) *pb.Checkpoint {
 	if k == nil {
 		return nil
@@ -106,7 +107,7 @@ func ToCheckpoint(k *cluster.Checkpoint) *pb.Checkpoint {
 	return &pb.Checkpoint{Cursor: ToCursor(k.Cursor), Sha256: k.SHA256, Bytes: k.Bytes, WorkerIds: k.Workers, Copied: k.Copied, Stored: k.Stored}
 }
 
-// ToAssignment returns the message that tells a worker to train the current generation of a job.
+// ToAssignment returns the message that orders a worker to train j, together with the job's other current workers.
 func ToAssignment(j *cluster.Job) *pb.Assignment {
 	return &pb.Assignment{
 		JobId: j.Key, Generation: j.Generation, Members: ToMembers(j.Members), SpecYaml: j.Spec, DataRoot: j.DataRoot,
@@ -116,7 +117,7 @@ func ToAssignment(j *cluster.Job) *pb.Assignment {
 	}
 }
 
-// ToEvents converts the entries of a job's log.
+// ToEvents converts the entries of a job's log to their protobuf form.
 func ToEvents(in []cluster.Event) []*pb.Event {
 	var out []*pb.Event
 	for _, e := range in {
@@ -125,7 +126,7 @@ func ToEvents(in []cluster.Event) []*pb.Event {
 	return out
 }
 
-// ToTime converts a time. The zero time becomes nil.
+// ToTime converts a time to a protobuf timestamp. The zero time becomes nil.
 func ToTime(t time.Time) *timestamppb.Timestamp {
 	if t.IsZero() {
 		return nil
@@ -133,7 +134,7 @@ func ToTime(t time.Time) *timestamppb.Timestamp {
 	return timestamppb.New(t)
 }
 
-// ToState converts the phase of a job or a search.
+// ToState converts the phase of a job or a search to its protobuf form.
 func ToState(p cluster.Phase) pb.JobState {
 	switch p {
 	case cluster.Queued:
@@ -152,7 +153,8 @@ func ToState(p cluster.Phase) pb.JobState {
 	return pb.JobState_JOB_STATE_UNSPECIFIED
 }
 
-// ToWait returns nil for a cause that clients need not tell apart.
+// ToWait converts the reason why a job is waiting to its protobuf form. It returns nil for reasons that clients do not
+// need to handle specially.
 func ToWait(c cluster.Cause, suspended bool) *pb.Wait {
 	kind, ok := map[cluster.CauseKind]pb.Wait_Kind{
 		cluster.AwaitsCallback: pb.Wait_KIND_CALLBACK,
@@ -166,22 +168,24 @@ func ToWait(c cluster.Cause, suspended bool) *pb.Wait {
 	return &pb.Wait{Kind: kind, Epoch: c.Epoch, Step: c.Step, ClientLost: c.ClientLost, Suspended: suspended}
 }
 
-// maxText is the maximum length of a text that a worker sends, in bytes.
+// maxText is the maximum length in bytes of a string that the coordinator accepts from a worker or client, such as an
+// error message.
 const maxText = 64 << 10
 
-// Truncate cuts a text that a worker sent to maxText bytes.
+// Truncate shortens a string that came from a worker or client to at most maxText bytes.
 func Truncate(s string) string { return s[:min(len(s), maxText)] }
 
-// Progress is how far a generation of a job has come, according to the latest report of its workers.
+// Progress is a running job's progress according to the latest report from its workers.
 type Progress struct {
 	Generation uint64
 	Cursor     cluster.Cursor
 	History    []cluster.EpochResult
 	Rate       float64 // records per second
-	Fraction   float64 // of the step at the cursor that is computed
+	Fraction   float64 // the completed fraction of the current step
 }
 
-// ToJob returns the job as users see it. live is progress that is not in Raft yet, and may be nil.
+// ToJob converts j to the message that users receive. live is the job's progress that is not committed to Raft yet, and
+// may be nil.
 func ToJob(j *cluster.Job, live *Progress) *pb.Job {
 	out := &pb.Job{
 		Id: j.ID, Reference: cluster.Reference(j.ID, j.SubmittedAt), Name: j.Name, State: ToState(j.Phase), Reason: j.Reason, Priority: int32(j.Priority), Owner: j.Owner,
@@ -221,7 +225,7 @@ func ToJob(j *cluster.Job, live *Progress) *pb.Job {
 	return out
 }
 
-// warnings lists what needs the attention of a job's owner.
+// warnings returns the warnings to show to the job's owner.
 func warnings(j *cluster.Job, result *pb.EpochResult) (all []string) {
 	for _, w := range j.Warnings {
 		all = append(all, "worker "+w.Worker+": "+w.Message)
