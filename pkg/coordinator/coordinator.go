@@ -232,7 +232,7 @@ func (c *Coordinator) dialSelf() (*grpc.ClientConn, error) { return c.conns.get(
 // openServer creates the gRPC servers and the web UI, and registers all services.
 func (c *Coordinator) openServer() {
 	c.forward = &forwarder{id: c.conf.ID, address: c.conf.Advertise, dataDir: c.conf.DataDir, raft: c.raft, conns: c.conns,
-		leads: c.answers, stopping: c.stopping}
+		leads: c.handlesAsLeader, stopping: c.stopping}
 	c.guard = &diskGuard{c: c}
 	jobs := &jobs{c: c, page: pageSize}
 	c.submissions = c.newSubmissions(jobs)
@@ -300,7 +300,7 @@ func (c *Coordinator) run(ctx context.Context) error {
 		defer close(followed)
 		var tracking sync.WaitGroup
 		tracking.Go(func() { c.raft.TrackAddresses(ctx) })
-		c.follow(leading)
+		c.trackLeadership(leading)
 		tracking.Wait()
 		return nil
 	})

@@ -31,9 +31,9 @@ type cachedLocations struct {
 	before, after []byte
 }
 
-// of returns the cached result for the given job and examination. On a cache miss, it calls locate and caches the
+// get returns the cached result for the given job and examination. On a cache miss, it calls locate and caches the
 // result.
-func (p *locationCache) of(ctx context.Context, job string, examination []byte, locate func() ([]byte, error)) ([]byte, error) {
+func (p *locationCache) get(ctx context.Context, job string, examination []byte, locate func() ([]byte, error)) ([]byte, error) {
 	select {
 	case p.lock <- struct{}{}:
 		defer func() { <-p.lock }()
@@ -63,7 +63,7 @@ func (l *leader) withLocations(ctx context.Context, j *cluster.Job, examination 
 	}
 	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
-	located, err := l.locations.of(ctx, j.Key, examination, func() ([]byte, error) { return l.c.locate(ctx, j, examination) })
+	located, err := l.locations.get(ctx, j.Key, examination, func() ([]byte, error) { return l.c.locate(ctx, j, examination) })
 	if err != nil {
 		l.log.Warn("cannot find the worst predictions in the data files", zap.String("job", j.ID), zap.Error(err))
 		return examination

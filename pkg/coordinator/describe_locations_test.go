@@ -11,7 +11,7 @@ func TestPlacesOfRecentJobsAreFoundOnce(t *testing.T) {
 	ask := func(job int, examination string, wantSearch bool) {
 		t.Helper()
 		want, searched := fmt.Sprint(job, examination), false
-		got, err := locations.of(t.Context(), fmt.Sprint(job), []byte(examination), func() ([]byte, error) {
+		got, err := locations.get(t.Context(), fmt.Sprint(job), []byte(examination), func() ([]byte, error) {
 			searched = true
 			return []byte(want), nil
 		})

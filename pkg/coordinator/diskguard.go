@@ -56,9 +56,9 @@ func (c *Coordinator) logHangs(ctx context.Context) {
 	}
 }
 
-// answers reports whether this node can handle the given leader-only RPC itself. A leader that cannot write to its disk
+// handlesAsLeader reports whether this node can handle the given leader-only RPC itself. A leader that cannot write to its disk
 // handles only read-only RPCs.
-func (c *Coordinator) answers(method string) bool {
+func (c *Coordinator) handlesAsLeader(method string) bool {
 	l := c.leading.Load()
 	return l != nil && (onlyReads(method) || !l.readOnly && c.raft.Disk().Err() == nil)
 }

@@ -56,9 +56,9 @@ type leader struct {
 	locations   locationCache
 }
 
-// follow starts and stops the node's leader role until ctx is canceled. It reacts to Raft granting and revoking
+// trackLeadership starts and stops the node's leader role until ctx is canceled. It reacts to Raft granting and revoking
 // leadership, and to the disk failing and recovering (see diskguard.go).
-func (c *Coordinator) follow(ctx context.Context) {
+func (c *Coordinator) trackLeadership(ctx context.Context) {
 	defer c.watchdog.Election.End()
 	defer c.stopLeading()
 	check := time.NewTicker(diskCheckEvery)
@@ -138,7 +138,7 @@ func (c *Coordinator) catchUp(ctx context.Context) bool {
 			err = c.identity.EnsureID()
 		}
 		if err == nil {
-			err = c.admitReturn()
+			err = c.commitStateReset()
 		}
 		// A single coordinator can raise the log version right away. A larger group must wait for all members to
 		// support the version, which awaitUpgrade does in the background.

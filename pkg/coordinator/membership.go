@@ -83,7 +83,7 @@ func (a *admin) Add(ctx context.Context, r *pb.AddRequest) (*pb.AddResponse, err
 	if err != nil {
 		return nil, a.changeStatus(err)
 	}
-	if err := a.caughtUp(ctx, r.Address); err != nil {
+	if err := a.awaitCatchUp(ctx, r.Address); err != nil {
 		if !added {
 			return nil, status.Errorf(codes.DeadlineExceeded, "%s is a member, but did not copy the state: %v", r.Id, err)
 		}
@@ -104,7 +104,7 @@ func (a *admin) Add(ctx context.Context, r *pb.AddRequest) (*pb.AddResponse, err
 		if !n.Alive || n.Trouble != "" {
 			continue
 		}
-		if err := a.caughtUp(ctx, n.Address); err != nil {
+		if err := a.awaitCatchUp(ctx, n.Address); err != nil {
 			return nil, status.Errorf(codes.DeadlineExceeded, "%s is a member, but %s does not know that yet: %v", r.Id, n.Id, err)
 		}
 	}
@@ -192,9 +192,9 @@ func (c *Coordinator) clusterAt(ctx context.Context, id, address string) string 
 	return ""
 }
 
-// caughtUp waits until the coordinator at address has applied all log entries that were committed when caughtUp was
+// awaitCatchUp waits until the coordinator at address has applied all log entries that were committed when awaitCatchUp was
 // called.
-func (a *admin) caughtUp(ctx context.Context, address string) error {
+func (a *admin) awaitCatchUp(ctx context.Context, address string) error {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
 	target := a.c.raft.CommitIndex()

@@ -66,9 +66,9 @@ func (c *Coordinator) reconcile(ops ...*cluster.Reconcile) error {
 	return nil
 }
 
-// admitReturn checks whether this node's data were reset to an older state, for example by starting from a copy of the
+// commitStateReset checks whether this node's data were reset to an older state, for example by starting from a copy of the
 // data directory, and commits that fact if so. A new leader must call it before assigning any job id, because ids may
 // have been used that the older state does not contain.
-func (c *Coordinator) admitReturn() error {
+func (c *Coordinator) commitStateReset() error {
 	return c.raft.Returned(func(how string) error { return c.reconcile(&cluster.Reconcile{Source: how, WentBack: true}) })
 }

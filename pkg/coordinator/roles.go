@@ -147,9 +147,9 @@ func (g gate) stream(srv any, stream grpc.ServerStream, info *grpc.StreamServerI
 // certificateKey is the context key for the client certificate of a web UI request.
 type certificateKey struct{}
 
-// page wraps the web UI's handler with access control. It rejects all requests from workers and from members of other
+// webUI wraps the web UI's handler with access control. It rejects all requests from workers and from members of other
 // clusters, and allows users with the role "view" only GET and HEAD requests.
-func (g gate) page(next http.Handler) http.Handler {
+func (g gate) webUI(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		cert, _ := r.Context().Value(certificateKey{}).(*x509.Certificate)
 		if err := cmp.Or(g.serves(cert), g.identity.Admit(r.Context(), cert)); err != nil {

@@ -20,9 +20,9 @@ import (
 func newWebUI(c *Coordinator) *http.Server {
 	backend := c.webBackend()
 	server := web.Server(web.Handler(web.Config{Runs: c.recorder.Store, Index: c.recorder.Index, Hosts: secure.HostNames(c.conf.Advertise, c.conf.HTTPHosts...), Access: c.access, Metrics: c.scrape,
-		Cluster: backend, Model: backend.Model, Users: c.users, Data: c.files.DataVersions, Visible: visibleOnPage,
+		Cluster: backend, Model: backend.Model, Users: c.users, Data: c.files.DataVersions, Visible: visibleInWebUI,
 		Files: backend, Uploads: backend, DataRoot: backend.DataRoot, Progress: backend.Progress, Pending: backend.Pending, Announce: backend.Announce, Withdraw: backend.Withdraw}))
-	server.Handler = gate{c.identity, c.raft}.page(server.Handler)
+	server.Handler = gate{c.identity, c.raft}.webUI(server.Handler)
 	server.ConnContext = func(ctx context.Context, conn net.Conn) context.Context {
 		switch {
 		case !c.conf.Security.Enabled():
@@ -36,9 +36,9 @@ func newWebUI(c *Coordinator) *http.Server {
 	return server
 }
 
-// visibleOnPage removes from a model's evaluation (examination) any training data that the web UI's visitor may not
+// visibleInWebUI removes from a model's evaluation (examination) any training data that the web UI's visitor may not
 // see.
-func visibleOnPage(ctx context.Context, owner string, examination []byte) []byte {
+func visibleInWebUI(ctx context.Context, owner string, examination []byte) []byte {
 	if who, known := ctx.Value(auth.VisitorKey{}).(auth.Caller); known {
 		return who.Visible(owner, examination)
 	}

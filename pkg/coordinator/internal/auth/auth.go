@@ -49,20 +49,20 @@ type Certified struct {
 	Cert *x509.Certificate // nil without TLS
 }
 
-// callers implements gRPC transport credentials for connections whose TLS handshake package mux has already done. It
+// muxCredentials implements gRPC transport credentials for connections whose TLS handshake package mux has already done. It
 // only extracts the client's identity from the connection.
-type callers struct {
+type muxCredentials struct {
 	credentials.TransportCredentials
 }
 
 // Credentials returns the server credentials that make CallerOf and UserOf work.
-func Credentials() credentials.TransportCredentials { return callers{insecure.NewCredentials()} }
+func Credentials() credentials.TransportCredentials { return muxCredentials{insecure.NewCredentials()} }
 
-func (callers) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
+func (muxCredentials) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	return conn, Certified{OfConn(conn), secure.CertificateOf(mux.Unwrap(conn))}, nil
 }
 
-func (c callers) Clone() credentials.TransportCredentials { return c }
+func (c muxCredentials) Clone() credentials.TransportCredentials { return c }
 
 // OfConn returns the name and role of the client on a connection that package mux has accepted.
 func OfConn(conn net.Conn) Caller {

@@ -85,9 +85,9 @@ func (c *encodeCall) deliver(r *pb.EncodeResponse) {
 	}
 }
 
-// keeps reports whether the worker has cached the result of the task with this tag from an earlier stream. c may be
+// hasCached reports whether the worker has cached the result of the task with this tag from an earlier stream. c may be
 // nil.
-func (c *encodeCall) keeps(tag intake.Tag) bool {
+func (c *encodeCall) hasCached(tag intake.Tag) bool {
 	if c == nil {
 		return false
 	}

@@ -78,11 +78,11 @@ func NewPool(ctx context.Context, free func() []*pb.Hello, dial DialFunc, log *z
 }
 
 // Candidates returns the idle workers that can take tasks, which are those that run the same release as the leader.
-func (p *Pool) Candidates() []*pb.Hello { return slices.DeleteFunc(p.free(), ofAnotherRelease) }
+func (p *Pool) Candidates() []*pb.Hello { return slices.DeleteFunc(p.free(), runsOtherRelease) }
 
-// ofAnotherRelease reports whether a worker runs a different lockstep release. Such a worker might ignore a setting of
+// runsOtherRelease reports whether a worker runs a different lockstep release. Such a worker might ignore a setting of
 // a task, return a different result, and then be mistaken for a faulty machine.
-func ofAnotherRelease(worker *pb.Hello) bool {
+func runsOtherRelease(worker *pb.Hello) bool {
 	return buildinfo.CompareReleases(worker.Version, buildinfo.Version()) != 0
 }
 
@@ -113,7 +113,7 @@ func (p *Pool) refreshLocked() {
 		p.workers[hello.WorkerId] = w
 	}
 	for _, w := range old {
-		w.hangUp()
+		w.closeStream()
 	}
 }
 
@@ -124,7 +124,7 @@ func (w *encoder) slots() int {
 	return tasksPerThread * int(max(w.hello.EncodingThreads, w.hello.Threads, 1))
 }
 
-func (w *encoder) hangUp() {
+func (w *encoder) closeStream() {
 	if w.call != nil {
 		w.call.cancel(context.Canceled)
 		w.call = nil
@@ -148,7 +148,7 @@ func (p *Pool) Run(ctx context.Context, setupNumber int, setup, input []byte) ([
 	w.running--
 	if err == nil {
 		p.done[w.hello.WorkerId]++
-		if call.keeps(tag) {
+		if call.hasCached(tag) {
 			p.reused++
 		}
 		return output, nil
@@ -168,7 +168,7 @@ func (p *Pool) acquire(setupNumber int, setup []byte, tag intake.Tag) (best *enc
 	defer p.mu.Unlock()
 	most := 0
 	for _, w := range p.workers {
-		if w.call.keeps(tag) { // Returning a cached result takes no CPU time, so this worker needs no free slot.
+		if w.call.hasCached(tag) { // Returning a cached result takes no CPU time, so this worker needs no free slot.
 			best = w
 			break
 		}
@@ -180,7 +180,7 @@ func (p *Pool) acquire(setupNumber int, setup []byte, tag intake.Tag) (best *enc
 		return nil, nil
 	}
 	if best.call == nil || best.call.setupNumber != setupNumber {
-		best.hangUp()
+		best.closeStream()
 		call, hello := newEncodeCall(p.ctx, setupNumber, setup), best.hello
 		p.work.Go(func() {
 			conn, err := p.dial(hello.WorkerId, hello.Address)
@@ -224,7 +224,7 @@ func (p *Pool) Close() (notes []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, w := range p.workers {
-		w.hangUp()
+		w.closeStream()
 	}
 	p.workers = nil
 	if len(p.done) == 0 {

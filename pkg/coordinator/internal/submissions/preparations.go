@@ -130,8 +130,8 @@ func (m *Manager) checkWithRetries(ctx context.Context, u *cluster.Submission) (
 	var waited time.Duration
 	for pause := time.Second; ; pause = min(2*pause, time.Minute) {
 		answer, err := m.check(ctx, u)
-		mayPass := status.Code(err) == codes.Unavailable || missesFiles(err) && u.Upload != "" && m.HasPeers()
-		if !mayPass || ctx.Err() != nil || waited >= RetryFor || m.requests.get(keyOf(u)).calls > 0 {
+		isTemporary := status.Code(err) == codes.Unavailable || needsUpload(err) && u.Upload != "" && m.HasPeers()
+		if !isTemporary || ctx.Err() != nil || waited >= RetryFor || m.requests.get(keyOf(u)).calls > 0 {
 			return answer, err
 		}
 
@@ -198,7 +198,7 @@ func (m *Manager) finish(ctx context.Context, u *cluster.Submission, p *preparat
 		_, _ = m.Propose(endCommand(u, cluster.Failed, convert.Truncate(status.Convert(p.err).Message())))
 	// Keep the submission. Either its client retries, or Supervise starts the preparation again.
 	case status.Code(p.err) == codes.Unavailable:
-	case missesFiles(p.err): // Return to the uploading phase, so that the client can send the missing files.
+	case needsUpload(p.err): // Return to the uploading phase, so that the client can send the missing files.
 		again := *u
 		again.Phase, again.Request, again.StoredRequest = cluster.Uploading, nil, cluster.Blob{}
 		_, _ = m.Propose(&cluster.PutSubmission{Submission: again, FilesLost: true})
@@ -223,8 +223,8 @@ func (m *Manager) drop(u *cluster.Submission, outcome error) {
 	}
 }
 
-// missesFiles reports whether err is a gRPC status that asks the client to upload files.
-func missesFiles(err error) bool {
+// needsUpload reports whether err is a gRPC status that asks the client to upload files.
+func needsUpload(err error) bool {
 	return slices.ContainsFunc(status.Convert(err).Details(), func(detail any) bool {
 		_, ok := detail.(*pb.DataMissing)
 		return ok

@@ -42,7 +42,7 @@ var ErrStalled = errors.New("its scheduling loop stands still")
 
 // Watchdog monitors the two loops that scheduling depends on. Only one goroutine may call Check.
 type Watchdog struct {
-	Election   Loop // the loop in Coordinator.follow, which starts and stops the leader
+	Election   Loop // the loop in Coordinator.trackLeadership, which starts and stops the leader
 	Scheduling Loop // the scheduling loop, leader.loop
 
 	checked   time.Time
