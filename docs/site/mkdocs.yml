@@ -62,4 +62,4 @@ nav:
   - Benchmarks:
       - Results: [bench/results/*.md, bench/results/large-train/*.md]
       - Methods: [bench/*/README.md]
-  - Development: [ARCHITECTURE.md, CONTRIBUTING.md, internal/testing/arch/README.md, python/ARCHITECTURE.md]
+  - Development: [ARCHITECTURE.md, CONTRIBUTING.md, docs/packages.md, python/ARCHITECTURE.md]

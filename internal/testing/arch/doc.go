@@ -1,5 +1,5 @@
 // Package arch holds the rules of the source tree as tests; it has no code of
-// its own. README.md in this folder lists the packages and the rules.
+// its own. docs/packages.md lists the packages and the rules.
 //
 //	imports  which package may import which, and where gRPC and Raft appear
 //	purity   packages that read no clock, start no goroutine and do no I/O

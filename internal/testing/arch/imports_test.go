@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// rule is a row of the table in internal/testing/arch/README.md: what some packages may import of this
+// rule is a row of the table in docs/packages.md: what some packages may import of this
 // module, tests aside.
 type rule struct {
 	packages []string // directories, with all packages below them
@@ -20,7 +20,7 @@ type rule struct {
 //	| `pkg/client` | the Go SDK | secure, proto |
 func rules(t *testing.T) []rule {
 	t.Helper()
-	text, err := os.ReadFile("README.md")
+	text, err := os.ReadFile("../../../docs/packages.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -84,7 +84,7 @@ func TestImportsInsideTheModule(t *testing.T) {
 		for _, name := range r.imports {
 			dir := resolve(rows[:i], name)
 			if dir == "" {
-				t.Errorf("internal/testing/arch/README.md allows %s to import %s, which is not in a row above it", r.packages, name)
+				t.Errorf("docs/packages.md allows %s to import %s, which is not in a row above it", r.packages, name)
 			}
 			allowed = append(allowed, dir)
 		}
@@ -95,13 +95,13 @@ func TestImportsInsideTheModule(t *testing.T) {
 			delete(used, pkg)
 			for _, inner := range imports {
 				if r.imports != nil && !within(inner, allowed) {
-					t.Errorf("internal/testing/arch/README.md does not allow %s to import %s", pkg, inner)
+					t.Errorf("docs/packages.md does not allow %s to import %s", pkg, inner)
 				}
 			}
 		}
 	}
 	for pkg := range used {
-		t.Errorf("the table in internal/testing/arch/README.md lacks package %s: say what it does and what it may import", pkg)
+		t.Errorf("the table in docs/packages.md lacks package %s: say what it does and what it may import", pkg)
 	}
 }
 

@@ -26,7 +26,7 @@ func prose(t *testing.T, name string) string {
 // The guides for developers quote paths from the root of the repository.
 func TestQuotedPathsExist(t *testing.T) {
 	quoted := regexp.MustCompile("`((?:pkg|internal|cmd|bench|docs|proto|examples)/[a-z0-9_./-]+)`")
-	for _, name := range []string{"ARCHITECTURE.md", "internal/testing/arch/README.md", "python/ARCHITECTURE.md", "CONTRIBUTING.md", "docs/guides/go.md", "docs/concepts/guarantees.md"} {
+	for _, name := range []string{"ARCHITECTURE.md", "docs/packages.md", "python/ARCHITECTURE.md", "CONTRIBUTING.md", "docs/guides/go.md", "docs/concepts/guarantees.md"} {
 		for _, m := range quoted.FindAllStringSubmatch(prose(t, name), -1) {
 			if _, err := fs.Stat(repository(), path.Clean(m[1])); err != nil {
 				t.Errorf("%s: %v", name, err)
