@@ -10,7 +10,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// errTooLong means that the first answer of a conversation does not fit. Skip and count it.
+// errTooLong means that the first answer of a conversation does not fit within the maximum length. The caller should
+// skip the conversation and count it for a warning.
 var errTooLong = errors.New("the answer does not fit the maximum length")
 
 // chatMLName is the value of data.template that selects the built-in template.
@@ -21,22 +22,27 @@ var (
 	errNoAnswer          = errors.New(`the conversation has no answer to learn: end it with a message with the role "assistant"`)
 )
 
-// minPrompt is the number of tokens that truncation leaves of a message.
+// minPrompt is the minimum number of tokens that a message keeps when it is truncated.
 const minPrompt = 16
 
-// exampleEncoder makes sequences of at most Length+1 tokens. The tokenizer must have an end token.
+// exampleEncoder encodes documents and conversations as sequences of at most Length+1 tokens. The tokenizer must have
+// an end-of-sequence token.
 type exampleEncoder struct {
 	Tokenizer *tokenizer.Tokenizer
-	// Chat is nil without a template: an answer then follows its prompt directly.
+	// Chat is the chat template. If it is nil, an answer follows its prompt directly.
 	Chat   *tokenizer.Chat
 	Length int
-	// Verbatim gives data in the Hermes style to the template as they are.
+	// Verbatim passes messages to the template unchanged, as older versions of data.rules require. Otherwise the
+	// encoder first removes the tool markup that Hermes-style data already contain, so that the template does not
+	// repeat it.
 	Verbatim bool
 
-	tools, arguments tokenizer.JSON // that Chat has
+	// tools and arguments are the tool schemas and the template arguments that were last passed to With.
+	tools, arguments tokenizer.JSON
 }
 
-// With returns an encoder whose template gets tools and arguments.
+// With returns a copy of the encoder that passes the given tool schemas and template arguments to its chat template. It
+// returns an error if there are tools but no template.
 func (e exampleEncoder) With(tools, arguments tokenizer.JSON) (_ exampleEncoder, err error) {
 	if e.tools, e.arguments = tools, arguments; e.Chat != nil {
 		e.Chat, err = e.Chat.With(tools, arguments)
@@ -46,8 +52,8 @@ func (e exampleEncoder) With(tools, arguments tokenizer.JSON) (_ exampleEncoder,
 	return e, err
 }
 
-// Prompt returns the tokens after which the model generates an answer. They are those before that
-// answer in training.
+// Prompt returns the tokens from which the model generates its answer to messages. In training, the same tokens precede
+// that answer.
 func (e exampleEncoder) Prompt(messages []tokenizer.Message) ([]int32, error) {
 	switch e, messages = e.once(messages); {
 	case e.Chat != nil:
@@ -59,7 +65,8 @@ func (e exampleEncoder) Prompt(messages []tokenizer.Message) ([]int32, error) {
 	return e.RawPrompt(messages[0].Content), nil
 }
 
-// withRemedy names the field for a template that does not suit.
+// withRemedy adds advice on setting data.template to an error that an unsuitable chat template has caused. It returns
+// other errors unchanged.
 func withRemedy(err error) error {
 	switch {
 	case errors.Is(err, tokenizer.ErrTemplateLimit):
@@ -70,7 +77,7 @@ func withRemedy(err error) error {
 	return err
 }
 
-// RawPrompt returns the tokens of a prompt without a template, at least one.
+// RawPrompt tokenizes a prompt without applying the chat template. It always returns at least one token.
 func (e exampleEncoder) RawPrompt(text string) []int32 {
 	if ids := offload.Opening(e.Tokenizer, text); len(ids) > 0 {
 		return ids
@@ -79,11 +86,15 @@ func (e exampleEncoder) RawPrompt(text string) []int32 {
 	if special.BOS >= 0 {
 		return []int32{special.BOS}
 	}
-	return []int32{special.EOS} // as after another document
+	return []int32{special.EOS} // Without a start token, begin as if another document had just ended.
 }
 
-// Records encodes a conversation as one record. If the template rewrites answers once further turns
-// follow, each answer gets a record of its own, with the history that generation would see. errTooLong comes with its truncation.
+// Records encodes a conversation, normally as a single record.
+//
+// Some templates rewrite an answer once further turns follow it. In that case each answer gets its own record, with the
+// history that the model would see when it generates that answer.
+//
+// cut describes what was dropped to fit the maximum length. It is also valid if the error is errTooLong.
 func (e exampleEncoder) Records(messages []tokenizer.Message) (records []tokenizer.Conversation, cut truncation, err error) {
 	e, messages = e.once(messages)
 	c, cut, err := e.fit(messages, e.encode)
@@ -91,6 +102,8 @@ func (e exampleEncoder) Records(messages []tokenizer.Message) (records []tokeniz
 		return []tokenizer.Conversation{c}, cut, err
 	}
 
+	// The conversation cannot be encoded as a whole, so encode each answer separately. Stop once a record is too long.
+	// Only the first record may be kept with a shortened prompt.
 	for i := 1; i < len(messages); i++ {
 		if !isLearned(messages[i]) {
 			continue
@@ -133,7 +146,7 @@ func answered(prompt, answer []int32) tokenizer.Conversation {
 	return tokenizer.Conversation{IDs: slices.Concat(prompt, answer), Answer: slices.Concat(make([]bool, len(prompt)), slices.Repeat([]bool{true}, len(answer)))}
 }
 
-// ended appends the end token, unless it is there.
+// ended appends the end-of-sequence token to ids, unless ids already ends with it.
 func (e exampleEncoder) ended(ids []int32) []int32 {
 	if end := e.Tokenizer.Special().EOS; len(ids) == 0 || ids[len(ids)-1] != end {
 		return append(ids, end)
@@ -141,8 +154,8 @@ func (e exampleEncoder) ended(ids []int32) []int32 {
 	return ids
 }
 
-// EndTokens returns the tokens at which generation stops: those of the tokenizer, and the one that
-// ends an answer in training.
+// EndTokens returns the tokens at which generation stops: the tokenizer's end tokens, plus the token that ends an
+// answer in training.
 func (e exampleEncoder) EndTokens() []int32 {
 	ends := e.Tokenizer.EndTokens()
 	if end := e.AnswerEnd(); !slices.Contains(ends, end) {
@@ -151,7 +164,8 @@ func (e exampleEncoder) EndTokens() []int32 {
 	return ends
 }
 
-// AnswerEnd returns the token that ends an answer in training, or else the tokenizer's end token.
+// AnswerEnd returns the token that ends an answer in training, which it finds by encoding a tiny conversation. If that
+// fails, it returns the tokenizer's end-of-sequence token.
 func (e exampleEncoder) AnswerEnd() int32 {
 	e.Length = 1 << 20
 	records, _, err := e.Records([]tokenizer.Message{{Role: "user", Content: "a"}, {Role: "assistant", Content: "b"}})

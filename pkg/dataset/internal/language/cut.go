@@ -8,15 +8,17 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// truncation says what a conversation has lost to the maximum length. It is zero if the conversation fits.
+// truncation describes what was dropped from a conversation to fit the maximum length. It is the zero value if the
+// whole conversation fits.
 type truncation struct {
-	// Lost counts the tokens of the answers that are left out.
+	// Lost is the number of answer tokens that were dropped.
 	Lost int
-	// Needed is a length at which nothing is cut. It is the least, unless each answer has a record of its own.
+	// Needed is the smallest maximum length at which nothing would be dropped. If each answer has its own record,
+	// Needed is an estimate that may be larger than necessary.
 	Needed int
 }
 
-// answerEnds returns the number of tokens up to the end of each answer.
+// answerEnds returns, for each answer in c, the index just past the answer's last token.
 func answerEnds(c tokenizer.Conversation) (ends []int) {
 	for i, answer := range c.Answer {
 		if answer && (i+1 == len(c.IDs) || !c.Answer[i+1]) {
@@ -26,7 +28,7 @@ func answerEnds(c tokenizer.Conversation) (ends []int) {
 	return ends
 }
 
-// countLearned counts the tokens of a mask that have a loss.
+// countLearned returns the number of true entries in a loss mask, which is the number of tokens that are trained on.
 func countLearned(mask []bool) (n int) {
 	for _, loss := range mask {
 		if loss {
@@ -38,9 +40,10 @@ func countLearned(mask []bool) (n int) {
 
 type encodeFunc func([]tokenizer.Message) (tokenizer.Conversation, error)
 
-// fit encodes a conversation up to its last answer. If that is too long, it is cut: later
-// turns go first, then the middle of the longest messages before the first answer. No answer is
-// ever cut, for the model would not see it end.
+// fit encodes a conversation up to the end of its last answer, and truncates it to the maximum length.
+//
+// It drops later turns first. If even the first answer does not fit, it removes the middle of the longest messages
+// before that answer. An answer itself is never truncated, because the model would not learn where the answer ends.
 func (e exampleEncoder) fit(messages []tokenizer.Message, encode encodeFunc) (c tokenizer.Conversation, cut truncation, err error) {
 	messages = slices.Clone(messages)
 	for round, previous := 0, 0; ; round++ {
@@ -55,11 +58,13 @@ func (e exampleEncoder) fit(messages []tokenizer.Message, encode encodeFunc) (c 
 			cut = truncation{Lost: countLearned(c.Answer), Needed: needed}
 		}
 
+		// Keep all the answers that end within Length+1 tokens.
 		if fit, _ := slices.BinarySearch(ends, e.Length+2); fit > 0 {
 			end := ends[fit-1]
 			cut.Lost = countLearned(c.Answer[end:])
 			return tokenizer.Conversation{IDs: c.IDs[:end], Answer: c.Answer[:end]}, cut, nil
 		}
+		// Not even the first answer fits. Give up if shortening the prompt no longer helps, or cannot help enough.
 		if round > 0 && ends[0] >= previous || round == 1 && e.neverFits(messages, encode) {
 			return c, cut, errTooLong
 		}
@@ -76,8 +81,8 @@ func beforeAnswer(messages []tokenizer.Message) []tokenizer.Message {
 	return messages
 }
 
-// shorten removes up to a number of tokens from the middle of the longest message before the first
-// answer. Instructions and questions usually stand at one of its ends.
+// shorten tries to remove excess tokens from the longest message before the first answer, but leaves at least minPrompt
+// tokens. It cuts out the middle, because instructions and questions are usually at the beginning or the end.
 func (e exampleEncoder) shorten(messages []tokenizer.Message, excess int) {
 	var longest *string
 	var spans []tokenizer.Span
@@ -86,14 +91,16 @@ func (e exampleEncoder) shorten(messages []tokenizer.Message, excess int) {
 			longest, spans = &messages[i].Content, s
 		}
 	}
-	const margin = 4 // tokens may share a character, and new ones may form at the joint
+	// Remove a few extra tokens, because several tokens may share a character, and new tokens may form where the two
+	// halves meet.
+	const margin = 4
 	if keep := max(len(spans)-excess-margin, minPrompt); keep < len(spans) {
 		*longest = withoutMiddle(*longest, spans, keep)
 	}
 }
 
-// neverFits reports whether the first answer does not fit even after messages that are shorter than shorten leaves them.
-// That spares a round of shortening for each message of a long history.
+// neverFits reports whether the first answer would not fit even if all earlier messages were cut to fewer tokens than
+// shorten ever leaves. This check saves fit from spending one round on each message of a long history.
 func (e exampleEncoder) neverFits(messages []tokenizer.Message, encode encodeFunc) bool {
 	const keep = minPrompt * 3 / 4
 	messages = slices.Clone(messages)
@@ -111,16 +118,20 @@ func (e exampleEncoder) spans(text string) []tokenizer.Span {
 	return e.Tokenizer.Encode(text, tokenizer.Options{NoSpecialTokens: true}).Spans
 }
 
-// withoutMiddle returns a number of the first and last tokens of a text.
+// withoutMiddle cuts the middle out of text so that keep tokens remain, half from the beginning and half from the end.
+// spans holds the positions of the text's tokens.
 func withoutMiddle(text string, spans []tokenizer.Span, keep int) string {
 	return text[:spans[keep/2].Start] + text[spans[len(spans)-(keep+1)/2].Start:]
 }
 
-// cutFrom adds answer i, whose record is c, and all later ones to the cut of a conversation with a record for each answer.
-// Those records would be quadratic in size, so only the last is encoded. The others follow from the tokens of their
-// messages: a record has all earlier turns, but only the reasoning since the last question.
+// cutFrom adds the answer messages[i] and all later answers to cut, as dropped. It is used for conversations in which
+// each answer has its own record. c is the record of messages[i].
+//
+// Encoding all of the later records would take quadratic time, so cutFrom encodes only the last record. It estimates
+// the sizes of the others from the token counts of the messages: a record contains all earlier turns, but only the
+// reasoning since the latest user message.
 func (e exampleEncoder) cutFrom(cut truncation, c tokenizer.Conversation, messages []tokenizer.Message, i int) truncation {
-	const markup = 8 // tokens around a thinking block, at most
+	const markup = 8 // This is an upper bound on the number of markup tokens around a thinking block.
 
 	cut.Lost += countLearned(c.Answer)
 	for !isLearned(messages[len(messages)-1]) {
@@ -129,7 +140,9 @@ func (e exampleEncoder) cutFrom(cut truncation, c tokenizer.Conversation, messag
 	if i+1 == len(messages) {
 		return cut
 	}
-	last, _ := e.Chat.EncodeLastAnswer(messages) // an error leaves no tokens, and shows once the answer fits
+	// Ignore the error. A failed call returns no tokens, and the error is reported once the length is large enough for
+	// this answer.
+	last, _ := e.Chat.EncodeLastAnswer(messages)
 	lastEnds := answerEnds(last)
 	if len(lastEnds) == 0 {
 		return cut
@@ -137,7 +150,9 @@ func (e exampleEncoder) cutFrom(cut truncation, c tokenizer.Conversation, messag
 	cut.Lost += countLearned(last.Answer)
 
 	end := reasoning.MarksIn(e.Chat.Source()).End
-	thoughts, longest := 0, 0 // longest is the size of a record so far, less the visible tokens so far
+	// thoughts counts the reasoning tokens since the latest user message. longest is the size of the largest record so
+	// far, minus the number of visible (non-reasoning) tokens so far.
+	thoughts, longest := 0, 0
 	for j, m := range messages {
 		thought, visible := m.Reasoning, m.Content+string(m.ToolCalls)
 		if before, after, inline := strings.Cut(visible, end); inline && m.Role == "assistant" {

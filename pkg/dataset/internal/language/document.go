@@ -8,8 +8,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// document cuts a text of any size, followed by the end token, into sequences. Neighbors overlap by
-// one token, so every token but the first is predicted exactly once.
+// document splits a text of any size, followed by the end-of-sequence token, into token sequences. Consecutive
+// sequences overlap by one token, so every token except the first is predicted exactly once.
 type document struct {
 	encoder exampleEncoder
 	queue   *offload.Queue
@@ -19,13 +19,14 @@ type document struct {
 	begun   bool
 }
 
-// NewDocument starts a document. The queue, whose first tokenizer is that of e, tokenizes it and calls
-// emit. A sequence is valid until emit returns.
+// NewDocument starts a new document. The queue tokenizes the document's text and calls emit with each sequence, which
+// is only valid until emit returns. The queue's first tokenizer must be e.Tokenizer.
 func (e exampleEncoder) NewDocument(queue *offload.Queue, emit func(tokenizer.Conversation) error) *document {
 	return &document{encoder: e, queue: queue, emit: emit}
 }
 
-// Write appends text. It tokenizes up to the last space that follows a word, which no token spans.
+// Write appends text to the document. It tokenizes up to the last space that follows a word, because no token spans
+// that boundary. The rest is kept for the next call.
 func (d *document) Write(text string) error {
 	at := strings.LastIndexByte(text, ' ')
 	if at = len(strings.TrimRight(text[:max(at, 0)], " \t\r\n")); at > 0 && text[at] == ' ' {
@@ -39,7 +40,7 @@ func (d *document) Write(text string) error {
 	return nil
 }
 
-// End appends the last text and the end token.
+// End appends the final piece of text and the end-of-sequence token, and queues the rest of the document to be emitted.
 func (d *document) End(text string) error {
 	d.text = append(d.text, text)
 	return d.tokenize(true)
@@ -60,7 +61,7 @@ func (d *document) tokenize(last bool) error {
 	}, offload.Item{Text: text})
 }
 
-// flush emits sequences while at least a number of tokens are left.
+// flush emits sequences from d.ids for as long as at least minTokens tokens remain.
 func (d *document) flush(minTokens int) error {
 	loss := slices.Repeat([]bool{true}, min(len(d.ids), d.encoder.Length+1))
 	for len(d.ids) >= minTokens {

@@ -14,31 +14,39 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// example is a record of a file: a document, or else a conversation.
+// example is one parsed record of a data file. It is either a document (Text) or a conversation (Messages).
 type example struct {
 	Text     string
 	Messages []tokenizer.Message
-	// Tools and Arguments are those of tokenizer.Chat.With.
+	// Tools holds the JSON schemas of the conversation's tools, and Arguments holds the variables for the chat
+	// template. Both are passed to [tokenizer.Chat.With].
 	Tools, Arguments tokenizer.JSON
-	// Unanswered marks a conversation without an answer, as exports of real chats and spreadsheets have them.
+	// Unanswered is true if the conversation has no answer to train on. Such records occur in exports of real chats and
+	// in spreadsheets.
 	Unanswered bool
-	// Unread lists the keys of the record that were not read, and may change its meaning.
+	// Unread lists the keys of the record that were ignored, although they might affect its meaning.
 	Unread []string
-	// Unapplied describes the marks of the loss that cannot be honored, such as a weight of 0.5.
+	// Unapplied describes the record's loss annotations that are not supported and were ignored, such as a loss weight
+	// of 0.5.
 	Unapplied []string
-	// Masks has, for each answer that a mark has taken the loss from, the key of that mark.
+	// Masks has one entry for each answer that the record excludes from the loss. The entry is the JSON key that
+	// excluded the answer, such as "weight".
 	Masks []string
-	// Contradictions names the pairs of marks of which one masks an answer, and the other asks for its loss.
+	// Contradictions lists pairs of conflicting JSON keys: one key excludes an answer from the loss, and the other
+	// includes it.
 	Contradictions []string
-	// Guessed means that a string was read as the messages of a prompt, although its completion is plain text.
+	// Guessed is true if the prompt was a string that was parsed as a list of messages, although the completion is
+	// plain text.
 	Guessed bool
-	// HidesChat means that the document has a conversation beside it, which it does not repeat, and which is not read.
+	// HidesChat is true if the record has both a "text" and a conversation with different content. The text is used,
+	// and the conversation is ignored.
 	HidesChat bool
-	// Outdated says what goes wrong because the rules are not the newest, or is "" if those read the record alike.
+	// Outdated describes how this record is misread because the job uses an older version of data.rules. It is "" if
+	// the newest version reads the record in the same way.
 	Outdated string
-	// Revised means that the newest rules read the record differently from earlier ones.
+	// Revised is true if the newest version of data.rules reads this record differently from earlier versions.
 	Revised bool
-	// Novel means that the releases before the newest rules refuse the record.
+	// Novel is true if the record uses a form that releases before the newest version of data.rules reject.
 	Novel bool
 
 	rules  rules.Version
@@ -47,10 +55,11 @@ type example struct {
 
 const forms = `"messages", "prompt" and "completion", "text", "conversations" (ShareGPT), or "instruction" and "output" (Alpaca)`
 
-// errSyntax means that a record is not valid JSON. Say how the file should be written.
+// errSyntax means that a record is not valid JSON. The caller should add advice on how to format the file.
 var errSyntax = errors.New("is not valid JSON")
 
-// Parse reads a record, which is a JSON object or a list of messages. Its keys tell its form; the first form that fits is taken.
+// Parse parses a record, which is a JSON object or a list of messages. The object's keys determine its layout, such as
+// ShareGPT or Alpaca. If several layouts match, Parse uses the first.
 func (k fieldKeys) Parse(record []byte) (e example, err error) {
 	var object fields
 	err = json.Unmarshal(record, &object)
@@ -99,7 +108,7 @@ func (k fieldKeys) read(object fields) (e example, err error) {
 		err = e.readAlpaca(object, k.PromptsOnly)
 	case has("prompt"):
 		err = e.readCompletion(object, k.PromptsOnly)
-	case object["text"] != nil: // an empty cell
+	case object["text"] != nil: // "text" is null, which is how an empty table cell is passed. Return an empty document.
 		return e, nil
 	default:
 		err = fmt.Errorf("has the keys %s; expected %s; %s", object.keys(), forms, nameKeys)
@@ -125,7 +134,8 @@ func isPreference(object fields) bool {
 	return false
 }
 
-// readCompletion reads a prompt and its completion, each a string or messages. Answers in the prompt have no loss.
+// readCompletion reads a prompt and its completion, each of which is a string or a list of messages. Assistant messages
+// within the prompt are excluded from the loss. If optional is true, the completion may be absent.
 func (e *example) readCompletion(object fields, optional bool) error {
 	quoted := bytes.HasPrefix(object["prompt"], []byte(`"`))
 	promptIsText, err := e.addTextOrMessages(object, "prompt", "user")
@@ -144,7 +154,8 @@ func (e *example) readCompletion(object fields, optional bool) error {
 	return cmp.Or(err, answerErr)
 }
 
-// readShareGPT also gives the tools the form of OpenAI's API, in which a served model gets them.
+// readShareGPT reads a conversation in the ShareGPT layout. It also converts the tool schemas to the format of OpenAI's
+// API, because that is the format in which the model receives them when it is served.
 func (e *example) readShareGPT(object fields) error {
 	if object.lacks("conversations") {
 		e.Unanswered = true
@@ -160,7 +171,8 @@ func (e *example) readShareGPT(object fields) error {
 	return nil
 }
 
-// functionsAsTools renames the "functions" of OpenAI's earlier API, which go with "function_call", if they are schemas.
+// functionsAsTools converts the "functions" key of OpenAI's older API, which goes with "function_call", to "tools". It
+// does so only if the record has no tools and every function is a schema with a name.
 func functionsAsTools(object fields) {
 	functions, _ := listOf(object["functions"])
 	if len(functions) > 0 && object.lacks("tools") && !slices.ContainsFunc(functions, func(f value) bool { return !objectOf(f).has("name") }) {
@@ -169,7 +181,8 @@ func functionsAsTools(object fields) {
 	}
 }
 
-// asFunctions wraps the bare schemas of a list of tools.
+// asFunctions returns tools as a JSON list, in which each bare schema is wrapped as {"type": "function", "function":
+// schema}.
 func asFunctions(tools []value) value {
 	texts := make([]string, len(tools))
 	for i, tool := range tools {
@@ -180,8 +193,9 @@ func asFunctions(tools []value) value {
 	return value("[" + strings.Join(texts, ", ") + "]")
 }
 
-// readAlpaca reads an instruction, its input and the output, as LLaMA-Factory does: a line break is
-// between the first two, and "history" has earlier pairs. Dolly calls the last two context and response.
+// readAlpaca reads a record in the Alpaca layout, with the keys "instruction", "input" and "output". Like
+// LLaMA-Factory, it joins the instruction and the input with a line break, and reads earlier turns from "history". It
+// also accepts Dolly's keys "context" for the input and "response" for the output.
 func (e *example) readAlpaca(object fields, optional bool) error {
 	history, ok := historyOf(e.fromPython(object.take("history")))
 	if !ok {
@@ -206,7 +220,8 @@ func (e *example) readAlpaca(object fields, optional bool) error {
 	return cmp.Or(err1, err2, err3)
 }
 
-// historyOf returns the pairs of a list, which may be in a string, or absent.
+// historyOf parses the "history" of an Alpaca record, which is a list of [question, answer] pairs. The list may be
+// absent, or encoded in a JSON string. ok is false if v has any other form.
 func historyOf(v value) (history [][]string, ok bool) {
 	var pairs [][]value
 	if v = unquoted(v); len(v) > 0 && json.Unmarshal(v, &pairs) != nil {
@@ -227,7 +242,8 @@ func historyOf(v value) (history [][]string, ok bool) {
 	return history, true
 }
 
-// readRating refuses an answer that is rated as bad, as in data for KTO.
+// readRating returns an error if the record's "label" rates its answer as bad, as data for KTO preference tuning do. It
+// consumes a label that rates the answer as good.
 func readRating(object fields) error {
 	switch label := object.scalar("label"); label {
 	case false, 0.0:
@@ -238,7 +254,8 @@ func readRating(object fields) error {
 	return nil
 }
 
-// checkMedia refuses a conversation with a placeholder for a file that stands beside it, as in LLaVA's data.
+// checkMedia returns an error if the record refers to an image, audio or video file, and a message contains a
+// placeholder for the file, such as <image> in LLaVA's data.
 func (e *example) checkMedia(object fields) error {
 	for _, kind := range []string{"image", "audio", "video"} {
 		placed := func(m tokenizer.Message) bool { return strings.Contains(m.Content, "<"+kind+">") }
@@ -263,7 +280,8 @@ func (e *example) readSystem(object fields) error {
 	}
 }
 
-// readSettings reads the tools and the arguments of the template. tokenizer.Chat.With checks their content.
+// readSettings reads the record's tool schemas and template arguments. Their content is validated later, by
+// [tokenizer.Chat.With].
 func (e *example) readSettings(object fields) error {
 	if arguments := unquoted(object.take("chat_template_kwargs")); !isEmpty(arguments) && string(arguments) != "{}" {
 		e.Arguments = tokenizer.JSON(arguments)
@@ -285,7 +303,8 @@ func (e example) System() string {
 	return e.Messages[0].Content
 }
 
-// noteUnread adds the keys that are left of an object to Unread.
+// noteUnread adds the keys that remain in object to e.Unread, each with the given prefix. It skips empty values and
+// keys that only identify the record.
 func (e *example) noteUnread(prefix string, object fields) {
 	for _, key := range slices.Sorted(maps.Keys(object)) {
 		if !object.lacks(key) && !describesOrigin(key) {
@@ -294,7 +313,8 @@ func (e *example) noteUnread(prefix string, object fields) {
 	}
 }
 
-// describesOrigin reports whether a key says which record this is or where it is from, and so changes nothing.
+// describesOrigin reports whether a key only identifies a record or its source. Such a key can be ignored without a
+// warning.
 func describesOrigin(key string) bool {
 	return strings.HasSuffix(key, "_id") || slices.Contains([]string{"id", "idx", "index", "uuid", "source", "url", "timestamp", "meta", "metadata", "__index_level_0__"}, key)
 }

@@ -9,22 +9,25 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// value is valid JSON, or nil. It stays text so that tools and arguments keep the order of their keys.
+// value is valid JSON, or nil. It is kept as raw text to preserve the key order of tool schemas and call arguments.
 type value = json.RawMessage
 
-// fields is a JSON object from which each key is removed when it is read. Null counts as absent.
+// fields is a JSON object that is being parsed. Each key is removed when it is read, so the remaining keys are the
+// unread ones. A null value counts as absent.
 type fields map[string]value
 
 func (f fields) has(key string) bool { return f[key] != nil && string(f[key]) != "null" }
 
-// lacks reports whether a key is absent or an empty list, as tables of records fill it in.
+// lacks reports whether a key is absent, null or an empty list. Tabular exports use the latter two for keys that a
+// record does not have.
 func (f fields) lacks(key string) bool { return isEmpty(f[key]) }
 
 func isEmpty(v value) bool {
 	return len(v) == 0 || string(v) == "null" || v[0] == '[' && string(bytes.TrimSpace(v[1:])) == "]"
 }
 
-// first returns key, unless only its other name is there.
+// first chooses between two alternative names of a key. It returns other if only other is present, and key in all other
+// cases.
 func (f fields) first(key, other string) string {
 	if !f.has(key) && f.has(other) {
 		return other
@@ -40,7 +43,8 @@ func (f fields) take(key string) (v value) {
 	return v
 }
 
-// text takes a string, or "" if it is absent.
+// text removes key from the object and returns its string value. It returns "" if the key is absent, and an error if
+// the value is not a string.
 func (f fields) text(key string) (string, error) {
 	v := f.take(key)
 	text, ok := textOf(v)
@@ -50,7 +54,8 @@ func (f fields) text(key string) (string, error) {
 	return text, nil
 }
 
-// content is text for a prompt or an answer, which may also be a number or a boolean.
+// content removes key from the object and returns its value as the text of a prompt or an answer. Unlike the text
+// method, it also accepts a number or a boolean.
 func (f fields) content(key string) (string, error) {
 	if text, ok := contentOf(f[key]); ok {
 		delete(f, key)
@@ -59,7 +64,8 @@ func (f fields) content(key string) (string, error) {
 	return f.text(key)
 }
 
-// contentOf returns a string, or a number or a boolean as it is written.
+// contentOf returns the value of a JSON string, or the literal text of a JSON number or boolean. ok is false for other
+// values.
 func contentOf(v value) (text string, ok bool) {
 	if len(v) > 0 && strings.IndexByte("-0123456789tf", v[0]) >= 0 {
 		return string(v), true
@@ -67,9 +73,9 @@ func contentOf(v value) (text string, ok bool) {
 	return textOf(v)
 }
 
-// scalar returns a value to compare with numbers and booleans.
+// scalar returns the decoded value of key, for comparison with numbers and booleans. It does not remove the key.
 func (f fields) scalar(key string) (v any) {
-	_ = json.Unmarshal(f[key], &v) // absent is nil
+	_ = json.Unmarshal(f[key], &v) // Ignore the error: an absent key leaves v nil.
 	return v
 }
 
@@ -78,8 +84,8 @@ func textOf(v value) (text string, ok bool) {
 	return text, ok
 }
 
-// unquoted returns the JSON in a string, as tables store values that have no fixed schema, and nil for
-// a blank string. Other values stay as they are.
+// unquoted returns the JSON that is encoded in the string v. Tables store values without a fixed schema in that way. It
+// returns nil for a blank string, and any other value unchanged.
 func unquoted(v value) value {
 	text, ok := textOf(v)
 	if inner := bytes.TrimSpace([]byte(text)); ok && (len(inner) == 0 || json.Valid(inner)) {
@@ -88,13 +94,13 @@ func unquoted(v value) value {
 	return v
 }
 
-// objectOf returns the members of an object, or nil.
+// objectOf decodes v as a JSON object. It returns nil if v is not an object.
 func objectOf(v value) (object fields) {
-	_ = json.Unmarshal(v, &object) // other values leave it nil
+	_ = json.Unmarshal(v, &object) // Ignore the error: any other kind of value leaves object nil.
 	return object
 }
 
-// listOf returns the items of a list. The list and its items may be in strings.
+// listOf returns the items of a JSON list. The list itself, and any object in it, may be encoded in a JSON string.
 func listOf(v value) (items []value, ok bool) {
 	if json.Unmarshal(unquoted(v), &items) != nil {
 		return nil, false
@@ -107,7 +113,7 @@ func listOf(v value) (items []value, ok bool) {
 	return items, true
 }
 
-// joined returns the list of the items, or "" without any.
+// joined returns the items as a JSON list, or "" if there are no items.
 func joined(items []value) tokenizer.JSON {
 	list, separator := []byte{}, byte('[')
 	for _, item := range items {

@@ -13,29 +13,38 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
-// findings count where the loss may not cover what the user meant. Those of all splits give one warning of each kind.
+// findings counts the examples of a split for which the loss may not cover what the user intended. The findings of all
+// splits are merged, so that the user gets only one warning of each kind.
 type findings struct {
-	field  string // of the split's files
+	field  string // field is the job field that specifies the split's files, such as "data.train".
 	source source
 
-	answers                   int64
-	blank, serialized, echoes occurrences // answers; serialized also counts documents
-	outdated, unapplied       occurrences // examples with example.Outdated and Unapplied
-	consequence               string      // of the first outdated example
-	marks                     []string    // that are not applied
-	contradicted, guessed     occurrences // examples with example.Contradictions and Guessed
-	contradictions            []string
-	quoted                    occurrences // prompts that are the source of a conversation
-	hiding                    occurrences // examples with example.HidesChat
+	answers int64
+	// These fields count answers that are empty, that are a serialized conversation, and that begin with a copy of the
+	// prompt. serialized also counts documents.
+	blank, serialized, echoes occurrences
+	// outdated counts examples that an older version of data.rules misreads. unapplied counts examples with unsupported
+	// loss annotations.
+	outdated, unapplied occurrences
+	consequence         string   // consequence describes how the first outdated example is misread.
+	marks               []string // marks lists the unsupported loss annotations.
+	// contradicted counts examples with conflicting loss annotations. guessed counts prompt strings that were parsed as
+	// messages although the completion is plain text.
+	contradicted, guessed occurrences
+	contradictions        []string
+	quoted                occurrences // quoted counts prompts whose text is a serialized conversation.
+	hiding                occurrences // hiding counts records whose conversation is ignored because they also have a different "text".
 
 	length, context int
-	fixed           bool        // a trained model has fixed the length
-	tooLong, cut    occurrences // conversations
-	kept, lost      int64       // tokens of answers
-	needed          int         // the length at which nothing is cut
+	fixed           bool // fixed is true if the length comes from a trained model, so that the user cannot change it.
+	// These fields count the conversations that were skipped (tooLong) or truncated (cut) because of the maximum
+	// length.
+	tooLong, cut occurrences
+	kept, lost   int64 // kept and lost are the numbers of answer tokens that were kept and dropped.
+	needed       int   // needed is a maximum length at which no conversation would be truncated.
 }
 
-// source identifies the records of a split, before some are held out.
+// source identifies the records that a split reads from its files, before any are held out for validation or testing.
 type source struct {
 	path       string
 	skip, take int64
@@ -43,23 +52,24 @@ type source struct {
 
 func sourceOf(s core.Split) source { return source{s.Files.Path, s.Files.Skip, s.Files.Take} }
 
-// minEcho is the number of bytes from which a prompt at the beginning of its answer is no coincidence.
+// minEcho is the minimum size, in bytes, that a prompt must have for an answer that starts with the prompt to count as
+// an echo. A shorter prompt could match by coincidence.
 const minEcho = 16
 
-// speaker matches the role of a message in JSON, or as Python prints it.
+// speaker matches the role field of a serialized message, in JSON or in Python's repr syntax.
 var speaker = regexp.MustCompile(`["'](role|from)["']\s*:\s*["'](user|human|assistant|gpt)["']`)
 
-// spellsMessages reports whether a text is the source of a conversation.
+// spellsMessages reports whether text looks like a serialized conversation, in JSON or in Python's repr syntax.
 func spellsMessages(text string) bool {
 	text = strings.TrimSpace(text)
 	return (strings.HasPrefix(text, "[") || strings.HasPrefix(text, "{")) && speaker.MatchString(text)
 }
 
-// examine looks at what an example has a loss on.
+// examine checks an example for signs that the loss covers the wrong text, and counts what it finds.
 func (f *findings) examine(x example, at place) {
 	f.unapplied.addIf(x.Unapplied != nil, at)
 	f.marks = union(f.marks, x.Unapplied)
-	if x.Outdated != "" { // it explains whatever else is wrong
+	if x.Outdated != "" { // The older rules explain any other problem of this example, so report only them.
 		f.outdated.add(at)
 		f.consequence = cmp.Or(f.consequence, x.Outdated)
 		return
@@ -84,13 +94,13 @@ func (f *findings) examine(x example, at place) {
 	}
 }
 
-// addCut counts what a conversation has lost.
+// addCut records the truncation of one conversation.
 func (f *findings) addCut(cut truncation) {
 	f.lost += int64(cut.Lost)
 	f.needed = max(f.needed, cut.Needed)
 }
 
-// union adds new names to a list, up to maxUnreadKeys.
+// union appends the names that list does not contain yet, until list has maxUnreadKeys entries.
 func union(list, names []string) []string {
 	for _, name := range names {
 		if len(list) < maxUnreadKeys && !slices.Contains(list, name) {
@@ -123,10 +133,11 @@ func (f *findings) merge(other *findings) {
 	f.needed = max(f.needed, other.needed)
 }
 
-// Warnings says what is doubtful about the loss of the splits of a dataset. It returns nil for other formats.
+// Warnings returns warnings about examples in the splits for which the loss may not cover what the user intended. It
+// returns nil if the dataset's format is not "language".
 func Warnings(splits []*core.Part) []core.Warning {
 	var all findings
-	fields := map[source]string{} // records that two fields name count once
+	fields := map[source]string{} // If two job fields refer to the same records, count those records only once.
 	for _, p := range splits {
 		f, ok := core.NotesOf(p).Findings.(*findings)
 		if ok && cmp.Or(fields[f.source], f.field) == f.field {
@@ -171,7 +182,7 @@ func (f *findings) warnings() []core.Warning {
 	return t.Warnings
 }
 
-// answersAre continues "3 of".
+// answersAre returns a phrase such as "10 answers are", to complete "3 of 10 answers are". The verb agrees with some.
 func answersAre(all, some int64) string {
 	if some == 1 {
 		return wording.Plural(int(all), "answer") + " is"
@@ -194,7 +205,7 @@ func (f *findings) warnOfLength(t *core.Table) {
 		f.loss(), f.length, strings.Join(what, ", and "), f.advice()))
 }
 
-// loss says what the length has cut.
+// loss returns a phrase for a warning that describes how much of the answers was dropped because of the maximum length.
 func (f *findings) loss() string {
 	switch percent := 100 * float64(f.lost) / float64(max(f.lost+f.kept, 1)); {
 	case f.lost == 0:
@@ -206,7 +217,8 @@ func (f *findings) loss() string {
 	}
 }
 
-// advice says which length keeps everything.
+// advice returns the remedy for truncated conversations. If possible, it suggests a data.length at which all of them
+// fit.
 func (f *findings) advice() string {
 	const step = 64
 	switch limit := min(cmp.Or(f.context, maxLength), maxLength); {

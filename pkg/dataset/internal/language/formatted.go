@@ -9,24 +9,29 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// Has reports whether an example is formatted. A list of messages is not: its question only quotes the markup.
+// Has reports whether x is a formatted chat, which means that the chat template has already been applied to it. Under
+// the newest data.rules, a list of messages never counts as formatted: markup in its user message is taken as a
+// quotation.
 func (m chatMarkup) Has(x example) bool {
 	return !(x.listed && x.rules.MessagesMayQuoteMarkup()) && m.occursIn(x)
 }
 
-// Revise notes in a list of messages that earlier rules take it for a formatted chat, if they do.
+// Revise marks x as revised if x is a list of messages that quotes the template's markup. Older versions of data.rules
+// mistake such a list for a chat that is already formatted.
 func (m chatMarkup) Revise(x *example) {
 	if x.listed && m.occursIn(*x) {
 		x.revise(x.rules.MessagesMayQuoteMarkup(), "a message that quotes the template's markup is read as a formatted chat, without its own headers")
 	}
 }
 
-// MayQuoteMarkup reports whether a chatMarkup is worth making to revise the example. The tags of templates have brackets.
+// MayQuoteMarkup reports whether the example could quote the markup of a chat template. It is a cheap check that lets
+// the caller avoid building a chatMarkup. It relies on template tags containing "<" or "[".
 func (e example) MayQuoteMarkup() bool {
 	return e.listed && len(e.Messages) > 0 && len(e.Messages) <= 2 && strings.ContainsAny(e.Messages[0].Content, "<[")
 }
 
-// occursIn reports whether a text, or the only question of a conversation, has the header of an answer.
+// occursIn reports whether x contains the template's answer header, which is the markup between a user message and its
+// answer. It searches the text of a document, or the prompt of a conversation that has a single user message.
 func (m chatMarkup) occursIn(x example) bool {
 	if m.header == nil || x.Messages == nil {
 		return m.header != nil && m.header.MatchString(x.Text)
@@ -39,7 +44,9 @@ func (m chatMarkup) occursIn(x example) bool {
 	return m.header.MatchString(prompt)
 }
 
-// split returns a prompt up to the end of the answer's header, and the answer. That header may stand in the completion, or be missing.
+// split divides a formatted prompt and completion at the end of the answer header, which is the markup that introduces
+// the answer. The header may lie partly or wholly in the completion. If the prompt ends with a closed turn and the
+// header is missing, split adds the header.
 func (m chatMarkup) split(x example) (prompt, answer string) {
 	if prompt = x.Messages[0].Content; len(x.Messages) > 1 {
 		answer = x.Messages[1].Content
@@ -56,7 +63,8 @@ func (m chatMarkup) split(x example) (prompt, answer string) {
 	return prompt, answer
 }
 
-// lastAnswer cuts the last header out of a text. Without one, all of the text is before.
+// lastAnswer returns the text before and after the last answer header, which is the markup that introduces an answer.
+// If there is no header, it returns the whole text as before.
 func (m chatMarkup) lastAnswer(text string) (before, answer string) {
 	all := m.header.FindAllStringIndex(text, -1)
 	if all == nil {
@@ -65,7 +73,8 @@ func (m chatMarkup) lastAnswer(text string) (before, answer string) {
 	return text[:all[len(all)-1][0]], text[all[len(all)-1][1]:]
 }
 
-// withoutNextPrompt removes the generation prompt from the end of a text.
+// withoutNextPrompt removes a trailing generation prompt from text. A generation prompt is the markup that opens an
+// answer, with no answer after it.
 func (m chatMarkup) withoutNextPrompt(text string) string {
 	_, block := m.lastAnswer(m.tail)
 	if before, answer := m.lastAnswer(text); answer == "" || trimEnd(answer) == trimEnd(block) {
@@ -74,7 +83,8 @@ func (m chatMarkup) withoutNextPrompt(text string) string {
 	return text
 }
 
-// cutEnds removes the end tokens and the white space between them from the end of a text. end is the first of them, or -1.
+// cutEnds removes trailing end tokens from text, along with the white space between them. end is the leftmost token
+// that it removed, or -1 if there was none.
 func (m chatMarkup) cutEnds(text string) (_ string, end int32) {
 	for _, id := range m.suffix {
 		token, _ := m.encoder.Tokenizer.Token(id)
@@ -88,7 +98,8 @@ func (m chatMarkup) cutEnds(text string) (_ string, end int32) {
 	return text, -1
 }
 
-// WithoutEnds returns a conversation without the end tokens behind its answers, which the template would repeat.
+// WithoutEnds returns a copy of a conversation in which trailing end tokens are removed from the answers. The template
+// adds its own end token, which would otherwise appear twice.
 func (m chatMarkup) WithoutEnds(x example) example {
 	x.Messages = slices.Clone(x.Messages)
 	for i, message := range x.Messages {
@@ -99,7 +110,8 @@ func (m chatMarkup) WithoutEnds(x example) example {
 	return x
 }
 
-// tokens begins a text as the template does, whether or not the tokenizer adds a start token.
+// tokens tokenizes text. It prepends the start token if the chat template writes one and the text lacks it, regardless
+// of whether the tokenizer would add a start token.
 func (m chatMarkup) tokens(text string) []int32 {
 	ids := m.encoder.Tokenizer.Encode(text, tokenizer.Options{NoSpecialTokens: true}).IDs
 	if m.start == nil || len(ids) > 0 && ids[0] == m.start[0] {
@@ -108,7 +120,8 @@ func (m chatMarkup) tokens(text string) []int32 {
 	return slices.Concat(m.start, ids)
 }
 
-// ended encodes a text with exactly one end token: its own first one if that stops generation, and else that of answers.
+// ended encodes text so that it ends with exactly one end token. If the first of the text's own trailing end tokens
+// stops generation, that token is kept. Otherwise ended uses the token that ends answers in training.
 func (m chatMarkup) ended(text string, encode func(string) []int32) []int32 {
 	text, end := m.cutEnds(trimEnd(text))
 	if !slices.Contains(m.ends, end) {
@@ -119,7 +132,8 @@ func (m chatMarkup) ended(text string, encode func(string) []int32) []int32 {
 
 func trimEnd(text string) string { return strings.TrimRightFunc(text, unicode.IsSpace) }
 
-// Prompt returns the tokens before the last answer of a formatted example, which may lack it.
+// Prompt returns the tokens that precede the last answer of an already formatted chat. The answer itself may be
+// missing.
 func (m chatMarkup) Prompt(x example) []int32 {
 	if x.Messages != nil {
 		prompt, _ := m.split(x)
@@ -134,7 +148,8 @@ func (m chatMarkup) Prompt(x example) []int32 {
 	return m.tokens(x.Text)
 }
 
-// Records encodes a formatted example. A text is a document, with a loss on every token.
+// Records encodes a chat to which the template has already been applied. A chat that is given as a single text is
+// treated as a document, so all of its tokens contribute to the loss.
 func (m chatMarkup) Records(x example) (records []tokenizer.Conversation, cut truncation, err error) {
 	if x.Messages == nil {
 		d := m.encoder.NewDocument(nil, func(c tokenizer.Conversation) error {

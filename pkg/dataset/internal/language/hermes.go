@@ -7,16 +7,18 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// Data in the Hermes style are partly formatted already: the system message lists the tools, and the
-// results of tools have their tags. A template would write both a second time.
+// Hermes-style tool-calling data are already partly formatted: the system message lists the tools, and tool results are
+// wrapped in <tool_response> tags. This file keeps the chat template from writing both a second time.
 
-// once returns an encoder and messages with which the template writes the tools and the tags of their results once.
+// once adjusts the encoder and the messages so that tool markup appears only once in the rendered chat. It drops the
+// encoder's tools if the system message already lists them. It strips <tool_response> tags from tool results if the
+// template adds those tags itself.
 func (e exampleEncoder) once(messages []tokenizer.Message) (exampleEncoder, []tokenizer.Message) {
 	if e.Chat == nil || e.Verbatim {
 		return e, messages
 	}
 	if e.tools != "" && listsTools(example{Messages: messages}.System(), e.tools) {
-		e, _ = e.With("", e.arguments) // it has accepted them before
+		e, _ = e.With("", e.arguments) // Ignore the error: With has already accepted these arguments.
 	}
 	if !strings.Contains(e.Chat.Source(), "tool_response") {
 		return e, messages
@@ -34,7 +36,8 @@ func (e exampleEncoder) once(messages []tokenizer.Message) (exampleEncoder, []to
 	return e, bare
 }
 
-// listsTools reports whether a system message names all tools after a tag <tools>, in JSON or as Python prints them.
+// listsTools reports whether the system message mentions every tool's name after a <tools> tag. A name may be in double
+// quotes (JSON) or single quotes (Python).
 func listsTools(system string, tools tokenizer.JSON) bool {
 	_, listed, _ := strings.Cut(system, "<tools>")
 	all, _ := listOf(value(tools))
@@ -48,7 +51,8 @@ func listsTools(system string, tools tokenizer.JSON) bool {
 	})
 }
 
-// toolResults returns the results in a text that consists of <tool_response> elements. Any other text is one result.
+// toolResults splits a text that consists of <tool_response> elements into the contents of those elements. Any other
+// text is returned as a single result.
 func toolResults(text string) (results []string) {
 	for rest := text; results == nil || rest != ""; rest = strings.TrimSpace(rest) {
 		inner, opened := strings.CutPrefix(strings.TrimSpace(rest), "<tool_response>")

@@ -11,12 +11,15 @@ func (o *Language) hooks() core.Hooks {
 		WithoutTokenizers: func() core.Options { return core.Changed(o, func(c *Language) { c.Tokenizers = nil }) },
 		Rules:             o.Rules,
 		WithRules:         func(version int) core.Options { return core.Changed(o, func(c *Language) { c.Rules = version }) },
-		ShardBytes:        func(_, bytes int64) int64 { return bytes / 4 }, // tokens take more than their text, but JSON may have unread fields
-		Given:             o.given,
+		// This estimate is deliberately low: tokens take more space than their text, but JSON records may have fields
+		// that are not read.
+		ShardBytes: func(_, bytes int64) int64 { return bytes / 4 },
+		Given:      o.given,
 	}
 }
 
-// splitterOf returns 0 for a plain text, of which the end is held out.
+// splitterOf returns the version of the algorithm that draws held-out records from the training file. It returns 0 for
+// plain text, where the end of the text is held out instead.
 func (o *Language) splitterOf(train string, given int) int {
 	if !o.HasExamples(train) {
 		return 0

@@ -11,25 +11,27 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
-// fieldKeys say where records have their prompts and answers. The zero value reads the usual forms.
+// fieldKeys specifies the JSON keys under which records store their prompts and answers. The zero value reads the
+// standard layouts.
 type fieldKeys struct {
-	// Prompt and Answer, unless they are "", replace the keys "prompt" and "completion".
+	// Prompt and Answer, if not empty, are the keys to read instead of "prompt" and "completion".
 	Prompt, Answer string
-	// PromptsOnly means that a record needs no answer. One without is Unanswered.
+	// PromptsOnly allows records without an answer. Their examples have Unanswered set.
 	PromptsOnly bool
-	// Rules is the job's data.rules.
+	// Rules is the version of the rules for reading data, from the job field data.rules.
 	Rules rules.Version
 }
 
 const nameKeys = "or name the two with --prompt-column and --answer-column, in a job file data.prompt and data.answer"
 
-// Names returns the keys that show an object to be a record.
+// Names returns the keys whose presence identifies a JSON object as a record.
 func (k fieldKeys) Names() []string {
 	return []string{cmp.Or(k.Prompt, "prompt"), cmp.Or(k.Answer, "completion"), "prompt", "messages", "conversations", "instruction", "text"}
 }
 
-// rename gives the prompt and the answer of a record their usual keys, and reports whether it has done so.
-// A conversation that has neither stays as it is, so that a model can be tested on files in the usual forms.
+// rename moves the values of the custom keys k.Prompt and k.Answer to the standard keys "prompt" and "completion", and
+// reports whether it did so. It leaves a record in a standard layout alone if the record has neither custom key. A
+// model that was trained with custom keys can thus be tested on standard files.
 func (k fieldKeys) rename(object fields) (renamed bool, err error) {
 	prompt, answer := cmp.Or(k.Prompt, "prompt"), cmp.Or(k.Answer, "completion")
 	usual := slices.ContainsFunc([]string{"messages", "conversations", "prompt"}, object.has) || k.PromptsOnly && (object.has("text") || object.has("instruction"))
@@ -49,7 +51,8 @@ func (k fieldKeys) rename(object fields) (renamed bool, err error) {
 	return true, nil
 }
 
-// asText writes a number, a boolean or an object as a string. A list stays, as it holds messages, and none becomes null.
+// asText converts a JSON number, boolean or object to a JSON string. It leaves a list unchanged, because a list holds
+// messages. It converts nil to null.
 func asText(v value) value {
 	switch {
 	case v == nil:
@@ -57,7 +60,7 @@ func asText(v value) value {
 	case v[0] == '"' || v[0] == '[':
 		return v
 	}
-	text, _ := json.Marshal(string(v)) // a string always has a JSON form
+	text, _ := json.Marshal(string(v)) // Marshaling a string cannot fail.
 	return text
 }
 

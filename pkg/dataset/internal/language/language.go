@@ -16,26 +16,31 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Language is data for a pretrained language model: a text file, or documents and conversations in JSON
-// or a table. A record is a sequence of tokens of variable length. Its targets are the tokens one
-// place later, with a mask that leaves out everything but the answers of a conversation.
+// Language holds the options of data for a pretrained language model. The data are a text file, or documents and
+// conversations in JSON or in a table.
+//
+// A record is a token sequence of variable length, and its targets are the same tokens shifted by one position. In a
+// conversation, a mask restricts the loss to the answers.
 type Language struct {
-	// Template replaces the model's chat template, unless it is "". NoTemplate uses none, and "chatml"
-	// the built-in one.
+	// Template, if not empty, replaces the model's chat template. It is the text of a Jinja template, "chatml" for the
+	// built-in template, or NoTemplate for none.
 	Template string
-	// TemplateArguments are booleans and strings that the template gets, unless a record has its own.
+	// TemplateArguments are boolean and string variables for the chat template. A record's own arguments override them.
 	TemplateArguments map[string]any
-	// Prompt and Answer name the keys or columns with the user's message and its answer; "" means prompt and completion.
+	// Prompt and Answer are the keys or columns that hold the user's message and its answer. They default to "prompt"
+	// and "completion".
 	Prompt, Answer string
-	// Table means that a CSV file has a record in each row. Otherwise it is plain text, unless Prompt or Answer is set.
+	// Table reads a CSV file as a table with one record per row. Otherwise a CSV file is read as plain text, unless
+	// Prompt or Answer is set.
 	Table bool
-	// Encoding names how bytes stand for characters; "" recognizes it.
+	// Encoding is the character encoding of the files. If it is "", the encoding is detected.
 	Encoding string
-	// Rules is the version of the rules by which conversations are formatted; 0 means 5.
+	// Rules is the version of the rules for reading and formatting conversations. The value 0 means version 5.
 	Rules int
-	// Tokenizers has the model's tokenizer, with the maximum number of positions of a record.
+	// Tokenizers specifies the model's tokenizer, including the maximum number of tokens in a record.
 	Tokenizers []core.Tokenizer
-	// Context is the most tokens that the model reads, or 0 if that is unknown. No warning advises a longer record.
+	// Context is the model's context length in tokens, or 0 if it is unknown. Warnings never suggest a record length
+	// above it.
 	Context int
 }
 
@@ -44,15 +49,15 @@ func (o *Language) Reader() core.Reader {
 	return core.Reader{Fit: o.fit, Planes: o.planes, Load: o.load, Each: o.each, Values: o.values, Hooks: o.hooks()}
 }
 
-// LanguageInput is the name of the input of format language.
+// LanguageInput is the name of the model input that holds the tokens in the "language" format.
 const LanguageInput = "text"
 
 const languageTarget = "next_token"
 
-// maxLength bounds data.length.
+// maxLength is the largest allowed value of the job field data.length.
 const maxLength = 1 << 16
 
-// Format describes format language.
+// Format returns the catalog entry of the "language" format, with its job fields and their decoder.
 func Format() core.Format {
 	return core.Format{
 		Entry: nn.Entry{
@@ -106,7 +111,8 @@ func (o *Language) encoder(m *shard.Manifest) (c exampleEncoder, err error) {
 	return c, err
 }
 
-// markup recognizes the examples that are formatted already.
+// markup returns the chatMarkup that recognizes examples to which the chat template has already been applied. Under
+// older versions of data.rules it returns the zero value, which recognizes none.
 func (o *Language) markup(c exampleEncoder) (m chatMarkup) {
 	if rules.Version(o.Rules).ChatsAsInGeneration() {
 		m = c.Markup()
@@ -122,7 +128,7 @@ func languageInput(fit shard.Fit) shard.Input {
 	}
 }
 
-// given sets the input and the fit of a model as it was published.
+// given sets m.Input and m.Fit for a pretrained model that is used as published, without training data.
 func (o *Language) given(m *shard.Manifest, _ []string) error {
 	c, err := o.encoder(m)
 	if err == nil {
@@ -131,7 +137,9 @@ func (o *Language) given(m *shard.Manifest, _ []string) error {
 	return err
 }
 
-// fit notes how the training data address the model, so that generation can do the same.
+// fit sets the input and the record layout of m. It also records how the training data prompt the model, so that
+// generation can prompt it in the same way: whether they are chats, and which system message and template arguments all
+// of them share.
 func (o *Language) fit(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest) (*core.Table, error) {
 	c, err := o.encoder(m)
 	if err != nil {
@@ -208,7 +216,9 @@ func (o *Language) load(ctx context.Context, e *core.Env, s core.Split, m *shard
 	stored, err := e.Fill(s.Files.Path, m, func(put func(planes ...[]byte) error) error {
 		w.put = put
 		err := o.write(ctx, e, s, w)
-		return cmp.Or(w.queue.Flush(), err) // the queued records precede an error of reading
+		// An error in a queued record takes precedence, because that record comes before the point where reading
+		// failed.
+		return cmp.Or(w.queue.Flush(), err)
 	})
 	if err != nil {
 		return nil, err
@@ -226,7 +236,7 @@ func (o *Language) write(ctx context.Context, e *core.Env, s core.Split, w *sequ
 		return o.examples(ctx, e, s, w.markup, w.example)
 	}
 
-	var open *document // each file is one
+	var open *document // open is the current document. Each file is one document.
 	var openFile string
 	err := text.Scan(ctx, e, s, o.Encoding, core.Tokens{Version: encoder.FirstSplitter}, func(file, run string) error {
 		if open != nil && file != openFile {

@@ -8,7 +8,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
-// Tools mark the messages that have a loss with these keys:
+// A mark is a JSON key that controls whether a message contributes to the loss. Fine-tuning tools use these keys:
 //
 //	weight            OpenAI, Mistral, ShareGPT, axolotl
 //	train, training   axolotl, also on the parts of a content, and on the spans of train_detail
@@ -18,9 +18,12 @@ import (
 //	loss_mask         verl
 //	masked            torchtune, where true means no loss
 //
-// An answer is trained whole or not at all, and no other message is. example.Unapplied lists the marks that ask for more.
+// This package trains on an answer either fully or not at all, and never on other messages. Marks that ask for anything
+// else are ignored, and are listed in example.Unapplied for a warning.
 
-// marks has the first key of an object that turns its loss off, that turns it on, and that has another value; or "".
+// marks summarizes the loss annotations of a JSON object. off is the first key that disables the loss, on is the first
+// key that enables it, and other is the first key with any other value, such as 0.5. A field is "" if there is no such
+// key.
 type marks struct{ off, on, other string }
 
 func takeMarks(object fields) (m marks) {
@@ -43,7 +46,8 @@ func takeMarks(object fields) (m marks) {
 	return m
 }
 
-// readMarks takes the marks of a message and of its parts, and returns the key that takes away its whole loss, or "".
+// readMarks consumes the loss annotations of a message and of its content parts. It returns the key that excludes the
+// whole message from the loss, or "" if there is none. It records unsupported and conflicting annotations in e.
 func (e *example) readMarks(object fields, role string) (off string, _ error) {
 	weight := object.scalar("weight")
 	own := takeMarks(object)
@@ -55,6 +59,8 @@ func (e *example) readMarks(object fields, role string) (off string, _ error) {
 	}
 	e.Novel = e.Novel || weight == true || weight == false
 
+	// Annotations may also be on spans of the text, or on the parts of the content. They exclude the message only if
+	// they exclude all spans or all parts.
 	detail := object.first("train_detail", "training_detail")
 	spans, _ := listOf(object[detail])
 	if len(spans) > 0 {
@@ -76,6 +82,7 @@ func (e *example) readMarks(object fields, role string) (off string, _ error) {
 		off = detail
 	}
 
+	// Record the annotations that cannot be honored, so that the user gets a warning.
 	e.unapply(own.other, "")
 	e.unapply(inParts.other, " on a part")
 	if len(spans) > 0 && !spansOff {
@@ -96,7 +103,8 @@ func (e *example) readMarks(object fields, role string) (off string, _ error) {
 	return off, nil
 }
 
-// marksOfAll returns the first marks of some objects, and whether there are objects and all are turned off.
+// marksOfAll combines the loss annotations of several JSON objects, keeping the first key of each kind. off is true if
+// objects is not empty and every object disables its loss.
 func marksOfAll(objects []value) (first marks, off bool) {
 	off = len(objects) > 0
 	for _, object := range objects {
@@ -107,7 +115,8 @@ func marksOfAll(objects []value) (first marks, off bool) {
 	return first, off
 }
 
-// unapplyMarksOfRecord takes the marks that stand beside the messages. A list there may count messages, answers or tokens.
+// unapplyMarksOfRecord consumes loss annotations at the top level of a record, and lists them as unsupported. They are
+// ambiguous, because a list there could have one entry per message, per answer or per token.
 func (e *example) unapplyMarksOfRecord(object fields) {
 	for _, key := range [...]string{"loss_mask", "step_loss_mask", "loss_weight", "loss_scale"} {
 		if !isEmpty(object.take(key)) {
@@ -116,14 +125,16 @@ func (e *example) unapplyMarksOfRecord(object fields) {
 	}
 }
 
-// unapply adds a key to Unapplied, unless it is "".
+// unapply records the loss annotation key as unsupported. where is a phrase that describes the key's location. An empty
+// key is ignored.
 func (e *example) unapply(key, where string) {
 	if key != "" {
 		e.Unapplied = append(e.Unapplied, strconv.Quote(key)+where)
 	}
 }
 
-// masks reports whether a key of readMarks takes the loss from its answer under the rules of the example.
+// masks reports whether key, as returned by readMarks, excludes its answer from the loss. The key "weight" always does.
+// Other keys do so only under newer versions of data.rules.
 func (e *example) masks(key string) bool {
 	if key == "" || key == "weight" {
 		return key != ""

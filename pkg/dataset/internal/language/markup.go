@@ -10,24 +10,29 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// chatMarkup recognizes and encodes chats that are in the model's template already, as scripts for TRL and Unsloth write
-// them: a whole chat as a text, or its beginning as a prompt. The zero value recognizes none.
+// chatMarkup recognizes and encodes formatted chats, which are chats to which the model's template has already been
+// applied. Scripts for TRL and Unsloth write such data, either with the whole chat as one text or with its beginning as
+// a prompt. The zero value recognizes nothing.
 type chatMarkup struct {
 	encoder exampleEncoder
-	header  *regexp.Regexp // between a user's message and its answer, with any white space
-	closer  string         // the part of the header that ends the user's turn, or ""
-	opening string         // before the first message of a prompt
-	tail    string         // after the last message of a prompt
-	system  [2]string      // before a system message, and from there to the user's message
-	start   []int32        // the start token, if the template writes it
-	ends    []int32        // the tokens that end generation
-	suffix  []int32        // those, and the others that scripts append to a text
+	header  *regexp.Regexp // header matches the markup between a user message and its answer, with any amount of white space.
+	closer  string         // closer is the part of the header that ends the user's turn, or "".
+	opening string         // opening is the text that the template writes before the user message of a one-message prompt.
+	tail    string         // tail is the text that the template writes after the last message of a prompt.
+	// system[0] is the text before a system message. system[1] is the text between the system message and the user
+	// message.
+	system [2]string
+	start  []int32 // the start token, if the template writes it
+	ends   []int32 // the tokens that end generation
+	suffix []int32 // suffix holds the tokens in ends, plus the other tokens that data preparation scripts append to a text.
 }
 
-// Placeholders for the content of messages.
+// These private-use characters stand in for the content of messages, so that the markup around them can be found in a
+// rendered chat.
 const questionMark, answerMark, systemMark = "\ue000", "\ue001", "\ue002"
 
-// Markup returns what the template writes around messages.
+// Markup discovers the markup that the chat template writes around messages, by rendering sample chats with placeholder
+// content.
 func (e exampleEncoder) Markup() (m chatMarkup) {
 	if e.Chat == nil {
 		return m
@@ -39,13 +44,16 @@ func (e exampleEncoder) Markup() (m chatMarkup) {
 	}
 	messages := []tokenizer.Message{{Role: "system", Content: systemMark}, {Role: "user", Content: questionMark},
 		{Role: "assistant", Content: answerMark}, {Role: "user", Content: "a"}}
-	prompt, _ := e.Chat.Render(messages[1:2], true) // an error leaves no text
-	chat, _ := e.Chat.Render(messages[1:], false)   // only the last answer would have a thinking block
+	// Ignore the error: a failed call returns no text, so the placeholder is not found below.
+	prompt, _ := e.Chat.Render(messages[1:2], true)
+	// The sample ends with a user message, because the template could add a thinking block to a final answer.
+	chat, _ := e.Chat.Render(messages[1:], false)
 	opening, tail, prompts := strings.Cut(prompt, questionMark)
 	_, chat, _ = strings.Cut(chat, questionMark)
 	header, _, answers := strings.Cut(chat, answerMark)
 	ids := m.tokens(header)
-	if !prompts || !answers || !slices.ContainsFunc(ids, e.Tokenizer.IsSpecial) && !strings.ContainsAny(header, "<[") { // prose could have it
+	// Recognize nothing if the header has no special token or bracket, because ordinary prose could then contain it.
+	if !prompts || !answers || !slices.ContainsFunc(ids, e.Tokenizer.IsSpecial) && !strings.ContainsAny(header, "<[") {
 		return m
 	}
 	if ids := m.tokens(prompt); len(ids) > 0 && ids[0] == e.Tokenizer.Special().BOS {
@@ -63,7 +71,7 @@ func (e exampleEncoder) Markup() (m chatMarkup) {
 	return m
 }
 
-// withStart begins a text with the start token, as tokens does.
+// withStart makes text begin with exactly one start token, if the chat template writes one.
 func (m chatMarkup) withStart(text string) string {
 	if m.start == nil {
 		return text
@@ -83,7 +91,8 @@ func beginning(x example) string {
 // System returns the system message of a formatted example, or "".
 func (m chatMarkup) System(x example) string {
 	rest, opens := strings.CutPrefix(m.withStart(beginning(x)), m.system[0])
-	if system, _, ends := strings.Cut(rest, m.system[1]); opens && ends && strings.ContainsAny(m.system[1], "<[") { // not Gemma's empty line
+	// Require a tag after the system message. Gemma's template writes only an empty line there, which is ambiguous.
+	if system, _, ends := strings.Cut(rest, m.system[1]); opens && ends && strings.ContainsAny(m.system[1], "<[") {
 		return system
 	}
 	return ""
@@ -100,8 +109,9 @@ func (m chatMarkup) Omitted(x example) string {
 	return ""
 }
 
-// Mismatch says how the prompts that the template writes differ from those of a formatted example: they close the
-// thinking block in which it reasons, or they have other markup.
+// Mismatch reports how the prompts that the template writes at generation time differ from the formatted chat x.
+// unreasoned is true if x contains reasoning, but the template's prompts close the thinking block. other is true if the
+// markup differs in another way.
 func (m chatMarkup) Mismatch(x example) (unreasoned, other bool) {
 	text := beginning(x)
 	if x.Messages != nil {
@@ -116,10 +126,11 @@ func (m chatMarkup) Mismatch(x example) (unreasoned, other bool) {
 	return unreasoned, !opens || !unreasoned && !strings.Contains(text, m.tail)
 }
 
-// Example returns a prompt as the template writes it.
+// Example returns a sample prompt in the template's markup, with "…" in place of the user's message.
 func (m chatMarkup) Example() string { return m.opening + "…" + m.tail }
 
-// chatWithout returns the template without a text that its prompts have, or nil if its source does not spell that text out.
+// chatWithout returns a variant of the chat template that leaves text out of its prompts. It works by deleting text
+// from the template's source, and returns nil if that does not have the desired effect.
 func chatWithout(t *tokenizer.Tokenizer, chat *tokenizer.Chat, text string) *tokenizer.Chat {
 	shorter, err := t.NewChat(strings.NewReplacer(text, "", strings.ReplaceAll(text, "\n", `\n`), "").Replace(chat.Source()))
 	if err != nil {

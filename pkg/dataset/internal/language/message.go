@@ -11,7 +11,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// addTextOrMessages reads a string as one message of a role, or else a list of messages.
+// addTextOrMessages appends the value of key to e.Messages. The value is either a text, which becomes one message with
+// the given role, or a list of messages. isText reports which of the two it was.
 func (e *example) addTextOrMessages(object fields, key, role string) (isText bool, _ error) {
 	text, ok := contentOf(object[key])
 	if !ok || e.spellsTurns(object[key], key, role) {
@@ -23,7 +24,8 @@ func (e *example) addTextOrMessages(object fields, key, role string) (isText boo
 	return true, nil
 }
 
-// addMessages reads a list of messages. role names the speaker of a prompt or completion, or is "".
+// addMessages appends the list of messages under key to e.Messages. role is "user" if the list is a prompt, "assistant"
+// if it is a completion, and "" if it is a whole conversation.
 func (e *example) addMessages(object fields, key, role string) error {
 	list, _ := listOf(e.fromPython(object.take(key)))
 	switch {
@@ -41,7 +43,8 @@ func (e *example) addMessages(object fields, key, role string) error {
 		if err != nil {
 			return fmt.Errorf("message %d: %w", i+1, err)
 		}
-		if role != "user" && e.masks(off) { // a prompt has no loss anyway
+		// Loss annotations in a prompt do not matter, because a prompt never contributes to the loss.
+		if role != "user" && e.masks(off) {
 			m.NoLoss = true
 			e.Masks = append(e.Masks, off)
 		}
@@ -51,8 +54,9 @@ func (e *example) addMessages(object fields, key, role string) error {
 	return nil
 }
 
-// spellsTurns reports whether a string is to be read as the list of messages that it spells: a prompt that awaits
-// an answer, or a completion that begins with one. Any other list may be what a user asks about.
+// spellsTurns reports whether the string given is a serialized list of messages that should be parsed as such. That is
+// the case for a prompt that does not end with an answer, and for a completion that begins with one. Any other list is
+// left as text, because it may be something that the user is asking about.
 func (e *example) spellsTurns(given value, key, role string) bool {
 	if !bytes.HasPrefix(given, []byte(`"[`)) {
 		return false
@@ -74,7 +78,8 @@ func (e *example) spellsTurns(given value, key, role string) bool {
 	return e.revise(e.rules.MessagesInStrings(), fmt.Sprintf("the list of messages in %q is read as plain text", key))
 }
 
-// roleOf returns the role that templates know for one of OpenAI's API or of ShareGPT, or "".
+// roleOf maps a role name of OpenAI's API or of ShareGPT to the name that chat templates use. It returns "" for an
+// unknown role.
 func roleOf(name string) string {
 	switch name {
 	case "system", "developer":
@@ -89,7 +94,7 @@ func roleOf(name string) string {
 	return ""
 }
 
-// readMessage also returns the result of readMarks.
+// readMessage parses one message. off is the JSON key that excludes the message from the loss, or "" if there is none.
 func (e *example) readMessage(object fields) (m tokenizer.Message, off string, err error) {
 	if object == nil {
 		return m, "", errors.New(`expected an object with "role" and "content", or with "from" and "value"`)
@@ -127,7 +132,7 @@ func (e *example) readMessage(object fields) (m tokenizer.Message, off string, e
 	return m, off, err
 }
 
-// readAnswer reads what only the assistant's messages have.
+// readAnswer reads the fields that only assistant messages have: tool calls and reasoning.
 func readAnswer(object fields, m *tokenizer.Message) (err error) {
 	key := object.first("tool_calls", "function_call")
 	given := object.take(key)
@@ -138,7 +143,8 @@ func readAnswer(object fields, m *tokenizer.Message) (err error) {
 	return err
 }
 
-// callsOf returns a list of calls, or a single call as a list. It returns "" for other values.
+// callsOf returns the tool calls in v as a JSON list. v may be a list or a single call. For other values, callsOf
+// returns "".
 func callsOf(v value) tokenizer.JSON {
 	if one := unquoted(v); objectOf(one) != nil {
 		return joined([]value{one})
@@ -147,8 +153,9 @@ func callsOf(v value) tokenizer.JSON {
 	return joined(calls)
 }
 
-// readContent reads a string, or a list of parts whose texts get line breaks between them. An answer may
-// have LLaMA-Factory's parts for reasoning and calls. The result of a tool may be any JSON.
+// readContent reads the content of a message into m. The content is a string, or a list of parts whose texts are joined
+// with line breaks. An answer may also contain LLaMA-Factory's parts for reasoning and tool calls. A tool result may be
+// any JSON value.
 func (e *example) readContent(content value, m *tokenizer.Message) error {
 	var ok bool
 	if m.Content, ok = contentOf(content); ok {
@@ -167,7 +174,7 @@ func (e *example) readContent(content value, m *tokenizer.Message) error {
 		part := objectOf(item)
 		kind, _ := textOf(part["type"])
 		given := part[part.first("text", "value")]
-		if given == nil && m.Role != "tool" { // as torchtune has it
+		if given == nil && m.Role != "tool" { // torchtune stores the text of a part under "content".
 			given, e.Novel = part["content"], true
 		}
 		text, ok := textOf(given)

@@ -17,20 +17,25 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// This file finds the settings that the data of a new job need, in one pass. It leaves their errors to loading.
+// This file chooses data.rules and data.length for a new job, in a single pass over its data. It ignores errors in the
+// data, which are reported later, when the data are loaded.
 
-// Needs are the settings that follow from the data.
+// Needs holds the values of the job fields data.rules and data.length that a dataset requires.
 type Needs struct{ Rules, Length int }
 
 const (
-	// maxSample bounds the records that are tokenized to choose a length.
+	// maxSample is the maximum number of records that are tokenized to choose a length.
 	maxSample = 512
-	// maxCutFraction of the answer tokens may be cut, so that a few outliers do not decide the memory of a job.
+	// maxCutFraction is the fraction of answer tokens that the chosen length may drop. It keeps a few very long
+	// conversations from determining the job's memory use.
 	maxCutFraction = 0.01
 )
 
-// Needed returns the settings of the options, raised up to limit where the splits need it. The first split decides the length.
-// load returns the options' tokenizer. It is called at most once, and only if a conversation is long or may quote markup.
+// Needed returns the rules version and the record length that the splits need. It starts from the values in o and
+// raises them no further than limit. Only the first split determines the length.
+//
+// load returns the tokenizer that o specifies. Needed calls it at most once, and only if a conversation is long or may
+// quote the chat template's markup.
 func Needed(ctx context.Context, o *Language, e *core.Env, splits []core.Split, limit Needs, load func() ([]shard.Tokenizer, error)) (Needs, error) {
 	needs := Needs{cmp.Or(o.Rules, int(rules.Default)), o.Tokenizers[0].Length}
 	load = sync.OnceValues(load)
@@ -72,8 +77,9 @@ func (o *Language) loadEncoder(load func() ([]shard.Tokenizer, error)) (exampleE
 	return o.encoder(&shard.Manifest{Fit: shard.Fit{Tokenizers: loaded}})
 }
 
-// survey reads a split up to its first error under any rules, and offers the records to a sample unless that is nil. With search, it
-// parses them until one needs the newest rules, and reports whether one does.
+// survey scans a split, and stops at the first record that is invalid under both the job's rules and the newest rules.
+// If into is not nil, survey offers each record to that sample. If search is true, it parses records until it finds one
+// that needs the newest version of data.rules, and reports whether it found one.
 func (o *Language) survey(ctx context.Context, e *core.Env, s core.Split, search bool, markup func() chatMarkup, into *sample) (found bool) {
 	queue := offload.NewQueue(ctx, e.Threads)
 	defer queue.Close()
@@ -114,7 +120,9 @@ func (o *Language) survey(ctx context.Context, e *core.Env, s core.Split, search
 	return found
 }
 
-// sample has the records whose numbers have the smallest hashes, in the order of those. No period of the data can match it.
+// sample is a deterministic pseudo-random sample of records. It keeps the maxSample records whose record numbers have
+// the smallest hashes, sorted by hash. Unlike taking every nth record, this cannot coincide with a periodic pattern in
+// the data.
 type sample []sampled
 
 type sampled struct {
@@ -130,7 +138,7 @@ func (s *sample) offer(number int64, record []byte) {
 	}
 }
 
-// conversations returns the records that are conversations with an answer.
+// conversations parses the sampled records, and returns those that are conversations with an answer.
 func (s sample) conversations(keys fieldKeys) (all []example) {
 	for _, drawn := range s {
 		if x, err := keys.Parse(drawn.record); err == nil && x.Messages != nil && !x.Unanswered {
@@ -140,12 +148,14 @@ func (s sample) conversations(keys fieldKeys) (all []example) {
 	return all
 }
 
-// neededLength returns the length of the options' tokenizer, doubled as often as the answers of some conversations need it, up to limit.
+// neededLength chooses the maximum record length for a sample of conversations. It starts from the length in
+// o.Tokenizers, and doubles it until at most maxCutFraction of the answer tokens are dropped or limit is reached.
 func (o *Language) neededLength(ctx context.Context, chats []example, limit int, load func() ([]shard.Tokenizer, error)) (int, error) {
-	const markupBytes = 16 // for the tokens around a message
+	const markupBytes = 16 // This is the allowance for the template's tokens around each message.
 
 	length := o.Tokenizers[0].Length
-	mayBeCut := func(x example) bool { return textBytes(x)+markupBytes*len(x.Messages) > length } // a token has at least one byte
+	// A token covers at least one byte, so the size in bytes bounds the token count without loading the tokenizer.
+	mayBeCut := func(x example) bool { return textBytes(x)+markupBytes*len(x.Messages) > length }
 	if !slices.ContainsFunc(chats, mayBeCut) {
 		return length, nil
 	}
@@ -156,7 +166,8 @@ func (o *Language) neededLength(ctx context.Context, chats []example, limit int,
 	}
 	encoder.Length = limit
 
-	needing, all := make([]int, limit+1), 0 // the tokens of the answers that need each length
+	// needing[n] counts the tokens of the answers that need a length of n. all is the total.
+	needing, all := make([]int, limit+1), 0
 	markup := o.markup(encoder)
 	for _, x := range chats {
 		if ctx.Err() != nil {
@@ -172,7 +183,7 @@ func (o *Language) neededLength(ctx context.Context, chats []example, limit int,
 		}
 	}
 
-	if all == 0 { // only the limit can keep some answer of the other conversations
+	if all == 0 { // No sampled answer fits. The limit gives the conversations outside the sample the best chance to fit.
 		return limit, nil
 	}
 
@@ -190,7 +201,7 @@ func (o *Language) neededLength(ctx context.Context, chats []example, limit int,
 	return length, nil
 }
 
-// recordsOf returns the records of a conversation, or none if it has an error.
+// recordsOf encodes a conversation as records. It returns nil if encoding fails.
 func recordsOf(encoder exampleEncoder, markup chatMarkup, x example) (records []tokenizer.Conversation) {
 	encoder, err := encoder.With(x.Tools, x.Arguments)
 	switch {

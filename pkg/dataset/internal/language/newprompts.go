@@ -18,19 +18,20 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// eachPrompt calls f with the Prompt of each new record.
+// eachPrompt reads the records that the model should answer, and calls f with each of them. The Prompt field of a
+// record holds its tokens.
 func (o *Language) eachPrompt(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest, f func(*core.Record) error) error {
 	p, err := o.Prompter(m)
 	if err != nil {
 		return err
 	}
-	if e.Copied != "" { // standard input has no name that tells its format
+	if e.Copied != "" { // Standard input has no file extension, so detect the format from its first bytes.
 		src, err := e.Open(s.Path, s.Files.Path)
 		if err != nil {
 			return err
 		}
 		s.Files.Path += o.formatOf(src.Head()).Extension()
-		_ = src.Close() // opened for reading only
+		_ = src.Close() // Ignore the error: the file was only read.
 	}
 	records := o.splitRecords
 	var misnamed bool
@@ -40,7 +41,7 @@ func (o *Language) eachPrompt(ctx context.Context, e *core.Env, s core.Split, m 
 		return &core.Error{Path: s.Path, File: s.Files.Path, Msg: "has no name of a format; expected .txt with a prompt in each line, .jsonl, .json, .csv, .tsv, .xlsx or .parquet"}
 	}
 	n, keys, markup := int64(-1), o.keys(s), o.markup(p.encoder)
-	warned := "" // the file
+	warned := "" // warned is the last file that got a warning about empty lines.
 	var outdated bool
 	return records(ctx, e, s, func(src *datafile.File, record []byte, at place) error {
 		n++
@@ -70,7 +71,8 @@ func (o *Language) eachPrompt(ctx context.Context, e *core.Env, s core.Split, m 
 	})
 }
 
-// newestPrompt returns the prompt of a record under the newest rules, or nil if it has an error.
+// newestPrompt returns the prompt that a record would have under the newest version of data.rules, or nil if the record
+// is invalid.
 func (p *Prompter) newestPrompt(keys fieldKeys, record []byte, markup chatMarkup, chats bool) (prompt []int32) {
 	keys.Rules = rules.Newest
 	if x, err := keys.Parse(record); err == nil {
@@ -79,7 +81,8 @@ func (p *Prompter) newestPrompt(keys fieldKeys, record []byte, markup chatMarkup
 	return prompt
 }
 
-// formatOf returns the format of prompts that begin with head. They are CSV if the first line names a column of prompts.
+// formatOf guesses the format of a file of prompts from head, the file's first bytes. It chooses CSV if the first line
+// contains the name of a prompt column.
 func (o *Language) formatOf(head string) filekind.Class {
 	head = strings.TrimLeft(head, "\ufeff \t\r\n")
 	first, _, _ := strings.Cut(head, "\n")
@@ -93,16 +96,17 @@ func (o *Language) formatOf(head string) filekind.Class {
 	return filekind.Text
 }
 
-// maxPromptBytes bounds a line of a text file of prompts.
+// maxPromptBytes is the maximum length of a line in a text file of prompts.
 const maxPromptBytes = 64 << 20
 
-// promptLines calls f with each line of a text file that is not blank, as a record with that prompt.
+// promptLines reads a text file with one prompt per line. It calls f for each non-blank line, with a JSON record that
+// holds the line as its prompt.
 func (o *Language) promptLines(ctx context.Context, e *core.Env, s core.Split, f func(*datafile.File, []byte, place) error) error {
 	src, err := e.Open(s.Path, s.Files.Path)
 	if err != nil {
 		return err
 	}
-	defer src.Close() // opened for reading only
+	defer src.Close() // Ignore the error: the file is only read.
 	text, err := src.Text(ctx, o.Encoding, false)
 	if err != nil {
 		return err
@@ -111,14 +115,16 @@ func (o *Language) promptLines(ctx context.Context, e *core.Env, s core.Split, f
 	lines := bufio.NewScanner(text)
 	lines.Buffer(make([]byte, datafile.TextRun), maxPromptBytes)
 	at := place{field: s.Path, file: src.Name, line: 1}
-	for ; lines.Scan() && lines.Err() == nil; at.line++ { // after an error the line is incomplete
+	// After a read error, Scan may still return an incomplete line, so check Err as well.
+	for ; lines.Scan() && lines.Err() == nil; at.line++ {
 		line := lines.Bytes()
 		if len(bytes.TrimSpace(line)) == 0 {
 			at.blank = cmp.Or(at.blank, at.line)
 			continue
 		}
-		if utf8.Valid(line) { // otherwise parse reports it
-			line, _ = json.Marshal(map[string]string{cmp.Or(o.Prompt, "prompt"): string(line)}) // strings have a JSON form
+		if utf8.Valid(line) { // Pass invalid UTF-8 on unchanged, so that the caller reports it.
+			// Marshaling strings cannot fail.
+			line, _ = json.Marshal(map[string]string{cmp.Or(o.Prompt, "prompt"): string(line)})
 		}
 		if err := f(src, line, at); err != nil {
 			return err
@@ -134,11 +140,14 @@ func (o *Language) promptLines(ctx context.Context, e *core.Env, s core.Split, f
 	return nil
 }
 
-// kept returns the values of some keys: a string as it is, any other as JSON, and "" for none.
-// id is the key of the record in its document. It is the value of "id", unless the record has its own.
+// kept returns the values of the given keys in a JSON record, so that they can be copied to the output. A string is
+// returned as it is, another value as JSON text, and a missing value as "".
+//
+// id is the key under which the record is stored in its JSON document. It serves as the value of "id" if the record has
+// no such key.
 func kept(record []byte, id string, keys []string) (values []string) {
 	var object map[string]json.RawMessage
-	_ = json.Unmarshal(record, &object) // parse reports it
+	_ = json.Unmarshal(record, &object) // Ignore the error: parse reports invalid JSON.
 	for _, key := range keys {
 		text := ""
 		if key == "id" && object[key] == nil {

@@ -10,10 +10,10 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 )
 
-// inHeader matches a part of the header of a table.
+// inHeader is a regular expression for any run of column names and separators in the header line of a table.
 const inHeader = `[\w" ,;\t]*`
 
-// These match the beginning of a file whose name hides that it has records.
+// These patterns match the beginning of a file that holds records, although its extension indicates plain text.
 var (
 	jsonHead  = regexp.MustCompile(`^[\s\[]*\{\s*"[^"\n]*"\s*:`)
 	reprHead  = regexp.MustCompile(`^[\s\[]*\{\s*'[^'\n]*'\s*:`)
@@ -21,20 +21,22 @@ var (
 	chatsHead = regexp.MustCompile(`^` + inHeader + `\b(messages|conversations)\b` + inHeader + `\r?\n.*\[\s*\{`)
 )
 
-// printedByPython stands for records that no format reads.
+// printedByPython is the file class for records in Python's repr syntax, which no reader supports.
 const printedByPython = filekind.Foreign
 
-// hiddenFormat returns the class that suits a plain text, or printedByPython, if its first file begins as records do; otherwise 0.
+// hiddenFormat checks whether a split that is read as plain text really holds records, by inspecting the beginning of
+// its first file. It returns the apparent file format, which may be printedByPython, or 0 if the file looks like plain
+// text.
 func (o *Language) hiddenFormat(ctx context.Context, e *core.Env, s core.Split) filekind.Class {
 	files, err := e.TableFiles(ctx, s.Path, s.Files.Path)
-	if err != nil { // reading the text reports it
+	if err != nil { // Ignore the error here: it is reported when the text is read.
 		return 0
 	}
 	src, err := e.Open(s.Path, files[0].Name)
 	if err != nil {
 		return 0
 	}
-	defer src.Close() // opened for reading only
+	defer src.Close() // Ignore the error: the file is only read.
 	text, err := src.Text(ctx, o.Encoding, s.Fitted)
 	if err != nil {
 		return 0
@@ -52,7 +54,7 @@ func (o *Language) hiddenFormat(ctx context.Context, e *core.Env, s core.Split) 
 	return 0
 }
 
-// plainWarnings warns of a split that is read as plain text, although it seems to have records.
+// plainWarnings returns a warning if a split is read as plain text although it seems to hold records.
 func (o *Language) plainWarnings(ctx context.Context, e *core.Env, s core.Split) []core.Warning {
 	if o.HasExamples(s.Files.Path) {
 		return nil

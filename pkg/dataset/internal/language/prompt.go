@@ -9,16 +9,18 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// Prompter encodes prompts for generation as it encodes the training data. It is safe for concurrent use.
+// Prompter encodes prompts for generation in the same way as the training data were encoded. It is safe for concurrent
+// use.
 type Prompter struct {
 	encoder exampleEncoder
 	input   *shard.Tokenizer
-	// What all training conversations had, and what others get by default:
+	// system and arguments are the system message and the template arguments that all training conversations shared.
+	// They are the defaults for conversations that have none of their own.
 	system    string
 	arguments tokenizer.JSON
 }
 
-// Prompter returns the Prompter for a manifest, of which it reads Input and Fit.
+// Prompter returns a Prompter for the model that m describes. It reads only m.Input and m.Fit.
 func (o *Language) Prompter(m *shard.Manifest) (*Prompter, error) {
 	c, err := o.encoder(m)
 	if err == nil {
@@ -30,8 +32,8 @@ func (o *Language) Prompter(m *shard.Manifest) (*Prompter, error) {
 	return (&Prompter{c, m.Fit.TokenizerOf(LanguageInput), m.Fit.System, tokenizer.JSON(m.Fit.TemplateArguments)}).With("", "")
 }
 
-// With returns a Prompter that offers tools and gives the template arguments, as tokenizer.Chat.With does.
-// Without arguments, the template gets those of training.
+// With returns a Prompter that passes the given tool schemas and arguments to the chat template, as
+// [tokenizer.Chat.With] does. If arguments is empty, the template gets the arguments that were used in training.
 func (p *Prompter) With(tools, arguments tokenizer.JSON) (*Prompter, error) {
 	c, err := p.encoder.With(tools, cmp.Or(arguments, p.arguments))
 	if err != nil {
@@ -43,8 +45,8 @@ func (p *Prompter) With(tools, arguments tokenizer.JSON) (*Prompter, error) {
 // HasTemplate reports whether there is a chat template.
 func (p *Prompter) HasTemplate() bool { return p.encoder.Chat != nil }
 
-// Conversation returns the tokens after which the model generates its next answer. Without a system message, it
-// gets that of training.
+// Conversation returns the tokens from which the model generates its next answer. If the conversation has no system
+// message, the system message of the training data is added.
 func (p *Prompter) Conversation(messages []tokenizer.Message) ([]int32, error) {
 	return p.encoder.Prompt(p.withSystem(messages))
 }
@@ -56,8 +58,9 @@ func (p *Prompter) withSystem(messages []tokenizer.Message) []tokenizer.Message 
 	return slices.Concat([]tokenizer.Message{{Role: "system", Content: p.system}}, messages)
 }
 
-// records encodes a conversation for its loss. Each answer follows the tokens that prompt returns for it.
-// unreasoned is the result of tokenizer.Chat.DropsReasoning.
+// records encodes a conversation for training or evaluation. Each answer is preceded by the same tokens that the prompt
+// method returns for generating it. unreasoned is true if the reasoning of the last message is not trained, because the
+// template's prompt closes the thinking block.
 func (p *Prompter) records(x example) (records []tokenizer.Conversation, cut truncation, unreasoned bool, err error) {
 	if p, err = p.With(x.Tools, x.Arguments); err != nil {
 		return nil, cut, false, err
@@ -67,7 +70,8 @@ func (p *Prompter) records(x example) (records []tokenizer.Conversation, cut tru
 	return records, cut, p.HasTemplate() && p.encoder.Chat.DropsReasoning(messages), err
 }
 
-// prompt returns the tokens before the last answer of an example, which may lack it. chats makes a text a user's message.
+// prompt returns the tokens that precede the last answer of x. The answer itself may be missing. If chats is true, a
+// plain text is treated as a user message.
 func (p *Prompter) prompt(x example, markup chatMarkup, chats bool) ([]int32, error) {
 	messages := x.Messages
 	switch isText := messages == nil && x.Text != ""; {
@@ -91,7 +95,7 @@ func (p *Prompter) prompt(x example, markup chatMarkup, chats bool) ([]int32, er
 	return p.Conversation(messages)
 }
 
-// Text returns the tokens of a raw text, at least one.
+// Text tokenizes a prompt without applying the chat template. It always returns at least one token.
 func (p *Prompter) Text(text string) []int32 { return p.encoder.RawPrompt(text) }
 
 // EndTokens returns the tokens at which generation stops.

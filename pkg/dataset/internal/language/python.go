@@ -8,13 +8,13 @@ import (
 	"strings"
 )
 
-// maxPythonDepth bounds the lists and dicts within each other.
+// maxPythonDepth is the maximum nesting depth of lists and dicts in a Python literal.
 const maxPythonDepth = 64
 
 var pythonNumber = regexp.MustCompile(`^-?(0|[1-9]\d*)(\.\d+)?([eE][-+]?\d+)?`)
 
-// fromPython returns the list that a string spells as Python prints it, which is how pandas writes lists to CSV and
-// Excel. Other values stay as they are.
+// fromPython converts a JSON string that holds a Python list literal to a JSON list. pandas writes lists to CSV and
+// Excel files in that syntax. Other values are returned unchanged.
 func fromPython(v value) value {
 	if len(v) == 0 || v[0] != '"' {
 		return v
@@ -31,13 +31,14 @@ func fromPython(v value) value {
 	return p.out.Bytes()
 }
 
-// pythonParser writes a Python literal as JSON. Its methods report whether the text is valid.
+// pythonParser converts the Python literal in rest to JSON in out. Its parsing methods return false if the input is
+// invalid.
 type pythonParser struct {
 	rest string
 	out  bytes.Buffer
 }
 
-// accept passes white space, and then a word if that follows.
+// accept skips white space, and then consumes word if it comes next. It reports whether word was found.
 func (p *pythonParser) accept(word string) (found bool) {
 	p.rest, found = strings.CutPrefix(strings.TrimLeft(p.rest, " \t\r\n"), word)
 	return found
@@ -53,7 +54,7 @@ func (p *pythonParser) value(depth int) bool {
 		return p.list(")", depth)
 	case p.accept("{"):
 		return p.dict(depth)
-	case p.accept("array("): // of NumPy, as Arrow gives nested lists to pandas
+	case p.accept("array("): // This is a NumPy array. Arrow passes nested lists to pandas as arrays.
 		return p.value(depth+1) && (!p.accept(",") || p.accept("dtype=object")) && p.accept(")")
 	}
 
@@ -88,7 +89,8 @@ func (p *pythonParser) dict(depth int) bool {
 	})
 }
 
-// items reads up to end. Commas are optional, because NumPy prints an array without them.
+// items calls item for each element of a list or dict, up to the closing bracket end. Commas are optional, because
+// NumPy prints arrays without them.
 func (p *pythonParser) items(end string, item func() bool) bool {
 	for separator := ""; !p.accept(end); separator = ", " {
 		p.out.WriteString(separator)
@@ -100,7 +102,7 @@ func (p *pythonParser) items(end string, item func() bool) bool {
 	return true
 }
 
-// text reads a string.
+// text converts a Python string literal to a JSON string.
 func (p *pythonParser) text() bool {
 	quote := "'"
 	if !p.accept(quote) {
@@ -115,14 +117,14 @@ func (p *pythonParser) text() bool {
 		if err != nil {
 			return false
 		}
-		text.WriteRune(r) // \xe9 is a character, not a byte
+		text.WriteRune(r) // In Python, an escape such as \xe9 is a character and not a byte.
 		p.rest = rest
 	}
 	p.rest = p.rest[1:]
 
 	encoder := json.NewEncoder(&p.out)
 	encoder.SetEscapeHTML(false)
-	_ = encoder.Encode(text.String()) // a string always has a JSON form
+	_ = encoder.Encode(text.String()) // Encoding a string cannot fail.
 	p.out.Truncate(p.out.Len() - len("\n"))
 	return true
 }

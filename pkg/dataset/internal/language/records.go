@@ -22,18 +22,19 @@ func (o *Language) HasExamples(name string) bool {
 	return filekind.Holds(name, filekind.Records) || isCSV(name) && (o.Table || o.Prompt+o.Answer != "")
 }
 
-// place is where a record is. JSON Lines, CSV and Excel have a line, Parquet a number, and a JSON array both.
+// place is the location of a record, for errors and warnings. Records in JSON Lines, CSV and Excel files have a line
+// number. Records in Parquet files have a record number, and records in a JSON array have both.
 type place struct {
-	field    string // of the job
+	field    string // field is the job field that specifies the file, such as "data.train".
 	file     string
 	line     int
-	blank    int // the first empty line before it, or 0
+	blank    int // blank is the number of the first empty line before the record, or 0.
 	record   int64
 	numbered bool
-	unusual  bool            // the releases before the newest rules refuse the layout of its file
-	id       string          // its key in a JSON document, or ""
-	table    *tablefile.Rows // that has the record, or nil
-	bad      error           // why its row cannot be read, or nil
+	unusual  bool            // unusual is true if releases before the newest version of data.rules reject the file's layout.
+	id       string          // id is the key under which the record is stored in a JSON document, or "".
+	table    *tablefile.Rows // table is the reader of the table that contains the record, or nil.
+	bad      error           // bad is the error from reading the record's table row, or nil.
 }
 
 func (p place) errorf(field, format string, args ...any) *core.Error {
@@ -52,10 +53,11 @@ func (o *Language) keys(s core.Split) fieldKeys {
 type parsedRecord struct {
 	example
 	at        place
-	formatted bool // the result of chatMarkup.Has
+	formatted bool // formatted is true if the chat template has already been applied to the example.
 }
 
-// examples calls f with the examples of a split, which is a file or a glob pattern, in order. It parses them on all threads.
+// examples calls f with each example of a split, in order. The split is a file or a glob pattern. The examples are
+// parsed in parallel.
 func (o *Language) examples(ctx context.Context, e *core.Env, s core.Split, markup chatMarkup, f func(*parsedRecord) error) error {
 	s, err := s.Assigned(func(plan *partition.Plan, all core.Split) error {
 		n := all.Part.Skip
@@ -99,10 +101,11 @@ func (o *Language) examples(ctx context.Context, e *core.Env, s core.Split, mark
 	if err == nil && n < 0 && s.Path != datafile.NewRecords {
 		return &core.Error{Path: s.Path, File: s.Files.Path, Msg: "has no records; expected conversations, prompts with answers, or texts"}
 	}
-	return cmp.Or(queue.Flush(), err) // the queued records precede an error of reading
+	// An error in a queued record takes precedence, because that record comes before the point where reading failed.
+	return cmp.Or(queue.Flush(), err)
 }
 
-// splitRecords calls f with all records of the files of a split.
+// splitRecords calls f with every record in the files of a split, as JSON.
 func (o *Language) splitRecords(ctx context.Context, e *core.Env, s core.Split, f func(*datafile.File, []byte, place) error) error {
 	if filekind.Holds(s.Files.Path, filekind.Delimited|filekind.Workbook) {
 		return o.tableRecords(ctx, e, s, f)
@@ -122,7 +125,8 @@ func (o *Language) splitRecords(ctx context.Context, e *core.Env, s core.Split, 
 	})
 }
 
-// checkRecord returns the errors of a record that only its open file can explain.
+// checkRecord returns an error if a record is not valid UTF-8 or comes from an unreadable table row. It is separate
+// from parsing because the error message needs the open file.
 func checkRecord(src *datafile.File, record []byte, at place) error {
 	if at.bad == nil && !utf8.Valid(record) {
 		return src.NotUTF8(at.line, "", string(record))

@@ -8,7 +8,9 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
 )
 
-// revise returns whether the rules have a newer reading of the record, and otherwise notes the consequence.
+// revise records that versions of data.rules differ in how they read this example. newer is whether the job's version
+// has the newer behavior, and is also the result. If it is false, revise stores consequence in e.Outdated for a
+// warning.
 func (e *example) revise(newer bool, consequence string) bool {
 	e.Revised = true
 	if !newer {
@@ -17,12 +19,13 @@ func (e *example) revise(newer bool, consequence string) bool {
 	return newer
 }
 
-// useNewestRules returns the remedy for a record that is Outdated.
+// useNewestRules returns the advice to switch to the newest version of data.rules, for use in warnings and errors.
 func useNewestRules() string {
 	return remedy.SetInEdition("data.rules", int(rules.Newest), 11)
 }
 
-// fromPython is the function of that name, and notes that the record needs it.
+// fromPython converts a string that holds a Python list literal to a JSON list. If it converts anything, it sets
+// e.Novel, because earlier releases reject such records.
 func (e *example) fromPython(v value) value {
 	list := fromPython(v)
 	e.Novel = e.Novel || !bytes.Equal(list, v)

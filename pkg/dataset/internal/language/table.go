@@ -19,7 +19,8 @@ import (
 
 func isCSV(name string) bool { return filekind.Holds(name, filekind.Delimited) }
 
-// HoldsChats reports whether the CSV files of a job have conversations. If the training file is one, it decides.
+// HoldsChats reports whether a job's CSV files contain conversations. If the training file is CSV, only that file is
+// checked. Otherwise the held-out files are.
 func HoldsChats(ctx context.Context, o *Language, e *core.Env, train core.Split, heldOut []core.Split) bool {
 	if isCSV(train.Files.Path) {
 		return o.holdsChats(ctx, e, train)
@@ -27,8 +28,9 @@ func HoldsChats(ctx context.Context, o *Language, e *core.Env, train core.Split,
 	return slices.ContainsFunc(heldOut, func(s core.Split) bool { return o.holdsChats(ctx, e, s) })
 }
 
-// forSplit returns the options for a split. New records in CSV are a table whatever the training data were, if they
-// are prompts or have the columns of texts or conversations.
+// forSplit returns the options with which to read s. They differ from o only for a CSV file that is passed to a trained
+// model. Whatever the training data were, that file is read as a table if it holds prompts to answer, or has the
+// columns of texts or conversations.
 func (o *Language) forSplit(ctx context.Context, e *core.Env, s core.Split) *Language {
 	if s.Path != datafile.NewRecords || o.HasExamples(s.Files.Path) || !s.Unlabelled && o.firstRow(ctx, e, s, fieldKeys{PromptsOnly: true}) == nil {
 		return o
@@ -38,18 +40,20 @@ func (o *Language) forSplit(ctx context.Context, e *core.Env, s core.Split) *Lan
 	return &table
 }
 
-// holdsChats reports whether a file is CSV, and its first row is a prompt with its answer or a conversation.
+// holdsChats reports whether s is a CSV file whose first row is a conversation, or a prompt with its answer.
 func (o *Language) holdsChats(ctx context.Context, e *core.Env, s core.Split) bool {
 	x := o.firstRow(ctx, e, s, fieldKeys{})
 	return x != nil && (x.Messages != nil || x.Unanswered)
 }
 
-// firstRow returns the first row of a CSV file, or nil if that is not an example. Under earlier rules, a file
-// stays the plain text that their releases took it for.
+// firstRow parses the first row of a CSV file, and returns nil if the row is not a valid example. Under older versions
+// of data.rules it also returns nil for a row that the releases of those versions rejected, so that the file is still
+// read as plain text.
 func (o *Language) firstRow(ctx context.Context, e *core.Env, s core.Split, keys fieldKeys) (first *example) {
 	keys.Rules = rules.Version(o.Rules)
 	if isCSV(s.Files.Path) {
-		_ = o.tableRecords(ctx, e, s, func(_ *datafile.File, record []byte, _ place) error { // what is not a table is plain text
+		// Ignore the error: a file that cannot be read as a table is treated as plain text.
+		_ = o.tableRecords(ctx, e, s, func(_ *datafile.File, record []byte, _ place) error {
 			if x, err := keys.Parse(record); err == nil && (!x.Novel || keys.Rules.MessagesInStrings()) {
 				first = &x
 			}
@@ -63,7 +67,8 @@ func (o *Language) firstRow(ctx context.Context, e *core.Env, s core.Split, keys
 func (o *Language) tableRecords(ctx context.Context, e *core.Env, s core.Split, f func(*datafile.File, []byte, place) error) error {
 	options := &tablefile.Options{Header: true, Quotes: true, Sniff: true, Separator: ',', Encoding: o.Encoding, Unlabeled: s.Unlabelled,
 		WholeObjects: true, SoleColumns: o.keys(s).Names(), MissingWords: []string{""}, Numeric: func(string) bool { return false }}
-	wanted := []shard.Column{{Name: cmp.Or(o.Prompt, "prompt")}} // they help to find the header
+	// The expected column names help the table reader to find the header row.
+	wanted := []shard.Column{{Name: cmp.Or(o.Prompt, "prompt")}}
 	if !s.Unlabelled {
 		wanted = append(wanted, shard.Column{Name: cmp.Or(o.Answer, "completion")})
 	}
@@ -93,12 +98,13 @@ func (o *Language) tableRecords(ctx context.Context, e *core.Env, s core.Split, 
 	}
 }
 
-// takesNullOfSQL reports whether \N is null in a column. It stays a text where a null would stop the job.
+// takesNullOfSQL reports whether \N, the NULL of SQL exports, is read as null in the given column. In prompt and text
+// columns it remains a string, because a null there would fail the job.
 func (o *Language) takesNullOfSQL(column string) bool {
 	return rules.Version(o.Rules).NullsOfSQL() && !slices.Contains([]string{o.Prompt, "prompt", "instruction", "text"}, column)
 }
 
-// rowObject returns a row as a JSON object of strings. Empty cells and the nulls of SQL are null.
+// rowObject converts a table row to a JSON object with string values. Empty cells and SQL's \N become null.
 func (o *Language) rowObject(row *tablefile.Row) ([]byte, error) {
 	object := map[string]any{}
 	for at, name := range row.Names {
@@ -110,7 +116,8 @@ func (o *Language) rowObject(row *tablefile.Row) ([]byte, error) {
 		case name == "":
 		case word == "", row.Field(at) == cell.NullOfSQL && o.takesNullOfSQL(name):
 			object[name] = nil
-		case name == "label" && slices.Contains([]string{"true", "false", "0", "1"}, word): // it rates the answer
+		// The label rates the answer, so pass it on as a boolean or a number.
+		case name == "label" && slices.Contains([]string{"true", "false", "0", "1"}, word):
 			object[name] = json.RawMessage(word)
 		default:
 			object[name] = text

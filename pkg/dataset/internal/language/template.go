@@ -15,7 +15,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// NoTemplate is the Language.Template with which a completion follows its prompt directly.
+// NoTemplate is the value of Language.Template that disables the chat template. A completion then follows its prompt
+// directly.
 const NoTemplate = "none"
 
 // chatML is the built-in template. It writes tools as Hermes and Qwen2.5 do, with Qwen's wording.
@@ -23,8 +24,9 @@ const NoTemplate = "none"
 //go:embed chatml.jinja
 var chatML string
 
-// chatMLFor adapts chatML to a tokenizer: it begins with the start token if texts do, and its turns end
-// with the end token if there is no <|im_end|>.
+// chatMLFor returns the built-in ChatML template, adapted to a tokenizer. The template begins with the start token if
+// the tokenizer adds one to texts. It ends turns with the end-of-sequence token if the tokenizer has no special token
+// <|im_end|>.
 func chatMLFor(t *tokenizer.Tokenizer) string {
 	const turnEnd = "<|im_end|>"
 	source := chatML
@@ -37,7 +39,8 @@ func chatMLFor(t *tokenizer.Tokenizer) string {
 	return source
 }
 
-// FittedChat is Chat for a trained model: without the default system turn if its formatted chats had none.
+// FittedChat returns the chat template of a trained model. It is like [Language.Chat], but removes the template's
+// default system turn if the model was trained on preformatted chats without that turn.
 func (o *Language) FittedChat(t *tokenizer.Tokenizer, fit shard.Fit) (*tokenizer.Chat, error) {
 	chat, err := o.Chat(t)
 	if chat != nil && fit.Omitted != "" {
@@ -46,8 +49,8 @@ func (o *Language) FittedChat(t *tokenizer.Tokenizer, fit shard.Fit) (*tokenizer
 	return chat, err
 }
 
-// Chat returns the chat template that formats the conversations for a model's tokenizer, or nil if there
-// is none. TemplateArguments are defaults in its source, so they go wherever the template goes.
+// Chat returns the chat template that formats conversations for the tokenizer t, or nil if there is none. It writes
+// o.TemplateArguments into the template's source as defaults, so that they apply wherever the template is used.
 func (o *Language) Chat(t *tokenizer.Tokenizer) (chat *tokenizer.Chat, err error) {
 	switch o.Template {
 	case NoTemplate:
@@ -58,7 +61,9 @@ func (o *Language) Chat(t *tokenizer.Tokenizer) (chat *tokenizer.Chat, err error
 	default:
 		chat, err = t.NewChat(o.Template)
 	}
-	if chat != nil { // most runaway templates show it on any conversation
+	// Render a trivial conversation to detect a template that exceeds its resource limits. Most such templates do so on
+	// any input.
+	if chat != nil {
 		if _, runaway := chat.Render([]tokenizer.Message{{Role: "user", Content: "Hello"}}, true); errors.Is(runaway, tokenizer.ErrTemplateLimit) {
 			err = runaway
 		}

@@ -10,7 +10,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// readText reads a document, or the conversation beside it if the text is empty or only spells that out.
+// readText reads a record that has a "text" key as a document. If the record also holds a conversation, and the text is
+// empty or only repeats it, readText returns the conversation instead.
 func (k fieldKeys) readText(object fields) (e example, err error) {
 	e.rules = k.Rules
 	if e.Text, err = object.content("text"); err != nil {
@@ -37,7 +38,8 @@ func (k fieldKeys) readText(object fields) (e example, err error) {
 	return e, nil
 }
 
-// yieldsTo reports whether the conversation beside a document, or the error of reading it, takes the document's place.
+// yieldsTo reports whether the document e should be replaced by chat, the conversation in the same record. err is the
+// error from parsing chat. If err is not nil, a result of true means that the caller should return err.
 func (e *example) yieldsTo(chat example, err error) bool {
 	newer := e.rules.ChatsBeforeTheirText()
 	switch isBlank := strings.TrimSpace(e.Text) == ""; {
@@ -49,12 +51,14 @@ func (e *example) yieldsTo(chat example, err error) bool {
 	return repeats(e.Text, chat.Messages) && e.revise(newer, `"text" is read in place of the conversation that it repeats, without template and mask`)
 }
 
-// hasContent reports whether some message is not blank. Tables fill the columns of other forms with empty strings.
+// hasContent reports whether any message is not blank. The check is needed because a table with several record layouts
+// fills the unused columns with empty strings.
 func hasContent(messages []tokenizer.Message) bool {
 	return slices.ContainsFunc(messages, func(m tokenizer.Message) bool { return strings.TrimSpace(m.Content) != "" })
 }
 
-// repeats reports whether there are messages, and a text has the first line of each, in their order.
+// repeats reports whether text repeats the conversation, meaning that it contains the first line of each message, in
+// order. It returns false if there are no messages or the first message is blank.
 func repeats(text string, messages []tokenizer.Message) bool {
 	for _, m := range messages {
 		line, _, _ := strings.Cut(strings.TrimSpace(m.Content), "\n")

@@ -22,9 +22,10 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// sequenceWriter stores the records of format language, and counts what it cuts and skips.
+// sequenceWriter encodes examples and stores them as training records. It counts the examples that it truncates or
+// skips, for warnings.
 type sequenceWriter struct {
-	ctx   context.Context // gets the progress
+	ctx   context.Context // ctx receives progress reports.
 	split core.Split
 	doing string
 	*Prompter
@@ -34,20 +35,23 @@ type sequenceWriter struct {
 	size      int // bytes per token
 	ids, mask []byte
 
-	counts             []int64 // per token
-	text               core.PartText
-	sample             []core.Piece
-	found              *findings
-	empty, unanswered  occurrences
-	unreasoned         occurrences // conversations whose reasoning is left out
-	unmasked           occurrences // texts that are formatted chats
-	mismatched, closed occurrences // formatted chats whose prompts the template writes otherwise, or with a closed thinking block
+	counts            []int64 // counts[id] is how often token id occurs as a target that contributes to the loss.
+	text              core.PartText
+	sample            []core.Piece
+	found             *findings
+	empty, unanswered occurrences
+	unreasoned        occurrences // conversations whose reasoning is left out
+	// unmasked counts preformatted chats that are given as a single text, so that their prompts cannot be masked.
+	unmasked occurrences
+	// mismatched counts preformatted chats whose markup differs from the template's. closed counts preformatted chats
+	// that contain reasoning, although the template's prompts close the thinking block.
+	mismatched, closed occurrences
 	unread             occurrences // examples with keys that are not read
 	unreadKeys         []string
-	table              *tablefile.Rows // that has the examples, or nil
+	table              *tablefile.Rows // table is the reader of the table that contains the examples, or nil.
 }
 
-// occurrences counts examples, and remembers where the first is.
+// occurrences counts the examples that have some problem, and remembers the location of the first.
 type occurrences struct {
 	count int64
 	first place
@@ -72,7 +76,7 @@ func (o *occurrences) addIf(occurs bool, at place) {
 	}
 }
 
-// warn adds a warning about the first example, if there is one.
+// warn adds a warning to t that points at the first counted example. It does nothing if the count is zero.
 func (o occurrences) warn(t *core.Table, field, message string) {
 	if o.first.numbered {
 		message = fmt.Sprintf("record %d: %s", o.first.record, message)
@@ -92,7 +96,8 @@ func newSequenceWriter(ctx context.Context, p *Prompter, s core.Split, m *shard.
 		size: m.Planes[0].Type.Size(), counts: make([]int64, p.input.Size), found: found}
 }
 
-// example queues the records of an example.
+// example queues an example to be encoded and stored. It counts and skips empty documents and conversations without an
+// answer.
 func (w *sequenceWriter) example(parsed *parsedRecord) error {
 	x, at := parsed.example, parsed.at
 	w.table = at.table
@@ -126,7 +131,8 @@ func (w *sequenceWriter) document(at place) *document {
 	return w.encoder.NewDocument(w.queue, func(c tokenizer.Conversation) error { return w.sequence(c, at) })
 }
 
-// unusedKeys names what an example has, but the template has no place for.
+// unusedKeys returns the keys of x that the chat template ignores: reasoning that the template does not render, and
+// template arguments that it does not mention.
 func (w *sequenceWriter) unusedKeys(x example) (keys []string) {
 	template := ""
 	if w.encoder.Chat != nil {
@@ -140,7 +146,7 @@ func (w *sequenceWriter) unusedKeys(x example) (keys []string) {
 		return keys
 	}
 	var arguments map[string]any
-	_ = json.Unmarshal([]byte(x.Arguments), &arguments) // Encoder.With checks them
+	_ = json.Unmarshal([]byte(x.Arguments), &arguments) // Ignore the error: exampleEncoder.With validates the arguments.
 	for _, name := range slices.Sorted(maps.Keys(arguments)) {
 		if !strings.Contains(template, name) {
 			keys = append(keys, "chat_template_kwargs."+name)
@@ -149,7 +155,8 @@ func (w *sequenceWriter) unusedKeys(x example) (keys []string) {
 	return keys
 }
 
-// conversation queues a conversation. Its template is the user's program, so no other machine runs it.
+// conversation queues a conversation to be encoded and stored. The work always runs on this machine, because the chat
+// template is a program that the user supplies.
 func (w *sequenceWriter) conversation(x example, at place) error {
 	var records []tokenizer.Conversation
 	var cut truncation
@@ -179,7 +186,8 @@ func (w *sequenceWriter) conversation(x example, at place) error {
 		}
 		w.unreasoned.addIf(unreasoned, at)
 		w.closed.addIf(closed, at)
-		w.mismatched.addIf(mismatched && x.Outdated == "", at) // the warning of the rules has the remedy
+		// If older rules misread the example, the warning about data.rules already gives the remedy.
+		w.mismatched.addIf(mismatched && x.Outdated == "", at)
 		for _, c := range records {
 			w.found.kept += int64(countLearned(c.Answer))
 			if err := w.sequence(c, at); err != nil {
@@ -190,7 +198,7 @@ func (w *sequenceWriter) conversation(x example, at place) error {
 	}, offload.Item{Local: work})
 }
 
-// maxUnreadKeys bounds the keys that a warning names.
+// maxUnreadKeys is the maximum number of keys that a warning lists.
 const maxUnreadKeys = 20
 
 func (w *sequenceWriter) noteUnread(keys []string, at place) {
@@ -202,7 +210,8 @@ func (w *sequenceWriter) noteUnread(keys []string, at place) {
 	}
 }
 
-// sequence stores a record: all tokens but the last, and as their targets all but the first.
+// sequence stores a token sequence as one record. The inputs are all tokens except the last, and the targets are all
+// tokens except the first.
 func (w *sequenceWriter) sequence(c tokenizer.Conversation, at place) error {
 	if err := w.input.CheckEmbeddings(c.IDs); err != nil {
 		return at.errorf(w.split.Path, "%v", err)
@@ -219,7 +228,8 @@ func (w *sequenceWriter) sequence(c tokenizer.Conversation, at place) error {
 	return w.put(w.ids[:n*w.size], w.ids[w.size:], w.mask)
 }
 
-// markTargets sets the mask of the tokens that have a loss, adds them to counts, and returns their number.
+// markTargets sets mask[i] to 1 for each token that contributes to the loss, and increments that token's entry in
+// counts. It returns the number of such tokens.
 func markTargets(mask []byte, counts []int64, ids []int32, loss []bool) (n int64) {
 	mask, loss = mask[:len(ids)], loss[:len(ids)]
 	for i, id := range ids {
@@ -232,7 +242,8 @@ func markTargets(mask []byte, counts []int64, ids []int32, loss []bool) (n int64
 	return n
 }
 
-// pieces decodes a record in runs of tokens with and without a loss. The first token is never predicted.
+// pieces decodes a record into runs of text that alternate between contributing to the loss and not. The first token
+// never contributes, because it is not predicted.
 func pieces(t *tokenizer.Tokenizer, c tokenizer.Conversation) (all []core.Piece) {
 	stream := t.NewStream(false)
 	for i, id := range c.IDs {
@@ -246,7 +257,8 @@ func pieces(t *tokenizer.Tokenizer, c tokenizer.Conversation) (all []core.Piece)
 	return all
 }
 
-// warn adds a warning about some examples. The splits share one of each kind.
+// warn adds a warning about the examples that o has counted, if there are any. It tags the warning with kind, so that
+// the warnings of that kind from all splits can be merged into one.
 func (w *sequenceWriter) warn(t *core.Table, o occurrences, kind, field, message string) {
 	if o.count == 0 {
 		return
@@ -264,7 +276,8 @@ func (w *sequenceWriter) warnOfFormatted(t *core.Table) {
 		" with reasoning (this is the first), but the model's prompts will close the thinking block; to let it reason, use "+remedy.Set("data.enable_thinking", true))
 }
 
-// report describes what was stored, and warns of what was cut, did not fit or was not read.
+// report adds warnings to t about examples that were truncated, skipped or only partly read, and stores statistics of
+// the split in w.split.Seen. It returns an error if no record was stored because the answers are too long.
 func (w *sequenceWriter) report(t *core.Table) error {
 	s := w.split
 	conversations := func(o occurrences) string { return wording.Plural(int(o.count), "conversation") }

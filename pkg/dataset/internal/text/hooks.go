@@ -16,9 +16,10 @@ func (o *Text) hooks() core.Hooks {
 	}
 }
 
-// shardBytes assumes words of eight bytes, each stored as an input and a target of two bytes.
+// shardBytes returns a low estimate of the encoded size of a text with the given number of bytes. It assumes that a
+// word takes eight bytes of text, and is stored as a two-byte input and a two-byte target.
 func (o *Text) shardBytes(_, bytes int64) int64 {
-	if o.Stride > o.Length { // it may skip text
+	if o.Stride > o.Length { // The windows skip parts of the text, so the usual estimate could be too high.
 		return 0
 	}
 	return bytes / 2

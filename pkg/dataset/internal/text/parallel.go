@@ -13,7 +13,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 )
 
-// eachRun calls work with the runs of Scan on all threads, and the functions that it returns in the order of the text.
+// eachRun reads the text of a split in chunks (runs), and calls work on the chunks in parallel. Each call of work
+// returns a finish function. These functions are called one at a time, in the order of the text.
 func (o *Text) eachRun(ctx context.Context, e *core.Env, s core.Split, t core.Tokens, work func(run string) (finish func() error)) error {
 	queue := offload.NewQueue(ctx, e.Threads)
 	defer queue.Close()
@@ -25,10 +26,12 @@ func (o *Text) eachRun(ctx context.Context, e *core.Env, s core.Split, t core.To
 	return cmp.Or(queue.Flush(), err)
 }
 
-// maxThreadTokens bounds the different tokens that a thread counts before it adds them to the total.
+// maxThreadTokens is the number of distinct tokens above which a thread merges its private counts into the shared
+// total.
 const maxThreadTokens = 1 << 17
 
-// countTokens returns a fitter that has seen the text of a split.
+// countTokens counts the tokens of a split in parallel, and returns a fitter that can build the vocabulary from the
+// counts.
 func (o *Text) countTokens(ctx context.Context, e *core.Env, s core.Split, t core.Tokens) (*encoder.TextFitter, error) {
 	var mu sync.Mutex // guards total
 	total, idle := core.TokenFitter(t), make(chan *encoder.TextFitter, e.Threads)

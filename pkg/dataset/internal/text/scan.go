@@ -15,7 +15,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 )
 
-// all stands for all characters of a text.
+// all is a character count larger than any text, and is used to mean "no limit".
 const all = 1 << 62
 
 // scanner reads the files of a split.
@@ -26,8 +26,11 @@ type scanner struct {
 	tokens   core.Tokens
 }
 
-// Scan calls f with the text of a split, which is a file, a folder or a pattern, run after run. A run lies in one file, and ends at
-// white space if there is any in it, so that no word is cut. A part counts the characters of all files together.
+// Scan reads the text of a split, which is a file, a folder or a glob pattern, and calls f with one chunk (run) at a
+// time. A chunk never spans two files. If it contains white space, it ends at white space, so that no word is cut in
+// two.
+//
+// s.Part selects a range of characters, which are counted across all files together.
 func Scan(ctx context.Context, e *core.Env, s core.Split, encoding string, t core.Tokens, f func(file, run string) error) error {
 	files, err := e.TableFiles(ctx, s.Path, s.Files.Path)
 	if err != nil {
@@ -37,7 +40,7 @@ func Scan(ctx context.Context, e *core.Env, s core.Split, encoding string, t cor
 
 	needed, p := int64(all), s.Part
 	whole := p.Skip == 0 && p.Take == 0 && p.Fraction == 0 && p.Validation.Fraction == 0
-	switch { // the range may not depend on later characters
+	switch { // Count no more characters than are needed to determine the range.
 	case whole:
 		needed = 1
 	case p.Take > 0 && p.Take < all-p.Skip:
@@ -75,7 +78,8 @@ func Scan(ctx context.Context, e *core.Env, s core.Split, encoding string, t cor
 	return nil
 }
 
-// open returns a file and its characters. The first rules take them as they are stored.
+// open opens a file, and returns it together with a reader of its decoded text. The reader normalizes line endings and
+// Unicode (NFC), except under encoder.FirstSplitter, the oldest version of the tokenization rules.
 func (s scanner) open(ctx context.Context, name string) (*datafile.File, *bufio.Reader, error) {
 	src, err := s.e.Open(s.Path, name)
 	if err != nil {
@@ -85,7 +89,7 @@ func (s scanner) open(ctx context.Context, name string) (*datafile.File, *bufio.
 	text, err := src.Text(ctx, s.encoding, s.Fitted)
 	switch {
 	case err != nil:
-		_ = src.Close() // opened for reading only
+		_ = src.Close() // Ignore the error: the file was only read.
 		return nil, nil, err
 	case s.tokens.Version == encoder.FirstSplitter:
 		return src, text.Reader, nil
@@ -99,7 +103,7 @@ func (s scanner) count(ctx context.Context, name string, limit int64) (n int64, 
 	if err != nil {
 		return 0, err
 	}
-	defer src.Close() // opened for reading only
+	defer src.Close() // Ignore the error: the file is only read.
 
 	if err := datafile.Characters(r, limit, func(_ []byte, begun int64) error { n += begun; return nil }); err != nil {
 		return 0, src.Unreadable(err)
@@ -107,13 +111,13 @@ func (s scanner) count(ctx context.Context, name string, limit int64) (n int64, 
 	return n, nil
 }
 
-// read calls f with the characters of a file from lo to hi.
+// read calls f with chunks of a file's text, from character lo up to but not including character hi.
 func (s scanner) read(ctx context.Context, name string, lo, hi int64, f func(file, run string) error) error {
 	src, r, err := s.open(ctx, name)
 	if err != nil {
 		return err
 	}
-	defer src.Close() // opened for reading only
+	defer src.Close() // Ignore the error: the file is only read.
 
 	line := 1
 	if err := datafile.Characters(r, lo, func(b []byte, _ int64) error { line += bytes.Count(b, []byte("\n")); return nil }); err != nil {

@@ -15,14 +15,14 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Text is a running text for a language model: a record is a window of tokens,
-// and its targets are the tokens one place later.
+// Text holds the options for training a language model on a continuous text. A record is a window of tokens, and its
+// targets are the same tokens shifted by one position.
 type Text struct {
 	core.Tokens
-	// Encoding names how bytes stand for characters; "" recognizes it.
+	// Encoding is the character encoding of the files. If it is "", the encoding is detected.
 	Encoding string
-	// Stride is the number of tokens from one window to the next; 0 is Length, so
-	// that windows do not overlap.
+	// Stride is the number of tokens between the starts of consecutive windows. The value 0 means Length, so that
+	// windows do not overlap.
 	Stride int
 }
 
@@ -31,7 +31,7 @@ func (o *Text) Reader() core.Reader {
 	return core.Reader{Fit: o.fit, Planes: o.planes, Load: o.load, Each: o.each, Values: o.values, Hooks: o.hooks()}
 }
 
-// Format returns the catalogue's entry.
+// Format returns the catalog entry of the "text" format, with its job fields and their decoder.
 func Format() core.Format {
 	fields := append(core.FilesFields("path"), core.TokenFields("char", 128)...)
 	return core.Format{
@@ -110,7 +110,7 @@ func (o *Text) load(ctx context.Context, e *core.Env, s core.Split, m *shard.Man
 	return filled, nil
 }
 
-// describeText describes a running text by how often it has each token.
+// describeText returns summary statistics of a text, given how often each token of the vocabulary occurs in it.
 func describeText(vocabulary []string, counts []int64) *core.PartText {
 	t := &core.PartText{Texts: 1, Unknown: counts[encoder.UnknownToken], Words: core.MostFrequent(vocabulary[FirstText:], counts[FirstText:])}
 	for _, n := range counts {
@@ -124,7 +124,7 @@ func (o *Text) each(ctx context.Context, e *core.Env, s core.Split, m *shard.Man
 	return core.EachOf(ctx, o, e, s, m, f)
 }
 
-// AppendToken appends a token of size bytes, little-endian.
+// AppendToken appends token to b as a little-endian integer of size bytes. size is 2 or 4.
 func AppendToken(b []byte, size int, token int32) []byte {
 	if size == 2 {
 		return binary.LittleEndian.AppendUint16(b, uint16(token))
@@ -132,7 +132,7 @@ func AppendToken(b []byte, size int, token int32) []byte {
 	return binary.LittleEndian.AppendUint32(b, uint32(token))
 }
 
-// AppendTokens is AppendToken for several tokens.
+// AppendTokens appends each token to b as a little-endian integer of size bytes. size is 2 or 4.
 func AppendTokens(b []byte, size int, tokens []int32) []byte {
 	b = slices.Grow(b, size*len(tokens))
 	for _, token := range tokens {
@@ -141,14 +141,14 @@ func AppendTokens(b []byte, size int, tokens []int32) []byte {
 	return b
 }
 
-// FirstText is the first token of a vocabulary that stands for text.
+// FirstText is the lowest token ID that represents text. The IDs below it are special tokens.
 const FirstText = encoder.UnknownToken + 1
 
-// Coder turns text into tokens and tokens into text, as a fit's vocabulary says.
+// Coder converts between text and tokens, using the vocabulary that was built from the training text.
 type Coder struct{ vocabulary *encoder.Vocabulary }
 
-// Coder returns the Coder for a manifest, of which it reads Input and Fit. These
-// must be of text that is cut as o says.
+// Coder returns a Coder for the vocabulary in m. It reads only m.Input and m.Fit, which must come from a text that was
+// tokenized with the options o.
 func (o *Text) Coder(m *shard.Manifest) (*Coder, error) {
 	t, words := core.TokensWithDefaults(o.Tokens, "char", 128), m.Fit.Vocabulary
 	if !slices.Equal(m.Input.Shape, []int{t.Length}) || m.Input.Tokens != len(words) || len(words) <= FirstText {
@@ -157,12 +157,12 @@ func (o *Text) Coder(m *shard.Manifest) (*Coder, error) {
 	return &Coder{core.VocabularyOf(t, m.Fit)}, nil
 }
 
-// Encode returns the tokens of a text. One that the vocabulary lacks is an error.
+// Encode tokenizes text. It returns an error if the text contains a word or character that is not in the vocabulary.
 func (c *Coder) Encode(text string) ([]int32, error) {
 	var tokens []int32
 	var err error
 	if c.vocabulary.Version != encoder.FirstSplitter {
-		text = strings.ReplaceAll(text, "\r\n", "\n") // as in the training text
+		text = strings.ReplaceAll(text, "\r\n", "\n") // The training text's line endings were normalized in the same way.
 	}
 	c.vocabulary.Each(text, func(word string) bool {
 		n := c.vocabulary.ID(word)
@@ -179,8 +179,8 @@ func (c *Coder) Encode(text string) ([]int32, error) {
 	return tokens, err
 }
 
-// Beginning returns the token after which a text most naturally begins: the end of a
-// line or a sentence, or else the most frequent token.
+// Beginning returns a token from which to generate when there is no prompt. It prefers a line break, then a period, and
+// falls back to the most frequent token.
 func (c *Coder) Beginning() int32 {
 	for _, end := range []string{"\n", "."} {
 		if n := c.vocabulary.ID(end); n != encoder.UnknownToken {
@@ -190,8 +190,8 @@ func (c *Coder) Beginning() int32 {
 	return FirstText
 }
 
-// Text returns what a token adds to a text that ends in before: what it stands for, and
-// between words a space.
+// Text returns the string that token appends to a text that ends with before. The string starts with a space if one is
+// needed between words.
 func (c *Coder) Text(before string, token int32) string {
 	return c.vocabulary.Decode(before, token)
 }

@@ -1,15 +1,15 @@
 package text
 
-// windows cuts encoded tokens into records. All sizes are in bytes.
+// windows cuts a stream of encoded tokens into fixed-length records. All sizes are in bytes.
 type windows struct {
 	token, length, stride int
 	put                   func(planes ...[]byte) error
 
 	pending []byte
-	next    int // where the next record begins in pending, perhaps behind its end
+	next    int // next is the offset in pending at which the next record begins. It may lie beyond the end of pending.
 }
 
-// write puts the records that further tokens complete.
+// write appends tokens to the stream, and calls put for each record that is now complete.
 func (w *windows) write(tokens []byte) error {
 	w.pending = append(w.pending, tokens...)
 	for ; w.next+w.length+w.token <= len(w.pending); w.next += w.stride {
