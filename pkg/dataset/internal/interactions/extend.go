@@ -13,27 +13,32 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// shortHistory is the most events that are encoded anew for each record of their user, which saves memory.
+// shortHistory is the length up to which a user's history is encoded again for each of the user's records. Only longer
+// histories are cached, which saves memory.
 const shortHistory = 64
 
-// extender encodes new records. It extends the stored history of a user by the items in those records.
-// For each stream, call begin, add for every row that may have an item, end, and then complete.
+// extender encodes records for prediction. It extends each user's history from the training data with the items that
+// the input rows give for that user.
+//
+// For each stream of input, call begin, then add for every row that may have an item, then end, and finally complete
+// for each record.
 type extender struct {
 	o       *Interactions
 	encoder recordEncoder
-	numbers map[string]int32 // of the items of the fit; nil until one is needed
+	numbers map[string]int32 // numbers maps each item of the training data to its index plus 1. It is built on first use.
 	collector
 
 	r     *reader
-	users []extension // as r numbers them
+	users []extension // users is indexed by the user numbers that r assigns.
 }
 
-// extension is what the records of a stream say of a user.
+// extension holds one user's history, extended by the items in the prediction input.
 type extension struct {
 	history history
-	leftOut string // why the first item that does not count is left out
+	leftOut string // leftOut explains why an item was ignored, for the user's first ignored item. It is "" if there is none.
 	err     error
-	encoded *core.Record // of history; nil until a record needs it, and for a short one
+	// encoded caches the encoded history. It is nil until a record needs it, and stays nil for short histories.
+	encoded *core.Record
 }
 
 func (o *Interactions) newExtender(m *shard.Manifest) *extender {
@@ -44,8 +49,8 @@ func (x *extender) begin(rows *tablefile.Rows, at []int) {
 	x.r, x.users = &reader{Rows: rows, at: at, times: cell.Dates(rules.Default)}, nil
 }
 
-// add takes the item of the current row, and reports whether the row is the first of its user.
-// A row without a user shares nothing with others.
+// add collects the item of the current row, and reports whether this is the first row of its user. A row without a user
+// always counts as a first row.
 func (x *extender) add() (first bool) {
 	r := x.r
 	if at := r.at[userColumn]; r.Missing(at, r.Field(at)) {
@@ -63,13 +68,13 @@ func (x *extender) add() (first bool) {
 	return first
 }
 
-// end makes the histories of the users that add has seen.
+// end builds the extended history of each user that add has seen.
 func (x *extender) end() {
 	fit := &x.encoder.m.Fit
 	if x.numbers == nil && len(x.users) > 0 {
 		x.numbers, x.collector = numbersOf(fit.Classes), collector{fit.Interactions.MinRating, x.o.Repeats, make([]int, len(fit.Classes))}
 	}
-	_ = x.r.times.Settle(x.o.Dates, "") // dates that stay ambiguous are ordered as if they began with the day
+	_ = x.r.times.Settle(x.o.Dates, "") // Ignore the error: dates that remain ambiguous are sorted as if the day came first.
 	var all []row
 	for user, rows := range x.r.byUser() {
 		u := &x.users[user]
@@ -92,7 +97,8 @@ func (x *extender) end() {
 	}
 }
 
-// complete returns a record that has its place and its user, with the whole history of that user.
+// complete returns r with its user's whole history encoded as the input. r must already have its file position and its
+// User set.
 func (x *extender) complete(r core.Record) (core.Record, error) {
 	fit, name := &x.encoder.m.Fit, cell.Canonical(r.User)
 	user, extended := x.r.users.numbers[name]

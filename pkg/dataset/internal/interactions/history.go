@@ -12,20 +12,21 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 )
 
-// event is an item of a history: twice its number, plus 1 if its rating is low.
+// event is one entry of a user's history. The upper bits hold the item's index. The lowest bit is set if the user gave
+// the item a low rating.
 type event uint32
 
 func (e event) item() int32 { return int32(e >> 1) }
 
 func (e event) liked() bool { return e&1 == 0 }
 
-// as returns the event with another number for its item.
+// as returns a copy of the event with its item index replaced by item.
 func (e event) as(item int32) event { return event(item)<<1 | e&1 }
 
-// history lists the items of a user in the order of time.
+// history lists a user's items in chronological order.
 type history []event
 
-// liked counts the liked items.
+// liked returns the number of items in h that do not have a low rating.
 func (h history) liked() (n int) {
 	for _, e := range h {
 		if e.liked() {
@@ -35,7 +36,7 @@ func (h history) liked() (n int) {
 	return n
 }
 
-// before returns the history before its last n liked items.
+// before returns the prefix of h that precedes its last n liked items.
 func (h history) before(n int) history {
 	for ; n > 0 && len(h) > 0; h = h[:len(h)-1] {
 		if h[len(h)-1].liked() {
@@ -45,27 +46,30 @@ func (h history) before(n int) history {
 	return h
 }
 
-// log holds the histories of a file.
+// log holds the histories of all users in one file.
 type log struct {
-	users     []string  // in the order of the file
-	histories []history // by user
-	items     []string  // the most liked first
-	likes     []int64   // by item
+	users     []string  // users holds the user IDs, in order of first appearance.
+	histories []history // histories[i] is the history of users[i].
+	items     []string  // items holds the item IDs, most liked first.
+	likes     []int64   // likes[i] is the number of times that items[i] is liked.
 	minRating float64
 	seen      core.Part
-	// Of the complete rows of the file, some are left out because they repeat an item.
+	// rows is the number of rows in the file that have all required values. repeated is how many of them were dropped
+	// because the user already has the item.
 	rows, repeated int64
 }
 
-// collector makes histories of rows.
+// collector builds user histories from table rows.
 type collector struct {
 	minRating float64
 	repeats   bool
-	places    []int // by item, its first place in the current history, if that has it
+	// places[item] is the item's first position in the current history. The entry is stale if that history does not
+	// contain the item.
+	places []int
 }
 
-// history returns the history of a user's rows. An item that the user has several times gets its last
-// rating. Without repeats it keeps only its first place.
+// history builds a history from one user's rows. If an item occurs several times, its last rating applies. Unless
+// c.repeats is set, only its first occurrence is kept.
 func (c *collector) history(rows []row) history {
 	h := make(history, 0, len(rows))
 	for _, r := range rows {
@@ -89,7 +93,7 @@ func (c *collector) history(rows []row) history {
 	return h
 }
 
-// countLikes returns how often histories like each item.
+// countLikes returns the number of times that each item is liked in histories.
 func countLikes(histories []history, items int) []int64 {
 	likes := make([]int64, items)
 	for _, h := range histories {
@@ -102,7 +106,8 @@ func countLikes(histories []history, items int) []int64 {
 	return likes
 }
 
-// sortItems numbers the items by their likes, so that frequent ones take few bytes in an index.
+// sortItems renumbers the items by descending number of likes. Popular items thus get small numbers, which take fewer
+// bytes as varints in an index.
 func (l *log) sortItems() {
 	likes, order := countLikes(l.histories, len(l.items)), make([]int, len(l.items))
 	for i := range order {
@@ -118,7 +123,7 @@ func (l *log) sortItems() {
 	l.renumber(items)
 }
 
-// numbersOf returns the place of each item in a list, counted from 1.
+// numbersOf maps each item to its position in items, counting from 1.
 func numbersOf(items []string) map[string]int32 {
 	numbers := make(map[string]int32, len(items))
 	for i, name := range items {
@@ -127,8 +132,8 @@ func numbersOf(items []string) map[string]int32 {
 	return numbers
 }
 
-// renumber gives the items the numbers that they have in a list, and returns how many liked events it
-// removed because the list lacks theirs.
+// renumber changes each item's index to its position in items, and removes the events of items that are not in that
+// list. It returns the number of liked events that it removed.
 func (l *log) renumber(items []string) (unknown int64) {
 	numbers, now := numbersOf(items), make([]int32, len(l.items))
 	for i, name := range l.items {
@@ -149,7 +154,8 @@ func (l *log) renumber(items []string) (unknown int64) {
 	return unknown
 }
 
-// sortedByItem reports whether nearly all items follow one with a lower id, as text or as a number.
+// sortedByItem reports whether the histories appear to be sorted by item ID instead of by time. That is the case if
+// nearly every item has a higher ID than its predecessor, compared as text or as numbers.
 func (l *log) sortedByItem() bool {
 	var pairs, asText, asNumber int
 	for _, h := range l.histories {
@@ -166,12 +172,12 @@ func (l *log) sortedByItem() bool {
 	return pairs >= 100 && 20*max(asText, asNumber) >= 19*pairs
 }
 
-// index holds histories so that one is found without decoding the others:
+// index is the serialized form of all histories, in which one user can be looked up without decoding the others:
 //
-//	| users | offset of each entry, and of the end | entries, sorted by id |
-//	entry: | length of the id | id | events |
+//	| number of users | offset of each entry, and of the end | entries, sorted by user ID |
+//	entry: | length of the ID | ID | events |
 //
-// The first two parts are little-endian uint32; lengths and events are varints.
+// The number of users and the offsets are little-endian uint32 values. Lengths and events are varints.
 type index []byte
 
 func (l *log) index() index {
@@ -195,7 +201,8 @@ func (l *log) index() index {
 
 var errDamaged = errors.New("the histories in the model file are damaged; copy or train it again")
 
-// find returns the history of a user, or nil. It checks that all item numbers are below items.
+// find returns the history of a user, or nil if the user is unknown. It returns errDamaged if the index is malformed,
+// or if an item index is not less than items.
 func (x index) find(user string, items int) (h history, err error) {
 	word := func(i int) uint64 { return uint64(binary.LittleEndian.Uint32(x[4*i:])) }
 	if len(x) < 8 || 4*(word(0)+2) > uint64(len(x)) {

@@ -1,23 +1,24 @@
-// Package interactions reads a table of users and their items, such as purchases or ratings, as
-// records for a recommender.
+// Package interactions reads a table of users and their items, such as purchases or ratings, and turns it into records
+// for a recommender.
 //
-// A user's history lists their items in the order of time. An item is liked unless it has a
-// low rating. A record cuts a history before a liked item:
+// A user's history lists the user's items in chronological order. An item counts as liked unless it has a low rating. A
+// record cuts a history just before a liked item. The part before the cut gives three inputs, and the part after it
+// gives the target:
 //
 //	history   a  b  (c)  d  e | f  (g)  h        (c) and (g) have low ratings
-//	items     a b d e                            the last liked ones, which the network reads
+//	items     a b d e                            the last liked items, which the network reads
 //	recent    d e                                the last few of those
 //	owned     a b c d e                          left out of the softmax and the metrics
-//	target    f h                                the next liked ones, at most 10
+//	target    f h                                the next liked items, at most 10
 //
-// A history has each item once. With Interactions.Repeats it has one for each row, and owned holds only
-// the items with low ratings, so that all others can be recommended again.
+// By default, a history contains each item only once. With Interactions.Repeats it has one entry per row. The input
+// "owned" then holds only the items with low ratings, so that all other items can be recommended again.
 //
-// The training set cuts each history at several places. A held-out set has one record for each user,
-// whose target is the end of the history. A new record names a user, and is cut after the whole history,
-// which the fit holds, and after the items that new records add to it.
+// The training set cuts each history at several places. A held-out set has one record per user, whose target is the end
+// of the history. For prediction, a record only identifies a user. Its input is the user's whole history, which is
+// stored with the model, plus any items that the prediction input adds.
 //
-// Reading a table takes about 60 bytes of memory for each row.
+// Reading a table takes about 60 bytes of memory per row.
 package interactions
 
 import (
@@ -33,30 +34,32 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Interactions is a table for recommendations: each row says that a user has an item.
+// Interactions holds the options of a table for recommendations. Each row records that a user has an item, for example
+// through a purchase or a rating.
 type Interactions struct {
-	// User and Item name the columns of ids.
+	// User and Item are the columns that hold the user IDs and the item IDs.
 	User, Item string
-	// Time names the column that orders a user's items; "" takes the order of the file. Dates is the
-	// order of day and month in dates that could have two meanings: "dmy" or "mdy".
+	// Time is the column by which each user's items are sorted. If it is "", the file order is used. Dates is the order
+	// of day and month in ambiguous dates: "dmy" or "mdy".
 	Time, Dates string
-	// Rating names a column of numbers, or is "". Items with less than MinRating are owned, but not
-	// liked; nil takes the middle between the lowest and the highest rating.
+	// Rating is the column of numeric ratings, or "" if there is none. An item that is rated below MinRating counts as
+	// owned, but not as liked. If MinRating is nil, the threshold is halfway between the lowest and the highest rating.
 	Rating    string
 	MinRating *float64
-	// Length is the number of a user's last items that the network reads. Stride is the number of
-	// items from one training record to the next.
+	// Length is the number of a user's most recent liked items that the network reads. Stride is the number of liked
+	// items between a user's consecutive training records.
 	Length, Stride int
-	// Encoding, Sheet and Decimal are as in CSV, but an empty Decimal is ".".
+	// Encoding, Sheet and Decimal have the same meaning as in the CSV options, except that an empty Decimal means ".".
 	Encoding, Sheet, Decimal string
-	// Repeats means that users take items again, so that an item of theirs can be recommended.
+	// Repeats means that users choose the same items repeatedly, so that an item which a user already has may be
+	// recommended.
 	Repeats bool
 }
 
 // Name is the name of the format.
 const Name = "interactions"
 
-// The inputs of a record, in order.
+// These are the indexes of a record's inputs.
 const (
 	ItemsInput = iota
 	RecentInput
@@ -64,10 +67,10 @@ const (
 )
 
 const (
-	// recentItems is the length of the input recent.
+	// recentItems is the maximum number of items in the input "recent".
 	recentItems = 5
-	// maxFit bounds the bytes that the ids and histories take in the manifests of a job, which travel
-	// through Raft and in gRPC messages of at most 64 MiB.
+	// maxFit is the maximum number of bytes that the item IDs and the histories may take in a job's manifests.
+	// Manifests are replicated through Raft and sent in gRPC messages, which are limited to 64 MiB.
 	maxFit = 32 << 20
 )
 
@@ -76,9 +79,10 @@ func (o *Interactions) Reader() core.Reader {
 	return core.Reader{Fit: o.fit, Planes: planes, Load: o.load, Each: o.each, Values: o.values}
 }
 
-// Format describes format interactions.
+// Format returns the catalog entry of the "interactions" format, with its job fields and their decoder.
 func Format() core.Format {
-	fields := core.FilesFields("path", "group") // those of a table, but nothing is drawn at random
+	// Start from the file fields of a table. Remove seed and group, because this format holds out nothing at random.
+	fields := core.FilesFields("path", "group")
 	for i := range fields {
 		fields[i].Fields = slices.DeleteFunc(fields[i].Fields, func(f nn.Field) bool { return f.Name == "seed" || f.Name == "group" })
 	}
@@ -137,9 +141,9 @@ func (o *Interactions) fit(ctx context.Context, e *core.Env, s core.Split, m *sh
 	}
 	m.Fit.Columns = []shard.Column{{Name: o.User, Type: core.ColID}}
 	m.Fit.Classes, m.Fit.Interactions = l.items, &shard.Interactions{MinRating: l.minRating, Likes: l.likes, Histories: l.index(), Extensible: true}
-	size := len(m.Fit.Interactions.Histories) * 4 / 3 // in base64
+	size := len(m.Fit.Interactions.Histories) * 4 / 3 // The histories are stored in base64.
 	for _, item := range l.items {
-		size += 3 * (len(item) + 4) // each split has them
+		size += 3 * (len(item) + 4) // The manifest of each of the three splits contains the item IDs.
 	}
 	if size > maxFit {
 		return nil, &core.Error{Path: s.Path, File: s.Files.Path, Msg: fmt.Sprintf("the histories of %d users and the ids of %d items take %d MiB, but a model holds at most %d; "+

@@ -11,9 +11,10 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// trainedHistories returns the histories of the training file.
+// trainedHistories returns the users' histories in the training file.
 func (o *Interactions) trainedHistories(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest) (index, error) {
-	if x := m.Fit.Interactions; x.Histories != nil || len(s.Earlier) == 0 { // only the manifest of the training set has them
+	// Only the training set's manifest stores the histories. Otherwise, read them from the training file again.
+	if x := m.Fit.Interactions; x.Histories != nil || len(s.Earlier) == 0 {
 		return x.Histories, nil
 	}
 	training := s.Earlier[0]
@@ -26,7 +27,9 @@ func (o *Interactions) trainedHistories(ctx context.Context, e *core.Env, s core
 	return t.index(), nil
 }
 
-// later returns the cuts for a file that continues the training file. It leaves out what the model cannot predict.
+// later returns the records for a separate validation or test file, whose rows come after those of the training file. A
+// user's training history is the input, and the user's items in l are the target. It leaves out the users and items
+// that the model cannot predict.
 func (o *Interactions) later(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest, l *log) (source, error) {
 	known, err := o.trainedHistories(ctx, e, s, m)
 	if err != nil {
@@ -62,10 +65,12 @@ func (o *Interactions) later(ctx context.Context, e *core.Env, s core.Split, m *
 	return source{slices.Values(cuts), m.Fit.Interactions.Likes}, nil
 }
 
-// omissions counts the liked items of a later file that the metrics leave out.
+// omissions counts the liked items in a validation or test file that are excluded from the metrics. The reasons are
+// that the user already has the item, that the item or the user is not in the training data, or that the item lies
+// beyond the ranking cutoff.
 type omissions struct{ owned, newItems, newUsers, beyond int64 }
 
-// report adds the omissions to what is said of the file.
+// report adds the omissions to the file's summary and warnings.
 func (out omissions) report(l *log, s core.Split, repeats bool) {
 	skip := func(count int64, reason string) {
 		if count > 0 {

@@ -7,9 +7,11 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/domain/ranking"
 )
 
-// popularMetrics returns the metrics of recommending the most liked items that a user lacks, or nil. With
-// repeats, the user's own most frequent items come first. Ties go by the ids of the items, because their
-// numbers depend on the held-out likes.
+// popularMetrics returns the recall and NDCG of a baseline that recommends the most popular items which a user does not
+// have yet. With repeats, the baseline first recommends the user's own most frequent items. It returns nil for the
+// training set and for an empty split.
+//
+// Ties are broken by item ID and not by item index, because the indexes depend on held-out likes.
 func (s source) popularMetrics(ids []string, repeats bool) map[string]float64 {
 	order := make([]int32, len(s.likes))
 	for i := range order {
@@ -23,7 +25,7 @@ func (s source) popularMetrics(ids []string, repeats bool) map[string]float64 {
 	var users int
 	var recall, ndcg float64
 	var top, relevant []int32
-	counts := make([]int, len(order)) // in the current history
+	counts := make([]int, len(order)) // counts[item] is how often the item occurs in the current user's history.
 	for at := range s.cuts {
 		users, top, relevant = users+1, top[:0], targetItems(relevant[:0], at.next)
 		for _, e := range at.past {

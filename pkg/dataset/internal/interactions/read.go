@@ -20,7 +20,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// The indexes of the columns in roles and Interactions.columns.
+// These constants are the roles that a column can have. They index the results of roles and Interactions.columns.
 const (
 	userColumn = iota
 	itemColumn
@@ -28,25 +28,29 @@ const (
 	ratingColumn
 )
 
-// roles returns the fields of a job that name columns.
+// roles returns the names of the job fields that select the columns, indexed by userColumn, itemColumn and so on.
 func roles() [4]string { return [4]string{"user", "item", "time", "rating"} }
 
 func (o *Interactions) columns() [4]string { return [4]string{o.User, o.Item, o.Time, o.Rating} }
 
-// readOptions returns the options for the files of a fit, which is nil before the training file has been read.
+// readOptions returns the options for parsing a table. fit holds the results of reading the training file, and is nil
+// until that file has been read.
 func (o *Interactions) readOptions(fit *shard.Fit, unlabelled bool) *tablefile.Options {
 	version := rules.Default
-	if fit != nil && !fit.Interactions.Extensible { // of release 0.4; the format has no data.rules
+	// The model is from release 0.4. This format has no data.rules field, so the version must be inferred.
+	if fit != nil && !fit.Interactions.Extensible {
 		version = rules.Unstated
 	}
 	return &tablefile.Options{Rules: version, Header: true, Quotes: true, Sniff: true, Separator: ',', Encoding: o.Encoding, Sheet: o.Sheet, Decimal: cmp.Or(o.Decimal, "."), Unlabeled: unlabelled,
 		MissingWords: missingWords(fit), UsualMissing: true, Numeric: func(name string) bool { return name == o.Rating && name != "" }}
 }
 
-// missingWords includes the null of SQL, unless a fit of release 0.6 or older has it as a user or an item.
+// missingWords returns the strings that mean a missing value. They include \N, the NULL of SQL exports, unless the
+// model has \N as a user or item ID. Models from release 0.6 or older may have that.
 func missingWords(fit *shard.Fit) []string {
 	if fit != nil {
-		user, _ := index(fit.Interactions.Histories).find(cell.NullOfSQL, len(fit.Classes)) // encoding reports damage
+		// Ignore the error: a damaged index is reported when records are encoded.
+		user, _ := index(fit.Interactions.Histories).find(cell.NullOfSQL, len(fit.Classes))
 		if user != nil || slices.Contains(fit.Classes, cell.NullOfSQL) {
 			return cell.DefaultMissing()
 		}
@@ -54,8 +58,8 @@ func missingWords(fit *shard.Fit) []string {
 	return append(cell.DefaultMissing(), cell.NullOfSQL)
 }
 
-// open opens the rows of a split's file, and finds its columns, of which it must have the first n. Those that
-// it lacks are at -1.
+// open opens a split's file, and returns its rows and the indexes of its user, item, time and rating columns. The first
+// n of these are required if the job specifies them. The index of an absent column is -1.
 func (o *Interactions) open(ctx context.Context, e *core.Env, s core.Split, fit *shard.Fit, n int) (*tablefile.Rows, []int, error) {
 	columns := o.columns()
 	var wanted []shard.Column
@@ -84,7 +88,7 @@ func (o *Interactions) open(ctx context.Context, e *core.Env, s core.Split, fit 
 		}
 		found, err := rows.FindFor("data."+roles()[i], []string{name})
 		if err != nil {
-			rows.Close() // read only: nothing can be lost
+			rows.Close() // Ignore the error: the file was only read.
 			return nil, nil, err
 		}
 		at[i] = found[0]
@@ -92,7 +96,8 @@ func (o *Interactions) open(ctx context.Context, e *core.Env, s core.Split, fit 
 	return rows, at, nil
 }
 
-// ids numbers the values of a column in the order in which they appear. 12.0 is 12.
+// ids assigns consecutive numbers to the distinct values of a column, in order of first appearance. Numeric values are
+// normalized, so 12.0 and 12 are the same ID.
 type ids struct {
 	names   []string
 	numbers map[string]int32
@@ -111,26 +116,27 @@ func (d *ids) add(field string) int32 {
 	return n
 }
 
-// row is a row of the table.
+// row is one parsed table row, with the user and the item replaced by their numbers.
 type row struct {
 	user, item int32
-	rating     float64 // NaN without one
+	rating     float64 // rating is NaN if the row has no rating.
 	time       cell.Time
 }
 
 // reader collects the rows of a table.
 type reader struct {
 	*tablefile.Rows
-	at           []int // by role
+	at           []int // at holds the table's column index for each role, such as userColumn, or -1.
 	users, items ids
 	times        cell.Times
-	lookalike    cell.Lookalike // has seen the times
+	lookalike    cell.Lookalike // lookalike inspects the times for values that could be misinterpreted.
 	all          []row
-	low, high    float64 // of the ratings
+	low, high    float64 // low and high are the lowest and the highest rating so far.
 	missing      [ratingColumn]core.Skipped
 }
 
-// read returns the histories in the file of a split. Without a fit or data.min_rating, its ratings tell which are liked.
+// read reads a split's file, and returns the users' histories. The minimum rating of a liked item comes from fit, or
+// else from data.min_rating. Without either, it is halfway between the file's lowest and highest ratings.
 func (o *Interactions) read(ctx context.Context, e *core.Env, s core.Split, fit *shard.Fit) (*log, error) {
 	rows, at, err := o.open(ctx, e, s, fit, ratingColumn+1)
 	if err != nil {
@@ -201,7 +207,7 @@ func (r *reader) add() (err error) {
 	return nil
 }
 
-// byUser yields the rows of each user in the order of time, and within one time in that of the file.
+// byUser yields each user's number and rows. The rows are sorted by time, and rows with equal times stay in file order.
 func (r *reader) byUser() iter.Seq2[int, []row] {
 	next := make([]int32, len(r.all)) // the following row of the same user, or -1
 	first := slices.Repeat([]int32{-1}, len(r.users.names))
@@ -222,7 +228,8 @@ func (r *reader) byUser() iter.Seq2[int, []row] {
 	}
 }
 
-// reportRepeats says how many rows are left out as repeats, and warns if they are a quarter or more.
+// reportRepeats records in p how many rows were dropped because their user already has the item. It adds a warning if
+// they are at least a quarter of all rows.
 func (l *log) reportRepeats(p *core.Part) {
 	if l.repeated > 0 {
 		p.Skipped = append(p.Skipped, core.Skipped{Count: l.repeated, Reason: "repeating an item of their user"})
@@ -235,7 +242,8 @@ func (l *log) reportRepeats(p *core.Part) {
 	}
 }
 
-// timeDoubt returns the warning about dates that may mean something else, and so have another order; or "".
+// timeDoubt returns a warning if the dates may have been misinterpreted, which could change the order of the items.
+// Otherwise it returns "".
 func (r *reader) timeDoubt() string {
 	if !r.times.Dates() {
 		return ""
@@ -246,7 +254,7 @@ func (r *reader) timeDoubt() string {
 	return r.lookalike.Warning()
 }
 
-// describe says what was read.
+// describe returns the summary of the file that was read, with its skipped rows and warnings.
 func (r *reader) describe(l *log, split core.Split) core.Part {
 	file := split.Files.Path
 	p := core.Part{File: file, Encoding: r.Encoding(), Separator: r.Separator(), Skipped: core.SkippedRows(r.Rows), Columns: []core.PartColumn{
@@ -273,7 +281,8 @@ func (r *reader) describe(l *log, split core.Split) core.Part {
 		all, liked = all+int64(len(h)), liked+int64(h.liked())
 	}
 	l.rows, l.repeated = int64(len(r.all)), int64(len(r.all))-all
-	if split.Path == "data.train" { // later counts those of other files
+	// For other files, Interactions.later reports the repeats, because it also counts repeats of training items.
+	if split.Path == "data.train" {
 		l.reportRepeats(&p)
 	}
 	skip(core.Skipped{Count: all - liked}, "with a rating below %v, which only count as owned", l.minRating)

@@ -13,17 +13,17 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// maxTrainedOwned bounds the input owned of a training record, so that the records of a history do
-// not grow with the square of its length.
+// maxTrainedOwned is the maximum number of items in the input "owned" of a training record. Without a limit, the total
+// size of a user's records would be quadratic in the length of the history.
 const maxTrainedOwned = 200
 
-// cut is a history split into the input of a record and its target.
+// cut is a user's history, split in two. past is the input of a record, and next is its target.
 type cut struct {
 	user       string
 	past, next history
 }
 
-// recordEncoder encodes cuts. The columns of a record hold until the next one.
+// recordEncoder encodes split histories as records. A record's data are only valid until the next call of encode.
 type recordEncoder struct {
 	m       *shard.Manifest
 	repeats bool
@@ -31,7 +31,7 @@ type recordEncoder struct {
 	items   []int32
 }
 
-// likedItems appends the liked items of h, until there are n.
+// likedItems appends the liked items of h to dst, until dst has n entries.
 func likedItems(dst []int32, h history, n int) []int32 {
 	for _, e := range h {
 		if e.liked() && len(dst) < n {
@@ -43,7 +43,8 @@ func likedItems(dst []int32, h history, n int) []int32 {
 	return dst
 }
 
-// targetItems appends the different items among the first ranking.Cutoff liked ones of h to an empty list.
+// targetItems returns the distinct items among the first ranking.Cutoff liked items of h. It stores them in dst, which
+// must be empty.
 func targetItems(dst []int32, h history) []int32 {
 	for _, item := range likedItems(dst, h, ranking.Cutoff) {
 		if !slices.Contains(dst, item) {
@@ -53,7 +54,8 @@ func targetItems(dst []int32, h history) []int32 {
 	return dst
 }
 
-// excludes reports whether an event keeps its item from being recommended.
+// excludes reports whether the event prevents its item from being recommended to the user. Every event does, unless
+// repeats are allowed. In that case only a low rating does.
 func (e event) excludes(repeats bool) bool { return !repeats || !e.liked() }
 
 func (c *recordEncoder) encode(at cut) core.Record {
@@ -78,7 +80,8 @@ func (c *recordEncoder) encode(at cut) core.Record {
 			c.items = append(c.items, e.item())
 		}
 	}
-	if c.repeats || len(c.items) > c.m.Planes[OwnedInput].Count { // only a damaged history is longer
+	// Remove duplicates. Without repeats, only a damaged history can be longer than the input.
+	if c.repeats || len(c.items) > c.m.Planes[OwnedInput].Count {
 		slices.Sort(c.items)
 		c.items = slices.Compact(c.items)
 	}
@@ -93,22 +96,22 @@ func (c *recordEncoder) encode(at cut) core.Record {
 	return r
 }
 
-// holdOut returns what remains of a user's history if a fraction of the liked items is held out: at most
-// ranking.Cutoff, and never the first. The count is rounded up for some users and down for the others, so
-// that the fraction also holds for short histories.
+// holdOut returns the part of a user's history that remains when a fraction of its liked items is held out from the
+// end. It holds out at most ranking.Cutoff items, and never the first liked item. The count is rounded up for some
+// users and down for others, so that the fraction is right on average even for short histories.
 func holdOut(h history, user int, fraction float64) history {
 	n := h.liked()
 	dither := (float64(user%10) + 0.5) / 10
 	return h.before(min(int(float64(fraction*float64(n))+dither), ranking.Cutoff, n-1))
 }
 
-// source yields the cuts of a split.
+// source yields the records of a split, each as a history that is cut into input and target.
 type source struct {
 	cuts  func(yield func(cut) bool)
-	likes []int64 // by item, among what is known before the split; nil for the training set
+	likes []int64 // likes[item] counts the item's likes in the data that precede the split. It is nil for the training set.
 }
 
-// split returns the cuts of the training file that belong to a split.
+// split returns the records of s, which is the training, validation or test part of the training file.
 func (o *Interactions) split(l *log, s core.Split) source {
 	which, _ := s.Tail()
 	whole, past := make([]history, len(l.histories)), make([]history, len(l.histories))
@@ -129,7 +132,8 @@ func (o *Interactions) split(l *log, s core.Split) source {
 	}}
 }
 
-// trainingCuts cuts each history at every stride-th liked item from its end, and a short one at least once.
+// trainingCuts yields the training records. It cuts each history at every o.Stride-th liked item, counting from the
+// end. For a short history it reduces the stride, so that any history with two liked items gives a record.
 func (o *Interactions) trainingCuts(users []string, histories []history) func(yield func(cut) bool) {
 	return func(yield func(cut) bool) {
 		for user, h := range histories {
@@ -144,7 +148,7 @@ func (o *Interactions) trainingCuts(users []string, histories []history) func(yi
 	}
 }
 
-// source returns the cuts of any split, whose file l holds.
+// source returns the records of the split s. l holds the histories in the split's file.
 func (o *Interactions) source(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest, l *log) (source, error) {
 	if s.Path != "data.train" {
 		return o.later(ctx, e, s, m, l)
@@ -164,7 +168,7 @@ func (o *Interactions) load(ctx context.Context, e *core.Env, s core.Split, m *s
 	return o.table(ctx, e, s, m, l)
 }
 
-// table returns the records of a split, whose file l holds.
+// table encodes and stores the records of the split s. l holds the histories in the split's file.
 func (o *Interactions) table(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest, l *log) (*core.Table, error) {
 	from, err := o.source(ctx, e, s, m, l)
 	if err != nil {

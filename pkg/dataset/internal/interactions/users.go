@@ -49,8 +49,8 @@ func (o *Interactions) each(ctx context.Context, e *core.Env, s core.Split, m *s
 	return nil
 }
 
-// eachUser calls f with a record for each row of a table of users. If the table has items too, each user
-// gets one record, in the place of their first row.
+// eachUser reads a table of users for prediction, and calls f with one record per row. If the table also has an item
+// column, it calls f once per user instead, in the order of the users' first rows.
 func (o *Interactions) eachUser(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest, f func(*core.Record) error) error {
 	rows, at, err := o.open(ctx, e, s, &m.Fit, userColumn+1)
 	if err != nil {
@@ -108,7 +108,8 @@ func (o *Interactions) eachUser(ctx context.Context, e *core.Env, s core.Split, 
 	return nil
 }
 
-// values encodes each value as one record, with the items that any value of the stream gives its user.
+// values returns an encoder for prediction input that is passed as Go values. Each value becomes one record. The
+// record's history includes the items that any value in the same stream gives for that user.
 func (o *Interactions) values(m *shard.Manifest) (core.ValueEncoder, error) {
 	x, options := o.newExtender(m), o.readOptions(&m.Fit, true)
 	var columns []shard.Column
@@ -137,8 +138,9 @@ func (o *Interactions) values(m *shard.Manifest) (core.ValueEncoder, error) {
 	}, nil
 }
 
-// rowsOf takes the id of a user, or a map with it, and returns a row of fields by role for each of its items, and
-// at least one. at is -1 for the roles that the value lacks.
+// rowsOf converts a Go value to table rows. The value is a user ID, or a map from column names to values. rowsOf
+// returns one row per item, and at least one row. The fields of a row are indexed by role, such as userColumn. at[role]
+// is -1 if the value lacks that column.
 func (o *Interactions) rowsOf(value any, m *shard.Manifest) (rows [][]string, at []int, err error) {
 	given, ok := value.(map[string]any)
 	if !ok {
@@ -169,7 +171,8 @@ func (o *Interactions) rowsOf(value any, m *shard.Manifest) (rows [][]string, at
 	return rows, at, nil
 }
 
-// itemsOf returns the elements of a list, or else the value itself; nil stands for an empty list.
+// itemsOf returns the elements of value if it is a slice, and otherwise a list that holds only value. For an empty
+// slice it returns a single nil element.
 func itemsOf(value any) []any {
 	list := reflect.ValueOf(value)
 	if _, bytes := value.([]byte); bytes || list.Kind() != reflect.Slice {
@@ -182,7 +185,7 @@ func itemsOf(value any) []any {
 	return items
 }
 
-// fieldOf writes a value as a file does.
+// fieldOf formats a Go value as it would appear in a table cell.
 func fieldOf(value any) (string, error) {
 	switch v := value.(type) {
 	case float64:

@@ -41,7 +41,7 @@ func (o *Series) fit(ctx context.Context, e *core.Env, s core.Split, m *shard.Ma
 	if err := o.fitInputsToAll(ctx, e, given, m); err != nil {
 		return nil, err
 	}
-	if o.ForecastsFuture() { // the targets come first, so that a model finds them
+	if o.ForecastsFuture() { // Put the target columns first, so that a model can find them at a fixed position.
 		targets := tables.TargetNames(&o.CSV)
 		rank := func(c shard.Column) uint { return uint(slices.Index(targets, c.Name)) }
 		slices.SortStableFunc(m.Fit.Columns, func(a, b shard.Column) int { return cmp.Compare(rank(a), rank(b)) })
@@ -63,13 +63,14 @@ func (o *Series) fit(ctx context.Context, e *core.Env, s core.Split, m *shard.Ma
 
 func everyPoint(*timeaxis.Point) bool { return true }
 
-// histories holds the numeric targets of the series of an order.
+// histories holds the values of each numeric target in each series.
 type histories struct {
-	names    []string             // of the series
+	names    []string             // names holds the name of each series.
 	byTarget [][]timeaxis.History // (targets, series)
 }
 
-// histories reads the numeric targets of all points. A gap counts with up to maxGap missing values.
+// histories reads the numeric targets of all rows in order. It fills each gap in time with missing values, but with no
+// more than maxGap of them.
 func (o *Series) histories(ctx context.Context, e *core.Env, s core.Split, order *timeaxis.Order) (all histories, err error) {
 	const maxGap = 64
 	table, set := Table(o, false), order.Rows(everyPoint)
@@ -106,7 +107,8 @@ func (o *Series) histories(ctx context.Context, e *core.Env, s core.Split, order
 	return all, nil
 }
 
-// season returns the job's season, or else infers it.
+// season returns the season length in rows. It uses the job's setting if there is one, and otherwise infers the length
+// from the data. Irregularly spaced rows get a season of 1 by default.
 func (o *Series) season(order *timeaxis.Order, all histories) int {
 	if o.Season > 0 || o.Irregular {
 		return max(o.Season, 1)
@@ -114,7 +116,8 @@ func (o *Series) season(order *timeaxis.Order, all histories) int {
 	return timeaxis.Season(slices.Concat(all.byTarget...), order.Clock().Cycles())
 }
 
-// fitForecast finds the season, the sign and the scaling of numeric targets.
+// fitForecast fills in f from the numeric targets: the season length, which targets are never negative, and whether
+// targets are scaled per window.
 func (o *Series) fitForecast(f *shard.Forecast, order *timeaxis.Order, all histories) {
 	if f.Season = o.season(order, all); o.Smoothing {
 		f.SmoothedSeason = o.smoothedSeason(f.Season, order.Clock())
@@ -136,7 +139,8 @@ func (o *Series) fitForecast(f *shard.Forecast, order *timeaxis.Order, all histo
 	}
 }
 
-// ContinueScaling scales the targets as they were for the weights that a job starts from.
+// ContinueScaling makes m scale its targets in the same way as old, the manifest of the model whose weights the job
+// starts from. It returns an error if the job explicitly asks for a different scaling.
 func ContinueScaling(o *Series, m, old *shard.Manifest) error {
 	was, f := old.Fit.Forecast != nil && old.Fit.Forecast.WindowScaling, *m.Fit.Forecast
 	if was == f.WindowScaling || len(m.Fit.Target) == 0 {
@@ -160,7 +164,8 @@ func columnIndex(columns []shard.Column, name string) int {
 	return slices.IndexFunc(columns, func(c shard.Column) bool { return c.Name == name })
 }
 
-// LayOut completes a fit of the rows: what is known ahead, the shapes and the stored columns.
+// LayOut completes m after its table columns have been fitted. It sets the features that are known in advance, the
+// shapes of the input and the target, and the layout of the stored records.
 func LayOut(o *Series, m *shard.Manifest) (err error) {
 	f := *m.Fit.Forecast
 	f.Ahead, m.Fit.Forecast, m.Fit.Columns = nil, &f, slices.Clone(m.Fit.Columns)
@@ -189,8 +194,9 @@ func LayOut(o *Series, m *shard.Manifest) (err error) {
 	return err
 }
 
-// scaleByRecord leaves the scaling of the targets to the column RoleScaling. Scaled by window, they
-// may also leave their training range without a warning.
+// scaleByRecord makes each record carry the scaling of its own targets, in the shard.RoleScaling plane, instead of
+// using one global scaling. With per-window scaling it also clears the targets' training range, so that values outside
+// that range cause no warning.
 func scaleByRecord(m *shard.Manifest) {
 	m.Input.Target.Scaled = len(m.Fit.Target)
 	for i := range m.Fit.Target {
@@ -202,7 +208,8 @@ func scaleByRecord(m *shard.Manifest) {
 	}
 }
 
-// calendarColumn returns the column with the features of some cycles of the calendar.
+// calendarColumn returns the input column with the calendar features of the given cycles. The weekday is one-hot
+// encoded, and every other cycle is encoded as a sine and a cosine.
 func calendarColumn(cycles []string) shard.Column {
 	c := shard.Column{Name: "calendar" + core.AheadSuffix, Type: core.ColDate}
 	for _, cycle := range cycles {

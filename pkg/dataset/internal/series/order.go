@@ -19,8 +19,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// order puts the rows of a split in order, with the earlier rows that its windows read. fit is that
-// of the training set, or nil while it is being made.
+// order sorts the rows of a split by series and time. The result includes the preceding rows that the split's first
+// windows need as input. fit holds the training set's preprocessing parameters, and is nil while they are being
+// computed.
 func (o *Series) order(ctx context.Context, e *core.Env, s core.Split, wanted []shard.Column, fit *shard.Fit) (*timeaxis.Order, error) {
 	t, rows, err := o.readOrder(ctx, e, s, wanted, fit)
 	if err != nil {
@@ -62,7 +63,8 @@ func (o *Series) order(ctx context.Context, e *core.Env, s core.Split, wanted []
 	return t, nil
 }
 
-// context returns the number of rows before a split that its windows and their naive forecasts read.
+// context returns how many rows before the start of a split are needed by its windows and their naive baseline
+// forecasts.
 func (o *Series) context(fit *shard.Fit) int {
 	if fit == nil || fit.Forecast == nil {
 		return 0
@@ -81,8 +83,9 @@ func (o *Series) timeOptions(fit *shard.Fit) timeaxis.Options {
 	return options
 }
 
-// times returns the reader of the times. Numbers are Unix times if they can be; they are serial dates only if
-// the job needs dates, the name of the column says so, or the training set had dates.
+// times returns the parser for the time column. It reads numbers as Unix times where they are plausible as such. It
+// reads them as spreadsheet serial dates only if the job needs dates, if the column's name suggests dates, or if the
+// training set had dates.
 func (o *Series) times(fit *shard.Fit) cell.Times {
 	t := cell.Times{Rules: rules.Version(o.Rules)}
 	fitted := fit != nil && fit.Time != nil
@@ -95,8 +98,8 @@ func (o *Series) times(fit *shard.Fit) cell.Times {
 	return t
 }
 
-// readOrder reads the columns that order the rows. The rows must be closed if there is no
-// error.
+// readOrder reads the time and series columns of a split, without sorting the rows by time. On success, the caller must
+// close the returned rows.
 func (o *Series) readOrder(ctx context.Context, e *core.Env, s core.Split, wanted []shard.Column, fit *shard.Fit) (*timeaxis.Order, *tablefile.Rows, error) {
 	rows, err := tables.OpenRows(ctx, Table(o, s.Unlabelled), e, s, "ordering", wanted)
 	if err != nil {
@@ -113,7 +116,7 @@ func (o *Series) readOrder(ctx context.Context, e *core.Env, s core.Split, wante
 	return t, rows, nil
 }
 
-// warnings says where time does not go evenly from row to row.
+// warnings returns warnings about the time axis of a split, such as gaps, unsorted rows and ambiguous dates.
 func (o *Series) warnings(ctx context.Context, e *core.Env, s core.Split, rows *tablefile.Rows, t *timeaxis.Order) []core.Warning {
 	warn := func(p *timeaxis.Point, format string, args ...any) core.Warning {
 		w := core.Warning{Field: "data.time", File: rows.Source.Name, Message: fmt.Sprintf(format, args...)}
@@ -143,17 +146,20 @@ func (o *Series) warnings(ctx context.Context, e *core.Env, s core.Split, rows *
 	if len(o.Time) > 0 {
 		return out
 	}
+	// The job has no time column, so its rows are assumed to be evenly spaced. Warn if an ignored column looks like a
+	// time and contradicts that assumption.
 	table := Table(o, s.Unlabelled)
 	for _, name := range rows.Names {
 		if name == "" || tables.ColumnType(table, name) != core.ColIgnore || slices.Contains(o.By, name) {
 			continue
 		}
 		timed := *o
-		timed.Time, timed.Missing, timed.Period = []string{name}, "drop", string(timeaxis.Step) // large ids are not Unix times
+		// The period "step" keeps large IDs from being read as Unix times.
+		timed.Time, timed.Missing, timed.Period = []string{name}, "drop", string(timeaxis.Step)
 		s.Part = partition.Part{}
 		t, again, err := timed.readOrder(ctx, e, s, tables.NamedColumns(table), nil)
 		if err != nil {
-			continue // no column of time
+			continue // This column does not hold times.
 		}
 		if err = again.Close(); err != nil || t.Times.Settle(o.Dates, cell.DayFirst) != nil || !t.Times.Dates() && !t.IsCounter() {
 			continue

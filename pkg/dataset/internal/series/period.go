@@ -34,7 +34,7 @@ func periodFields() []nn.Field {
 	}
 }
 
-// checkPeriod checks period, combine and gaps.
+// checkPeriod validates the resampling fields data.period, data.combine and data.gaps.
 func (o *Series) checkPeriod(bad core.Reporter) {
 	needsPeriod := "needs a period, as in " + remedy.Set("data.period", "day")
 	switch {
@@ -66,7 +66,8 @@ func (o *Series) checkPeriod(bad core.Reporter) {
 	}
 }
 
-// combining returns how the values of a column in a period are combined, or "" if it is not an input.
+// combining returns the function, such as "sum", that aggregates a column's values within a period. It returns "" for a
+// column that is not aggregated: an ignored column, the time, or a series key.
 func (o *Series) combining(name string) string {
 	switch kind := tables.ColumnType(&o.CSV, name); {
 	case kind == core.ColIgnore || slices.Contains(o.Time, name) || slices.Contains(o.By, name):
@@ -79,15 +80,16 @@ func (o *Series) combining(name string) string {
 	return cmp.Or(o.Combine[name], timeaxis.Mean)
 }
 
-// sumsTarget reports whether a target is 0 in a period without rows.
+// sumsTarget reports whether any target is aggregated as a sum or a count, so that it is 0 in a period without rows.
 func (o *Series) sumsTarget() bool {
 	return slices.ContainsFunc(tables.TargetNames(&o.CSV), func(name string) bool {
 		return o.combining(name) == timeaxis.Sum || o.combining(name) == timeaxis.Count
 	})
 }
 
-// resampled returns the split with one row per series and period in place of its file, if the job has
-// a period, and how the file writes its times. m is nil until the training set is fitted.
+// resampled returns a copy of s that reads one aggregated row per series and period, instead of the file's own rows. It
+// also returns the notation of the times in the original file. If the job has no period, it returns s unchanged. m is
+// nil while the training set is being fitted.
 func (o *Series) resampled(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest) (_ core.Split, written shard.Time, err error) {
 	if o.Period == "" {
 		return s, written, nil
@@ -117,7 +119,7 @@ func (o *Series) resampled(ctx context.Context, e *core.Env, s core.Split, m *sh
 			return err
 		}
 		if err := f(rows); err != nil {
-			_ = rows.Close() // opened for reading only
+			_ = rows.Close() // Ignore the error: the file was only read.
 			return err
 		}
 		return rows.Close()
@@ -143,7 +145,8 @@ func (o *Series) resampled(ctx context.Context, e *core.Env, s core.Split, m *sh
 	return s, order.Notation(), err
 }
 
-// keepNotations gives the fit of a resampled split the notations of its file, by which later files are read.
+// keepNotations copies the date and number notations of the original file into the fit of a resampled split. Later
+// files are parsed with these notations.
 func keepNotations(fit *shard.Fit, s core.Split, written shard.Time) {
 	if s.Derived == nil {
 		return
@@ -158,7 +161,7 @@ func keepNotations(fit *shard.Fit, s core.Split, written shard.Time) {
 	}
 }
 
-// periodWarnings returns what was assumed in resampling a split.
+// periodWarnings returns warnings about the assumptions that were made when the split was resampled.
 func periodWarnings(s core.Split) (all []core.Warning) {
 	for i := 0; s.Derived != nil && i < len(s.Derived.Notes); i++ {
 		all = append(all, core.Warning{Field: "data.period", File: s.Derived.Notes[i].File, Message: s.Derived.Notes[i].Message})
@@ -166,7 +169,8 @@ func periodWarnings(s core.Split) (all []core.Warning) {
 	return all
 }
 
-// warnFilled warns of a new window in which more than a quarter of the rows lack a target.
+// warnFilled queues a warning if more than a quarter of the rows in a prediction window lack a target value, so that
+// the value was imputed.
 func (w *windows) warnFilled(origin int) {
 	filled := 0
 	for _, row := range w.rows[origin+1-w.opts.Window : origin+1] {
@@ -186,7 +190,8 @@ func (w *windows) warnFilled(origin int) {
 		"%d of the %d rows in %s are missing and were filled in, so the forecast is unreliable; give a complete history", filled, w.opts.Window, subject)})
 }
 
-// checkSpacing refuses rows of Go values, which count as consecutive, if their times say otherwise.
+// checkSpacing validates rows that are passed as Go values. Such rows are assumed to be consecutive time steps, so
+// checkSpacing returns an error if their times contradict that.
 func (w *windows) checkSpacing(order *timeaxis.Order) error {
 	period := timeaxis.Period(w.opts.Period)
 	for i := 1; i < len(order.Points) && period != ""; i++ {

@@ -12,31 +12,31 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/timeaxis"
 )
 
-// SeriesProfile describes the series of a training file, for those who choose how to forecast them.
+// SeriesProfile describes the time series in a training file. Callers use it to choose forecasting settings.
 type SeriesProfile struct {
 	// Lengths holds the number of rows of each series, in ascending order.
 	Lengths []int
-	// Interval is the time between rows in seconds; 0 if the times are not dates.
+	// Interval is the time between rows, in seconds. It is 0 if the times are not dates or are irregular.
 	Interval float64
 	// Irregular reports that the rows are not evenly spaced.
 	Irregular bool
-	// Cycles are the days, weeks and years that the frequency allows, in rows.
+	// Cycles lists the candidate season lengths, in rows: a day, a week and a year, as far as the interval allows them.
 	Cycles []int
-	// Future counts the rows of the future: those at the end of a series that have no target.
-	// Known names the columns that have a value in all of them.
+	// Future is the number of future rows, which are the rows at the end of a series that have no target. Known lists
+	// the columns that have a value in every future row.
 	Future int
 	Known  []string
 }
 
-// SeriesTargets describes the numeric targets of the training rows, without those that are held out.
+// SeriesTargets describes the numeric targets of the training rows, excluding held-out rows.
 type SeriesTargets struct {
-	// Season is the cycle after which they repeat best, or 1.
+	// Season is the number of rows after which the targets repeat most closely, or 1 if they are not seasonal.
 	Season int
 
 	histories []timeaxis.History
 }
 
-// profileFuture sets Future and Known of p from all rows but those of the history.
+// profileFuture sets p.Future and p.Known from the future rows of a split, which are all rows that are not in history.
 func (o *Series) profileFuture(ctx context.Context, e *core.Env, s core.Split, history *partition.RowSet, p *SeriesProfile) error {
 	table := Table(o, false)
 	rows, err := tables.OpenRows(ctx, table, e, s, "reading", tables.NamedColumns(table))
@@ -44,7 +44,7 @@ func (o *Series) profileFuture(ctx context.Context, e *core.Env, s core.Split, h
 		return err
 	}
 	defer rows.Close()
-	var lacking []bool // by column; nil before the first row of the future
+	var lacking []bool // lacking[i] is true if column i is empty in some future row. It is nil until the first future row.
 	for err = rows.Next(); err == nil; err = rows.Next() {
 		if history.Has(rows.Number) {
 			continue
@@ -67,8 +67,9 @@ func (o *Series) profileFuture(ctx context.Context, e *core.Env, s core.Split, h
 	return nil
 }
 
-// NaiveBeatsMean reports whether, for most targets of most series, the value of lag rows earlier is a
-// better forecast than the mean of a window. Series that are constant or too short to tell do not count.
+// NaiveBeatsMean reports whether the naive forecast, which repeats the value from lag rows earlier, is usually better
+// than the mean of a window. Each target of each series has one vote. Series that are constant or too short do not
+// vote.
 func (t *SeriesTargets) NaiveBeatsMean(lag, window int) bool {
 	votes := 0
 	for _, h := range t.histories {
@@ -82,7 +83,7 @@ func (t *SeriesTargets) NaiveBeatsMean(lag, window int) bool {
 	return votes > 0
 }
 
-// Profile reads the times of a split.
+// Profile reads the times of a split, and describes its series.
 func Profile(ctx context.Context, o *Series, e *core.Env, s core.Split) (*SeriesProfile, error) {
 	s, _, err := o.resampled(ctx, e, s, nil)
 	if err != nil {

@@ -77,8 +77,9 @@ func (o *Series) wanted(s core.Split, m *shard.Manifest) []shard.Column {
 	return wanted
 }
 
-// readEarlier reads the rows of the job's other files that come just before the series of a split,
-// the latest file first. The caller must close them, also after an error.
+// readEarlier reads the history that the first windows of a split need from the job's other files, such as the end of
+// the training file for a test file. It returns one entry per file, latest file first. The caller must close the
+// entries, even if there is an error.
 func (o *Series) readEarlier(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest, later *timeaxis.Order) (all []*points, err error) {
 	if len(o.Time) == 0 || m.Fit.Forecast == nil {
 		return nil, nil
@@ -110,25 +111,26 @@ func (o *Series) readEarlier(ctx context.Context, e *core.Env, s core.Split, m *
 	return all, nil
 }
 
-// points are the encoded rows of a file that an order has, readable in any order.
+// points holds the encoded rows that a timeaxis.Order selects from a file, for random access.
 type points struct {
-	*recordstore.Table // the inputs of each row, and its targets as float64
+	*recordstore.Table // The table stores each row's encoded inputs, and its targets as float64.
 	encoder            *tables.RowEncoder
-	rows               *partition.RowSet // which rows they are
+	rows               *partition.RowSet // rows is the set of the file's row numbers that are stored.
 	notes              map[int64]rowNotes
 	kept               [][]string
-	files              []string                    // as timeaxis.Order.Files
-	runs               map[string][]timeaxis.Point // of an earlier file, by series
+	files              []string // files is the same as timeaxis.Order.Files.
+	// runs maps each series to its points. It is only set for an earlier file that supplies history.
+	runs map[string][]timeaxis.Point
 }
 
-// rowNotes holds what is unusual about a row.
+// rowNotes records the problems of a row: missing inputs, an error and warnings.
 type rowNotes struct {
-	lost     []int       // the inputs without a value
-	bad      *core.Error // of new records
+	lost     []int       // lost holds the indexes of the inputs whose values are missing.
+	bad      *core.Error // bad is the row's error. Only rows for prediction are kept despite an error.
 	warnings []core.Warning
 }
 
-// readPoints reads and encodes the rows of an order.
+// readPoints reads and encodes the rows that order lists.
 func (o *Series) readPoints(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest, order *timeaxis.Order) (*points, error) {
 	table := Table(o, s.Unlabelled)
 	p := &points{rows: order.Rows(everyPoint), notes: map[int64]rowNotes{}, files: order.Files}
@@ -158,12 +160,12 @@ func (o *Series) readPoints(ctx context.Context, e *core.Env, s core.Split, m *s
 	return p, err
 }
 
-// pointReader fills points in the order of the file.
+// pointReader encodes rows in file order, and stores them in points.
 type pointReader struct {
 	*points
 	opts            *Series
 	context, future *partition.RowSet
-	other           *tables.RowEncoder // of those rows, which do not count in the description of the split
+	other           *tables.RowEncoder // other encodes the context and future rows, which must not count in the split's statistics.
 	keep            []int
 }
 
@@ -210,8 +212,8 @@ func (o *Series) emptyTargets() *seriesRow {
 	return &seriesRow{y: slices.Repeat([]float64{math.NaN()}, max(len(o.Targets), 1))}
 }
 
-// encodeRow encodes the current row of c, and returns its targets and notes. Of a row of the future
-// it encodes only the known columns.
+// encodeRow encodes the current row of c, and returns the row's targets and problems. If future is true, it encodes
+// only the columns that are known in advance.
 func (o *Series) encodeRow(c *tables.RowEncoder, future bool) (*seriesRow, error) {
 	row := o.emptyTargets()
 	c.RowWarnings = nil
@@ -240,7 +242,7 @@ func (o *Series) encodeRow(c *tables.RowEncoder, future bool) (*seriesRow, error
 	return row, err
 }
 
-// readTargets sets y to the targets of the row that c has just encoded: numbers, or the index of a class.
+// readTargets sets y to the targets of the row that c has just encoded. Each target is a number or a class index.
 func (o *Series) readTargets(c *tables.RowEncoder, y []float64) error {
 	for i, name := range tables.TargetNames(&o.CSV) {
 		at := slices.Index(c.Rows.Names, name)
@@ -256,7 +258,8 @@ func (o *Series) readTargets(c *tables.RowEncoder, y []float64) error {
 	return nil
 }
 
-// appendNumbers appends some fields of the current row as numbers; missing ones are NaN.
+// appendNumbers parses the given fields of the current row as numbers, and appends them to dst. A missing value becomes
+// NaN.
 func appendNumbers(dst []float64, rows *tablefile.Rows, fields []int) (_ []float64, err error) {
 	for _, at := range fields {
 		v := math.NaN()
@@ -270,7 +273,7 @@ func appendNumbers(dst []float64, rows *tablefile.Rows, fields []int) (_ []float
 	return dst, nil
 }
 
-// addTo adds points of one series to its windows.
+// addTo passes the rows in run, which belong to one series, to w. It fills gaps in time with rows of missing values.
 func (p *points) addTo(w *windows, run []timeaxis.Point) error {
 	for i := range run {
 		point := &run[i]

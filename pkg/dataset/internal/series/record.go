@@ -15,23 +15,23 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// span is the place of a column in an encoded row, in bytes.
+// span is the byte range of a column within an encoded row.
 type span struct{ begin, end int }
 
 func (s span) of(row []byte) []byte { return row[s.begin:s.end] }
 
-// recordLayout encodes windows as records. A row of the input is
+// recordLayout encodes windows as records. Each row of a record's input has two parts:
 //
-//	| Fit.Columns of the row | Forecast.Ahead of the row that is the horizon later |
+//	| the row's own columns (Fit.Columns) | known features of the row one horizon later (Forecast.Ahead) |
 type recordLayout struct {
 	m        *shard.Manifest
 	fit      shard.Forecast
-	inputs   []span // by Fit.Columns
-	targets  []int  // their indexes in it
+	inputs   []span // inputs[i] is the byte range of m.Fit.Columns[i] in an encoded row.
+	targets  []int  // targets holds the indexes of the target columns in m.Fit.Columns.
 	known    []int
-	calendar encoder.Encoder // nil without one
+	calendar encoder.Encoder // calendar encodes the calendar features. It is nil if the job has none.
 
-	x, y, scaling []byte // of the current record
+	x, y, scaling []byte // x, y and scaling are the buffers of the current record.
 	history       timeaxis.History
 }
 
@@ -61,7 +61,7 @@ func (o *Series) newRecordLayout(c *tables.RowEncoder, m *shard.Manifest) (*reco
 	return l, nil
 }
 
-// ahead encodes what is known of a row in advance.
+// ahead encodes the features of a row that are known in advance: the known columns, and then the calendar features.
 func (l *recordLayout) ahead(row *seriesRow) (out []byte) {
 	for _, i := range l.known {
 		out = append(out, l.inputs[i].of(row.x)...)
@@ -72,7 +72,8 @@ func (l *recordLayout) ahead(row *seriesRow) (out []byte) {
 	return out
 }
 
-// record returns the record of the window that ends at an origin. Its columns hold until the next call.
+// record returns the record for the window whose last row is w.rows[origin]. The record's data are only valid until the
+// next call.
 func (l *recordLayout) record(w *windows, origin int) *core.Record {
 	first, last := origin+1-w.opts.Window, w.rows[origin]
 	r := &core.Record{Number: w.rows[first].number, File: last.file, Line: last.line, Kept: last.kept, Forecast: w.describe(origin)}
@@ -103,14 +104,16 @@ func (l *recordLayout) record(w *windows, origin int) *core.Record {
 	return r
 }
 
-// floors returns Forecast.Floor of each target after a window, or nil if none has one.
+// floors returns, for each target, the threshold below which a predicted quantile is treated as 0. The threshold is
+// -Inf for a target that can be negative. If the window contains zeros, it is slightly above 0, because a network only
+// gets close to zero. floors returns nil if no target is known to be non-negative.
 func (l *recordLayout) floors(window []*seriesRow, scales []encoder.Number) []float64 {
 	if l.fit.NonNegative == nil {
 		return nil
 	}
 	floors := make([]float64, len(l.targets))
 	for c, at := range l.targets {
-		zeros, negative, smallest := false, false, 0.0 // of the positive values
+		zeros, negative, smallest := false, false, 0.0 // smallest is the smallest positive value in the window.
 		for _, row := range window {
 			y := row.y[c]
 			if zeros, negative = zeros || y == 0, negative || y < 0; y > 0 && (smallest == 0 || y < smallest) {
@@ -132,7 +135,7 @@ func appendFloat32(dst []byte, v float64) []byte {
 
 // encodeTargets encodes targets of shape (steps, columns).
 func (l *recordLayout) encodeTargets(actual []float64, scales []encoder.Number) []byte {
-	const nan = 0x7fc00000 // machines differ in the NaN that they compute
+	const nan = 0x7fc00000 // Use a fixed bit pattern, because the NaNs that CPUs compute differ.
 	l.y = l.y[:0]
 	for i, y := range actual {
 		switch s := scales[i%len(scales)]; {
@@ -147,8 +150,8 @@ func (l *recordLayout) encodeTargets(actual []float64, scales []encoder.Number) 
 	return l.y
 }
 
-// scale returns the scaling of target c in a window. With window scaling it also applies it to the input.
-// effect is from knownEffects.
+// scale returns the shift and the scale of target c in a window. With per-window scaling, it also rescales that
+// target's values in the record's input. effect is the estimated effect of the known columns on the target, or nil.
 func (l *recordLayout) scale(w *windows, c int, window []*seriesRow, effect timeaxis.History) encoder.Number {
 	col := l.m.Fit.Columns[l.targets[c]]
 	switch {
@@ -183,9 +186,12 @@ func (l *recordLayout) scale(w *windows, c int, window []*seriesRow, effect time
 	return s
 }
 
-// windowScale returns the mean of the window's history, and a deviation halfway between its own and
-// the usual one of its series, so that a calm window does not blow up what follows it. Its own is without the effect
-// of known columns, if there is one: else the size of a promotion would depend on how many the window has.
+// windowScale returns the per-window standardization of target c, whose values are in l.history. The shift is the
+// window's mean. The variance is the average of the window's own variance and the series' typical variance, so that a
+// calm window does not inflate the values that follow it.
+//
+// If effect is not nil, the window's variance excludes that effect of the known columns. Otherwise the scaled size of a
+// promotion would depend on how many promotions the window contains.
 func (l *recordLayout) windowScale(series string, c int, effect timeaxis.History) encoder.Number {
 	col := l.m.Fit.Columns[l.targets[c]]
 	mean, variance, n := l.history.Moments()

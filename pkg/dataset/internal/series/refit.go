@@ -9,8 +9,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// fitInputsToAll fits the columns that are not targets to all rows, if a refit will train on those. The
-// network then has a feature for a promotion that began in the held-out rows.
+// fitInputsToAll fits the encoders of the non-target columns to all rows, including the held-out ones. It does so only
+// if the job ends by retraining on all rows. The network then has an input feature even for a promotion that first
+// occurs in the held-out rows.
 func (o *Series) fitInputsToAll(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest) error {
 	if !s.Refit || len(m.Fit.Columns) == len(tables.TargetNames(&o.CSV)) {
 		return nil

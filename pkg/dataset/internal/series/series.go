@@ -12,55 +12,59 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Series is a table whose rows are points in time: a record is a window of rows, and its targets are
-// columns of later rows, as (steps, columns). The targets are inputs too.
+// Series holds the options for a table of time series, in which each row is one time step. A record's input is a window
+// of consecutive rows. Its targets are columns of later rows, with the shape (steps, columns). The target columns are
+// also inputs.
 //
-// Missing may also be "last": the last value before it. A missing target is never imputed: it does not
-// count in the loss, and a record without any is left out. With "drop", so is one that lacks an input.
+// In addition to the values that CSV allows, Missing may be "last", which repeats the previous value. A missing target
+// is never imputed. It is excluded from the loss, and a record whose targets are all missing is skipped. With "drop", a
+// record that lacks an input is skipped too.
 type Series struct {
 	tables.CSV
-	// Window is the number of rows of a record; Horizon is how many rows after the
-	// window's last one the last target is.
+	// Window is the number of input rows in a record. Horizon is the distance, in rows, from the window's last row to
+	// the last target row.
 	Window, Horizon int
-	// FirstStep, unless it is 0, makes all rows from that many after the window to Horizon targets.
+	// FirstStep, if not 0, makes the targets a range of rows, from FirstStep to Horizon rows after the window. If it is
+	// 0, only the row at Horizon is a target.
 	FirstStep int
-	// Stride is the number of rows from one record to the next; 0 is 1.
+	// Stride is the number of rows between the starts of consecutive windows. The value 0 means 1.
 	Stride int
-	// Time names the column of time, or several, such as those of the date and the hour. Rows are
-	// sorted by it, and a missing point in time is a row of missing values. Without it the
-	// rows are taken as they are.
+	// Time lists the columns that hold the time, such as a date and an hour. Rows are sorted by time, and a missing
+	// time step becomes a row of missing values. If Time is empty, rows are used in file order.
 	Time []string
-	// Dates is the order of day and month in dates that could have two meanings: "dmy" or
-	// "mdy".
+	// Dates is the order of day and month in ambiguous dates: "dmy" or "mdy".
 	Dates string
-	// PerYear, unless it is 0, is the number of parts of a year that a column of Time counts beside that of the year.
-	// 12 also says that a time such as 24-Jan is a month.
+	// PerYear is the number of periods in a year, if Time consists of a year and a period number. The value 0 infers
+	// it. The value 12 also confirms that a time such as 24-Jan means a year and a month.
 	PerYear int
-	// Irregular takes rows as neighbours whatever the time between them.
+	// Irregular treats consecutive rows as consecutive time steps, regardless of the time between them.
 	Irregular bool
-	// By names the columns that tell the series of a file apart.
+	// By lists the columns that identify the series, if a file holds several.
 	By []string
-	// Known names the input columns that are known in advance, and Calendar the features of the time:
-	// hour, weekday, day or month. Each row of a window also has those of the row Horizon later.
+	// Known lists the input columns whose values are known in advance. Calendar lists features that are derived from
+	// the time: hour, weekday, day or month. Each row of a window also gets both kinds of feature for the row that lies
+	// Horizon rows later.
 	Known, Calendar []string
-	// Scaling is "global" (by NormaliseTarget), "window", or "auto" or "", which let the data decide.
+	// Scaling selects how numeric targets are scaled. "global" uses NormaliseTarget, and "window" standardizes each
+	// window by its own statistics. "auto" and "" choose between the two based on the data.
 	Scaling string
-	// Season is the number of rows that the seasonal naive forecast looks back; 0 infers it.
+	// Season is the season length in rows, which is how far the seasonal naive forecast looks back. The value 0 infers
+	// it from the data.
 	Season int
-	// Period, unless it is "", makes one row of those that a series has in each hour, day, week, month,
-	// quarter, year, or step of times that are whole numbers.
+	// Period, if not empty, resamples each series to one row per "hour", "day", "week", "month", "quarter" or "year".
+	// For times that are integers, "step" gives one row per integer.
 	Period string
-	// Combine says how, by column: sum, count, mean, min, max or last. By default targets are summed,
-	// other numbers are averaged, and a category is the last one.
+	// Combine maps a column to the function that aggregates its values within a Period: sum, count, mean, min, max or
+	// last. By default, targets are summed, other numbers are averaged, and categories take their last value.
 	Combine map[string]string
-	// Gaps says what a period without rows means: "zero" for its sums and counts, or "missing".
-	// "" is zero, with a warning.
+	// Gaps specifies how a Period without rows is filled. With "zero", its sums and counts are 0. With "missing", its
+	// values are missing. "" is like "zero", but causes a warning.
 	Gaps string
-	// Smoothing appends statistical forecasts of the targets to each window: five blocks with a row per step,
-	// which docs/guides/forecasting.md lists.
+	// Smoothing appends exponential smoothing forecasts of the targets to each window. They form five blocks with one
+	// row per forecast step, which docs/guides/forecasting.md describes.
 	Smoothing bool
 
-	// legacy makes the windows of a fit without a shard.Forecast: see Spec.As.
+	// legacy builds windows as older releases did, for a model whose fit has no shard.Forecast. Fitted sets it.
 	legacy bool
 }
 
@@ -69,10 +73,10 @@ func (o *Series) Reader() core.Reader {
 	return core.Reader{Fit: o.fit, Planes: o.planes, Load: o.load, Each: o.each, Values: o.values, Hooks: o.hooks()}
 }
 
-// maxWindow bounds windows, horizons and seasons.
+// maxWindow is the maximum window length, horizon and season length, in rows.
 const maxWindow = 1 << 16
 
-// Format returns the catalogue's entry.
+// Format returns the catalog entry of the "series" format, with its job fields and their decoder.
 func Format() core.Format {
 	fields := append(core.FilesFields("path", "last"), tables.Fields(core.ColNumber, core.ColCategory, core.ColIgnore)...)
 	for i := range fields {
@@ -149,7 +153,7 @@ func decodeSeries(a nn.Args, bad core.Reporter) core.Options {
 	return o
 }
 
-// checkRoles refuses columns with two roles.
+// checkRoles reports columns that are given conflicting roles, such as both time and target.
 func (o *Series) checkRoles(bad core.Reporter) {
 	for _, name := range o.Time {
 		if tables.IsTarget(&o.CSV, name) || slices.Contains(o.By, name) {
@@ -173,7 +177,7 @@ func (o *Series) checkRoles(bad core.Reporter) {
 	}
 }
 
-// checkForecast checks that the targets, the steps and what is known ahead go together.
+// checkForecast reports forecasting settings that are incompatible, such as a categorical target with a range of steps.
 func (o *Series) checkForecast(bad core.Reporter) {
 	switch class := tables.ClassTarget(&o.CSV); {
 	case tables.ColumnType(&o.CSV, class) != core.ColCategory:
@@ -194,9 +198,9 @@ func (o *Series) checkForecast(bad core.Reporter) {
 	}
 }
 
-// ForecastsFuture reports whether new records are histories, each of which gives one forecast of its
-// future. That is so with a range of steps, several targets, inputs known in advance, or smoothing. Otherwise
-// every window of new rows is a record.
+// ForecastsFuture reports whether prediction treats each series as a history, and makes a single forecast from its end.
+// That is the case if the job has a range of steps, several targets, inputs that are known in advance, or smoothing.
+// Otherwise every window of the given rows gets its own prediction.
 func (o *Series) ForecastsFuture() bool {
 	return o.FirstStep > 0 || len(o.Targets) > 1 || len(o.Known)+len(o.Calendar) > 0 || o.Smoothing
 }
@@ -211,8 +215,8 @@ func (o *Series) steps() int {
 	return o.lastStep() - o.FirstStep + 1
 }
 
-// Table returns the options that read the rows. Columns that only order them are not inputs
-// unless the job gives them a type.
+// Table returns the options with which package tables reads and encodes the rows. The columns in o.Time and o.By are
+// not model inputs, unless the job gives them a type.
 func Table(o *Series, unlabelled bool) *tables.CSV {
 	t := tables.ForSeries(&o.CSV, len(o.Time) > 0, unlabelled)
 	if t.Columns = maps.Clone(t.Columns); t.Columns == nil {
@@ -226,7 +230,7 @@ func Table(o *Series, unlabelled bool) *tables.CSV {
 	return t
 }
 
-// Fitted returns o with the rules and the scaling of a fit.
+// Fitted returns a copy of o that builds windows and scales targets in the same way as when fit was computed.
 func Fitted(o *Series, fit shard.Fit) *Series {
 	c := *o
 	c.legacy = fit.Forecast == nil && !o.ForecastsFuture()

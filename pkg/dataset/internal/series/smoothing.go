@@ -9,11 +9,12 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// smoothedBlocks is the number of rows that smoothing appends for each step: the fields of timeaxis.Smoothed.
+// smoothedBlocks is the number of input rows that smoothing appends per forecast step, one for each field of
+// timeaxis.Smoothed.
 const smoothedBlocks = 5
 
-// maxSmoothedSeason is the longest season that smoothing estimates. Few histories repeat a longer one
-// often enough; the calendar describes it.
+// maxSmoothedSeason is the longest season, in rows, that smoothing estimates. Few histories contain enough repetitions
+// of a longer season, which is left to the calendar features.
 const maxSmoothedSeason = 200
 
 // inputRows returns the number of rows of a record's input.
@@ -24,7 +25,8 @@ func (o *Series) inputRows() int {
 	return o.Window
 }
 
-// lookBack returns the number of rows up to its origin that a record and its naive forecast read.
+// lookBack returns how many rows of history a record needs, up to and including the window's last row. The number
+// covers the window, the seasonal naive forecast and smoothing.
 func (o *Series) lookBack(f *shard.Forecast) int {
 	if o.Smoothing {
 		return max(o.Window, f.Season, timeaxis.SmoothedRows(f.SmoothedSeason))
@@ -32,8 +34,8 @@ func (o *Series) lookBack(f *shard.Forecast) int {
 	return max(o.Window, f.Season)
 }
 
-// smoothedSeason returns the season of smoothing. If the series have none in common, it is the shortest
-// cycle of the calendar, which some may still follow.
+// smoothedSeason returns the season length for exponential smoothing. If the series share no usable season, it returns
+// the shortest calendar cycle, because some series may still follow that cycle.
 func (o *Series) smoothedSeason(season int, clock timeaxis.Clock) int {
 	if 1 < season && season <= maxSmoothedSeason {
 		return season
@@ -44,7 +46,8 @@ func (o *Series) smoothedSeason(season int, clock timeaxis.Clock) int {
 	return 1
 }
 
-// knownFeatures returns each feature of the known columns, with its values in some rows.
+// knownFeatures returns the encoded features of the columns that are known in advance. It returns one History per
+// feature, with that feature's value in each of rows.
 func (l *recordLayout) knownFeatures(rows []*seriesRow) (all []timeaxis.History) {
 	for _, i := range l.known {
 		for at := l.inputs[i].begin; at < l.inputs[i].end; at += 4 {
@@ -58,8 +61,9 @@ func (l *recordLayout) knownFeatures(rows []*seriesRow) (all []timeaxis.History)
 	return all
 }
 
-// knownEffects returns for each target what the known columns add to the rows that smoothing reads and
-// forecasts. They are nil without smoothing or known columns.
+// knownEffects estimates, for each target, how much the columns that are known in advance add to it. An estimate covers
+// both the history that smoothing reads and the forecast rows. The entries are nil if the job has no smoothing or no
+// such columns.
 func (l *recordLayout) knownEffects(w *windows, origin int) []timeaxis.History {
 	effects := make([]timeaxis.History, len(l.targets))
 	if !w.opts.Smoothing || len(l.known) == 0 {
@@ -77,7 +81,7 @@ func (l *recordLayout) smoothedSeason() int {
 	return min(max(l.fit.SmoothedSeason, 1), maxSmoothedSeason)
 }
 
-// targetHistory returns target c of some rows. It holds until the next call.
+// targetHistory returns the values of target c in rows. The result is only valid until the next call.
 func (l *recordLayout) targetHistory(w *windows, rows []*seriesRow, c int) timeaxis.History {
 	l.history = l.history[:0]
 	for _, row := range rows {
@@ -90,8 +94,9 @@ func (l *recordLayout) targetHistory(w *windows, rows []*seriesRow, c int) timea
 	return l.history
 }
 
-// appendSmoothed appends the rows of smoothing to the window that ends at an origin. They hold 0 but in
-// the features of the targets, which have the given scales and effects of known columns.
+// appendSmoothed appends rows with exponential smoothing forecasts to the input window that ends at w.rows[origin].
+// These rows are zero except in the target columns. For each target, scales holds its scaling, and effects holds the
+// estimated effect of the columns that are known in advance.
 func (l *recordLayout) appendSmoothed(w *windows, origin int, scales []encoder.Number, effects []timeaxis.History) {
 	o, window := w.opts, len(l.x)
 	width, season := window/o.Window, l.smoothedSeason()

@@ -33,8 +33,9 @@ func (o *Series) values(m *shard.Manifest) (core.ValueEncoder, error) {
 	}), nil
 }
 
-// addValues makes the record of consecutive rows that are Go values: a window, or if the model forecasts
-// the future, at least a window and then any rows of the future.
+// addValues builds one record from consecutive rows that are passed as a []map[string]any. The rows must be exactly one
+// window. If [Series.ForecastsFuture] is true, they may instead be a longer history, optionally followed by future rows
+// without targets.
 func (w *windows) addValues(record any) error {
 	o := w.opts
 	rows, ok := record.([]map[string]any)
@@ -74,7 +75,8 @@ func (w *windows) addValues(record any) error {
 	return w.end(false)
 }
 
-// keyOf returns the key of a row's series. Its floats have an exponent, as in 2e+06, if those of the training set had one.
+// keyOf returns the values that identify a row's series. It writes floats in exponent notation, such as 2e+06, if the
+// training set has a series with that spelling.
 func (w *windows) keyOf(row map[string]any) []string {
 	key, _ := w.fields(row, w.opts.By)
 	short := slices.Clone(key)
@@ -91,7 +93,7 @@ func (w *windows) keyOf(row map[string]any) []string {
 	return key
 }
 
-// fields returns some values of a row as a file would have them; ok is false if one is missing.
+// fields formats the named values of a row as they would appear in a file. ok is false if any of them is missing.
 func (w *windows) fields(row map[string]any, names []string) (fields []string, ok bool) {
 	for _, name := range names {
 		field, err := tables.FieldOf(w.encoder.Opts, row[name])
@@ -110,7 +112,7 @@ func (w *windows) hasTarget(row map[string]any) bool {
 	})
 }
 
-// futureValues returns a row of the future with nil for the columns that it leaves out.
+// futureValues returns a copy of a future row that has every column, with nil for the columns that the row omits.
 func (w *windows) futureValues(row map[string]any) map[string]any {
 	all := map[string]any{}
 	for _, name := range w.encoder.Rows.Names {
@@ -119,8 +121,8 @@ func (w *windows) futureValues(row map[string]any) map[string]any {
 	return all
 }
 
-// timesOf sets the clock, and returns the times of consecutive rows from that of the last. They are
-// unknown if it has none, which only a model with calendar features refuses.
+// timesOf returns the times of consecutive rows by counting back from the time of the last row, and sets w.clock. If
+// the last row has no time, all times are unknown. That is an error only for a model with calendar features.
 func (w *windows) timesOf(rows []map[string]any) ([]timeaxis.Instant, error) {
 	last, fitted := timeaxis.Unknown(), w.layout.m.Fit.Time
 	if fields, ok := w.fields(rows[len(rows)-1], w.opts.Time); ok && fitted != nil {
@@ -139,7 +141,8 @@ func (w *windows) timesOf(rows []map[string]any) ([]timeaxis.Instant, error) {
 	return all, nil
 }
 
-// orderOf returns the times of rows as they stand. It has no points unless all rows have a time.
+// orderOf parses the times of rows, and returns them as an unsorted Order. The Order is empty unless every row has a
+// valid time.
 func (w *windows) orderOf(rows []map[string]any) *timeaxis.Order {
 	t := &timeaxis.Order{Fit: w.layout.m.Fit.Time, Times: w.opts.timeOptions(&w.layout.m.Fit).Times}
 	for _, row := range rows {

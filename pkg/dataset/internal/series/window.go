@@ -14,32 +14,34 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// seriesRow is one point in time of a series.
+// seriesRow is one time step of a series.
 type seriesRow struct {
 	rowNotes
 	x     []byte    // the encoded inputs
-	ahead []byte    // those that are known in advance, and the calendar
-	y     []float64 // the targets in the units of the file, or the index of a class; NaN if missing
-	last  []float64 // the last targets up to this row that are not missing, or NaN
+	ahead []byte    // ahead holds the encoded inputs that are known in advance, followed by the calendar features.
+	y     []float64 // y holds the unscaled targets, or a class index. A missing target is NaN.
+	last  []float64 // last holds the most recent non-missing value of each target up to this row, or NaN if there is none.
 	at    timeaxis.Instant
 
-	number          int64  // in the file; in a gap, that of the next row
-	file            string // in a table of several files
-	line            int
-	kept            []string
-	real            bool // the file has the row
-	context, future bool // as in timeaxis.Point
-	padding         bool // it comes before a history that is too short
-	spoilt          bool // no window may contain the row; for new records, bad says why
+	number int64  // number is the row's number in the file. A row that fills a gap has the number of the next real row.
+	file   string // file is the name of the row's file, if the table consists of several files.
+	line   int
+	kept   []string
+	real   bool // real is true if the row comes from the file, and false if it was filled in.
+	// context marks a row before the split, which may be an input but not a target. future marks a row after the last
+	// known target.
+	context, future bool
+	padding         bool // padding is true if the row was inserted before a history that is shorter than a window.
+	spoilt          bool // spoilt is true if a window that contains this row is unusable. During prediction, bad holds the reason.
 }
 
-// windows passes over the rows of series and makes their records. Points in time that the file lacks
-// are rows of missing values. The last row of a window is its origin:
+// windows slides a window over the rows of each series, and builds the records. Time steps that are absent from the
+// file become rows of missing values. The last row of a window is called its origin:
 //
 //	... | window: Window rows, the origin last | ... | targets: from the first step to Horizon |
 //
-// A labelled record is made when its last target is added. Of new records, each row is an origin, or
-// only the last one of a history: see Series.ForecastsFuture.
+// For labeled data, a record is built as soon as its last target row is added. For prediction, every row is an origin,
+// unless [Series.ForecastsFuture] is true. In that case only the last row of each series' history is.
 type windows struct {
 	opts    *Series
 	encoder *tables.RowEncoder
@@ -47,15 +49,16 @@ type windows struct {
 	clock   timeaxis.Clock
 	f       func(*core.Record) error
 
-	name     string // of the current series
+	name     string // name is the name of the current series.
 	key      []string
-	rows     []*seriesRow // its newest rows
-	capacity int          // rows that a record and its naive forecast read
-	origins  int          // of the series so far, for the stride
-	future   int          // rows of the future among rows
+	rows     []*seriesRow // rows holds the most recent rows of the current series.
+	capacity int          // capacity is the number of rows to keep, which is what a record and its naive forecast need.
+	origins  int          // origins counts the current series' windows so far, to apply the stride.
+	future   int          // future is the number of entries in rows that lie after the last known target.
 
-	pending       []core.Warning // of the rows since the last record
-	made, dropped int64          // records, and windows that missing values spoil
+	pending []core.Warning // pending holds the warnings about the rows that were added since the last record.
+	// made counts the records that were built, and dropped counts the windows that were skipped for missing values.
+	made, dropped int64
 }
 
 func (o *Series) newWindows(c *tables.RowEncoder, m *shard.Manifest, clock timeaxis.Clock, f func(*core.Record) error) (*windows, error) {
@@ -66,7 +69,7 @@ func (o *Series) newWindows(c *tables.RowEncoder, m *shard.Manifest, clock timea
 	return &windows{opts: o, encoder: c, layout: layout, clock: clock, f: f, capacity: o.lookBack(&layout.fit) + o.lastStep()}, nil
 }
 
-// begin starts a series.
+// begin resets w for a new series.
 func (w *windows) begin(name string, key []string) {
 	w.name, w.key, w.rows, w.origins, w.future = name, key, nil, 0, 0
 }
@@ -78,12 +81,12 @@ func (w *windows) errorf(row *seriesRow, format string, args ...any) *core.Error
 	return (*core.Error)(err)
 }
 
-// addGap adds the n points in time that are missing before a row.
+// addGap adds rows of missing values for a gap of n time steps before the row next. It adds at most w.capacity rows.
 func (w *windows) addGap(n int, next *seriesRow) error {
 	count := min(n, w.capacity)
 	for i := range count {
 		row := w.absent(w.clock.After(next.at, i-count))
-		if next.future { // the forecast begins with the first of them
+		if next.future { // In a gap before a future row, add the earliest steps, because the forecast begins there.
 			row.at = w.clock.After(next.at, i-n)
 		}
 		row.number, row.context, row.future = next.number, next.context, next.future
@@ -98,7 +101,7 @@ func (w *windows) addGap(n int, next *seriesRow) error {
 	return nil
 }
 
-// absent returns a row of which everything is missing.
+// absent returns a row for the given time in which all values are missing.
 func (w *windows) absent(at timeaxis.Instant) *seriesRow {
 	row := w.opts.emptyTargets()
 	row.at, row.spoilt = at, w.encoder.Opts.Missing == "error" || w.encoder.Opts.Missing == "drop"
@@ -112,7 +115,7 @@ func (w *windows) absent(at timeaxis.Instant) *seriesRow {
 	return row
 }
 
-// add adds the next row of the series, and gives f the record that it completes.
+// add appends the next row of the series. If the row completes a record, add passes that record to w.f.
 func (w *windows) add(row *seriesRow) error {
 	if row.future {
 		if w.future == w.opts.lastStep() {
@@ -136,7 +139,8 @@ func (w *windows) add(row *seriesRow) error {
 	return nil
 }
 
-// complete fills in what a row takes from the one before it, which may be nil, and what is known ahead.
+// complete finishes a row before it is added. It carries missing values forward from the previous row, before, which
+// may be nil. It also marks unusable rows, and encodes the features that are known in advance.
 func (w *windows) complete(row, before *seriesRow) {
 	missing := w.encoder.Opts.Missing
 	row.spoilt = row.spoilt || row.bad != nil || len(row.lost) > 0 && missing == "drop"
@@ -155,7 +159,7 @@ func (w *windows) complete(row, before *seriesRow) {
 	row.ahead = w.layout.ahead(row)
 }
 
-// spoiler returns the last row of a window that it may not contain, or nil.
+// spoiler returns the last unusable row in the window that ends at origin, or nil if all of its rows are usable.
 func (w *windows) spoiler(origin int) *seriesRow {
 	for _, row := range slices.Backward(w.rows[origin+1-w.opts.Window : origin+1]) {
 		if row.spoilt {
@@ -165,8 +169,8 @@ func (w *windows) spoiler(origin int) *seriesRow {
 	return nil
 }
 
-// lacksKnown returns the first row after the origin that lacks a column which the window reads ahead,
-// and that column; or nil.
+// lacksKnown checks the rows after origin from which the window takes the columns that are known in advance. It returns
+// the first row that lacks such a column, and the column's name. It returns nil if nothing is missing.
 func (w *windows) lacksKnown(origin int) (*seriesRow, string) {
 	h := w.opts.lastStep()
 	for _, row := range w.rows[origin+1+max(h-w.opts.Window, 0) : origin+1+h] {
@@ -179,7 +183,8 @@ func (w *windows) lacksKnown(origin int) (*seriesRow, string) {
 	return nil, ""
 }
 
-// emitLabelled makes the record whose last target is the newest row, if the split has it.
+// emitLabelled builds the labeled record whose last target is the newest row. It skips the record if its targets begin
+// before the split, if the stride excludes it, or if values are missing that it needs.
 func (w *windows) emitLabelled(origin int) error {
 	targets := w.rows[max(len(w.rows)-w.opts.steps(), 0):]
 	if origin+1 < w.opts.Window || targets[0].context {
@@ -204,7 +209,8 @@ func (w *windows) emitLabelled(origin int) error {
 	return nil
 }
 
-// emit gives f the record of an origin, with the error of a row that spoils it.
+// emit builds the record for the window that ends at origin, and passes it to w.f. If spoiler is not nil, the record
+// carries that row's error.
 func (w *windows) emit(origin int, spoiler *seriesRow) error {
 	if w.made++; w.encoder.Unlabelled() && spoiler == nil {
 		w.warnFilled(origin)
@@ -217,8 +223,8 @@ func (w *windows) emit(origin int, spoiler *seriesRow) error {
 	return w.f(r)
 }
 
-// end ends a series. Of new records it makes the forecast, or reports that the series is too short.
-// named says that errors name the series.
+// end finishes the current series. During prediction, it emits the series' forecast if [Series.ForecastsFuture] is
+// true, and reports a series that is shorter than a window. If named is true, messages include the name of the series.
 func (w *windows) end(named bool) error {
 	if !w.encoder.Unlabelled() {
 		return nil
@@ -242,7 +248,7 @@ func (w *windows) end(named bool) error {
 	return w.forecast(subject)
 }
 
-// pad puts n missing rows before the first.
+// pad inserts n rows of missing values before the first row.
 func (w *windows) pad(n int) {
 	padding := make([]*seriesRow, n)
 	for i := range padding {
@@ -253,7 +259,8 @@ func (w *windows) pad(n int) {
 	w.rows = append(padding, w.rows...)
 }
 
-// forecast makes the record for the future of a series.
+// forecast emits the record that forecasts the steps after the end of the current series. subject is the prefix that
+// identifies the series in error messages.
 func (w *windows) forecast(subject string) error {
 	from := w.rows[len(w.rows)-1].at
 	for i := range w.opts.lastStep() - w.future {
@@ -279,7 +286,8 @@ func (w *windows) forecast(subject string) error {
 	return w.emit(origin, row)
 }
 
-// conclude reports the windows of a labelled split that were left out.
+// conclude runs after all series of a split have been read. It adds a warning if windows were skipped for missing
+// values, and returns an error if a labeled split has produced no records.
 func (w *windows) conclude(s core.Split) error {
 	if s.Seen != nil && w.dropped > 0 {
 		amount := fmt.Sprintf("%d of %d windows", w.dropped, w.dropped+w.made)
@@ -299,7 +307,8 @@ func (w *windows) conclude(s core.Split) error {
 	return err
 }
 
-// describe returns the Forecast of the window that ends at an origin.
+// describe returns the forecast metadata of the window that ends at origin: the times, the actual values and the naive
+// baseline of each step.
 func (w *windows) describe(origin int) *core.Forecast {
 	steps, last := w.opts.steps(), w.rows[origin]
 	n := steps * len(last.y)
@@ -319,8 +328,8 @@ func (w *windows) describe(origin int) *core.Forecast {
 	return f
 }
 
-// seasonalNaive returns the latest value of target c up to the origin that is whole seasons before a
-// step, or else the last value.
+// seasonalNaive returns the seasonal naive forecast of target c for the given step after origin. That is the latest
+// known value that lies a whole number of seasons before the step. If there is none, it returns the last known value.
 func (w *windows) seasonalNaive(origin, step, c int) float64 {
 	season := w.layout.fit.Season
 	for i := origin + step - (step+season-1)/season*season; i >= 0; i -= season {

@@ -14,26 +14,27 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
-// A CoNLL file has a word on each line, with its annotations in further columns, and an empty line after
-// each sentence. Columns are separated by tabs, or else by spaces. If the first column numbers the words,
-// the second has them; with ten columns, that is CoNLL-U.
+// A CoNLL file has one word per line, with the word's annotations in further columns, and an empty line after each
+// sentence. Columns are separated by tabs or, if a line has no tabs, by spaces. If the first column numbers the words,
+// the words are in the second column. A numbered file with ten columns is CoNLL-U.
 
-// conllu names the columns of CoNLL-U.
+// conllu lists the column names of the CoNLL-U format, in order.
 const conllu = "id form lemma upos xpos feats head deprel deps misc"
 
-// conllLine is a line of a sentence.
+// conllLine is one line of a CoNLL sentence, split into columns.
 type conllLine struct {
 	number int
 	fields []string
 }
 
-// conllLayout says which columns a file has.
+// conllLayout describes the columns of a CoNLL file: their count, the indexes of the word and tag columns, and whether
+// the first column numbers the words.
 type conllLayout struct {
 	columns, words, tags int
 	numbered             bool
 }
 
-// splitLine returns the columns of a line; none if it ends a sentence.
+// splitLine splits a line into its columns. It returns no columns for a blank line, which ends a sentence.
 func splitLine(line string) []string {
 	if line = strings.TrimRight(line, " \t"); !strings.Contains(line, "\t") {
 		return strings.FieldsFunc(line, func(r rune) bool { return r == ' ' })
@@ -45,8 +46,8 @@ func splitLine(line string) []string {
 	return fields
 }
 
-// isComment reports whether a line at the beginning of a sentence is a comment, and not the word # or a
-// hashtag in a file of that many columns. columns is 0 if that is not known yet.
+// isComment reports whether a line at the beginning of a sentence is a comment. A line that starts with # may also be a
+// word, such as a hashtag. columns is the file's number of columns, or 0 if that is not known yet.
 func isComment(line string, columns int) bool {
 	if !strings.HasPrefix(line, "#") || strings.Contains(strings.TrimRight(line, "\t"), "\t") {
 		return false
@@ -54,10 +55,10 @@ func isComment(line string, columns int) bool {
 	return strings.Contains(line, " = ") || columns > 0 && len(splitLine(line)) != columns
 }
 
-// eachBlock calls f with the lines of each sentence, without comments and the marks of documents.
+// eachBlock calls f with the lines of each sentence. It leaves out comments and -DOCSTART- lines.
 func eachBlock(src *datafile.File, text io.Reader, f func([]conllLine) error) error {
 	var block []conllLine
-	var leading []string // the texts of the lines with # that begin block
+	var leading []string // leading holds the lines at the start of block that begin with #, and so may be comments.
 	columns, tabs := 0, false
 	end := func() error {
 		lines := block
@@ -106,7 +107,9 @@ func (o *Tagged) readCoNLL(src *datafile.File, text io.Reader, labelled bool, f 
 				r.err = src.LineErrorf(line.number, "%q has %s, but the first word has %d; a CoNLL file has one word per line, and an empty line after each sentence",
 					wording.Clip(strings.Join(line.fields, " ")), wording.Plural(len(line.fields), "column"), l.columns)
 				return f(r)
-			case l.numbered && strings.ContainsAny(id, "-."): // a contraction of the words that follow, or an omitted word
+			// Skip CoNLL-U lines with an ID such as 1-2 or 1.1. They stand for a contraction of the following words, or
+			// for an omitted word.
+			case l.numbered && strings.ContainsAny(id, "-."):
 			case labelled:
 				r.Words, r.Tags = append(r.Words, line.fields[l.words]), append(r.Tags, line.fields[l.tags])
 			default:
@@ -117,7 +120,7 @@ func (o *Tagged) readCoNLL(src *datafile.File, text io.Reader, labelled bool, f 
 	})
 }
 
-// layOut finds the columns by the first sentence.
+// layOut determines the file's column layout from its first sentence.
 func (o *Tagged) layOut(first []conllLine, labelled bool) (l conllLayout, err error) {
 	l = conllLayout{columns: len(first[0].fields), tags: len(first[0].fields) - 1}
 	l.numbered = l.columns > 2 && (len(first) > 1 || l.columns == 10) && isNumbered(first)
@@ -134,7 +137,8 @@ func (o *Tagged) layOut(first []conllLine, labelled bool) (l conllLayout, err er
 	case l.columns == 3 || l.columns == 4: // CoNLL-2000 and CoNLL-2003
 		names["pos"], names["chunk"] = 1, 2
 	}
-	if l.numbered && l.columns != 10 && labelled && o.Target == "" && first[0].fields[l.tags] == "-" { // as in Universal NER
+	// In Universal NER files, for example, the last column holds only "-".
+	if l.numbered && l.columns != 10 && labelled && o.Target == "" && first[0].fields[l.tags] == "-" {
 		return l, fmt.Errorf(`has %d columns, and the last has no tags; give the number of theirs, as in %s`, l.columns, remedy.Set("data.target", "3"))
 	}
 	if l.words, err = l.find(o.Words, "words", l.words, names, wordColumns()); err != nil || !labelled {
@@ -159,7 +163,9 @@ func isNumbered(lines []conllLine) bool {
 	return n > 0
 }
 
-// find returns the column that a field of the job names. Its usual names in tables mean the usual column.
+// find returns the index of the column that name refers to. name is the value of the job field data.words or
+// data.target, and is a key of names or a 1-based column number. If name is empty or one of usualNames, find returns
+// the default column, usual.
 func (l conllLayout) find(name, field string, usual int, names map[string]int, usualNames []string) (int, error) {
 	name = unicode15.ToLower(name)
 	if at, ok := names[strings.TrimSuffix(name, "_tags")]; ok {
@@ -174,10 +180,11 @@ func (l conllLayout) find(name, field string, usual int, names map[string]int, u
 	return 0, fmt.Errorf(`has no column %q; set data.%s to a number from "1" to "%d"`, name, field, l.columns)
 }
 
-// looksLikeCoNLL reports whether a text begins with lines of several columns whose last marks entities.
+// looksLikeCoNLL reports whether a file that begins with head appears to be CoNLL. Its lines must have several columns,
+// the last of which holds entity tags such as B-PER.
 func looksLikeCoNLL(head []byte) bool {
 	text := string(head)
-	text = text[:strings.LastIndexAny(text, "\r\n")+1] // without a part of a line
+	text = text[:strings.LastIndexAny(text, "\r\n")+1] // Drop the last line, which may be cut off.
 	var tags []string
 	err := eachBlock(&datafile.File{}, strings.NewReader(strings.ToValidUTF8(text, "?")), func(lines []conllLine) error {
 		for _, line := range lines {

@@ -13,9 +13,11 @@ import (
 // detectedRows is the number of rows that Detect looks at.
 const detectedRows = 200
 
-// Detect returns the options that read a split if its beginning has a tag for each word, and else nil. The
-// tags are in the column o.Target or, if that is "", in a usual one. Files that cannot be read have none.
-// types are those that the job gives to columns.
+// Detect checks whether the beginning of a split looks like token classification data, with a tag for each word. If so,
+// it returns the options that read the split. Otherwise, and for unreadable files, it returns nil.
+//
+// It looks for the tags in the column o.Target or, if that is "", in the columns with conventional names. types holds
+// the column types that the job specifies.
 func Detect(ctx context.Context, o Tagged, types map[string]string, e *core.Env, s core.Split) *Tagged {
 	if src, err := e.Open(s.Path, s.Files.Path); err == nil {
 		defer src.Close()
@@ -24,11 +26,11 @@ func Detect(ctx context.Context, o Tagged, types map[string]string, e *core.Env,
 		}
 
 		if text, err := src.Text(ctx, o.Encoding, true); err == nil {
-			head, _ := text.Peek(text.Size()) // a short file ends before
+			head, _ := text.Peek(text.Size()) // Ignore the error: Peek fails on a file that is shorter than the buffer.
 			if IsCoNLL(src.Name) || looksLikeCoNLL(head) {
 				return &o
 			}
-			if !slices.Contains(head, '[') { // it has no lists, and need not be parsed
+			if !slices.Contains(head, '[') { // Without a bracket the file has no lists, so there is no need to parse it.
 				return nil
 			}
 		}
@@ -41,7 +43,8 @@ func Detect(ctx context.Context, o Tagged, types map[string]string, e *core.Env,
 	readsText := slices.Contains(slices.Collect(maps.Values(types)), core.ColText)
 	for _, target := range targets {
 		for _, words := range slices.Concat(wordColumns(), names) {
-			if words == target || types[words] == core.ColIgnore || types[words] == "" && readsText { // the job learns from other columns
+			// Skip a column that the job does not use as its text input.
+			if words == target || types[words] == core.ColIgnore || types[words] == "" && readsText {
 				continue
 			}
 			if areTags(columns[target], columns[words], types[words] == core.ColText || slices.Contains(wordColumns(), words)) {
@@ -53,7 +56,8 @@ func Detect(ctx context.Context, o Tagged, types map[string]string, e *core.Env,
 	return nil
 }
 
-// sampleLists returns the columns of a table, and the first rows of those that hold lists.
+// sampleLists returns the column names of a table, and the parsed values in the first rows of each column that holds
+// lists.
 func sampleLists(ctx context.Context, o *Tagged, e *core.Env, s core.Split) (names []string, columns map[string][][]string) {
 	rows, err := o.openTable(ctx, e, s)
 	if err != nil {
@@ -71,9 +75,12 @@ func sampleLists(ctx context.Context, o *Tagged, e *core.Env, s core.Split) (nam
 	return rows.Names, columns
 }
 
-// areTags reports whether lists are the tags of words, and not sets of labels or vectors: nearly all are as
-// long as the words, which are not numbers, and they mark entities, as B-PER does. If the words are known to be
-// a sentence, and not any items, a repeated tag or a prefix alone is enough.
+// areTags reports whether the lists in tags are per-word tags for the lists in words, as opposed to label sets or
+// vectors. At least three quarters of the lists must be as long as their word lists, the words must not all be numbers,
+// and the tags must mark typed entities, as B-PER does.
+//
+// If isSentence is true, words is already known to hold sentences. It is then enough that a tag repeats within a list,
+// or that the tags are bare prefixes such as B and I.
 func areTags(tags, words [][]string, isSentence bool) bool {
 	fitting, repeats, lettered := 0, false, false
 	for i := range min(len(tags), len(words)) {

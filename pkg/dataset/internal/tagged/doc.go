@@ -1,7 +1,7 @@
-// Package tagged implements format tagged, the data of token classification: sentences whose words
-// each have a tag, in CoNLL files or in two columns of lists in a table.
+// Package tagged reads the data format "tagged", for token classification. The data are sentences in which each word
+// has a tag. They come from CoNLL files, or from a table with a column of word lists and a column of tag lists.
 //
-// A record is a window of a sentence: its tokens, the class of each, and a mask that is 1 on the first
-// token of each word. A sentence that does not fit one window has several, which overlap; each word
-// counts in just one of them. New records may also be texts, which are split into words.
+// A record is a window of a sentence. It holds the tokens, a class for each token, and a mask that is 1 on the first
+// token of each word. A sentence that is too long for one window is split into overlapping windows, and each word is
+// scored in exactly one of them. For prediction, a record may also be a plain text, which is split into words.
 package tagged

@@ -23,13 +23,13 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// sentenceEncoder encodes sentences as a manifest says.
+// sentenceEncoder encodes sentences with the tokenizer and the classes of a manifest.
 type sentenceEncoder struct {
 	m         *shard.Manifest
 	tokenizer *shard.Tokenizer
-	names     []string // of the classes
+	names     []string // names holds the name of each class.
 	classes   encoder.Categories
-	spans     []entity.Tag // nil unless the tags mark entities
+	spans     []entity.Tag // spans holds each class as a parsed entity tag. It is nil unless the tags mark entities.
 }
 
 func newEncoder(m *shard.Manifest) *sentenceEncoder {
@@ -37,7 +37,8 @@ func newEncoder(m *shard.Manifest) *sentenceEncoder {
 	return &sentenceEncoder{m, m.Fit.TokenizerOf(Input), names, encoder.NewCategories(names), entity.Parse(names)}
 }
 
-// encode returns a sentence, and the class of each word; -1 if it has none.
+// encode tokenizes a sentence and splits it into windows. It also returns the class of each word, which is -1 for a
+// word without a tag.
 func (c *sentenceEncoder) encode(in sentence) (*core.Sentence, []int32, error) {
 	s := locate(in)
 	words, classes := make([]string, len(s.Words)), slices.Repeat([]int32{-1}, len(s.Words))
@@ -64,7 +65,8 @@ func (c *sentenceEncoder) encode(in sentence) (*core.Sentence, []int32, error) {
 	return s, classes, nil
 }
 
-// locate returns the text and the words of a sentence that has one of them.
+// locate returns a sentence with both its text and its words, including each word's character offsets. If in has words,
+// the text is those words joined by spaces. Otherwise the words are split from in.Text.
 func locate(in sentence) *core.Sentence {
 	s, spans := &core.Sentence{Text: in.Text}, tokenizer.SplitWords(in.Text)
 	if in.Words != nil {
@@ -83,7 +85,7 @@ func locate(in sentence) *core.Sentence {
 	return s
 }
 
-// columns returns a window as it is stored.
+// columns encodes a window in its stored form: the token IDs and, for labeled data, the classes and the loss mask.
 func (c *sentenceEncoder) columns(w core.Window, classes []int32) [][]byte {
 	var ids, tags, mask []byte
 	for i, id := range w.Tokens {
@@ -96,7 +98,8 @@ func (c *sentenceEncoder) columns(w core.Window, classes []int32) [][]byte {
 	return [][]byte{ids, tags, mask}[:len(c.m.Planes)]
 }
 
-// record returns a sentence as one record of a stream. Its columns are those of the first window.
+// record encodes a sentence as a single record, for streaming. The record's data are the sentence's first window, and
+// its Sentence field holds all windows.
 func (c *sentenceEncoder) record(in sentence) (core.Record, error) {
 	s, classes, err := c.encode(in)
 	if err != nil {
@@ -140,7 +143,8 @@ func (o *Tagged) values(m *shard.Manifest) (core.ValueEncoder, error) {
 	}, nil
 }
 
-// sentenceOf takes a text, a list of words, or a map with one of them.
+// sentenceOf converts a Go value to a sentence. The value is a string, a list of words, or a map that holds either of
+// those under the name of a word column.
 func (o *Tagged) sentenceOf(value any) (s sentence, err error) {
 	if columns, ok := value.(map[string]any); ok {
 		value = nil
@@ -154,7 +158,7 @@ func (o *Tagged) sentenceOf(value any) (s sentence, err error) {
 	case string:
 		return sentence{Text: value}, nil
 	case []string, []any:
-		list, _ := json.Marshal(value) // parseList refuses what fails
+		list, _ := json.Marshal(value) // Ignore the error: parseList rejects the empty result.
 		s.Words, err = parseList(string(list))
 		return s, err
 	}
@@ -199,7 +203,7 @@ func (o *Tagged) load(ctx context.Context, e *core.Env, s core.Split, m *shard.M
 	return t, nil
 }
 
-// tally describes the sentences of a split.
+// tally accumulates statistics about the sentences of a split, for its summary and warnings.
 type tally struct {
 	text                   core.PartText
 	tags                   []int64 // words per class

@@ -7,7 +7,8 @@ import (
 
 func (o *Tagged) hooks() core.Hooks {
 	return core.Hooks{
-		Splitter:          func(string, int) int { return core.ExactSplitter }, // it has only one
+		// This format has only one version of the held-out split.
+		Splitter:          func(string, int) int { return core.ExactSplitter },
 		Tokenizers:        o.Tokenizers,
 		WithoutTokenizers: func() core.Options { return core.Changed(o, func(c *Tagged) { c.Tokenizers = nil }) },
 		Given:             func(m *shard.Manifest, _ []string) error { return LayOut(m, o.Tags) },

@@ -21,16 +21,16 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
-// untagged is the tag of a word that has no loss, as in PyTorch.
+// untagged is the tag of a word that is excluded from the loss. It is PyTorch's default ignore_index.
 const untagged = "-100"
 
-// sentence has words, perhaps with their tags, or else a text.
+// sentence is either a list of words, optionally with their tags, or a plain text.
 type sentence struct {
 	Words, Tags []string
 	Text        string
 }
 
-// row is a sentence with its place in a file.
+// row is a sentence together with its location in a file.
 type row struct {
 	sentence
 	src    *datafile.File
@@ -38,11 +38,11 @@ type row struct {
 	number int64
 	line   int
 	kept   []string
-	names  []string // of the tags, if the file's metadata have them
-	err    error    // what is wrong with it
+	names  []string // names lists the tag names from the file's metadata, if there are any.
+	err    error    // err is the error from parsing the row, or nil.
 }
 
-// failure returns the error of a row with its place, or nil.
+// failure returns the row's error with its file and line added, or nil if the row is valid.
 func (r *row) failure() error {
 	if r.err == nil {
 		return nil
@@ -53,7 +53,7 @@ func (r *row) failure() error {
 	return (*core.Error)(r.src.LineErrorf(r.line, "%v", r.err))
 }
 
-// read calls f with the sentences of a split, bad ones too.
+// read calls f with each sentence of a split. It includes invalid sentences, whose err field is set.
 func (o *Tagged) read(ctx context.Context, e *core.Env, s core.Split, f func(*row) error) error {
 	s, err := s.Assigned(func(plan *partition.Plan, all core.Split) error {
 		return o.read(ctx, e, all, func(r *row) error { plan.Add(r.number, ""); return nil })
@@ -73,7 +73,8 @@ func (o *Tagged) read(ctx context.Context, e *core.Env, s core.Split, f func(*ro
 	})
 }
 
-// nameTags replaces the numbers among the tags of a row by their names, if there are any.
+// nameTags replaces a row's numeric tags with their names. The names come from the file's metadata or from o.Tags. If
+// neither has names, the numbers stay.
 func (o *Tagged) nameTags(r *row) error {
 	names := r.names
 	if names == nil {
@@ -84,7 +85,7 @@ func (o *Tagged) nameTags(r *row) error {
 		case tag == "":
 			return fmt.Errorf("the word %q has an empty tag; give each word one, such as O", wording.Clip(r.Words[i]))
 		case err != nil || len(names) == 0 || tag == untagged || r.names == nil && slices.Contains(names, tag):
-		case n == -1 && r.names != nil: // Hugging Face's number for no label
+		case n == -1 && r.names != nil: // Hugging Face datasets use -1 for "no label".
 			r.Tags[i] = untagged
 		case n < 0 || n >= len(names):
 			return fmt.Errorf("the tag %d has no name: there are %d, numbered from 0; correct it, or data.tags", n, len(names))
@@ -95,24 +96,26 @@ func (o *Tagged) nameTags(r *row) error {
 	return nil
 }
 
-// IsCoNLL reports whether a file has the name of a CoNLL file.
+// IsCoNLL reports whether a file name has a CoNLL extension.
 func IsCoNLL(name string) bool { return filekind.Holds(name, filekind.CoNLL) }
 
-// readAll calls f with all sentences of a split's files, whatever their kind.
+// readAll calls f with every sentence in a split's files. It detects whether they are tables, CoNLL files or plain
+// texts.
 func (o *Tagged) readAll(ctx context.Context, e *core.Env, s core.Split, f func(*row) error) error {
 	src, err := e.Open(s.Path, s.Files.Path)
 	if err != nil || filekind.Holds(s.Files.Path, filekind.Records|filekind.CSV) {
 		if err == nil {
-			_ = src.Close() // nothing was read
+			_ = src.Close() // Ignore the error: the file was only opened.
 		}
-		return o.readTable(ctx, e, s, f) // it may be a folder or a pattern
+		// The path may be a folder or a glob pattern, which Open rejects but readTable accepts.
+		return o.readTable(ctx, e, s, f)
 	}
 	defer src.Close()
 	text, err := src.Text(ctx, o.Encoding, s.Fitted)
 	if err != nil {
 		return err
 	}
-	head, _ := text.Peek(text.Size()) // reading reports an error
+	head, _ := text.Peek(text.Size()) // Ignore the error: a read error is reported when the file is read.
 	switch {
 	case !IsCoNLL(src.Name) && (textfile.IsJSON(head) && slices.Contains(head, '{') || o.isHeader(head, s.Unlabelled) && !looksLikeCoNLL(head)):
 		return o.readTable(ctx, e, s, f)
@@ -129,17 +132,18 @@ func (o *Tagged) readAll(ctx context.Context, e *core.Env, s core.Split, f func(
 	return o.readCoNLL(src, text, !s.Unlabelled, f)
 }
 
-// isHeader reports whether the first line of a text is that of a table with a column of words.
+// isHeader reports whether the first line of head is a table header that contains a word column. If orText is true, a
+// "text" column counts too.
 func (o *Tagged) isHeader(head []byte, orText bool) bool {
 	line, _, _ := strings.Cut(string(head), "\n")
 	names := strings.FieldsFunc(line, func(r rune) bool { return strings.ContainsRune(",;\t\r\"", r) })
 	return slices.ContainsFunc(o.wordColumns(orText), func(name string) bool { return slices.Contains(names, name) })
 }
 
-// maxLineBytes bounds a line.
+// maxLineBytes is the maximum length of an input line.
 const maxLineBytes = 64 << 20
 
-// eachLine calls f with the lines of a text and their numbers. They may end in LF, CR LF or CR.
+// eachLine calls f with each line of text and its line number. Lines may end in LF, CR LF or CR.
 func eachLine(src *datafile.File, text io.Reader, f func(line string, number int) error) error {
 	lines, number := bufio.NewScanner(text), 1
 	lines.Buffer(nil, maxLineBytes)

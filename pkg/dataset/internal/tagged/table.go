@@ -17,7 +17,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// TextColumn holds the text of a new record that has no words.
+// TextColumn is the column from which prediction reads a plain text, if a row has no list of words.
 const TextColumn = "text"
 
 func wordColumns() []string { return []string{"tokens", "words"} }
@@ -40,11 +40,13 @@ func (o *Tagged) wordColumns(orText bool) []string {
 func (o *Tagged) openTable(ctx context.Context, e *core.Env, s core.Split) (*tablefile.Rows, error) {
 	options := &tablefile.Options{Header: true, Quotes: true, Sniff: true, Separator: ',', Encoding: o.Encoding, Unlabeled: s.Unlabelled,
 		Named: s.Keep, MissingWords: []string{""}, Numeric: func(string) bool { return false }}
-	wanted := []shard.Column{{Name: o.wordColumns(false)[0]}} // it helps to find the header
+	// The expected column name helps the table reader to find the header row.
+	wanted := []shard.Column{{Name: o.wordColumns(false)[0]}}
 	return tablefile.Open(ctx, e.Dir, tablefile.File{Field: s.Path, Name: s.Files.Path, Training: s.Fitted}, options, wanted)
 }
 
-// findColumns returns the places of the columns with one of some names, in the order of those.
+// findColumns returns the indexes of those columns in names that the table has, in the order of names. If it has none
+// of them, findColumns returns an error that ends with remedy.
 func findColumns(rows *tablefile.Rows, names []string, remedy string) (at []int, err error) {
 	for _, name := range names {
 		if i := slices.Index(rows.Names, name); i >= 0 {
@@ -105,7 +107,8 @@ func (o *Tagged) tableColumns(rows *tablefile.Rows, labelled bool) (words []int,
 	return words, at[0], nil
 }
 
-// taggedSentence returns the words and the tags of a row. They are lists, or separated by spaces.
+// taggedSentence returns the words and the tags of the current row. Each of the two cells is either a list or a
+// space-separated string.
 func taggedSentence(rows *tablefile.Rows, words, tags int) (s sentence, err error) {
 	items := func(at int) ([]string, error) {
 		if rows.Field(words) == cell.NullOfSQL && rows.Field(tags) == cell.NullOfSQL {
@@ -132,10 +135,11 @@ func taggedSentence(rows *tablefile.Rows, words, tags int) (s sentence, err erro
 	return s, nil
 }
 
-// newSentence returns the words or the text in the first of some columns that is not empty.
+// newSentence returns the sentence to predict from the current row. It uses the first of the given columns that is not
+// empty, which holds a list of words or a plain text.
 func newSentence(rows *tablefile.Rows, columns []int) (sentence, error) {
 	for _, at := range columns {
-		field := rows.Fields()[at] // offsets count the spaces before a text
+		field := rows.Fields()[at] // Use the untrimmed field, because the character offsets of words count leading spaces.
 		if err := rows.CheckText(rows.Names[at], field); err != nil {
 			return sentence{}, err
 		}
@@ -148,7 +152,7 @@ func newSentence(rows *tablefile.Rows, columns []int) (sentence, error) {
 	return sentence{}, nil
 }
 
-// parseList parses a list of strings or numbers, as JSON or Python write it.
+// parseList parses a list of strings or numbers, in JSON or Python syntax.
 func parseList(field string) ([]string, error) {
 	var values []json.RawMessage
 	if !encoder.Bracketed(field) || json.Unmarshal([]byte(field), &values) != nil && json.Unmarshal(pythonToJSON(field), &values) != nil {
@@ -158,7 +162,7 @@ func parseList(field string) ([]string, error) {
 	for i, v := range values {
 		switch {
 		case v[0] == '"':
-			_ = json.Unmarshal(v, &items[i]) // it is valid
+			_ = json.Unmarshal(v, &items[i]) // Ignore the error: v has already been validated as JSON.
 		case v[0] == '-' || '0' <= v[0] && v[0] <= '9':
 			items[i] = string(v)
 		default:
@@ -168,9 +172,9 @@ func parseList(field string) ([]string, error) {
 	return items, nil
 }
 
-// pythonToJSON rewrites the strings in single quotes that pandas writes into CSV files.
+// pythonToJSON converts a Python list with single-quoted strings, as pandas writes it to CSV files, to JSON.
 func pythonToJSON(list string) (out []byte) {
-	var quote byte // that began the present string
+	var quote byte // quote is the character that opened the current string, or 0 outside of strings.
 	for i := 0; i < len(list); i++ {
 		switch c := list[i]; {
 		case c == '\\' && strings.HasPrefix(list[i+1:], "x"):

@@ -16,15 +16,18 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Tagged is data for token classification with a pretrained text encoder: words with a tag each.
+// Tagged holds the options of data for token classification with a pretrained text encoder. The data are sentences in
+// which each word has a tag.
 type Tagged struct {
-	// Words and Target name the columns with the words and with their tags; "" takes the usual ones.
+	// Words and Target are the columns that hold the words and their tags. If one is "", a column with a conventional
+	// name is used.
 	Words, Target string
-	// Tags names the classes in order, and so the tags that are given as numbers; nil takes them from the data.
+	// Tags lists the class names in order. A numeric tag in the data is an index into this list. If Tags is nil, the
+	// names are taken from the data.
 	Tags []string
-	// Encoding names how bytes stand for characters; "" recognizes it.
+	// Encoding is the character encoding of the files. If it is "", the encoding is detected.
 	Encoding string
-	// Tokenizers has the model's tokenizer, with the maximum number of tokens of a window.
+	// Tokenizers specifies the model's tokenizer, including the maximum number of tokens in a window.
 	Tokenizers []core.Tokenizer
 }
 
@@ -35,7 +38,7 @@ const (
 	target = "tags"
 )
 
-// maxTags bounds the classes. More are a sign of the wrong column.
+// maxTags is the maximum number of classes. More distinct tags suggest that the wrong column was chosen.
 const maxTags = 10_000
 
 // Reader implements Options. It is for package dataset; programs do not call it.
@@ -43,7 +46,7 @@ func (o *Tagged) Reader() core.Reader {
 	return core.Reader{Fit: o.fit, Planes: planes, Load: o.load, Each: o.each, Values: o.values, Hooks: o.hooks()}
 }
 
-// Format describes format tagged.
+// Format returns the catalog entry of the "tagged" format, with its job fields and their decoder.
 func Format() core.Format {
 	return core.Format{
 		Entry: nn.Entry{
@@ -79,8 +82,8 @@ func (o *Tagged) fit(ctx context.Context, e *core.Env, s core.Split, m *shard.Ma
 	return nil, LayOut(m, tags)
 }
 
-// TagsOf returns the tags of a training file, held-out sentences included: those that its metadata
-// name, or else those that occur, O first.
+// TagsOf returns all tags of a training file, including those of held-out sentences. The tags in the file's metadata
+// come first. They are followed by any other tags that occur, sorted, with O first.
 func TagsOf(ctx context.Context, o *Tagged, e *core.Env, s core.Split) (named []string, err error) {
 	seen := map[string]bool{}
 	err = o.read(ctx, e, s.Whole(), func(r *row) error {
@@ -113,7 +116,8 @@ func TagsOf(ctx context.Context, o *Tagged, e *core.Env, s core.Split) (named []
 	return slices.Concat(named, others), err
 }
 
-// LayOut sets the input, the target and the columns of m, whose fit has the tokenizer.
+// LayOut sets the input, the target and the record layout of m for the given tags. m.Fit must already contain the
+// loaded tokenizer.
 func LayOut(m *shard.Manifest, tags []string) (err error) {
 	t := m.Fit.TokenizerOf(Input)
 	if t == nil || t.Loaded == nil {

@@ -6,15 +6,18 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 )
 
-// word holds the tokens of a word that has some.
+// word holds the tokens of one word, and the word's index in its sentence. Words without tokens are not represented.
 type word struct {
 	index  int
 	tokens []int32
 }
 
-// windows divides the result of EncodeWords into windows of at most length tokens. Neighbors overlap by
-// up to a quarter, so that words have context on both sides. The words of the overlap pass from one
-// window to the next near its middle: if possible, at one that does not continue an entity.
+// windows splits a tokenized sentence into windows of at most length tokens. ids and origins are the results of the
+// tokenizer's EncodeWords.
+//
+// Consecutive windows overlap by up to a quarter, so that words have context on both sides. Each word is predicted in
+// only one window. The handover lies near the middle of the overlap and, if possible, not inside an entity. continues
+// reports whether a word continues the entity of the previous word.
 func windows(ids []int32, origins []int, length int, continues func(word int) bool) (all []core.Window) {
 	first := slices.IndexFunc(origins, func(w int) bool { return w >= 0 })
 	if first < 0 {
@@ -24,9 +27,11 @@ func windows(ids []int32, origins []int, length int, continues func(word int) bo
 	for origins[last-1] < 0 {
 		last--
 	}
+	// Every window repeats the special tokens at both ends of the sentence, which leaves room tokens for words.
 	room := max(length-first-(len(ids)-last), 1)
 	words := groupTokens(ids[first:last], origins[first:last], room)
-	for start, from := 0, 0; from < len(words); { // the window begins at start, and predicts the words from from on
+	// The window begins at words[start], and predicts the words in words[from:to].
+	for start, from := 0, 0; from < len(words); {
 		end := start
 		for n := 0; end < len(words) && n+len(words[end].tokens) <= room; end++ {
 			n += len(words[end].tokens)
@@ -49,7 +54,8 @@ func windows(ids []int32, origins []int, length int, continues func(word int) bo
 	return all
 }
 
-// groupTokens returns the words of tokens. One that is longer than a window keeps its beginning.
+// groupTokens groups tokens by the word that they belong to. A word with more than room tokens keeps only its first
+// room tokens.
 func groupTokens(ids []int32, origins []int, room int) (words []word) {
 	for i := 0; i < len(ids); {
 		end := i + 1
@@ -61,8 +67,9 @@ func groupTokens(ids []int32, origins []int, room int) (words []word) {
 	return words
 }
 
-// handOver returns the first word of the window after one that ends at end and predicts from from on, and
-// the first word that it predicts. It has room for the word at end.
+// handOver chooses where the next window begins. The current window ends before words[end], and predicts the words
+// starting at words[from]. start is the next window's first word, and first is the first word that it predicts. The
+// next window is guaranteed to fit words[end].
 func handOver(words []word, from, end, room int, continues func(word int) bool) (start, first int) {
 	start = end
 	for left := min(room/4, room-len(words[end].tokens)); start > from+1 && len(words[start-1].tokens) <= left; start-- {

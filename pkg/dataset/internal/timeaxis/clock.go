@@ -9,26 +9,27 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Instant is a point in time: seconds since 1970, or the number that a column of time has. It is
-// unknown if At is NaN.
+// Instant is a point in time. At is in seconds since 1970 if the time column holds dates, and is the column's own value
+// if the column holds plain numbers. At is NaN if the time is unknown.
 type Instant struct {
 	At   float64
 	Zone cell.Zone
 }
 
-// Unknown returns the time of a row that has none.
+// Unknown returns the Instant of a row that has no time.
 func Unknown() Instant { return Instant{At: math.NaN()} }
 
-// Local returns what the clocks of the instant's zone show.
+// Local returns the wall-clock time in the instant's own time zone, in seconds since 1970.
 func (t Instant) Local() float64 { return t.At + float64(t.Zone.Offset) }
 
-// Clock computes and writes the times of rows that a file does not have. With the zero Clock they are unknown.
+// Clock computes and formats the times of rows that are not in the file, such as the rows of a gap or of a forecast.
+// The zero Clock gives all such rows an unknown time.
 type Clock struct {
 	shard.Time
-	Dates bool // the times are not plain numbers
+	Dates bool // Dates is true if the times are dates, and false if they are plain numbers.
 }
 
-// Clock returns the clock of the rows.
+// Clock returns a Clock with the interval and the kind of times that the ordered rows have.
 func (t *Order) Clock() Clock {
 	if t.Fit == nil {
 		return Clock{}
@@ -39,7 +40,7 @@ func (t *Order) Clock() Clock {
 // month is the mean length of a month, in seconds.
 const month = 365.25 * day / 12
 
-// months returns the number of calendar months between rows, or 0 if they go by another unit.
+// months returns the interval between rows in calendar months, or 0 if the interval is not a whole number of months.
 func (c Clock) months() int {
 	n := math.Round(c.Step / month)
 	if !c.Dates || math.Abs(c.Step-float64(n*month)) > 1.5*day {
@@ -48,7 +49,8 @@ func (c Clock) months() int {
 	return int(n)
 }
 
-// interval returns Step without the error that inexact times give a mean.
+// interval returns Step, rounded to whole days, minutes or seconds if it is very close to them. Step is a mean of
+// observed intervals, so imprecise timestamps can make it slightly off.
 func (c Clock) interval() float64 {
 	for _, unit := range []float64{day, 60, 1} {
 		if whole := float64(math.Round(c.Step/unit) * unit); c.Dates && math.Abs(c.Step-whole) < unit/100 && whole > 0 {
@@ -58,14 +60,15 @@ func (c Clock) interval() float64 {
 	return c.Step
 }
 
-// After returns the time that is some rows after t, or before it if steps is negative.
+// After returns the time of the row that comes steps rows after t, or before t if steps is negative.
 func (c Clock) After(t Instant, steps int) Instant {
 	switch n, parts := c.months(), cell.EqualParts(c.Part); {
 	case c.Step == 0 || math.IsNaN(t.At):
 		return Unknown()
 	case n > 0:
 		from := time.Unix(int64(math.Floor(t.Local())), 0).UTC()
-		to := time.Date(from.Year(), from.Month()+time.Month(n*steps)+1, 0, from.Hour(), from.Minute(), from.Second(), 0, time.UTC) // its last day
+		// Day 0 of the following month is the last day of the target month.
+		to := time.Date(from.Year(), from.Month()+time.Month(n*steps)+1, 0, from.Hour(), from.Minute(), from.Second(), 0, time.UTC)
 		if from.AddDate(0, 0, 1).Day() != 1 && from.Day() < to.Day() {
 			to = to.AddDate(0, 0, from.Day()-to.Day())
 		}
@@ -83,7 +86,7 @@ func (c Clock) After(t Instant, steps int) Instant {
 	return t
 }
 
-// Format writes a date in ISO 8601, or a number; an unknown time is "".
+// Format returns t as an ISO 8601 date, or as a number if the times are not dates. It returns "" for an unknown time.
 func (c Clock) Format(t Instant) string {
 	switch {
 	case math.IsNaN(t.At):
@@ -101,8 +104,9 @@ func (c Clock) Format(t Instant) string {
 	return at.Format("2006-01-02 15:04:05.999")
 }
 
-// Cycles returns the lengths in rows of the days, weeks and years that may be the season, the
-// shortest first. Without dates they are the usual ones.
+// Cycles returns the candidate season lengths in rows, shortest first. They are the lengths of a day, a week and a
+// year, as far as the interval between rows allows them. If the times are not dates or the interval is unknown, Cycles
+// returns a fixed list of common lengths.
 func (c Clock) Cycles() (rows []int) {
 	switch n := c.months(); {
 	case !c.Dates || c.Step == 0:
@@ -120,5 +124,5 @@ func (c Clock) Cycles() (rows []int) {
 	return rows
 }
 
-// maxSeason is the longest season that is inferred, in rows: a week of five minutes each.
+// maxSeason is the longest season that is inferred, in rows. It equals one week of rows at five-minute intervals.
 const maxSeason = 2016

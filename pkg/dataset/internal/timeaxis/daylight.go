@@ -7,17 +7,18 @@ import (
 	"time"
 )
 
-// Local times without a zone repeat an hour when daylight saving time ends, and skip one when it
-// begins. Their rows are evenly spaced all the same. The zone is unknown, so these rules accept the
-// nights on which Europe, North America, Australia and New Zealand change their clocks.
+// Local times without a zone repeat an hour when daylight saving time ends, and skip an hour when it begins, although
+// the rows are still evenly spaced. Because the zone is unknown, this file accepts such a jump on any night on which
+// Europe, North America, Australia or New Zealand change their clocks.
 
-// changeNight returns the date of a time that is early on a Sunday.
+// changeNight returns the month and day of a time. ok reports whether the time lies between 01:00 and 03:59 on a
+// Sunday, which is when clocks change for daylight saving time.
 func changeNight(at float64) (month time.Month, dayOfMonth int, ok bool) {
 	t := time.Unix(int64(math.Floor(at)), 0).UTC()
 	return t.Month(), t.Day(), t.Weekday() == time.Sunday && 1 <= t.Hour() && t.Hour() <= 3
 }
 
-// mayRepeat reports whether clocks may show the time of a point twice.
+// mayRepeat reports whether the local time of p could occur twice because daylight saving time ends on that night.
 func mayRepeat(p *Point) bool {
 	month, d, ok := changeNight(p.At)
 	last, first := d >= 24, d <= 7
@@ -25,7 +26,8 @@ func mayRepeat(p *Point) bool {
 		(last && (month == time.March || month == time.September || month == time.October) || first && (month == time.April || month == time.November))
 }
 
-// skipsHour reports whether just the hour is missing between two rows that clocks may skip.
+// skipsHour reports whether exactly one hour is missing between the rows a and b, on a night when daylight saving time
+// may begin.
 func skipsHour(a, b *Point, step float64) bool {
 	if math.Abs(b.At-a.At-step-hour) > step/2 || b.Parsed.Zone.Given {
 		return false
@@ -35,7 +37,9 @@ func skipsHour(a, b *Point, step float64) bool {
 	return ok && (month == time.March && (second || last) || month == time.September && last || first && (month == time.April || month == time.October))
 }
 
-// unfold puts the second pass through a repeated hour after the first. The points must be sorted.
+// unfold fixes the order of rows in the hour that repeats when daylight saving time ends. Sorting by time interleaves
+// the two passes through that hour, and unfold moves the second pass after the first. The points must already be
+// sorted.
 func (t *Order) unfold() {
 	found := false
 	t.between(func(a, b *Point) {

@@ -9,7 +9,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
-// intervals returns the times between neighbours that differ, in ascending order.
+// intervals returns the nonzero time differences between consecutive rows of each series, in ascending order.
 func (t *Order) intervals() (all []float64) {
 	t.between(func(a, b *Point) {
 		if b.At > a.At {
@@ -20,8 +20,8 @@ func (t *Order) intervals() (all []float64) {
 	return all
 }
 
-// OtherFrequency says how the frequency of the sorted rows differs from that of their fit, with a remedy;
-// or returns "". Gaps and a few stray rows make no other frequency.
+// OtherFrequency checks that the sorted rows have the same frequency as the training data. It returns a message that
+// describes the difference and its remedy, or "" if the frequencies agree. Gaps and a few stray rows are tolerated.
 func (t *Order) OtherFrequency() string {
 	all, clock := t.intervals(), t.Clock()
 	n := len(all)
@@ -50,7 +50,7 @@ func (t *Order) OtherFrequency() string {
 	return ""
 }
 
-// span writes the time between rows, such as "7 days".
+// span formats an interval between rows for a message, such as "7 days".
 func (c Clock) span(step float64) string {
 	c.Step = step
 	switch n := c.months(); {
@@ -67,7 +67,7 @@ func (c Clock) span(step float64) string {
 	return fmt.Sprintf("%.3g seconds", step)
 }
 
-// periodOf returns the shortest period of the calendar that is about as long as an interval, or longer.
+// periodOf returns the shortest calendar period that is at least about as long as interval, or a year if there is none.
 func periodOf(interval float64) (p Period) {
 	for _, name := range Periods() {
 		if p = Period(name); p.Length() > 0.9*interval || p == "year" {
@@ -77,7 +77,8 @@ func periodOf(interval float64) (p Period) {
 	return p
 }
 
-// likelyPeriod returns the period in which the sorted rows are likely meant to be combined, or "".
+// likelyPeriod guesses the period to which the user would want to resample the sorted rows. It returns "" if no period
+// is plausible.
 func (t *Order) likelyPeriod() Period {
 	all := t.intervals()
 	switch {
@@ -98,7 +99,8 @@ func (t *Order) likelyPeriod() Period {
 	return periodOf(all[0])
 }
 
-// sumRemedy ends the error about rows of one time.
+// sumRemedy returns a sentence that suggests resampling, for the end of the error about rows with the same time. It
+// returns "" if no period is plausible.
 func (t *Order) sumRemedy() string {
 	if p := t.likelyPeriod(); p != "" {
 		return fmt.Sprintf(". To sum the rows of each %s, as for sales, train with %s", p, remedy.Set("data.period", p))
@@ -106,8 +108,8 @@ func (t *Order) sumRemedy() string {
 	return ""
 }
 
-// Advice says that the sorted rows look like events, such as sales, whose periods without rows may be
-// zeros; or returns "".
+// Advice returns a warning if the sorted rows look like a log of events, such as sales, and "" otherwise. In such data,
+// a period without rows probably means zero and not a missing value.
 func (t *Order) Advice() string {
 	p := t.likelyPeriod()
 	if p == "" || t.Fit.Step > 0 && (t.Gaps < 3 || t.Fit.Step < 0.9*p.Length()) {

@@ -9,8 +9,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 )
 
-// guessPart decides, before the times are read, what a number beside the year counts. Only the training file is
-// asked, as a short history shows too little.
+// guessPart decides whether a number next to the year counts months, quarters, weeks or other parts of a year. It runs
+// before the times are read. Under current rules it infers the answer only from the training file, because a short
+// history for a forecast holds too little evidence.
 func (t *Order) guessPart(o Options, rows *tablefile.Rows, time []int) {
 	switch rules := o.Times.Rules; {
 	case o.PerYear != 0:
@@ -22,7 +23,8 @@ func (t *Order) guessPart(o Options, rows *tablefile.Rows, time []int) {
 	}
 }
 
-// checkYears tests, after the times are read, whether those such as 24-Jan have a year.
+// checkYears checks, after the times are read, that ambiguous times such as 24-Jan plausibly give a year and not a day.
+// It returns an error if they do not, and records a warning if that is in doubt.
 func (t *Order) checkYears(o Options, rows *tablefile.Rows) error {
 	switch verdict := t.lookalike.CheckYears(); {
 	case o.PerYear != 0:
@@ -36,5 +38,5 @@ func (t *Order) checkYears(o Options, rows *tablefile.Rows) error {
 	return nil
 }
 
-// Doubt returns the warning about times that may mean something else, or "".
+// Doubt returns a warning if the times may have been misinterpreted, and "" otherwise.
 func (t *Order) Doubt() string { return cmp.Or(t.doubt, t.lookalike.Warning()) }

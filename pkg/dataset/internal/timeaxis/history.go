@@ -5,10 +5,11 @@ import (
 	"slices"
 )
 
-// History holds the values of one target of one series, one per point in time; missing ones are NaN.
+// History holds the values of one target column of one time series, with one value per time step. Missing values are
+// NaN.
 type History []float64
 
-// Moments returns the mean and the variance of the values, and their number.
+// Moments returns the mean, the variance and the number of the values that are not missing.
 func (h History) Moments() (mean, variance float64, n int) {
 	for _, v := range h {
 		if !math.IsNaN(v) {
@@ -33,11 +34,11 @@ func (h History) HasNegative() bool {
 	return slices.ContainsFunc(h, func(v float64) bool { return v < 0 })
 }
 
-// minBlock is the smallest number of rows whose deviation means something.
+// minBlock is the smallest number of values from which a variance is considered meaningful.
 const minBlock = 8
 
-// Deviation returns the usual standard deviation within a window: the root of the mean variance of
-// consecutive blocks.
+// Deviation returns the typical standard deviation within a window of the given length. It splits the history into
+// consecutive blocks, and returns the square root of their mean variance.
 func (h History) Deviation(window int) float64 {
 	sum, count := 0.0, 0
 	for block := range slices.Chunk(h, max(window, minBlock)) {
@@ -48,8 +49,8 @@ func (h History) Deviation(window int) float64 {
 	return math.Sqrt(sum / float64(max(count, 1)))
 }
 
-// Change returns the variance of the differences at a lag, which a linear trend does not raise, or
-// NaN if there are too few.
+// Change returns the variance of the differences h[i+lag] - h[i]. A linear trend does not affect this variance. Change
+// returns NaN if there are fewer than minBlock differences.
 func (h History) Change(lag int) float64 {
 	d := make(History, max(len(h)-lag, 0))
 	for i := range d {
@@ -62,8 +63,9 @@ func (h History) Change(lag int) float64 {
 	return variance
 }
 
-// Season returns the cycle after which the histories repeat best, or 1 if none is a season. A cycle
-// is one if values differ clearly less a whole cycle apart than half a cycle more or less.
+// Season returns the candidate in cycles after which the histories repeat most closely, or 1 if they are not seasonal.
+// A candidate qualifies only if values that are one cycle apart differ clearly less than values that are half a cycle,
+// or one and a half cycles, apart.
 func Season(all []History, cycles []int) int {
 	season, best := 1, math.Inf(1)
 	for _, cycle := range cycles {
@@ -85,11 +87,12 @@ func Season(all []History, cycles []int) int {
 	return season
 }
 
-// minTrend is the smallest number of values in which a trend is sought.
+// minTrend is the minimum number of values that a history needs for Unsteady to examine it.
 const minTrend = 48
 
-// Unsteady reports whether one scale does not suit the histories of a target: their sizes differ more
-// than tenfold, or most end in a range of values that they did not begin in.
+// Unsteady reports whether the histories of a target are unsuitable for a single global scaling. That is the case if
+// their magnitudes differ more than tenfold, or if most of them trend so strongly that their first and last quarters
+// have no overlap in value.
 func Unsteady(all []History) bool {
 	smallest, largest, trending := math.Inf(1), 0.0, 0
 	for _, h := range all {

@@ -1,6 +1,11 @@
-// Package timeaxis puts the rows of a table into the order of time, series by series. It infers
-// the interval between rows, finds gaps and repeated times, splits each series at its end, and
-// finds its season. An Order keeps one Point for each row in memory, but none of the row's values.
+// Package timeaxis sorts the rows of a table by time, separately for each series in the table. It infers the interval
+// between rows, and finds gaps and duplicate times. It also splits held-out rows off the end of each series, resamples
+// rows to calendar periods, detects seasonality, and computes exponential smoothing forecasts.
+//
+// The central type is [Order]. It keeps one [Point] per row in memory, but none of the row's values.
+//
+// A future row is a row at the end of a series whose targets are all empty. Such rows supply inputs that are known in
+// advance for the time that is forecast.
 package timeaxis
 
 import (
@@ -14,61 +19,65 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Options say how rows are ordered, as the fields of dataset.Series do.
+// Options controls how rows are ordered. Most fields have the same meaning as in dataset.Series.
 type Options struct {
 	Time, By  []string
 	Dates     string
 	PerYear   int
 	Irregular bool
-	Period    Period // of the rows, or "" if their times tell
-	// Targets names the columns by which rows of the future are recognized; nil if there are none.
+	// Period is the period to which the rows are resampled. If it is "", the interval is inferred from the times.
+	Period Period
+	// Targets lists the target columns. A row at the end of a series in which all of them are empty is a future row. If
+	// Targets is nil, there are no future rows.
 	Targets []string
-	// Legacy reads times as older fits did: see shard.Fit.Forecast.
+	// Legacy reads times as the releases did whose models have no shard.Fit.Forecast. In particular, it disables the
+	// handling of daylight saving time.
 	Legacy bool
-	// Times says how times are read. Its Part is that of the training file.
+	// Times is the parser for the time values. Its Part field must have the value that was found for the training file.
 	Times cell.Times
 }
 
-// Point is a row of a series.
+// Point holds the location and the time of one row of a series.
 type Point struct {
-	Row    int64 // number in the file
+	Row    int64 // Row is the row's number in the file.
 	Line   int
 	File   int32 // index in Order.Files
 	Series int32
-	// Steps are the points in time from the row before it: 1 without a gap, and 0 if the
-	// row is the first of its series.
+	// Steps is the number of time steps since the previous row of the series. It is 1 if there is no gap, and also for
+	// the first row.
 	Steps  int32
 	Parsed cell.Time
-	At     float64 // the time
-	// Context marks a row before the split, which windows may read but not predict. Future marks the
-	// rows at the end of a series that have no target.
+	At     float64 // At is the row's time, in seconds since 1970 or as a plain number.
+	// Context marks a row that precedes the split. A window may use it as input, but not as a target. Future marks a
+	// row at the end of a series that has no target values.
 	Context, Future bool
-	repeat          bool // its clock time occurs for the second time, at the end of daylight saving time
+	repeat          bool // repeat is true if the row's local time occurs for the second time, because daylight saving time has ended.
 }
 
 // Instant returns the time of the point.
 func (p *Point) Instant() Instant { return Instant{p.At, p.Parsed.Zone} }
 
-// Order holds the order of the rows of a split.
+// Order holds the rows of a split, grouped by series and sorted by time.
 type Order struct {
-	Points []Point    // series after series, each in the order of time
-	Series []string   // their names
-	Keys   [][]string // their values of Options.By
-	Files  []string   // of a table of several files; otherwise one, ""
+	Points []Point    // Points has one entry per row, sorted by series and then by time.
+	Series []string   // Series holds the name of each series.
+	Keys   [][]string // Keys holds each series' values of the Options.By columns.
+	Files  []string   // Files lists the files of a multi-file table. For a single file it has one entry, "".
 	Times  cell.Times
-	Fit    *shard.Time // nil without a column of time
-	Back   *Point      // the first row that is earlier than the one before it, or nil
-	Same   []Point     // the first two rows of one time, in the order of the file, or nil
-	Gaps   int         // how many neighbours are more than a step apart
-	Gap    *Point      // after the first of them
-	// Advised is for the result of Advice, which splitting the rows would change.
+	Fit    *shard.Time // Fit describes the notation and the interval of the times. It is nil if there is no time column.
+	Back   *Point      // Back is the first row in the file that is earlier than the previous row of its series, or nil.
+	Same   []Point     // Same holds the first two rows of a series that have the same time, in file order, or is nil.
+	Gaps   int         // Gaps is the number of places where consecutive rows are more than one time step apart.
+	Gap    *Point      // Gap is the row that follows the first gap, or nil.
+	// Advised lets the caller store the result of Advice before it splits the rows, because splitting would change that
+	// result.
 	Advised string
 
-	lookalike cell.Lookalike // has seen the first column of time
+	lookalike cell.Lookalike // lookalike inspects the first time column for values that could be misinterpreted.
 	doubt     string
 }
 
-// Read reads all rows and puts those of a series together.
+// Read reads the time and the series of every row, and groups the rows by series. It does not sort them by time yet.
 func (t *Order) Read(o Options, rows *tablefile.Rows) error {
 	time, err := rows.FindFor("data.time", o.Time)
 	if err != nil {
@@ -96,7 +105,8 @@ func (t *Order) Read(o Options, rows *tablefile.Rows) error {
 		p := Point{Row: rows.Number, Line: rows.Line, File: int32(len(t.Files) - 1), Steps: 1}
 		if row := tablefile.RowError(err); row != nil && rows.Options.Unlabeled && len(time)+len(by) == 0 {
 			known[""], t.Series, t.Keys = 0, []string{""}, [][]string{nil}
-			t.Points = append(t.Points, p) // its windows get the error
+			// Keep the unreadable row. Its error is reported later, with each window that contains it.
+			t.Points = append(t.Points, p)
 			continue
 		}
 		if err != nil {
@@ -119,7 +129,8 @@ func (t *Order) Read(o Options, rows *tablefile.Rows) error {
 	return t.checkYears(o, rows)
 }
 
-// addSeries returns the number of the series with a key in a new spelling, and adds that to known.
+// addSeries returns the index of the series that key identifies, and creates the series if it is new. key is a spelling
+// that known does not contain yet. addSeries adds both that spelling and the normalized name to known.
 func (t *Order) addSeries(known map[string]int32, key []string, o Options) int32 {
 	name := o.Name(key)
 	series, ok := known[name]
@@ -130,7 +141,7 @@ func (t *Order) addSeries(known map[string]int32, key []string, o Options) int32
 	return series
 }
 
-// Name returns the name of the series with these values of By.
+// Name returns the name of the series whose Options.By columns have the values in key.
 func (o Options) Name(key []string) string {
 	key = slices.Clone(key)
 	for i := 0; i < len(key) && o.Times.Rules.LooseSeries(); i++ {
@@ -139,5 +150,6 @@ func (o Options) Name(key []string) string {
 	return strings.Join(key, " ")
 }
 
-// FileOf returns the file of a point; table is the name of the whole table.
+// FileOf returns the name of the file that contains p. For a table with a single file it returns table, the name of the
+// whole table.
 func (t *Order) FileOf(p *Point, table string) string { return cmp.Or(t.Files[p.File], table) }

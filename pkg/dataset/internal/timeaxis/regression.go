@@ -6,14 +6,17 @@ import (
 )
 
 const (
-	effectSweeps = 8 // of coordinate descent
-	minChanges   = 8 // fewer do not tell an effect from noise
-	// minEvidence is the squared t statistic below which an input has no effect. Above it, effects shrink less and less.
+	effectSweeps = 8 // effectSweeps is the number of passes of coordinate descent.
+	// minChanges is the minimum number of seasonal differences that is needed to distinguish an effect from noise.
+	minChanges = 8
+	// minEvidence is the squared t statistic below which an input's weight is set to zero. Above it, the weight is
+	// shrunk toward zero, and less so as the evidence grows.
 	minEvidence = 6
 )
 
-// SmoothWith is Smooth with an Effect that ends with the n steps, or nil. That is taken out of the history, and
-// added to the forecast.
+// SmoothWith is like [History.Smooth], but accounts for the effect of inputs that are known in advance. It subtracts
+// effect from the history before smoothing, and adds it back to the forecast. effect is nil, or a result of
+// [History.Effect] whose last n values belong to the forecast steps.
 func (h History) SmoothWith(effect History, season, n int) []Smoothed {
 	if effect == nil {
 		return h.Smooth(season, n)
@@ -26,16 +29,19 @@ func (h History) SmoothWith(effect History, season, n int) []Smoothed {
 	return steps
 }
 
-// Without returns a copy from which the first values of an effect are subtracted.
+// Without returns a copy of h with effect subtracted element by element. effect may be longer than h.
 func (h History) Without(effect History) History {
 	rest := slices.Clone(h)
 	rest.add(-1, effect)
 	return rest
 }
 
-// Effect returns what some inputs add to each of their rows, which begin with those of the history and may go on. Its
-// mean over the history is 0. It is a linear regression on the changes since a season earlier, in which neither the
-// level nor the season has a part.
+// Effect estimates how much the inputs, such as a promotion, add to the target in each row. The inputs start at the
+// same row as h, and may extend into the future. The result is as long as the inputs, and has a mean of zero over the
+// rows of h.
+//
+// The estimate is a linear regression on seasonal differences. Differencing removes both the level and the seasonal
+// pattern, so neither distorts the estimate.
 func (h History) Effect(inputs []History, season int) History {
 	rest, changes := h.changes(h, season), make([]History, len(inputs))
 	for k, input := range inputs {
@@ -66,7 +72,8 @@ func (h History) Effect(inputs []History, season int) History {
 	return effect.centered(len(h))
 }
 
-// changes returns the centered differences of x to a season earlier, for the rows in which h has both values.
+// changes returns the seasonal differences x[t] - x[t-season], centered on zero. It skips each t for which h[t] or
+// h[t-season] is missing.
 func (h History) changes(x History, season int) (d History) {
 	for t := season; t < len(h); t++ {
 		if !math.IsNaN(h[t] + h[t-season]) {
@@ -76,7 +83,7 @@ func (h History) changes(x History, season int) (d History) {
 	return d.centered(len(d))
 }
 
-// centered subtracts the mean of the first n values, in place.
+// centered subtracts the mean of the first n values from all values of h, in place, and returns h.
 func (h History) centered(n int) History {
 	mean, _, _ := h[:n].Moments()
 	for t := range h {
@@ -92,7 +99,7 @@ func (h History) dot(x History) (sum float64) {
 	return sum
 }
 
-// add adds a multiple of x, in place.
+// add adds factor times x to h, in place.
 func (h History) add(factor float64, x History) {
 	for t := range h {
 		h[t] += float64(factor * x[t])

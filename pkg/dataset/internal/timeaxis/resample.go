@@ -14,7 +14,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tablefile"
 )
 
-// The ways to combine the values of a column in a period. All skip missing values.
+// These are the aggregation functions for the values of a column within a period. All of them skip missing values.
 const (
 	Sum   = "sum"
 	Count = "count"
@@ -24,49 +24,52 @@ const (
 	Last  = "last"
 )
 
-// Resampling makes one row of those that a series has in a period, as resample of pandas does.
+// Resampling holds the options for aggregating a series' rows into one row per period, like resample in pandas.
 type Resampling struct {
 	Options
-	// Combine returns how the values of a column are combined, or "" if it is not read.
+	// Combine returns the aggregation function of a column, such as Sum, or "" if the column is not read.
 	Combine func(column string) string
-	// Zeros makes rows for the periods that have none, up to the last period of the table. Their sums and
-	// counts are 0, their other values missing. Unconfirmed adds a note about them.
+	// Zeros creates rows for empty periods, up to the table's last period. In such a row, sums and counts are 0, and
+	// other values are missing. Unconfirmed adds a warning about these rows, for a job that did not ask for them
+	// explicitly.
 	Zeros, Unconfirmed bool
-	// CommonStart begins all series with the first period of the table, instead of with their first row.
+	// CommonStart makes every series begin at the table's first period, instead of at the series' own first row.
 	CommonStart bool
-	// Known means that rows of the future supply inputs. An incomplete last period is then kept as such a row.
+	// Known is true if some inputs are known in advance, and are supplied by future rows without targets. An incomplete
+	// last period is then kept as such a row.
 	Known bool
 }
 
 // bucket holds the rows of a series in one period.
 type bucket struct {
 	series int32
-	index  int64 // of the period
-	line   int   // of its last row
-	future bool  // no row has a target
+	index  int64 // index is the index of the period.
+	line   int   // line is the line number of the bucket's last row.
+	future bool  // future is true if none of the bucket's rows has a target value.
 	values []combined
 }
 
-// combined is what the values of a column in a bucket come to.
+// combined accumulates the values of one column within one period of a series.
 type combined struct {
 	n      int
-	number float64 // for Last, the time of text
+	number float64 // number is the running sum, minimum or maximum. For Last, it is the time of the value in text.
 	text   string
 }
 
-// resampler holds one bucket for each period of a series that has rows. The others are made on each pass.
+// resampler aggregates rows by period. It stores one bucket for each period in which a series has rows. Rows for empty
+// periods are not stored, but generated on each pass.
 type resampler struct {
 	Resampling
 	order       *Order
-	buckets     []bucket // by series and period
-	first, last int64    // the periods with targets, without incomplete ones
-	columns     []int    // those that are read
-	how         []string // for each of them
+	buckets     []bucket // buckets is sorted by series and then by period.
+	first, last int64    // first and last are the indexes of the first and last complete periods that have targets.
+	columns     []int    // columns holds the indexes of the columns that are read.
+	how         []string // how holds the aggregation function of each entry in columns.
 	table       tablefile.Derived
 }
 
-// Resample returns the table with one row per series and period. t has read and settled the times of the
-// rows, and is of no further use. rows must be at their beginning.
+// Resample returns a table with one row per series and period. The caller must have called Read and Settle on t, and
+// cannot use t afterwards. rows must be positioned at the beginning of the table.
 func (t *Order) Resample(o Resampling, rows *tablefile.Rows) (*tablefile.Derived, error) {
 	r := &resampler{Resampling: o, order: t, table: tablefile.Derived{From: rows}}
 	r.table.Pass = r.pass
@@ -94,7 +97,7 @@ func (r *resampler) note(format string, args ...any) {
 	r.table.Notes = append(r.table.Notes, tablefile.Note{File: r.table.From.Source.Name, Message: fmt.Sprintf(format, args...)})
 }
 
-// label writes the time at which a period begins.
+// label formats the start time of the period with the given index.
 func (r *resampler) label(index int64) string {
 	if r.Period == Step {
 		return strconv.FormatInt(index, 10)
@@ -102,7 +105,8 @@ func (r *resampler) label(index int64) string {
 	return r.order.Times.Write(r.Period.start(index))
 }
 
-// findRange checks that the times suit the period, and finds the first and the last complete one.
+// findRange checks that the times are compatible with the period, and sets r.first and r.last to the first and last
+// complete periods.
 func (r *resampler) findRange(src *datafile.File) error {
 	t := r.order
 	refuse := func(format string, args ...any) error {
@@ -140,6 +144,7 @@ func (r *resampler) findRange(src *datafile.File) error {
 		r.last--
 		r.note("the last %s is left out as incomplete: its rows end at %s; if it is complete, add a row for its end", r.Period, t.Times.Write(tail.last))
 	}
+	// A very long stretch without any rows suggests a wrong date, so warn before it is filled with zeros.
 	for i := 1; i < len(all) && r.Zeros; i++ {
 		if a, b := all[i-1].index, all[i].index; len(all) > 20 && b-a > 30 && 4*(b-a) > tail.index-head.index {
 			r.note("has no row at all from %s to %s, which counts as 0; check that the times before and after are right", r.label(a+1), r.label(b-1))
@@ -155,7 +160,8 @@ func compareBuckets(a, b bucket) int {
 	return cmp.Or(cmp.Compare(a.series, b.series), cmp.Compare(a.index, b.index))
 }
 
-// makeBuckets makes the empty buckets, and leaves the points in the order of the file.
+// makeBuckets creates an empty bucket for each series and period that has rows. It leaves the points in file order, so
+// that they can be matched with the rows as those are read.
 func (r *resampler) makeBuckets() {
 	points := r.order.Points
 	slices.SortFunc(points, func(a, b Point) int { return cmp.Or(cmp.Compare(a.Series, b.Series), cmp.Compare(a.At, b.At)) })
@@ -179,7 +185,9 @@ func (r *resampler) read(rows *tablefile.Rows) error {
 		}
 		i, _ := slices.BinarySearchFunc(r.buckets, bucket{series: p.Series, index: r.Period.Index(p.At)}, compareBuckets)
 		b := &r.buckets[i]
-		if b.future = b.future && p.Future; len(r.order.Files) == 1 { // among several files, a line alone would mislead
+		// Record the line only for a single file. With several files, a line number without its file would be
+		// misleading.
+		if b.future = b.future && p.Future; len(r.order.Files) == 1 {
 			b.line = p.Line
 		}
 		for c, at := range r.columns {
@@ -194,7 +202,7 @@ func (r *resampler) read(rows *tablefile.Rows) error {
 	return nil
 }
 
-// add adds field at of the current row, which has a time.
+// add accumulates column at of the current row, using the aggregation function how. time is the row's time.
 func (c *combined) add(how string, rows *tablefile.Rows, at int, time float64) (err error) {
 	field := rows.Field(at)
 	if rows.Missing(at, field) {
@@ -224,7 +232,7 @@ func (c *combined) add(how string, rows *tablefile.Rows, at int, time float64) (
 	return nil
 }
 
-// field writes the result.
+// field formats the aggregated value as a table cell. It returns "" if there were no values.
 func (c combined) field(how string) string {
 	if c.n == 0 || how == Last {
 		return c.text
@@ -235,7 +243,9 @@ func (c combined) field(how string) string {
 	return strconv.FormatFloat(c.number, 'g', -1, 64)
 }
 
-// trim takes the targets out of incomplete periods. An incomplete first one still shows that its series has begun.
+// trim discards an incomplete last period. If inputs are known in advance, it clears only the period's targets, so that
+// the period becomes a future row. The bucket of an incomplete first period stays, because it shows that its series has
+// begun.
 func (r *resampler) trim() {
 	for i := range r.buckets {
 		b := &r.buckets[i]
@@ -253,8 +263,9 @@ func (r *resampler) trim() {
 	}
 }
 
-// zerosAround returns the periods without rows that come with bucket i: those from a first one up to the
-// bucket, and after the last bucket of a series those up to an end, which is exclusive.
+// zerosAround returns the range [first, end) of periods that are output together with bucket i. The range covers the
+// bucket, and the empty periods before it that are filled with zeros. For the last bucket of a series, it also covers
+// the empty periods after it.
 func (r *resampler) zerosAround(i int) (first, end int64) {
 	b := r.buckets[i]
 	if first, end = b.index, b.index+1; !r.Zeros {
@@ -265,21 +276,25 @@ func (r *resampler) zerosAround(i int) (first, end int64) {
 	} else if r.CommonStart && !b.future {
 		first = r.first
 	}
-	ends := b.future && (r.Known || b.index < r.first) // without known inputs, a row that lacks its target is not a plan
+	// Unless inputs are known in advance, a final row without a target is not a plan for the future, so zeros continue
+	// after it.
+	ends := b.future && (r.Known || b.index < r.first)
 	if (i+1 == len(r.buckets) || r.buckets[i+1].series != b.series) && !ends {
 		end = max(end, r.last+1)
 	}
 	return min(first, b.index), end
 }
 
-// The periods without rows may number minZeros, and zerosPerRow for each period that has some, up to maxZeros.
+// These constants limit the number of empty periods that are filled with zeros. The limit is minZeros plus zerosPerRow
+// for each period that has rows, but at most maxZeros.
 const (
 	minZeros    = 100_000
 	zerosPerRow = 1000
 	maxZeros    = 50_000_000
 )
 
-// countZeros notes how many periods count as 0, and refuses far too many.
+// countZeros counts the empty periods that are filled with zeros. It returns an error if there are far too many, and
+// adds a warning if the job has not confirmed that they mean zero.
 func (r *resampler) countZeros(src *datafile.File) error {
 	var zeros, others float64
 	for i, b := range r.buckets {
@@ -315,7 +330,8 @@ func (r *resampler) pass() func() ([]string, int, error) {
 				index, end = r.zerosAround(i)
 			}
 			b := &r.buckets[i]
-			if index != b.index && index > r.last { // what lies between the table's end and a row of the future is unknown
+			// The periods between the table's end and a future row are unknown and not zero, so skip them.
+			if index != b.index && index > r.last {
 				index = b.index
 			}
 			if index >= r.first && (index != b.index || b.values != nil) {
@@ -327,7 +343,8 @@ func (r *resampler) pass() func() ([]string, int, error) {
 	}
 }
 
-// write sets the fields of the row of a bucket, or of another period of its series that has no rows.
+// write fills fields with the output row for the period index of b's series. That period is either b's own or an empty
+// one.
 func (r *resampler) write(fields []string, b *bucket, index int64) {
 	clear(fields)
 	for c, at := range r.columns {

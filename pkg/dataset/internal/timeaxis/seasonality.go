@@ -4,13 +4,13 @@ import "slices"
 
 // seasonality is the seasonal pattern of a history.
 type seasonality struct {
-	// effects has, for row t at t modulo the season, what is added to the level; or if relative, the
-	// fraction of the level that is.
+	// effects[t%season] is the seasonal effect in row t. It is an amount that is added to the level or, if relative is
+	// true, a fraction of the level.
 	effects  []float64
 	relative bool
 }
 
-// unit returns by how much row t changes with the level.
+// unit returns the factor by which a change of the level is multiplied in row t. It is 1 for an additive pattern.
 func (s seasonality) unit(t int) float64 {
 	if s.relative {
 		return 1 + s.effects[t%len(s.effects)]
@@ -32,11 +32,13 @@ func (s seasonality) restore(t int, level float64) float64 {
 	return level + s.effects[t%len(s.effects)]
 }
 
-// minUnit is the smallest seasonal factor; dividing by a smaller one would blow up the noise of its rows.
+// minUnit is the smallest allowed multiplicative seasonal factor. Dividing by a smaller factor would amplify the noise
+// in its rows too much.
 const minUnit = 0.1
 
-// seasonality estimates the pattern by classical decomposition, relative to the level if all values are
-// positive. A history needs a season and a half. No value may be missing.
+// seasonality estimates the seasonal pattern of h by classical decomposition. It prefers a multiplicative pattern if
+// all values are positive, and otherwise uses an additive one. It returns a flat pattern if h is shorter than one and a
+// half seasons. h must have no missing values.
 func (h History) seasonality(season int) seasonality {
 	if season < 2 || 2*len(h) < 3*season {
 		return seasonality{effects: []float64{0}}
@@ -56,8 +58,8 @@ func (h History) seasonality(season int) seasonality {
 	return seasonality{effects: seasonalEffects(rest, season)}
 }
 
-// movingAverage returns the centered mean over a season. Where that would reach beyond the history, it
-// continues with the slope of its last season.
+// movingAverage returns the centered moving average of h over one season. Near both ends, where the window does not
+// fit, it extrapolates with the slope of the nearest season.
 func (h History) movingAverage(season int) History {
 	level, half := make(History, len(h)), season/2
 	first, last := half, len(h)-1-half
@@ -67,7 +69,8 @@ func (h History) movingAverage(season int) History {
 	}
 	for t := first; t <= last; t++ {
 		sum += h[t+half]
-		if level[t] = sum / float64(season); season%2 == 0 { // both ends count half
+		// With an even season, the window has one extra row, so its two end values get half weight.
+		if level[t] = sum / float64(season); season%2 == 0 {
 			level[t] = (sum - float64((h[t-half]+h[t+half])/2)) / float64(season)
 		}
 		sum -= h[t-half]
@@ -80,8 +83,11 @@ func (h History) movingAverage(season int) History {
 	return level
 }
 
-// seasonalEffects returns the mean of each row of the season, given the differences from the level.
-// Earlier seasons fade, and the means shrink toward 0, as far as that predicts each season from those before it.
+// seasonalEffects returns the mean effect of each position in the season. rest holds each row's deviation from the
+// level.
+//
+// The means discount older seasons, and are shrunk toward zero. seasonalEffects tries several amounts of both, and
+// averages the results according to how well each predicts a season from the seasons before it.
 func seasonalEffects(rest []float64, season int) []float64 {
 	var candidates [][]float64
 	var errors []float64

@@ -7,27 +7,29 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/numerics/detmath"
 )
 
-// Smoothed is the statistical forecast of one step, and what helps a network to correct it. All are in
-// the units of the history.
+// Smoothed is the statistical forecast for one step, along with features that help a neural network to correct it. All
+// fields are in the units of the history.
 type Smoothed struct {
 	// Mean is the average of the Theta method and of exponential smoothing with a damped trend.
 	Mean float64
-	// Drift and Trend are the growth up to the step, by the slope of the whole history and by the recent one.
+	// Drift is the growth up to this step according to the slope of the whole history. Trend is the growth according to
+	// the recent slope.
 	Drift, Trend float64
-	// ToMedian leads from Mean to the median of the recent values.
+	// ToMedian is the median of the recent values minus Mean.
 	ToMedian float64
 	// Deviation is the standard deviation of the error of Mean.
 	Deviation float64
 }
 
-// SmoothedRows returns the number of rows that Smooth should get: enough to learn a season from.
+// SmoothedRows returns how many rows of history a caller should pass to Smooth, so that it can estimate a season of the
+// given length.
 func SmoothedRows(season int) int { return max(256, 6*season) }
 
-// Smooth forecasts the steps 1 to n after a history; it returns nil if all values are missing.
+// Smooth forecasts the n steps that follow the history. It returns nil if all values are missing.
 //
-// It takes out the season, and runs a fixed set of exponential smoothing filters over the rest. Instead
-// of optimizing their parameters, it averages the filters by the likelihood of their one-step errors.
-// That costs about 50 updates per row, and is steadier on short histories.
+// It removes the seasonal pattern, and runs a fixed set of exponential smoothing filters over the remainder. Instead of
+// optimizing the filters' parameters, it averages the filters, weighted by the likelihood of their one-step errors.
+// That costs about 50 updates per row, and is more stable on short histories.
 func (h History) Smooth(season, n int) []Smoothed {
 	if h = h.filled(season); len(h) == 0 {
 		return nil
@@ -39,7 +41,7 @@ func (h History) Smooth(season, n int) []Smoothed {
 	}
 	filters := adjusted.runFilters()
 	simple, all := likelihoods(filters[:len(levelRates)], len(h)), likelihoods(filters, len(h))
-	var level, lag float64 // of simple smoothing, which trails a trend by lag rows
+	var level, lag float64 // level is the result of simple exponential smoothing, which trails a linear trend by lag rows.
 	for i, w := range simple {
 		level += float64(w * filters[i].level)
 		lag += float64(w * min(1/filters[i].alpha-1, float64(len(h))/2))
@@ -65,8 +67,8 @@ func (h History) Smooth(season, n int) []Smoothed {
 	return steps
 }
 
-// filled returns a copy that begins with the first value. Later missing values repeat the last season,
-// or the last value.
+// filled returns a copy of h without missing values. It drops leading missing values. It replaces each later one with
+// the value of one season earlier or, within the first season, with the previous value.
 func (h History) filled(season int) History {
 	first := slices.IndexFunc(h, func(v float64) bool { return !math.IsNaN(v) })
 	if first < 0 {
@@ -83,7 +85,7 @@ func (h History) filled(season int) History {
 	return h
 }
 
-// slope returns that of the least-squares line. No value may be missing.
+// slope returns the slope of the least-squares line through h. h must have no missing values.
 func (h History) slope() float64 {
 	var xy, xx float64
 	for t, v := range h {
@@ -100,34 +102,38 @@ func (h History) recentMedian(n int) float64 {
 	return (last[len(last)/2] + last[(len(last)-1)/2]) / 2
 }
 
-// filter is exponential smoothing with a damped trend, ETS(A,Ad,N). Without beta and phi it is simple smoothing.
+// filter is an exponential smoothing model with a damped trend, known as ETS(A,Ad,N). If beta and phi are zero, it is
+// simple exponential smoothing.
 type filter struct {
 	alpha, beta, phi float64
 	level, trend     float64
-	errors           float64 // the sum of the squared one-step errors, of which older ones fade
-	// variance is that of the error of the latest forecast, and step that of one step. gain is what an
-	// error adds to that forecast through the trend.
+	errors           float64 // errors is the sum of the squared one-step errors, with older errors discounted exponentially.
+	// variance is the error variance of the latest forecast, and step is the error variance of a one-step forecast.
+	// gain is the factor by which an error carries into the latest forecast through the trend.
 	variance, step, gain float64
 }
 
-// The parameters of the filters: each alpha alone, and with each beta/alpha and phi.
+// These tables define the parameters of the filters. Each alpha in levelRates is used once without a trend, and once
+// with each pair {beta/alpha, phi} in trendRates.
 var (
 	levelRates = [...]float64{0.03, 0.1, 0.2, 0.35, 0.55, 0.8, 1}
 	trendRates = [...][2]float64{{0.02, 0.99}, {0.1, 0.95}, {0.3, 0.9}, {0.7, 0.85}}
 )
 
 const (
-	memory          = 0.99 // the factor by which an error fades with each row
-	trendRows       = 40   // from which the trend starts
-	trendParameters = 2    // the penalty of a trend, as in AIC
+	memory          = 0.99 // memory is the factor by which past errors are discounted with each row.
+	trendRows       = 40   // trendRows is the number of leading rows from which the initial trend is estimated.
+	trendParameters = 2    // trendParameters is the penalty for the extra parameters of a filter with a trend, as in AIC.
 )
 
-// effectiveRows returns the sum of the weights of the errors of n rows.
+// effectiveRows returns the effective sample size of n rows whose errors are discounted by memory, which is the sum of
+// their weights.
 func effectiveRows(n int) float64 {
 	return (1 - detmath.Exp(float64(float64(n)*detmath.Log(memory)))) / (1 - memory)
 }
 
-// runFilters returns all filters at the end of a history, those of simple smoothing first.
+// runFilters runs every filter over h, and returns the filters in their final states. The filters without a trend come
+// first.
 func (h History) runFilters() []filter {
 	filters := make([]filter, len(levelRates)*(1+len(trendRates)))
 	for i, alpha := range levelRates {
@@ -169,7 +175,8 @@ func (f *filter) advance() float64 {
 	return f.level
 }
 
-// likelihoods returns the weights of filters that have seen n rows. A trend must pay for its parameters.
+// likelihoods returns the averaging weights of filters that have processed n rows. Filters with a trend are penalized
+// for their extra parameters.
 func likelihoods(filters []filter, n int) []float64 {
 	errors, penalties := make([]float64, len(filters)), make([]float64, len(filters))
 	for i, f := range filters {
@@ -180,8 +187,8 @@ func likelihoods(filters []filter, n int) []float64 {
 	return weigh(errors, penalties, effectiveRows(n))
 }
 
-// weigh turns sums of n squared errors into weights that add up to 1: their Gaussian likelihoods, each
-// divided by the exponential of a penalty.
+// weigh converts each model's sum of n squared errors into a weight. Weight i is proportional to the model's Gaussian
+// likelihood times exp(-penalties[i]). The weights sum to 1.
 func weigh(errors, penalties []float64, n float64) []float64 {
 	weights, least, sum := make([]float64, len(errors)), slices.Min(errors), 0.0
 	for i, e := range errors {

@@ -11,10 +11,10 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
 )
 
-// Tail says which rows a split holds out at the end of each series: a fraction, a number, or those
-// from a time on. With none of them it holds out nothing.
+// Tail specifies the rows that are held out at the end of each series: a fraction of the rows, the last few rows, or
+// all rows from a given time on. If none of these is set, no rows are held out.
 type Tail struct {
-	Field    string // of the job
+	Field    string // Field is the job field that specifies the tail, for error messages.
 	Fraction float64
 	Last     int64
 	From     string
@@ -34,7 +34,7 @@ func (t *Order) Runs() iter.Seq[[]Point] {
 	}
 }
 
-// keep replaces the points of each series by the part of them that f returns.
+// keep calls f with the points of each series, and keeps only the points that f returns.
 func (t *Order) keep(f func(run []Point) []Point) {
 	var kept []Point
 	for run := range t.Runs() {
@@ -43,7 +43,8 @@ func (t *Order) keep(f func(run []Point) []Point) {
 	t.Points = kept
 }
 
-// MarkFuture leaves Future set only in the rows at the end of a series. With drop it removes them.
+// MarkFuture clears Point.Future everywhere except in the unbroken run of rows without targets at the end of each
+// series. If drop is true, it removes those final rows.
 func (t *Order) MarkFuture(drop bool) {
 	t.keep(func(run []Point) []Point {
 		end := len(run)
@@ -60,8 +61,9 @@ func (t *Order) MarkFuture(drop bool) {
 	})
 }
 
-// Split cuts the tails off each series, one after the other, and keeps tail number which, or with -1
-// what remains. Up to context rows before a tail are kept as its Context.
+// Split reduces each series to one part of a train/validation/test split. It cuts tails[0] off the end of the series,
+// and then tails[1] off the remainder. It keeps tails[which], or the remaining training rows if which is -1. When it
+// keeps a tail, it also keeps up to context preceding rows, marked as Context.
 func (t *Order) Split(tails [2]Tail, which, context int) error {
 	var from [2]float64
 	for i, tail := range tails {
@@ -91,7 +93,7 @@ func (t *Order) Split(tails [2]Tail, which, context int) error {
 	return nil
 }
 
-// withContext returns the points from border on, after up to n of the earlier ones as their Context.
+// withContext returns run[border:], preceded by up to n earlier points, which it marks as Context.
 func withContext(run []Point, border, n int) []Point {
 	first := max(border-n, 0)
 	for i := first; i < border; i++ {
@@ -100,12 +102,13 @@ func withContext(run []Point, border, n int) []Point {
 	return run[first:]
 }
 
-// start returns the time at which a tail begins, or infinity if it does not go by time.
+// start returns the time at which a tail begins, or +Inf if the tail is not specified by a time.
 func (t *Order) start(tail Tail) (float64, error) {
 	if tail.From == "" {
 		return math.Inf(1), nil
 	}
-	for _, times := range []cell.Times{t.Times, {}} { // written as the column is, or in any way
+	// Try the notation of the time column first, and then any supported notation.
+	for _, times := range []cell.Times{t.Times, {}} {
 		if v, err := times.Read(tail.From); err == nil && times.Settle(t.Times.Order(), "") == nil && times.Dates() == t.Times.Dates() {
 			return Instant{times.Value(v), v.Zone}.Local(), nil
 		}
@@ -114,8 +117,11 @@ func (t *Order) start(tail Tail) (float64, error) {
 		tail.From, t.Times.Write(t.Points[len(t.Points)-1].At))}
 }
 
-// Precede keeps, as Context, the last n points of each series that ends just before its time in
-// starts, and moves those times back to the points that it keeps.
+// Precede reduces the rows of an earlier file to the history that windows in a later file need. starts maps each series
+// to the time at which its later rows begin.
+//
+// If a series ends immediately before that time, Precede keeps its last n points as Context, and moves its entry in
+// starts back to the first of them. It drops all other series.
 func (t *Order) Precede(starts map[string]float64, n int) {
 	t.keep(func(run []Point) []Point {
 		last := run[len(run)-1]
@@ -129,12 +135,13 @@ func (t *Order) Precede(starts map[string]float64, n int) {
 	})
 }
 
-// HasOwnRows reports whether any point is not Context.
+// HasOwnRows reports whether the order has any row that belongs to the split itself, as opposed to the Context rows
+// before it.
 func (t *Order) HasOwnRows() bool {
 	return slices.ContainsFunc(t.Points, func(p Point) bool { return !p.Context })
 }
 
-// Rows returns the rows of the points for which f is true.
+// Rows returns the set of row numbers of the points for which f returns true.
 func (t *Order) Rows(f func(*Point) bool) *partition.RowSet {
 	set := &partition.RowSet{}
 	for i := range t.Points {

@@ -14,7 +14,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Settle decides what the times mean. fitted is what the training set has, or nil.
+// Settle resolves ambiguities in the times that were read, such as whether the day or the month comes first. It returns
+// an error if the dates remain ambiguous. fitted describes the times of the training set, and is nil while that set is
+// being read.
 func (t *Order) Settle(o Options, src *datafile.File, fitted *shard.Time) error {
 	expected := ""
 	if fitted != nil {
@@ -28,13 +30,13 @@ func (t *Order) Settle(o Options, src *datafile.File, fitted *shard.Time) error 
 		remedy.Set("data.dates", cell.DayFirst), remedy.Set("data.dates", cell.MonthFirst))}
 }
 
-// Notation returns how the settled times are written, for reading later files.
+// Notation returns the notation of the times, so that later files can be read in the same way. Call it after Settle.
 func (t *Order) Notation() shard.Time {
 	return shard.Time{Order: t.Times.Order(), Part: t.Times.Part, Numbers: t.Times.Unix && !t.Times.Dates()}
 }
 
-// Sort puts each series into the order of time, and finds the gaps. fitted is what the
-// training set has, or nil.
+// Sort sorts each series by time, and finds its gaps. fitted describes the times of the training set. If it is nil,
+// Sort infers the interval between rows, unless o.Irregular is set.
 func (t *Order) Sort(o Options, fitted *shard.Time) {
 	for i := range t.Points {
 		p := &t.Points[i]
@@ -62,7 +64,7 @@ func (t *Order) Sort(o Options, fitted *shard.Time) {
 	t.findGaps(daylight)
 }
 
-// between calls f with the neighbours of each series.
+// between calls f with each pair of consecutive points that belong to the same series.
 func (t *Order) between(f func(a, b *Point)) {
 	for i := 1; i < len(t.Points); i++ {
 		if a, b := &t.Points[i-1], &t.Points[i]; a.Series == b.Series {
@@ -77,7 +79,8 @@ const (
 	day  = 24 * hour
 )
 
-// measure finds the time between neighbours, unless a period gives it.
+// measure sets the interval between rows in t.Fit, and detects series that skip weekends. The interval is the length of
+// period or, if period is "", the typical interval in the data.
 func (t *Order) measure(period Period) {
 	if t.Fit.Step = period.Length(); period == "" {
 		t.Fit.Step = usual(t.intervals())
@@ -86,8 +89,8 @@ func (t *Order) measure(period Period) {
 		!slices.ContainsFunc(t.Points, func(p Point) bool { return weekday(p.At) > 4 })
 }
 
-// usual returns the usual one of sorted intervals, or 0. Months differ in length, and clocks are
-// not exact, so it is the mean of all that are near the median.
+// usual returns the typical value of the sorted intervals, or 0 if there are none. It averages all intervals near the
+// median, because months differ in length and timestamps are imprecise.
 func usual(all []float64) float64 {
 	if len(all) == 0 {
 		return 0
@@ -103,10 +106,11 @@ func usual(all []float64) float64 {
 	return sum / float64(n)
 }
 
-// weekday returns 0 for a Monday.
+// weekday returns the day of the week of a time, from 0 for Monday to 6 for Sunday.
 func weekday(at float64) int { return int(math.Mod(math.Mod(math.Floor(at/day)+3, 7)+7, 7)) }
 
-// steps returns how many points in time b is after a.
+// steps returns the number of time steps from a to b, which is at least 1. It does not count weekends if the series has
+// only workdays.
 func (t *Order) steps(a, b float64) int32 {
 	apart := b - a
 	if t.Fit.Workdays {
@@ -119,8 +123,8 @@ func (t *Order) steps(a, b float64) int32 {
 	return int32(min(max(math.Round(apart/t.Fit.Step), 1), math.MaxInt32))
 }
 
-// findGaps counts the points in time from each row to the next. With daylight, the changes of
-// daylight saving time are not gaps.
+// findGaps sets Point.Steps for each row, and records gaps and duplicate times in t. If daylight is true, it ignores
+// the jumps that daylight saving time causes.
 func (t *Order) findGaps(daylight bool) {
 	t.between(func(a, b *Point) {
 		if daylight && (b.repeat && !a.repeat || skipsHour(a, b, t.Fit.Step)) {
@@ -140,7 +144,8 @@ func (t *Order) findGaps(daylight bool) {
 	})
 }
 
-// Check refuses rows of one time, and gaps if missing values are an error.
+// Check returns an error if two rows of a series have the same time. For labeled data, it also returns an error for a
+// gap if the job treats missing values as errors.
 func (t *Order) Check(rows *tablefile.Rows) error {
 	errorAt := func(p *Point, format string, args ...any) error {
 		err := rows.Source.LineErrorf(p.Line, format, args...)
@@ -161,7 +166,8 @@ func (t *Order) Check(rows *tablefile.Rows) error {
 	return nil
 }
 
-// Uneven reports whether more than a quarter of the rows follow a gap, or come within half a step.
+// Uneven reports whether the rows are irregularly spaced, meaning that more than a quarter of them follow a gap or lie
+// within half a time step of the previous row.
 func (t *Order) Uneven() bool {
 	n := t.Gaps
 	t.between(func(a, b *Point) {
@@ -172,7 +178,7 @@ func (t *Order) Uneven() bool {
 	return 4*n > len(t.Points)
 }
 
-// IsCounter reports whether the times are numbers that go up evenly, but for a few rows.
+// IsCounter reports whether the times increase by a constant amount, like a row counter, in at least 90% of the rows.
 func (t *Order) IsCounter() bool {
 	even := 0
 	for i := 2; i < len(t.Points); i++ {
