@@ -10,26 +10,31 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// Answers has the scores of the answers that a language model generates, beside those of the model that it
-// started from, and some answers that changed.
+// Answers holds the scores of the answers that a language model generates, along with the scores of the model before
+// training. It also has examples of answers that training changed.
 type Answers = heldout.Answers
 
-// Scoring says how ScoreAnswers works.
+// Scoring holds the options of [Model.ScoreAnswers].
 type Scoring struct {
 	// Records is the number of records to answer. They are a random sample, drawn with the job's seed.
 	Records int
-	// MaxTokens ends an answer; 0 means twice the tokens of the expected answer, and 32 more.
+	// MaxTokens is the maximum length of a generated answer. The value 0 means twice the length of the expected answer,
+	// plus 32 tokens.
 	MaxTokens int
-	// Start opens the model before training, or returns nil if it is not known. That model must have the same
-	// tokenizer, and ScoreAnswers closes it. Start may be nil, and is not called if the model has it within: after LoRA.
+	// Start opens the model as it was before training, for comparison. It returns nil if that model is unknown. The
+	// model must have the same tokenizer, and ScoreAnswers closes it.
+	//
+	// Start may be nil. It is not called after LoRA training, where the original weights are still part of the trained
+	// model.
 	Start func() (*Model, error)
 }
 
-// Writes reports whether the model is a pretrained language model, which answers prompts.
+// Writes reports whether the model is a pretrained language model, which generates answers to prompts.
 func (m *Model) Writes() bool { return m.parts.decodes() }
 
-// ScoreAnswers generates each answer of labelled conversations, greedily and after the true earlier turns, and
-// compares it with the expected one. It reads the stream twice. The result is nil if the records have no answers.
+// ScoreAnswers generates the answers of labeled conversations, and compares them with the expected answers. Decoding is
+// greedy, and each answer is conditioned on the true earlier turns. ScoreAnswers reads the stream twice. It returns nil
+// if the records contain no answers.
 func (m *Model) ScoreAnswers(ctx context.Context, s *dataset.Stream, o Scoring) (*Answers, error) {
 	if !m.Writes() {
 		return nil, fmt.Errorf("%s is not a pretrained language model, so it writes no answers", m.Name())
@@ -55,7 +60,8 @@ func (m *Model) ScoreAnswers(ctx context.Context, s *dataset.Stream, o Scoring) 
 	return scores, err
 }
 
-// lender returns a function that lends the weights with an engine. start is passed on to heldout.Models.
+// lender returns a function that runs a callback with the model's weights and an engine borrowed from the pool. start,
+// which returns the weights before training, is passed through to the callback.
 func (m *Model) lender(start func() (*nn.Parameters, error)) func(func(heldout.Models) error) error {
 	return func(f func(heldout.Models) error) error {
 		return m.pool.lend(func(r *runner) error {
@@ -64,7 +70,8 @@ func (m *Model) lender(start func() (*nn.Parameters, error)) func(func(heldout.M
 	}
 }
 
-// withoutLoRA returns the start weights if training has only added LoRA to a published model, and otherwise nil.
+// withoutLoRA returns the weights before training, if training only added LoRA adapters to a published model. Otherwise
+// it returns nil.
 func (m *Model) withoutLoRA() *nn.Parameters {
 	if spec := m.TrainingJob(); spec == nil || !spec.StartsAsPublished() {
 		return nil

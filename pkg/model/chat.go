@@ -14,29 +14,31 @@ import (
 // Message is one turn of a conversation.
 type Message = tokenizer.Message
 
-// ErrNoChat means that the model has no chat template. Give it raw text.
+// ErrNoChat means that the model has no chat template. Use [Model.Complete] with raw text instead.
 var ErrNoChat = errors.New("has no chat template, so it takes no system message or conversation")
 
-// ChatOptions give a chat template more than the messages.
+// ChatOptions holds optional inputs of the chat template, besides the messages.
 type ChatOptions struct {
 	// Tools lists the functions that the model may call, as in OpenAI's API.
 	Tools tokenizer.JSON
-	// TemplateArguments is an object such as {"enable_thinking": false}; by default that of training.
+	// TemplateArguments is a JSON object of template variables, such as {"enable_thinking": false}. It defaults to the
+	// arguments that were used in training.
 	TemplateArguments tokenizer.JSON
 }
 
-// Chats reports whether the model expects its prompts in a chat template: if it was trained on
-// conversations, or was published with a template and not trained since.
+// Chats reports whether the model expects its prompts to be formatted with a chat template. That is the case if it was
+// trained on conversations, or if it was published with a template and has not been trained since.
 func (m *Model) Chats() bool { return m.parts.Data != nil && m.parts.Data.Fit.Chat }
 
-// Chat starts the answer to a conversation, which is formatted with the chat template of training.
-// If all training conversations had the same system message, that is the default.
+// Chat starts generating the answer to a conversation, which it formats with the chat template that was used in
+// training. If all training conversations had the same system message, that message is the default.
 func (m *Model) Chat(messages []Message, c Choice) (*Continuation, error) {
 	return m.ChatWith(messages, ChatOptions{}, c)
 }
 
-// ChatWith is Chat with tools, whose calls ParseToolCalls finds in the answer, or with arguments for the template.
-// The error is tokenizer.ErrToolsDropped if the template leaves out the tools, calls or results.
+// ChatWith is like [Model.Chat], but also passes tools and arguments to the chat template. Use [ParseToolCalls] to
+// extract tool calls from the answer. ChatWith returns tokenizer.ErrToolsDropped if the template would omit the tools,
+// their calls or their results.
 func (m *Model) ChatWith(messages []Message, o ChatOptions, c Choice) (*Continuation, error) {
 	p, err := m.prompter()
 	if err != nil {
@@ -45,7 +47,8 @@ func (m *Model) ChatWith(messages []Message, o ChatOptions, c Choice) (*Continua
 	if p == nil || !p.HasTemplate() {
 		return nil, fmt.Errorf("%s %w", m.parts.Name, ErrNoChat)
 	}
-	// The cost of a template is quadratic in the messages, and each takes two tokens or more.
+	// Reject a huge conversation before rendering it, because a template can take time quadratic in the number of
+	// messages. Each message takes at least two tokens, so such a conversation could not fit anyway.
 	if limit := max(1024, m.contextLength()/2); len(messages) > limit {
 		return nil, fmt.Errorf("the conversation has %d messages, but %s reads at most %d; shorten it", len(messages), m.parts.Name, limit)
 	}
@@ -75,13 +78,15 @@ func (m *Model) completePretrained(text string, c Choice) (*Continuation, error)
 		return nil, err
 	}
 	prompt, stream := p.Text(text), p.Tokenizer().NewStream(true)
-	for _, id := range prompt { // a decoder may drop the space before its first token
+	// Feed the prompt to the text decoder first. It may drop the space before its first token, which must not happen to
+	// the generated text.
+	for _, id := range prompt {
 		stream.Next(id)
 	}
 	return m.decodeAfter(prompt, c, stream, p)
 }
 
-// prompter returns the encoder of prompts, or nil if the model is not a pretrained language model.
+// prompter returns the model's prompt encoder, or nil if the model is not a pretrained language model.
 func (m *Model) prompter() (*dataset.Prompter, error) {
 	data, ok := m.parts.Job.Data.Options.(*dataset.Language)
 	if !ok {
@@ -94,9 +99,11 @@ func (m *Model) prompter() (*dataset.Prompter, error) {
 	return p, nil
 }
 
-// checkRoughly refuses a prompt that is far too long, at the cost of its beginning: tokenizing a text
-// takes 70 times its size. It counts piece by piece, with a margin for the tokens that cuts add and
-// for what a template drops.
+// checkRoughly rejects a prompt that is far too long, without tokenizing all of it. That matters because tokenizing a
+// text takes about 70 times its size in memory.
+//
+// It counts tokens chunk by chunk, and stops once the count exceeds a generous limit. The margin allows for extra
+// tokens at chunk boundaries, and for text that the template drops.
 func (m *Model) checkRoughly(t *tokenizer.Tokenizer, texts ...string) error {
 	const piece = 16 << 10
 	tokens, limit := 0, m.contextLength()
@@ -110,7 +117,8 @@ func (m *Model) checkRoughly(t *tokenizer.Tokenizer, texts ...string) error {
 	return nil
 }
 
-// decodeAfter starts to generate on a KV cache, up to one of the end tokens.
+// decodeAfter starts generating the tokens that follow prompt, using a KV cache. Generation stops at any of p's end
+// tokens. stream converts the tokens to text.
 func (m *Model) decodeAfter(prompt []int32, c Choice, stream *tokenizer.Stream, p *dataset.Prompter) (*Continuation, error) {
 	length, ends := m.contextLength(), p.EndTokens()
 	if len(prompt) > length {

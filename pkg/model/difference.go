@@ -9,8 +9,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// Differences describes, one line each, the tensors and metadata in which f differs from want.
-// Both must have been read by the same function.
+// Differences returns one line for each tensor or metadata entry in which f differs from want. Both files must have
+// been read with the same function, such as [ReadFile].
 func (f *File) Differences(want *File) (lines []string) {
 	wanted := map[string]nn.Tensor{}
 	for _, t := range want.Weights {
@@ -41,7 +41,7 @@ func (f *File) Differences(want *File) (lines []string) {
 	return lines
 }
 
-// difference compares two tensors bit by bit; it returns "" if they are equal.
+// difference compares two tensors bit by bit, and describes how they differ. It returns "" if they are identical.
 func difference(got, want nn.Tensor) string {
 	got, err := got.Load()
 	if err == nil {

@@ -10,21 +10,23 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// explainedInput is one input of a record, with its columns and cells.
+// explainedInput is one network input of a record, together with the table columns and the cell values that it was
+// encoded from.
 type explainedInput struct {
 	nn.Column
 	columns   []shard.Column
 	cells     []dataset.Cell
-	tokenizer *shard.Tokenizer // nil unless it is pretrained
+	tokenizer *shard.Tokenizer // tokenizer is nil unless the input uses a pretrained tokenizer.
 }
 
-// inputsOf returns the inputs of a batch. cells are those of its only record, or nil.
+// inputsOf pairs each input of a batch with the table columns that it is encoded from. cells holds the original values
+// if the batch has a single record, and may be nil.
 func (m *Model) inputsOf(b *nn.Batch, cells []dataset.Cell) []explainedInput {
 	data, all := m.parts.Data, make([]explainedInput, len(b.Inputs))
 	for i, c := range b.Inputs {
 		all[i] = explainedInput{Column: c, columns: slices.Clone(data.Fit.RowColumns()), cells: slices.Clone(cells)}
 	}
-	for i, f := range data.Input.Features { // an input has all columns, unless it names some
+	for i, f := range data.Input.Features { // An input uses all columns, unless the manifest lists specific columns for it.
 		in := &all[i]
 		in.tokenizer = data.Fit.TokenizerOf(f.Name)
 		in.columns = slices.DeleteFunc(in.columns, func(c shard.Column) bool { return !slices.Contains(f.Columns, c.Name) })
@@ -33,8 +35,9 @@ func (m *Model) inputsOf(b *nn.Batch, cells []dataset.Cell) []explainedInput {
 	return all
 }
 
-// baseline returns the input that says nothing: zeros, which are the means of numbers and the padding
-// of texts. A pretrained model keeps its special tokens, and has its own padding.
+// baseline returns the neutral input against which integrated gradients measure effects. It is all zeros, which stands
+// for the mean of a numeric column and for padding in a text. With a pretrained tokenizer, it keeps the special tokens
+// and replaces the others with that tokenizer's padding token.
 func (in explainedInput) baseline() nn.Column {
 	base := nn.Column{F32: make([]float32, len(in.F32)), I32: make([]int32, len(in.I32)), Offsets: in.Offsets}
 	if in.tokenizer == nil {
@@ -47,13 +50,14 @@ func (in explainedInput) baseline() nn.Column {
 	}
 	for _, c := range in.cells {
 		for i := c.First; i < c.End; i++ {
-			base.I32[i*len(in.columns)] = special.Pad // a pair also has a type at each position
+			base.I32[i*len(in.columns)] = special.Pad // A text pair stores both a token and a token type at each position.
 		}
 	}
 	return base
 }
 
-// effects names the effects of the numbers or tokens of the input.
+// effects groups the attributions of the input's individual numbers or tokens, given in sizes, into one named effect
+// per column or word.
 func (in explainedInput) effects(sizes []float64) []Effect {
 	switch {
 	case len(in.cells) == 0:
@@ -66,7 +70,7 @@ func (in explainedInput) effects(sizes []float64) []Effect {
 	return columnEffects(in.columns, in.cells, in.F32, sizes)
 }
 
-// attribute sets the effects of a record by integrated gradients.
+// attribute computes the effects of the single record in b with integrated gradients, and stores them in x.
 func (e *explainer) attribute(ctx context.Context, x *Explanation, b *nn.Batch, cells []dataset.Cell, class int, sign float64) error {
 	var record, baseline []nn.Column
 	inputs := e.m.inputsOf(b, cells)
@@ -88,8 +92,8 @@ func (e *explainer) attribute(ctx context.Context, x *Explanation, b *nn.Batch, 
 	return nil
 }
 
-// wordEffects sums the effects of the tokens of each word, and names the columns that are tokens
-// beside the texts. Padding is left out.
+// wordEffects returns one effect per word, which is the sum over the word's tokens. A table column that is encoded as a
+// token next to the text gets an effect under its column name. Padding is left out.
 func (in explainedInput) wordEffects(sizes []float64) (out []Effect) {
 	for _, word := range in.cells {
 		e := Effect{Name: word.Text, Column: word.Column}
@@ -111,7 +115,8 @@ func (in explainedInput) wordEffects(sizes []float64) (out []Effect) {
 	return out
 }
 
-// idEffects names columns of ids, which have one token each. Token 0 is an unknown id.
+// idEffects returns one effect for each ID column. Each such column is encoded as a single token, where token 0 stands
+// for an unknown ID.
 func idEffects(columns []shard.Column, cells []dataset.Cell, tokens []int32, sizes []float64) []Effect {
 	out := make([]Effect, len(cells))
 	for i, c := range cells {
@@ -120,8 +125,8 @@ func idEffects(columns []shard.Column, cells []dataset.Cell, tokens []int32, siz
 	return out
 }
 
-// columnEffects names the columns of a table and sums the effects of the features of each.
-// In a window of a series, the name also says how many rows before the last one a cell is.
+// columnEffects returns one effect per table cell, which is the sum over the features that encode the cell. For a
+// window of a time series, an effect's name also includes how many rows the cell lies before the window's last row.
 func columnEffects(columns []shard.Column, cells []dataset.Cell, x []float32, sizes []float64) []Effect {
 	out := make([]Effect, len(cells))
 	for i, cell := range cells {
@@ -137,7 +142,7 @@ func columnEffects(columns []shard.Column, cells []dataset.Cell, x []float32, si
 		}
 		out[i], x, sizes = e, x[n:], sizes[n:]
 	}
-	if len(sizes) > 0 { // the rows of data.smoothing
+	if len(sizes) > 0 { // The remaining features are the forecast rows that the job field data.smoothing appends.
 		out = append(out, Effect{Name: "exponential smoothing", Size: sums(sizes, 1)[0]})
 	}
 	return out

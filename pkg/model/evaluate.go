@@ -14,22 +14,22 @@ import (
 // Evaluation holds the loss and metrics of a model on records whose targets are known.
 type Evaluation struct {
 	Records int64
-	// Skipped lists what EvaluateFiles left out of the files.
+	// Skipped lists the records in the files that were not evaluated, by reason.
 	Skipped []dataset.Skipped
-	// Warnings name the first values that the training set has nothing like.
+	// Warnings reports the first values that are unlike anything in the training set.
 	Warnings []dataset.Warning
 	Loss     float64
-	// Metrics are those of the job, and the numbers of its recipe, by name.
+	// Metrics maps the names of the job's metrics, and of the values that its training recipe reports, to their values.
 	Metrics map[string]float64
-	// Naive has, for a series, metrics of the forecast that the target stays as it was last.
+	// Naive holds the metrics of a simple baseline, for comparison. For a time series, the baseline repeats the
+	// target's last value.
 	Naive map[string]float64
-	// Confusion counts which classes were taken for which; nil if the model does not
-	// predict one of at most 1000 classes.
+	// Confusion is the confusion matrix. It is nil unless the model is a classifier with at most 1000 classes.
 	Confusion *nn.Confusion
 }
 
-// EvaluateFiles measures the model on new records with their targets, in files of the format
-// of the training data. Paths are relative to the working directory.
+// EvaluateFiles evaluates the model on labeled records, in files with the same format as the training data. Paths are
+// relative to the working directory.
 func (m *Model) EvaluateFiles(ctx context.Context, files dataset.Files) (e *Evaluation, err error) {
 	m = cmp.Or(m.pairs, m)
 	set, err := dataset.OpenLabelled(ctx, m.parts.Job.Data, files, m.parts.Data)
@@ -40,8 +40,8 @@ func (m *Model) EvaluateFiles(ctx context.Context, files dataset.Files) (e *Eval
 	return m.EvaluateSet(ctx, set)
 }
 
-// EvaluateSet measures the model on a set of records that are encoded as its training data.
-// The numbers are, bit for bit, those that training reports for the same records.
+// EvaluateSet evaluates the model on a set of records that are encoded like its training data. The results are
+// bit-identical to those that training reports for the same records.
 func (m *Model) EvaluateSet(ctx context.Context, set *dataset.Set) (*Evaluation, error) {
 	m = cmp.Or(m.pairs, m)
 	spec := m.parts.Job
@@ -79,11 +79,12 @@ func (m *Model) EvaluateSet(ctx context.Context, set *dataset.Set) (*Evaluation,
 	return e, nil
 }
 
-// evaluatedTokens is about the number of tokens that a language model is evaluated on at once. It
-// changes speed and memory only.
+// evaluatedTokens is the approximate number of tokens per forward pass when a language model is evaluated. It affects
+// speed and memory use, but not the results.
 const evaluatedTokens = 256
 
-// withExecutor calls f with an executor for the batches of a split, whose lanes have at most perLane records.
+// withExecutor calls f with an executor that is large enough to evaluate the split that data describes. perLane is the
+// maximum number of records in a lane, which is one of the fixed slices of a batch.
 func (m *Model) withExecutor(data *shard.Manifest, perLane int, f func(*nn.Executor) error) error {
 	lanes := m.parts.Job.Lanes
 	if _, language := m.parts.Job.Data.Options.(*dataset.Language); !language {
@@ -91,7 +92,7 @@ func (m *Model) withExecutor(data *shard.Manifest, perLane int, f func(*nn.Execu
 	}
 	longest := dataset.Manifests{Train: data}.Longest(dataset.LanguageInput)
 	params, err := m.pool.params.WithLength(longest)
-	if err != nil { // a layer of the job's own depends on the length
+	if err != nil { // A custom layer of the job depends on the sequence length, so keep the full length.
 		return m.pool.run(perLane, lanes, f)
 	}
 	return m.pool.lend(func(r *runner) error {
@@ -103,9 +104,10 @@ func (m *Model) withExecutor(data *shard.Manifest, perLane int, f func(*nn.Execu
 	})
 }
 
-// results returns the loss and the metrics, by name, of an evaluation.
+// results returns the final loss of an evaluation, and its metrics by name.
 func (m *Model) results(v *nn.Evaluator) (loss float64, byName map[string]float64, err error) {
-	v.Stats() // of one rank, so already the sum
+	// Result expects Stats to have been summed over all workers. There is only one here, so calling Stats is enough.
+	v.Stats()
 	loss, metrics, err := v.Result()
 	if err != nil {
 		return 0, nil, err

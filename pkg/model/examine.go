@@ -17,44 +17,45 @@ import (
 )
 
 const (
-	// maxExamined is the number of records that Examine looks at, spread evenly over the data.
+	// maxExamined is the maximum number of records that Examine evaluates. They are spread evenly over the data.
 	maxExamined = 10_000
-	// maxCases is the number of worst predictions that it returns.
+	// maxCases is the number of worst predictions that Examine returns.
 	maxCases = 24
-	// maxPoints is the number of pairs of target and prediction that it returns.
+	// maxPoints is the maximum number of (target, prediction) pairs that Examine returns.
 	maxPoints = 1000
-	// maxMatrix is the number of classes up to which it returns a confusion matrix.
+	// maxMatrix is the maximum number of classes for which Examine returns a confusion matrix.
 	maxMatrix = 100
 )
 
-// Examination shows how a trained model behaves, for a person who has to judge it: which classes
-// it confuses, its worst predictions with their records, and samples of what it generates.
+// Examination helps a person to judge a trained model. It shows which classes the model confuses, its worst predictions
+// with their records, and samples of what it generates.
 type Examination struct {
-	// Data names the records: test, validation or training.
+	// Data is the split that was examined: "test", "validation" or "training".
 	Data string `json:"data,omitempty"`
-	// Output names the output that is examined, the first, if the job lists outputs.
+	// Output is the name of the examined output, which is always the first. It is empty unless the job defines named
+	// outputs.
 	Output string `json:"output,omitempty"`
-	// Records is the number of records that were examined, Of the number in the data.
+	// Records is the number of records that were examined, and Of is the total number of records in the split.
 	Records int64 `json:"records"`
 	Of      int64 `json:"of"`
-	// Classes and Confusion are absent unless the model predicts one of at most 100 classes.
-	// Confusion[i][j] is the number of records of class i that were taken for class j.
+	// Classes and Confusion are empty unless the model is a classifier with at most 100 classes. Confusion[i][j] is the
+	// number of records of class i that were predicted as class j.
 	Classes   []string  `json:"classes,omitempty"`
 	Confusion [][]int64 `json:"confusion,omitempty"`
-	// Points holds targets and predictions of a model of one number, of up to 1000 records.
+	// Points holds up to 1000 (target, prediction) pairs, if the model predicts a single number.
 	Points [][2]float64 `json:"points,omitempty"`
 	// Worst holds the worst predictions, the worst first.
 	Worst []Case `json:"worst,omitempty"`
-	// Texts and Pictures are samples of what the model generates. Pictures are PNG files.
+	// Texts and Pictures are samples of what the model generates. Each entry of Pictures is an image in PNG format.
 	Texts    []string `json:"texts,omitempty"`
 	Pictures [][]byte `json:"pictures,omitempty"`
-	// Remade holds images of the data with what an autoencoder makes of them.
+	// Remade holds images from the data together with their reconstructions, if the model is an autoencoder.
 	Remade []Remade `json:"remade,omitempty"`
-	// Answers holds the scores of a job with score_answers.
+	// Answers holds the scores of generated answers, if the job sets score_answers.
 	Answers *Answers `json:"answers,omitempty"`
 }
 
-// Remade holds what an autoencoder read and what it made of that, as PNG files.
+// Remade holds the input image of an autoencoder and its reconstruction, both in PNG format.
 type Remade struct {
 	Seen []byte `json:"seen"`
 	Made []byte `json:"made"`
@@ -62,34 +63,35 @@ type Remade struct {
 
 // Case is a record with its prediction.
 type Case struct {
-	Record int64  `json:"record"`         // its number in the data, from 0
-	Line   int    `json:"line,omitempty"` // in a table, from 1
-	File   string `json:"file,omitempty"` // of an image that has one of its own
-	// Target is the class or number that the data give, Predicted what the model says.
+	Record int64  `json:"record"`         // Record is the record's index in the data, starting at 0.
+	Line   int    `json:"line,omitempty"` // Line is the record's line in a table, starting at 1.
+	File   string `json:"file,omitempty"` // File is the image's file name, if each image has its own file.
+	// Target is the true class or number, and Predicted is the model's prediction.
 	Target    string `json:"target"`
 	Predicted string `json:"predicted"`
-	// Probability is what the model gives the target, if that is a class.
+	// Probability is the probability that the model assigns to the true class. It is nil for numeric targets.
 	Probability *float64 `json:"probability,omitempty"`
-	// Fields holds the columns of a table that the model reads.
+	// Fields holds the record's values in the table columns that the model reads.
 	Fields []Field `json:"fields,omitempty"`
-	// Picture is the record as a PNG file.
+	// Picture is the record's image in PNG format.
 	Picture []byte `json:"picture,omitempty"`
 
 	badness float64
 }
 
-// Field is a column of a record.
+// Field is the name of a column and a record's value in it.
 type Field struct {
 	Name  string `json:"name"`
 	Value string `json:"value"`
 }
 
-// Examine applies the model to labelled records, of which there are the given number, and lets
-// it generate samples if it can. It stops when the time is over, with what it has found by then.
+// Examine applies the model to the labeled records of s, and generates samples if the model can. records is the total
+// number of records in s. When the deadline until passes, Examine stops and returns what it has found so far.
 func (m *Model) Examine(ctx context.Context, s *dataset.Stream, records int64, until time.Time) (*Examination, error) {
 	x := &examiner{m: m, s: s, until: until, stride: max(1, (records+maxExamined-1)/maxExamined)}
 	x.found.Of, x.found.Output = records, m.heads[0].Name
-	if text, err := x.generate(ctx); text || err != nil || m.parts.Plan.Drawn() || m.Embeds() || m.heads[0].Size == 0 || m.heads[0].Positions != nil { // as for tags and items
+	// Some models have no per-record prediction to examine, including token classifiers and recommenders.
+	if text, err := x.generate(ctx); text || err != nil || m.parts.Plan.Drawn() || m.Embeds() || m.heads[0].Size == 0 || m.heads[0].Positions != nil {
 		return &x.found, err
 	}
 	if m.parts.Plan.OwnTarget() {
@@ -109,11 +111,11 @@ type examiner struct {
 	until   time.Time
 	stride  int64 // only every stride-th record is examined
 	seen    int64
-	most    int // records that are examined at once
+	most    int // batchSize is the number of records that are predicted at once.
 	batch   *nn.Batch
 	waiting []task.Pending
-	index   map[string]int // class -> its number, if there is a matrix
-	size    *Picture       // of the records; nil if they are not images
+	index   map[string]int // index maps a class name to its row in the confusion matrix. It is nil if there is no matrix.
+	size    *Picture       // size is the size of the input images, or nil if the records are not images.
 	found   Examination
 }
 
@@ -138,7 +140,8 @@ func (x *examiner) prepare() {
 	}
 }
 
-// add takes in the next record of the data.
+// add adds every stride-th record to the current batch, and examines the batch once it is full. It returns errEnough
+// after the deadline.
 func (x *examiner) add(ctx context.Context, r *dataset.Record) error {
 	x.seen++
 	if x.seen > maxCases && time.Now().After(x.until) {
@@ -156,7 +159,7 @@ func (x *examiner) add(ctx context.Context, r *dataset.Record) error {
 	return x.flush(ctx)
 }
 
-// flush examines the predictions for the records that wait.
+// flush predicts the records in the current batch, and adds the results to the examination.
 func (x *examiner) flush(ctx context.Context) error {
 	if err := x.m.fill(ctx, &task.Batch{Data: x.batch, Rows: len(x.waiting), Limit: x.most, Answers: x.waiting}); err != nil {
 		return err
@@ -168,10 +171,10 @@ func (x *examiner) flush(ctx context.Context) error {
 	return nil
 }
 
-// judge takes in one prediction.
+// judge adds one prediction to the confusion matrix or the plotted points, and keeps it if it is among the worst.
 func (x *examiner) judge(a *task.Pending) {
 	if a.TargetClass == "" && (a.TargetValues == nil || x.m.heads[0].loss == "raw" && len(a.TargetValues) != len(a.Values)) {
-		return // masked, or not comparable with the output
+		return // The target is masked, or cannot be compared with the output.
 	}
 	x.found.Records++
 	c := Case{Record: a.Record, Line: a.Line, File: a.File}
@@ -179,7 +182,7 @@ func (x *examiner) judge(a *task.Pending) {
 		c.Target, c.Predicted = a.TargetClass, a.Class
 		p := 0.0
 		if i := slices.IndexFunc(a.Classes, func(c Class) bool { return c.Name == a.TargetClass }); i >= 0 && a.Classes[i].Probability > 0 {
-			p = a.Classes[i].Probability // not NaN
+			p = a.Classes[i].Probability // The test for > 0 above keeps NaN out.
 		}
 		c.Probability, c.badness = &p, 1-p
 		if x.index != nil {
@@ -204,13 +207,13 @@ func (x *examiner) judge(a *task.Pending) {
 	x.found.Worst = worst[:min(len(worst), maxCases)]
 }
 
-// distance returns how far a prediction of numbers is from its target, in deviations of the
-// training data. A prediction that is not finite is infinitely far.
+// distance returns the squared distance between a numeric prediction and its target, in units of the training data's
+// standard deviations. It returns +Inf if the prediction is not finite.
 func (x *examiner) distance(a *task.Pending) float64 {
 	sum := 0.0
 	fit := x.m.parts.Data.Fit.Target[x.m.heads[0].target:]
 	for i, t := range a.TargetValues {
-		if math.IsNaN(t) { // missing
+		if math.IsNaN(t) { // Skip a missing target.
 			continue
 		}
 		d := a.Values[i] - t
@@ -236,7 +239,7 @@ func likelyLabels(labels []string, probabilities []float64) string {
 	return strings.Join(likely, ", ")
 }
 
-// numbers formats a few numbers for a person.
+// numbers formats up to eight numbers for display.
 func numbers(v []float64) string {
 	var b bytes.Buffer
 	for i, n := range v[:min(len(v), 8)] {
@@ -251,10 +254,10 @@ func numbers(v []float64) string {
 	return b.String()
 }
 
-// maxField bounds the bytes of a field that is shown.
+// maxField is the maximum length, in bytes, of a field value that is shown.
 const maxField = 2000
 
-// show adds the record itself to a case.
+// show copies the record's column values or its image into c, for display.
 func (x *examiner) show(c *Case, a *task.Pending) {
 	for i, value := range a.Kept {
 		if len(value) > maxField {

@@ -16,24 +16,26 @@ const (
 	sampledTokens       = 300
 	sampledImages       = 24
 	reconstructedImages = 12
-	// maxSide is the height and width up to which images are shown as they are.
+	// maxSide is the maximum height and width of a displayed image. Larger images are scaled down.
 	maxSide = 96
 )
 
-// temperatures are those of the sampled texts: careful, and as the model says.
+// temperatures lists the sampling temperatures of the sample texts: a conservative one, and the model's unmodified
+// distribution.
 var temperatures = []float64{0.7, 1}
 
-// generate lets a model that generates texts or images do so. text reports whether it is a
-// language model, whose predictions of single tokens say little.
+// generate adds generated sample texts or images to the examination, if the model can generate any. text reports
+// whether the model is a language model, whose predictions of single tokens are not worth examining.
 func (x *examiner) generate(ctx context.Context) (text bool, err error) {
 	m := x.m
-	if m.Chats() { // it would need prompts
+	if m.Chats() { // A chat model would need prompts, so it generates no samples.
 		return true, nil
 	}
 	if m.task.Reads == task.Language {
 		for i, t := range temperatures {
 			part := time.Until(x.until) / time.Duration(len(temperatures)-i)
-			if part <= 0 { // starting a text takes passes over the whole window
+			// Do not start after the deadline, because even the first token takes passes over the whole window.
+			if part <= 0 {
 				break
 			}
 			sample, err := x.write(ctx, t, time.Now().Add(part))
@@ -48,7 +50,7 @@ func (x *examiner) generate(ctx context.Context) (text bool, err error) {
 	}
 	pictures, err := m.Sample(0, 0, sampledImages)
 	if err != nil {
-		return false, nil // most models make no images
+		return false, nil // Ignore the error: most models cannot generate images.
 	}
 	for _, p := range pictures {
 		x.found.Pictures = append(x.found.Pictures, encoded(p))
@@ -56,7 +58,7 @@ func (x *examiner) generate(ctx context.Context) (text bool, err error) {
 	return false, nil
 }
 
-// write returns a text of the model, shorter if the time is over.
+// write samples a text from the model. If the deadline passes, it returns the text generated so far.
 func (x *examiner) write(ctx context.Context, temperature float64, until time.Time) (string, error) {
 	c, err := x.m.Continue("", Choice{Temperature: temperature, TopK: 40, Seed: 1, MaxTokens: sampledTokens})
 	if errors.Is(err, ErrNoText) {
@@ -76,7 +78,8 @@ func (x *examiner) write(ctx context.Context, temperature float64, until time.Ti
 	return b.String(), err
 }
 
-// remake lets an autoencoder of images make some of the data anew. Other records would say little.
+// remake adds reconstructions of a few records to the examination, if the autoencoder works on images. Reconstructions
+// of other kinds of records would not be informative.
 func (x *examiner) remake(ctx context.Context) error {
 	if _, err := x.m.Picture(); err != nil {
 		return nil
@@ -93,16 +96,16 @@ func (x *examiner) remake(ctx context.Context) error {
 	return nil
 }
 
-// encoded returns an image as a PNG file, at most maxSide high and wide.
+// encoded returns an image in PNG format, scaled down to at most maxSide pixels in height and width.
 func encoded(p Picture) []byte {
 	var b bytes.Buffer
 	if err := png.Encode(&b, p.reduced(maxSide).Image()); err != nil {
-		return nil // no size that PNG allows
+		return nil // The image has a size that PNG does not allow.
 	}
 	return b.Bytes()
 }
 
-// reduced returns the image with squares of pixels averaged, so that no side is longer than most.
+// reduced scales the image down by averaging square blocks of pixels, so that neither side is longer than limit.
 func (p Picture) reduced(most int) Picture {
 	n := (max(p.Height, p.Width) + most - 1) / most
 	if n <= 1 {

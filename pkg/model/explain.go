@@ -13,54 +13,57 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/model/internal/explain"
 )
 
-// Explanation says what a prediction rests on.
+// Explanation is a prediction together with the contributions of the record's parts to it.
 type Explanation struct {
 	Prediction
-	// Of is the class or label that the effects speak for; empty if the model predicts numbers.
+	// Of is the class or label that the effects refer to. It is empty if the model predicts numbers.
 	Of string
-	// Effects are those of columns or words, in their order. Their sum is how much the
-	// output differs from that for a record that says nothing: numbers at their mean, no
-	// words. The effects on a class change its log-odds against all other classes;
-	// those on a number have the units of the data.
+	// Effects holds the contribution of each column or word, in input order. The effects sum to the difference between
+	// the output for this record and the output for a neutral baseline, in which numbers are at their mean and texts
+	// are empty.
+	//
+	// An effect on a class is a change in its log-odds against all other classes. An effect on a number is in the units
+	// of the data.
 	Effects []Effect
-	// Map has the effects of the parts of an image, row by row; nil for other records.
+	// Map holds the effects of the regions of an image, row by row. It is nil for other kinds of records.
 	Map *EffectMap
-	// OutputName names the explained output, if the job lists outputs.
+	// OutputName is the name of the explained output, if the job defines named outputs.
 	OutputName string
-	// Change is the difference that the effects add up to, but for the error of their integration.
-	// It is 0 for Grad-CAM.
+	// Change is the exact difference between the outputs for the record and for the baseline. The effects sum to it,
+	// apart from the error of numerical integration. It is 0 for Grad-CAM.
 	Change float64
 }
 
 // Effect holds the contribution of one part of a record.
 type Effect struct {
-	Name  string // column, or word
-	Value string // the cell as the file has it; empty for words
+	Name  string // Name is the column name or the word.
+	Value string // Value is the cell as it appears in the file. It is empty for words.
 	Size  float64
-	// Missing marks a missing value, Unknown a category, id or word that the training data
-	// lacks. The model reads a replacement for both.
+	// Missing marks a missing value. Unknown marks a category, ID or word that does not occur in the training data. In
+	// both cases the model reads a substitute value.
 	Missing, Unknown bool
 	// Column is the text column that a word is from; empty for other effects.
 	Column string
 }
 
-// EffectMap says where in an image the model sees what raises its output. It may be coarser
-// than the image.
+// EffectMap is a saliency map: it shows which regions of an image raise the model's output. Its resolution may be lower
+// than the image's.
 type EffectMap struct {
 	Width, Height int
 	Sizes         []float64
-	// Picture is the record.
+	// Picture is the input image.
 	Picture Picture
 }
 
-// Explain explains the predictions for the records of a stream. class names the class to speak
-// for; if it is empty, each record is explained for the likeliest. Errors are as for
-// PredictStream.
+// Explain yields an explanation of the prediction for each record in s. class is the class to explain. If it is empty,
+// each record is explained for its most likely class. As with [Model.PredictStream], iteration may continue after a
+// *RecordError, and any other error ends it.
 func (m *Model) Explain(ctx context.Context, s *dataset.Stream, class string) iter.Seq2[Explanation, error] {
 	return m.ExplainOutput(ctx, s, "", class)
 }
 
-// ExplainOutput is Explain for the output with a name; "" names the first.
+// ExplainOutput is like [Model.Explain], but explains the output with the given name. The name "" selects the first
+// output.
 func (m *Model) ExplainOutput(ctx context.Context, s *dataset.Stream, output, class string) iter.Seq2[Explanation, error] {
 	return func(yield func(Explanation, error) bool) {
 		e, err := m.explainer(output, class)
@@ -90,9 +93,9 @@ type explainer struct {
 	*explain.Explainer
 	m     *Model
 	head  *head
-	class int  // -1: the likeliest
-	maps  bool // the records are images
-	cam   bool // they are explained by the last convolution
+	class int  // class is the index of the class to explain, or -1 for each record's most likely class.
+	maps  bool // maps is true if the records are images.
+	cam   bool // cam is true if the images are explained with Grad-CAM, and not with integrated gradients.
 }
 
 func (m *Model) explainer(output, class string) (*explainer, error) {
@@ -125,7 +128,7 @@ func (m *Model) explainer(output, class string) (*explainer, error) {
 		e.Explainer, err = at(explain.Pictures)
 		e.maps, e.cam = true, err == nil
 	}
-	if !e.cam { // no images, or no convolutions
+	if !e.cam { // Use integrated gradients if the records are not images, or if the network has no convolutions.
 		e.Explainer, err = at(explain.Input)
 	}
 	if err != nil {
@@ -137,7 +140,7 @@ func (m *Model) explainer(output, class string) (*explainer, error) {
 	return e, nil
 }
 
-// findOutput returns the number of the output with a name; "" names the first.
+// findOutput returns the index of the output with the given name. The name "" selects the first output.
 func (m *Model) findOutput(name string) (int, error) {
 	var names []string
 	for i, h := range m.heads {
@@ -151,7 +154,7 @@ func (m *Model) findOutput(name string) (int, error) {
 	return 0, fmt.Errorf("%s has no output %q; it has %s", m.parts.Name, name, strings.Join(names, ", "))
 }
 
-// explain fills in the prediction of a record and its explanation.
+// explain predicts the record r, and stores both the prediction and its explanation in x.
 func (e *explainer) explain(ctx context.Context, x *Explanation, s *dataset.Stream, r *dataset.Record, cells []dataset.Cell) error {
 	b := s.NewBatch(1)
 	s.Put(b, 0, r)
@@ -169,7 +172,8 @@ func (e *explainer) explain(ctx context.Context, x *Explanation, s *dataset.Stre
 		if predicted, _ := x.Output(h.Name); e.class < 0 {
 			class = slices.Index(h.Classes, predicted.Class)
 		}
-		if x.Of = h.Classes[class]; h.Size == 1 { // one number says how likely the second class is
+		// A binary classifier with a single output scores the second class, so negate the effects for the first.
+		if x.Of = h.Classes[class]; h.Size == 1 {
 			class, sign = 0, float64(2*class-1)
 		}
 	}
@@ -203,7 +207,7 @@ func scaled(v []float64, by float64) []float64 {
 	return v
 }
 
-// sums adds up runs of n numbers, element by element.
+// sums splits v into consecutive chunks of n numbers, and returns the element-wise sum of the chunks.
 func sums(v []float64, n int) []float64 {
 	out := make([]float64, n)
 	for i, x := range v {

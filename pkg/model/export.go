@@ -11,7 +11,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// WriteSafetensors writes the model as a model file, as training does.
+// WriteSafetensors writes the model in the same file format that training produces.
 func (m *Model) WriteSafetensors(w io.Writer) error {
 	tensors, metadata, err := m.contents(false)
 	if err != nil {
@@ -20,7 +20,7 @@ func (m *Model) WriteSafetensors(w io.Writer) error {
 	return safetensors.Write(w, tensors, metadata)
 }
 
-// WriteONNX writes the model for other programs; docs/guides/onnx.md says what is in the file.
+// WriteONNX exports the model in ONNX format. docs/guides/onnx.md describes the contents of the file.
 func (m *Model) WriteONNX(w io.Writer) error {
 	if data := cmp.Or(m.pairs, m).parts.Data; data != nil && slices.ContainsFunc(data.Fit.Tokenizers, func(t shard.Tokenizer) bool { return t.Unpooled > 0 }) {
 		return fmt.Errorf("%s pools without its prompts (include_prompt: false), which a graph cannot tell from the text; export it as a Hugging Face folder", m.Name())
@@ -40,7 +40,8 @@ func (m *Model) WriteONNX(w io.Writer) error {
 	return exporter.Write(w, m.parts.Plan, tensors, metadata)
 }
 
-// contents returns the weights and what a file says beside them. For other programs, all weights are float32.
+// contents returns the tensors and the metadata for a file of the model. If foreign is true, the file is meant for
+// other programs, and all weights are converted to float32.
 func (m *Model) contents(foreign bool) ([]safetensors.Tensor, map[string]string, error) {
 	m = cmp.Or(m.pairs, m)
 	all := m.pool.params.Tensors()

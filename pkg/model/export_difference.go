@@ -11,15 +11,17 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// sampleText is what a language model reads for the comparison with its export.
+// sampleText is the text on which ExportDifference compares a language model with its export.
 const sampleText = "The library opens at nine, but the first readers were waiting on the steps long before that. One of them " +
 	"wanted to know why the river freezes later than the lake. The librarian thought for a moment, climbed to the second floor, " +
 	"and came back with three books and a map from 1924. \"Moving water mixes,\" she said, \"so all of it has to cool down " +
 	"before any ice can form.\" He thanked her, found a table by the window, and read until it was dark outside."
 
-// ExportDifference measures how far the outputs of a model in int8 are from those of its exports, which have the
-// original weights, and says so in a sentence. It returns "" for a model in float32. A language model reads a paragraph of
-// English, any other a random record. The first call loads the original weights for a moment, if they fit into memory.
+// ExportDifference returns a sentence that describes how much the outputs of an int8 model differ from those of its
+// exports, which contain the original unquantized weights. It returns "" for a float32 model.
+//
+// The comparison uses a paragraph of English for a language model, and a random record for any other model. The first
+// call briefly loads the original weights, if they fit into memory.
 func (m *Model) ExportDifference() string {
 	if m.parts.Plan.Int8Weights() == 0 {
 		return ""
@@ -69,7 +71,8 @@ func (m *Model) compareWithFloat32() (string, error) {
 		divergence/float64(tokens), same, tokens), nil
 }
 
-// sampleRecord returns the record of the comparison and, for a language model, its number of tokens.
+// sampleRecord returns the record on which the int8 and float32 outputs are compared. For a language model it also
+// returns the record's number of tokens, and otherwise 0.
 func (m *Model) sampleRecord() (*nn.Batch, int, error) {
 	p, err := m.prompter()
 	if err != nil {
@@ -84,7 +87,8 @@ func (m *Model) sampleRecord() (*nn.Batch, int, error) {
 	return &nn.Batch{Inputs: []nn.Column{{I32: text, Offsets: []int{0, len(text)}}}}, len(text), nil
 }
 
-// randomRecord returns a record that is not one of those that chose the outlier channels.
+// randomRecord returns a random input record. It differs from the random records that were used to choose the outlier
+// channels, which int8 quantization keeps in float32.
 func randomRecord(plan *nn.Plan) *nn.Batch {
 	b := new(nn.Batch)
 	for i, f := range plan.Input().AllFeatures() {
@@ -93,7 +97,8 @@ func randomRecord(plan *nn.Plan) *nn.Batch {
 	return b
 }
 
-// outputOf applies some weights to the result of sampleRecord.
+// outputOf runs the network with the weights params on one record, and returns the output. tokens is the record's
+// length for a language model, and otherwise 0.
 func (m *Model) outputOf(params *nn.Parameters, record *nn.Batch, tokens int) (y []float32, err error) {
 	if tokens > 0 {
 		if params, err = params.WithLength(tokens); err != nil {
@@ -122,7 +127,8 @@ func relativeDistance(got, want []float32) float64 {
 	return distance / max(norm, math.SmallestNonzeroFloat32)
 }
 
-// compareLogits returns the sum of KL(want || got) over rows of logits, and the number of rows with the same likeliest class.
+// compareLogits compares two matrices of logits row by row. It returns the sum of KL(want || got) over the rows, and
+// the number of rows in which both have the same most likely class.
 func compareLogits(got, want []float32, classes int) (divergence float64, same int) {
 	for at := 0; at < len(want); at += classes {
 		p, q := want[at:][:classes], got[at:][:classes]

@@ -10,22 +10,24 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// HuggingFaceOptions say how WriteHuggingFace writes a model.
+// HuggingFaceOptions holds the options of [Model.WriteHuggingFace].
 type HuggingFaceOptions struct {
 	// Adapter writes LoRA as a PEFT adapter instead of merging it into the weights.
 	Adapter bool
-	// Base names the pretrained model in the adapter and the model card: hf://owner/name[@revision],
-	// or a folder. It is needed only for the adapter of a model from a folder.
+	// Base is the name of the pretrained base model, for the adapter's configuration and the model card. It is
+	// hf://owner/name[@revision] or a folder. It is required only to export an adapter whose base model came from a
+	// folder.
 	Base string
-	// Evaluation, unless it is nil, gives the model card its metrics.
+	// Evaluation, if not nil, supplies the metrics for the model card.
 	Evaluation *Evaluation
 }
 
-// WriteHuggingFace writes a model that was made from a pretrained one as a folder for transformers,
-// timm or sentence-transformers; docs/guides/export.md says what is in it. The folder must be empty or
-// absent. A pretrained model among other layers is refused.
+// WriteHuggingFace exports a fine-tuned pretrained model as a folder for transformers, timm or sentence-transformers.
+// docs/guides/export.md describes the folder's contents. dir must be empty or not exist.
+//
+// It returns an error if the network has other layers besides the pretrained model.
 func (m *Model) WriteHuggingFace(dir string, o HuggingFaceOptions) error {
-	measured := m.ExportDifference() // first, so that memory holds the original weights only once
+	measured := m.ExportDifference() // Measure first, so that the original weights are never in memory twice.
 	tensors, err := m.originals()
 	if err != nil {
 		return err
@@ -51,19 +53,22 @@ func (m *Model) WriteHuggingFace(dir string, o HuggingFaceOptions) error {
 	return nil
 }
 
-// CheckHuggingFace tells before training whether WriteHuggingFace can write a model, of whose parts it reads Job,
-// Data and Plan. The note is "" unless the usual pipeline of transformers would not give the model's outputs.
+// CheckHuggingFace checks, before training, whether [Model.WriteHuggingFace] will be able to export the model. It reads
+// only p.Job, p.Data and p.Plan. note is a warning if the standard transformers pipeline would not reproduce the
+// model's outputs, and is "" otherwise.
 func CheckHuggingFace(p Parts, o HuggingFaceOptions) (note string, err error) {
 	return huggingface.Check(huggingface.Model{Job: p.Job, Fit: p.Data.Fit, Head: newHeads(p)[0].meaning(p.Data), Adapter: o.Adapter})
 }
 
-// meaning describes the output, as far as it is that of a classification or regression head.
+// meaning describes the output as a Hugging Face classification or regression head, with its problem type, labels and
+// target scaling.
 func (h *head) meaning(data *shard.Manifest) huggingface.Head {
 	readsPair := len(data.Fit.Tokenizers) == 1 && len(data.Fit.Columns) == 2
 	switch {
 	case h.Tags != nil:
 		return huggingface.Head{Problem: huggingface.SingleLabel, Labels: h.Tags}
-	case len(h.Classes) == 2 && h.Size == 1 && readsPair: // a reranker keeps its one output
+	// A reranker keeps its single output, instead of getting one per class.
+	case len(h.Classes) == 2 && h.Size == 1 && readsPair:
 		return huggingface.Head{Problem: huggingface.MultiLabel, Labels: h.Classes[1:]}
 	case h.Classes != nil:
 		return huggingface.Head{Problem: huggingface.SingleLabel, Labels: h.Classes}

@@ -13,8 +13,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 )
 
-// WriteRawONNX writes the model of a table as a graph that takes the raw columns by name, and returns classes, or values in
-// the units of the data; docs/reference/onnx.md lists its inputs and outputs.
+// WriteRawONNX exports a tabular model as an ONNX graph that includes the preprocessing. The graph takes the raw
+// columns by name, and returns classes, or values in the units of the data. docs/reference/onnx.md lists its inputs and
+// outputs.
 func (m *Model) WriteRawONNX(w io.Writer) error {
 	raw, err := m.rawGraph()
 	if err != nil {
@@ -39,13 +40,14 @@ func (m *Model) WriteRawONNX(w io.Writer) error {
 	return exporter.WriteRaw(w, m.parts.Plan, tensors, metadata, raw)
 }
 
-// CheckRawONNX returns why WriteRawONNX cannot write the model, with a remedy, or nil.
+// CheckRawONNX returns nil if [Model.WriteRawONNX] can export the model. Otherwise it returns an error with the reason
+// and a remedy.
 func (m *Model) CheckRawONNX() error {
 	_, err := m.rawGraph()
 	return err
 }
 
-// networkAlone is the remedy that every model has.
+// networkAlone is the advice in errors of the raw ONNX export that applies to every model.
 const networkAlone = "export the network alone, without --raw"
 
 func (m *Model) rawGraph() (raw exporter.Raw, err error) {
@@ -88,7 +90,8 @@ func (m *Model) rawGraph() (raw exporter.Raw, err error) {
 	return raw, nil
 }
 
-// rawHead describes what Model.decode does with an output.
+// rawHead describes the postprocessing of an output for the ONNX exporter: its activation and its scaling. It mirrors
+// what Model.decode does.
 func (h *head) rawHead() exporter.Head {
 	out := exporter.Head{Name: "output", Classes: h.Classes, Levels: len(h.Quantiles)}
 	classifies := h.Classes != nil

@@ -22,17 +22,17 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// metaJob is the metadata of a model file that describes the network, and how records are
-// read, as a job file. Files of releases before 0.2 lack it, those of other programs also
-// shard.MetaInput and shard.MetaFit.
+// metaJob is the metadata key under which a model file stores a job file that describes the network and how records are
+// read. Files from releases before 0.2 lack this key. Files from other programs also lack shard.MetaInput and
+// shard.MetaFit.
 const metaJob = startmodel.MetaJob
 
 var (
-	// ErrNoJob means that a model file does not say which network its weights are of.
-	// Give the job file that it was trained with.
+	// ErrNoJob means that a model file does not describe the network that its weights belong to. Supply the job file
+	// that the model was trained with.
 	ErrNoJob = errors.New("the file does not hold the job that it was trained with; give the job file")
-	// ErrNoCoding means that a model file does not say how its training data were encoded,
-	// as those of other programs do not. Make the Model by New, from the training data.
+	// ErrNoCoding means that a model file does not record how its training data were encoded, which is typical of files
+	// from other programs. Build the Model with [New] from the training data instead.
 	ErrNoCoding = errors.New("the file does not say how its training data were encoded; " +
 		"`lockstep export FILE --job JOB --safetensors NEW` writes one that does, where the training data are")
 )
@@ -44,10 +44,11 @@ type File struct {
 	Weights []nn.Tensor
 
 	metadata map[string]string
-	source   io.Closer // the file that the streams of Weights read; nil if they have none
+	source   io.Closer // source is the open file from which streamed weights are read, or nil if all weights are in memory.
 }
 
-// Close closes the file if ReadFileFor has left weights in it. They cannot be read afterwards.
+// Close closes the underlying file, if [ReadFileFor] left it open to stream weights from it. Those weights cannot be
+// read afterwards.
 func (f *File) Close() error {
 	if f == nil || f.source == nil {
 		return nil
@@ -57,11 +58,11 @@ func (f *File) Close() error {
 	return source.Close()
 }
 
-// ReadFile reads a safetensors file, of lockstep or another program. All weights arrive as float32.
+// ReadFile reads a safetensors file that lockstep or another program has written. It converts all weights to float32.
 func ReadFile(path string) (*File, error) { return readFile(path, checkpoint.LoadModel) }
 
-// ReadFileBF16 is ReadFile, except that bfloat16 weights are not widened. A Model keeps them so,
-// in half of the memory, and computes the same results.
+// ReadFileBF16 is like [ReadFile], but does not convert bfloat16 weights to float32. A Model then keeps them in half
+// the memory, and computes the same results.
 func ReadFileBF16(path string) (*File, error) { return readFile(path, checkpoint.LoadModelBF16) }
 
 func readFile(path string, load func(string) ([]checkpoint.Tensor, map[string]string, checkpoint.Entry, error)) (*File, error) {
@@ -86,9 +87,9 @@ func newFile(path, sum string, tensors []checkpoint.Tensor, metadata map[string]
 	return f
 }
 
-// Job returns the job in the file, with overrides as job.Reader.Decode takes them. It
-// describes the network and the form of the data; where the data were and how long it was
-// trained are left out. The error is ErrNoJob if there is none.
+// Job returns the job that is stored in the file, with overrides applied as in job.Reader.Decode. That job describes
+// the network and the format of the data. It omits the location of the data and the length of training. Job returns
+// ErrNoJob if the file has no job.
 func (f *File) Job(r job.Reader, overrides []string) (*job.Spec, error) {
 	text := f.metadata[metaJob]
 	if text == "" {
@@ -98,12 +99,12 @@ func (f *File) Job(r job.Reader, overrides []string) (*job.Spec, error) {
 	return f.KeepRules(spec), err
 }
 
-// KeepRules returns a job with the rules by which the training data of the model were read, unless the job
-// names its own in data.rules. The result of Job has them.
+// KeepRules returns spec with data.rules set to the version of the data-reading rules with which the model was trained,
+// unless spec sets that field itself. The result of [File.Job] already has this version.
 func (f *File) KeepRules(spec *job.Spec) *job.Spec { return startmodel.KeepRules(spec, f.metadata) }
 
-// Data returns how the training data were encoded: a manifest with Input and Fit alone. The
-// error is ErrNoCoding if the file does not say it.
+// Data returns how the training data were encoded, as a manifest in which only Input and Fit are set. It returns
+// ErrNoCoding if the file does not record the encoding.
 func (f *File) Data() (*shard.Manifest, error) {
 	m, err := shard.CodingOf(f.metadata)
 	if m == nil && err == nil {
@@ -115,8 +116,8 @@ func (f *File) Data() (*shard.Manifest, error) {
 	return m, nil
 }
 
-// CodedAs reports whether the data of m are encoded as the training data were. It is true if
-// the file does not say how that was.
+// CodedAs reports whether the data that m describes are encoded in the same way as the model's training data. It also
+// returns true if the file does not record an encoding.
 func (f *File) CodedAs(m *shard.Manifest) bool {
 	then, err := f.Data()
 	if err != nil {
@@ -126,10 +127,11 @@ func (f *File) CodedAs(m *shard.Manifest) bool {
 	return err == nil && f.metadata[shard.MetaInput] == string(input) && then.Fit.Same(m.Fit)
 }
 
-// MetaPadded is set in the metadata of an imported network that leaves out the padding of texts.
+// MetaPadded is a metadata key that is set for an imported network which ignores the padding of texts.
 const MetaPadded = "lockstep.padded"
 
-// Padded reports whether the network was trained without the padding of texts: see shard.Fit.Padded.
+// Padded reports whether the network was trained to ignore the padding of texts. For a file that records its encoding,
+// this is shard.Fit.Padded.
 func (f *File) Padded() bool {
 	if m, err := f.Data(); err == nil {
 		return m.Fit.Padded
@@ -137,42 +139,50 @@ func (f *File) Padded() bool {
 	return f.metadata[MetaPadded] != ""
 }
 
-// Metadata returns what a model file says beside its weights, so that it can be used
-// without the job file and the training data. It depends on nothing but what the weights
-// depend on, so that equal trainings give equal files.
+// Metadata returns the metadata for a model file, which make the model usable without the job file and the training
+// data. They depend only on what the weights also depend on, so identical training runs produce identical files.
 func Metadata(spec *job.Spec, data *shard.Manifest) (map[string]string, error) {
 	return metadataOf(spec, data, &Provenance{})
 }
 
-// oldestReader returns the value of startmodel.MetaReader for a model, or "" if every release either reads it
-// correctly or refuses it.
+// oldestReader returns the oldest release that reads the model correctly, such as "0.8", for the metadata key
+// startmodel.MetaReader. It returns "" if no release would silently misread the model, because each one either reads it
+// correctly or rejects it.
 func oldestReader(spec *job.Spec, fit *shard.Fit, learned *HeldOut) string {
-	// A file that names its reader also states its rules, which earlier releases refuse.
+	// A file with a minimum release also sets data.rules explicitly. Releases that predate that version of the rules
+	// reject it, so the minimum must not be below the release that introduced the version.
 	ofRules := map[int]string{4: "0.6", 5: "0.7"}[spec.Data.Rules()]
 	switch {
 	case spec.Edition > 11:
 		return "0.10"
 	case spec.Edition > edition.OutlierChannels.Since():
 		return "0.9"
-	case spec.Net.OutlierChannels || edition.OutlierChannels.In(spec.Edition): // 0.7 would only report an unknown field or tensor
+	// Release 0.7 would only report an unknown field or tensor.
+	case spec.Net.OutlierChannels || edition.OutlierChannels.In(spec.Edition):
 		return "0.8"
-	case (spec.Net.Int8 || spec.Net.Mixed) && bytes.Contains(spec.Canonical(), []byte("constant:exact:")): // 0.6 quantizes these tensors
+	// Release 0.6 would quantize these tensors.
+	case (spec.Net.Int8 || spec.Net.Mixed) && bytes.Contains(spec.Canonical(), []byte("constant:exact:")):
 		return "0.7"
-	case slices.ContainsFunc(spec.Pretrained, func(p job.Pretrained) bool { return p.Config[hfconfig.SkipsPadding] == true }): // 0.6 counts a <pad>
+	// Release 0.6 would count a <pad> token.
+	case slices.ContainsFunc(spec.Pretrained, func(p job.Pretrained) bool { return p.Config[hfconfig.SkipsPadding] == true }):
 		return "0.7"
-	case fit.Formatted, // 0.5 puts a formatted prompt into the template again
+	case fit.Formatted, // Release 0.5 would apply the chat template again to a formatted prompt.
 		slices.ContainsFunc(fit.Columns, func(c shard.Column) bool { return c.Type == "vector" }),
-		learned != nil && learned.Anomalies != nil && learned.Anomalies.Sample.SumsErrors(), // 0.5 refuses the sample
-		fit.Time != nil && cell.EqualParts(fit.Time.Part) > 0:                               // 0.5 takes them for weeks or months
+		// Release 0.5 would reject this anomaly sample.
+		learned != nil && learned.Anomalies != nil && learned.Anomalies.Sample.SumsErrors(),
+		// Release 0.5 would read these parts of a year as weeks or months.
+		fit.Time != nil && cell.EqualParts(fit.Time.Part) > 0:
 		return cmp.Or(ofRules, "0.6")
-	case learned != nil && learned.Anomalies != nil && learned.Anomalies.Sample != nil, // 0.4 scores without the sample
-		fit.Time != nil && fit.Time.Part != "": // 0.4 takes quarters and weeks for months
+	// Release 0.4 would compute anomaly scores without the sample.
+	case learned != nil && learned.Anomalies != nil && learned.Anomalies.Sample != nil,
+		fit.Time != nil && fit.Time.Part != "": // Release 0.4 would read quarters and weeks as months.
 		return cmp.Or(ofRules, "0.5")
 	}
 	return ""
 }
 
-// metadataOf is Metadata for a file with a provenance, which it does not add.
+// metadataOf returns the metadata for a model file whose provenance is p. It takes p into account, but does not add the
+// provenance entry itself.
 func metadataOf(spec *job.Spec, data *shard.Manifest, p *Provenance) (map[string]string, error) {
 	input, err := json.Marshal(data.Input)
 	if err != nil {
@@ -184,7 +194,9 @@ func metadataOf(spec *job.Spec, data *shard.Manifest, p *Provenance) (map[string
 	}
 	reader, edition := oldestReader(spec, &data.Fit, p.HeldOut), p.Edition
 	if reader != "" {
-		edition = 0 // the job then states data.rules, for which 0.4 refuses it; that release does not check the reader
+		// Release 0.4 does not check the minimum release. Edition 0 makes the stored job set data.rules explicitly,
+		// which release 0.4 rejects.
+		edition = 0
 	}
 	text, err := describe(spec, edition)
 	if err != nil {
@@ -197,10 +209,11 @@ func metadataOf(spec *job.Spec, data *shard.Manifest, p *Provenance) (map[string
 	return metadata, data.Fit.StoreTokenizers(metadata)
 }
 
-// described are the fields of a job that say what its network computes and how well.
+// described lists the job fields that are stored in a model file. They determine what the network computes and how it
+// is evaluated.
 var described = []string{"edition", "seed", "data", "model", "recipe", "loss", "metrics", "outputs", "global_batch", "lanes", "precision"}
 
-// withoutSettings returns the overrides that remove from groups what depends on the optimizer.
+// withoutSettings returns job overrides that remove the optimizer settings and schedules from the parameter groups.
 func withoutSettings(groups []nn.Group) (set []string) {
 	for _, g := range groups {
 		for name := range g.Optimizer {
@@ -213,12 +226,13 @@ func withoutSettings(groups []nn.Group) (set []string) {
 	return set
 }
 
-// describe returns a job file with the described fields of a job. Others that a job file
-// must have get a value that decides nothing.
+// describe returns the job file to store in a model file. It keeps the fields of spec that are listed in described, and
+// gives the other required fields placeholder values.
 func describe(spec *job.Spec, edition int) ([]byte, error) {
 	set := []string{"name=model", "epochs=1", "optimizer=sgd"}
 	for _, f := range job.Schema() {
-		if f.Name == "groups" && (spec.Net.Int8 || spec.Net.Mixed) { // they say which weights are frozen, and so quantized
+		// Keep the parameter groups, because they determine which weights are frozen and therefore quantized.
+		if f.Name == "groups" && (spec.Net.Int8 || spec.Net.Mixed) {
 			set = append(set, withoutSettings(spec.Net.Groups)...)
 			continue
 		}
@@ -242,7 +256,8 @@ func describe(spec *job.Spec, edition int) ([]byte, error) {
 	return out.Canonical(), nil
 }
 
-// withoutFiles replaces the files of the data section, which must name one.
+// withoutFiles returns job overrides that remove the file names from the data section. The training file is required,
+// so it gets a placeholder.
 func withoutFiles(format string) []string {
 	var set []string
 	for _, e := range dataset.Catalogue() {
@@ -256,7 +271,8 @@ func withoutFiles(format string) []string {
 			switch {
 			case f.Name == "name":
 				set = append(set, "data.name=null")
-			case len(f.Fields) == 0, f.Name == "image", f.Name == "template_arguments": // options, not files
+			// These fields are options and not files, so keep them.
+			case len(f.Fields) == 0, f.Name == "image", f.Name == "template_arguments":
 			case f.Name != "train":
 				set = append(set, "data."+f.Name+"=null")
 			case named("path"):

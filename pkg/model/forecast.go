@@ -9,23 +9,26 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 )
 
-// SeriesError holds the errors of the forecasts of one column of one series, in the units of the data.
+// SeriesError holds the forecast errors for one target column of one time series, in the units of the data.
 type SeriesError struct {
-	// Series is as in dataset.Forecast.
+	// Series is the name of the time series, and Column is the name of the target column.
 	Series, Column string
-	// Values is the number of forecasts that were compared with the file, over all windows and steps.
+	// Values is the number of forecast values that were compared with actual values, over all windows and steps.
 	Values    int64
 	RMSE, MAE float64
-	// NaiveRMSE and NaiveMAE are those of the seasonal naive forecast.
+	// NaiveRMSE and NaiveMAE are the errors of the seasonal naive forecast, which repeats the value from one season
+	// earlier.
 	NaiveRMSE, NaiveMAE float64
-	// Coverage is the fraction of the values between the lowest and the highest quantile; NaN with fewer than two.
+	// Coverage is the fraction of actual values that lie between the lowest and the highest predicted quantile. It is
+	// NaN if the model predicts fewer than two quantiles.
 	Coverage float64
 }
 
-// Ratio returns the RMSE relative to that of the seasonal naive forecast: below 1, the model is better.
+// Ratio returns the model's RMSE divided by the RMSE of the seasonal naive forecast. A ratio below 1 means that the
+// model is better.
 func (e SeriesError) Ratio() float64 { return e.RMSE / e.NaiveRMSE }
 
-// add adds a forecast to the sums, which finish turns into means.
+// add accumulates the errors of one forecast value. The fields of e hold sums until finish converts them to means.
 func (e *SeriesError) add(v ForecastValue) {
 	d, naive := v.Value-v.Actual, v.Naive-v.Actual
 	if math.IsNaN(naive) {
@@ -46,7 +49,8 @@ func (e *SeriesError) finish() {
 	e.RMSE, e.MAE, e.NaiveRMSE, e.NaiveMAE, e.Coverage = math.Sqrt(e.RMSE/n), e.MAE/n, math.Sqrt(e.NaiveRMSE/n), e.NaiveMAE/n, e.Coverage/n
 }
 
-// Season returns the rows that the seasonal naive forecast looks back; 1 is the last value.
+// Season returns the season length in rows, which is how far the seasonal naive forecast looks back. A length of 1
+// means that this forecast repeats the last value.
 func (m *Model) Season() int {
 	if f := m.parts.Data.Fit.Forecast; f != nil {
 		return max(f.Season, 1)
@@ -54,11 +58,11 @@ func (m *Model) Season() int {
 	return 1
 }
 
-// SeriesErrors measures a model that ForecastsNumbers on labelled records, for each series and target
-// column. The worst Ratio comes first.
+// SeriesErrors evaluates a forecaster on labeled records, and returns the errors of each series and target column. The
+// results are sorted by [SeriesError.Ratio], worst first. [Model.ForecastsNumbers] must be true.
 func (m *Model) SeriesErrors(ctx context.Context, s *dataset.Stream) ([]SeriesError, error) {
 	var all []SeriesError
-	first, columns := map[string]int{}, m.heads[0].Columns // where a series begins in all
+	first, columns := map[string]int{}, m.heads[0].Columns // first maps a series to the index of its first entry in all.
 	for p, err := range m.PredictStream(ctx, s) {
 		if err != nil {
 			return nil, err

@@ -11,30 +11,30 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// ErrNoText means that the model is not a language model. It can be applied to records.
+// ErrNoText means that the model is not a language model, so it cannot generate text. Use [Model.Predict] instead.
 var ErrNoText = errors.New("has no text to continue")
 
-// ErrOtherData means that the data of the job are not encoded as those that the model was
-// trained on. Give the job that it was trained by.
+// ErrOtherData means that the job encodes its data differently from the model's training data. Supply the job that the
+// model was trained with.
 var ErrOtherData = errors.New("the job codes its data otherwise")
 
-// Choice says how the next token of a text is chosen. The zero value takes the likeliest.
+// Choice holds the sampling options for text generation. The zero value means greedy decoding.
 type Choice struct {
-	// Temperature is 1 to draw as the model says; less takes likely tokens more often, 0
-	// the likeliest always.
+	// Temperature scales the randomness of sampling. At 1, tokens are drawn from the model's distribution. Lower values
+	// favor likely tokens, and 0 always takes the most likely one.
 	Temperature float64
-	// TopK draws among that many of the likeliest; 0 among all.
+	// TopK restricts sampling to the TopK most likely tokens. The value 0 means no restriction.
 	TopK int
-	// Seed decides what is drawn.
+	// Seed is the seed for random sampling.
 	Seed uint64
-	// TopP draws, of the tokens that TopK leaves, among the likeliest that together have this
-	// probability; 0 and 1 among all.
+	// TopP enables nucleus sampling. Of the tokens that TopK allows, it keeps the most likely ones whose total
+	// probability is TopP. The values 0 and 1 mean no restriction.
 	TopP float64
-	// MaxTokens ends the text after that many tokens. A pretrained model's KV cache is sized for
-	// them; for such a model 0 means DefaultMaxTokens, for others no limit.
+	// MaxTokens is the maximum number of tokens to generate. A pretrained model sizes its KV cache for this number. The
+	// value 0 means DefaultMaxTokens for a pretrained model, and no limit for other models.
 	MaxTokens int
-	// RepetitionPenalty above 1 makes the tokens of the prompt and of the text so far less likely, as
-	// in transformers; 0 and 1 change nothing.
+	// RepetitionPenalty, if above 1, makes tokens less likely that already occur in the prompt or in the generated
+	// text, as in transformers. The values 0 and 1 have no effect.
 	RepetitionPenalty float64
 }
 
@@ -45,26 +45,26 @@ func (c Choice) from(first int32) nn.Choice {
 	return nn.Choice{Temperature: c.Temperature, TopK: c.TopK, TopP: c.TopP, Seed: c.Seed, First: first, RepetitionPenalty: c.RepetitionPenalty}
 }
 
-// Continuation is a text that a model writes, token after token. It is for one goroutine at a time;
-// a Model may have any number of them at once, and they do not affect each other.
+// Continuation is a text that a model generates one token at a time. It is not safe for concurrent use. A Model may
+// have any number of Continuations at once, and they do not affect each other.
 type Continuation struct {
 	name    string
-	source  *tokenSource // a pointer keeps Continuation comparable
-	limit   int          // of tokens; 0 is none
-	prompt  int          // its number of tokens
+	source  *tokenSource // source is a pointer so that Continuation stays a comparable type.
+	limit   int          // limit is the maximum number of tokens to generate, or 0 for no limit.
+	prompt  int          // prompt is the number of tokens in the prompt.
 	tokens  int
 	stopped bool
 }
 
-// tokenSource generates tokens as text.
+// tokenSource generates tokens and converts them to text.
 type tokenSource struct {
 	next  func(context.Context) (text string, end bool, err error)
-	flush func() string // returns what next has held back; may be nil
+	flush func() string // flush returns any text that next has buffered. It may be nil.
 	stops stopper
 }
 
-// Continue starts the text that follows a prompt. A chat model answers the prompt, as with Chat;
-// other language models continue it, as with Complete.
+// Continue starts generating text for a prompt. A chat model answers the prompt, as with [Model.Chat]. Any other
+// language model continues it, as with [Model.Complete].
 func (m *Model) Continue(prompt string, c Choice) (*Continuation, error) {
 	if m.Chats() {
 		return m.Chat([]Message{{Role: "user", Content: prompt}}, c)
@@ -72,12 +72,14 @@ func (m *Model) Continue(prompt string, c Choice) (*Continuation, error) {
 	return m.Complete(prompt, c)
 }
 
-// Complete starts to continue a raw text, without a chat template.
+// Complete starts generating the continuation of a raw text, without a chat template.
 //
-// A pretrained model stops at its end token. A model of format text never stops, and sees the end
-// of the text that fits a training window; nn.Decoder gives the cost. Its prompt may have only
-// characters or words of the training text; without one, it begins as after the end of a line,
-// or of a sentence if the vocabulary has no line break.
+// A pretrained model stops at its end token.
+//
+// A model that was trained from scratch on the data format "text" has no end token, and only sees as much of the end of
+// the text as fits its training window. [nn.Decoder] describes the cost. Its prompt may only contain characters or
+// words from the training text. With an empty prompt, it starts as if after a line break, or after a period if the
+// vocabulary has no line break.
 func (m *Model) Complete(prompt string, c Choice) (*Continuation, error) {
 	if c.MaxTokens < 0 {
 		return nil, fmt.Errorf("MaxTokens is %d; expected at least 0", c.MaxTokens)
@@ -120,7 +122,8 @@ func (m *Model) completeWindow(text *dataset.Text, prompt string, c Choice) (*Co
 	return &Continuation{name: m.parts.Name, limit: c.MaxTokens, prompt: len(tokens), source: &tokenSource{next: next}}, nil
 }
 
-// newDecoder returns a function that chooses the next token after a prompt. It has room for at least that many.
+// newDecoder returns a function that generates the next token after prompt on each call. tokens is the number of
+// generated tokens for which it reserves memory.
 func (m *Model) newDecoder(c nn.Choice, prompt []int32, tokens int) (func(context.Context) (int32, error), error) {
 	var decoder *nn.Decoder
 	bytes, err := m.parts.Plan.DecoderMemory(len(prompt), tokens)
@@ -131,7 +134,8 @@ func (m *Model) newDecoder(c nn.Choice, prompt []int32, tokens int) (func(contex
 		return nil, fmt.Errorf("%s: %w", m.parts.Name, err)
 	}
 	return func(ctx context.Context) (token int32, err error) {
-		for more := true; more && err == nil; { // other texts take turns between the parts of a prompt
+		// Borrow the engine anew for each chunk of the prompt, so that a long prompt does not block other generations.
+		for more := true; more && err == nil; {
 			err = m.pool.lend(func(r *runner) (err error) {
 				if err = ctx.Err(); err == nil {
 					more, err = decoder.Prefill(r.engine)
@@ -151,8 +155,8 @@ func (m *Model) newDecoder(c nn.Choice, prompt []int32, tokens int) (func(contex
 // model's context is full.
 func (c *Continuation) Next() (text string, err error) { return c.NextContext(context.Background()) }
 
-// NextContext is Next, but returns soon after ctx has ended, also while it reads a long prompt. A later
-// call continues.
+// NextContext is like [Continuation.Next], but returns soon after ctx is canceled, even while it processes a long
+// prompt. A later call resumes where this one stopped.
 func (c *Continuation) NextContext(ctx context.Context) (text string, err error) {
 	if c.done() {
 		return "", io.EOF
@@ -176,13 +180,14 @@ func (c *Continuation) done() bool { return c.stopped || c.limit > 0 && c.tokens
 // Tokens returns the number of tokens generated so far, the end token included.
 func (c *Continuation) Tokens() int { return c.tokens }
 
-// PromptTokens returns the number of tokens of the prompt, those of the chat template included.
+// PromptTokens returns the number of tokens in the prompt, including those that the chat template adds.
 func (c *Continuation) PromptTokens() int { return c.prompt }
 
 // Stopped reports whether the model has ended the text with an end token or a stop string.
 func (c *Continuation) Stopped() bool { return c.stopped }
 
-// Generate returns what Continue gives for a prompt, in at most the given number of tokens.
+// Generate is a convenience wrapper around [Model.Continue] that returns the whole generated text. It generates at most
+// the given number of tokens.
 func (m *Model) Generate(prompt string, tokens int, c Choice) (string, error) {
 	c.MaxTokens = max(tokens, 1)
 	continuation, err := m.Continue(prompt, c)

@@ -14,31 +14,34 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// GGUFOptions say how a model is converted to GGUF.
+// GGUFOptions holds the options for converting a model to GGUF.
 type GGUFOptions struct {
-	// Type is that of the matrices: "f16", the default, or "q8_0".
+	// Type is the storage type of the weight matrices: "f16" (the default) or "q8_0".
 	Type string
 }
 
-// GGUF is a language model as llama.cpp, Ollama and LM Studio read it: one file with the weights, into which
-// LoRA is merged, the tokenizer and the chat template. docs/guides/export.md lists the families.
+// GGUF is a language model in the file format that llama.cpp, Ollama and LM Studio read. The file contains the weights,
+// with any LoRA adapters merged in, the tokenizer and the chat template. docs/guides/export.md lists the supported
+// model families.
 type GGUF struct {
-	// Notes say where those programs will differ from training, such as texts that get other tokens.
+	// Notes describes where those programs will behave differently from training, for example by tokenizing some texts
+	// differently.
 	Notes []string
 
 	file *llamacpp.File
 	chat ollama.Model
 }
 
-// GGUF converts the model, or returns the reason why llama.cpp would not compute it.
+// GGUF converts the model to GGUF. It returns an error if llama.cpp could not run the model correctly.
 func (m *Model) GGUF(o GGUFOptions) (*GGUF, error) {
 	parts := m.parts
 	parts.Weights = m.pool.params.Tensors()
 	return NewGGUF(parts, o)
 }
 
-// NewGGUF is Model.GGUF for the Name, Job, Data and Weights of a model that is not loaded. With the weights of
-// ReadFileFor(path, Int8), which stay in their file, memory holds one matrix at a time.
+// NewGGUF is like [Model.GGUF], but does not need a loaded Model. It reads only p.Name, p.Job, p.Data and p.Weights. If
+// the weights come from ReadFileFor(path, Int8), they are streamed from their file, and only one matrix is in memory at
+// a time.
 func NewGGUF(p Parts, o GGUFOptions) (*GGUF, error) {
 	matrices, known := map[string]gguf.Type{"f16": gguf.F16, "q8_0": gguf.Q8}[cmp.Or(o.Type, "f16")]
 	if !known {
@@ -84,10 +87,11 @@ func newGGUF(parts Parts, matrices gguf.Type) (*GGUF, error) {
 	return g, nil
 }
 
-// Write writes the file. Equal models give equal files.
+// Write writes the GGUF file to w. The output is deterministic.
 func (g *GGUF) Write(w io.Writer) error { return g.file.Write(w) }
 
-// Modelfile returns the text from which `ollama create` makes a model of the file. path is that of the file, relative to the Modelfile.
+// Modelfile returns the contents of an Ollama Modelfile, for use with `ollama create`. path is the location of the GGUF
+// file, relative to the Modelfile.
 func (g *GGUF) Modelfile(path string) string {
 	text, _ := ollama.Modelfile(g.chat, path)
 	return text

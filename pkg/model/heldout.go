@@ -10,15 +10,18 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// HeldOut holds what training has learned from its held-out records: Intervals, the calibration of
-// quantiles, and Temperature, that of classes, which all predictions have; Threshold, which Options.Threshold applies; and whether the
-// weights were Refitted on those records afterwards.
+// HeldOut holds the values that training fitted on its held-out records.
+//
+// Intervals calibrates predicted quantiles, and Temperature calibrates class probabilities. Both apply to all
+// predictions. Threshold is a decision threshold, which applies only if Options.Threshold asks for it. Refitted records
+// whether the weights were afterwards trained on the held-out records too.
 type HeldOut = heldout.Result
 
-// AutoThreshold is the value of Options.Threshold for the threshold that training chose.
+// AutoThreshold is the value of Options.Threshold that selects the decision threshold which training chose.
 const AutoThreshold = "auto"
 
-// HeldOut returns what training has learned from its held-out records. It must not be changed.
+// HeldOut returns the calibration and the threshold that training fitted on its held-out records. The caller must not
+// modify the result.
 func (m *Model) HeldOut() HeldOut { return m.parts.heldOut() }
 
 func (p Parts) heldOut() HeldOut {
@@ -28,13 +31,14 @@ func (p Parts) heldOut() HeldOut {
 	return *p.Provenance.HeldOut
 }
 
-// threshold predicts one of two classes if its probability reaches a cutoff.
+// threshold is the decision threshold of a binary classifier. It predicts class whenever that class's probability is at
+// least probability.
 type threshold struct {
 	class       int
 	probability float64
 }
 
-// choose returns the class to predict. t may be nil.
+// choose returns the class to predict. If t is nil, it returns the most likely class.
 func (t *threshold) choose(likeliest int, probabilities []float64) int {
 	switch {
 	case t == nil:
@@ -45,7 +49,8 @@ func (t *threshold) choose(likeliest int, probabilities []float64) int {
 	return 1 - t.class
 }
 
-// thresholdOf parses Options.Threshold for the heads of the model.
+// thresholdOf parses text, the value of Options.Threshold, for a model with the given outputs. It returns nil if text
+// is empty.
 func (p Parts) thresholdOf(text string, heads []head) (*threshold, error) {
 	if text == "" {
 		return nil, nil
@@ -71,7 +76,8 @@ func (p Parts) thresholdOf(text string, heads []head) (*threshold, error) {
 		text, AutoThreshold, classes[0], classes[1])
 }
 
-// calibrate calibrates the sorted quantiles of a row of b.
+// calibrate adjusts the predicted quantiles of one row of b in place, using the calibration that was fitted on held-out
+// records. The quantiles in values must be sorted.
 func (h *head) calibrate(values []float64, b *nn.Batch, row int) {
 	if h.intervals == nil {
 		return

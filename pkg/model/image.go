@@ -8,14 +8,14 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Picture is an image of bytes, as the data hold them: Pixels is (Channels, Height,
-// Width), with one channel of grey or three of red, green and blue.
+// Picture is an 8-bit image. Pixels has the shape (Channels, Height, Width), with either one gray channel or three
+// channels for red, green and blue.
 type Picture struct {
 	Channels, Height, Width int
 	Pixels                  []byte
 }
 
-// Image returns the image for package image.
+// Image converts p to an [image.Image].
 func (p Picture) Image() image.Image {
 	size := p.Height * p.Width
 	if p.Channels == 1 {
@@ -28,8 +28,8 @@ func (p Picture) Image() image.Image {
 	return img
 }
 
-// Picture returns the size of the images that the model was trained on, without pixels.
-// It is an error if its records are not grey or coloured images.
+// Picture returns the dimensions of the images that the model was trained on, as a Picture without pixels. It returns
+// an error if the model's records are not grayscale or RGB images.
 func (m *Model) Picture() (Picture, error) {
 	features := m.parts.Plan.Input().AllFeatures()
 	s, columns := features[0].Shape, m.channels()
@@ -39,7 +39,8 @@ func (m *Model) Picture() (Picture, error) {
 	return Picture{Channels: s[0], Height: s[1], Width: s[2]}, nil
 }
 
-// channels returns the scaling of the channels of a model that reads one image: a file, or a column of a table.
+// channels returns the per-channel normalization of a model that reads a single image. The image may come from an image
+// file or from a column of a table.
 func (m *Model) channels() []shard.Column {
 	for _, c := range m.parts.Data.Fit.Columns {
 		if c.Channels != nil {
@@ -49,8 +50,8 @@ func (m *Model) channels() []shard.Column {
 	return m.parts.Data.Fit.Columns
 }
 
-// draw returns a record of numbers, as the network reads and makes them, as an image of
-// the size of p.
+// draw converts normalized values, as the network reads and outputs them, back to an 8-bit image with the dimensions of
+// p.
 func (p Picture) draw(record []float32, channels []shard.Column) Picture {
 	p.Pixels = make([]byte, len(record))
 	size := p.Height * p.Width

@@ -11,20 +11,21 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// maxShuffled is the number of records that Importances looks at.
+// maxShuffled is the maximum number of records that Importances evaluates.
 const maxShuffled = 4096
 
-// Importance says how much worse a model does when it cannot use a column: its values are
-// shuffled among the records.
+// Importance is the permutation importance of a column. It shows how the model performs when the column's values are
+// shuffled among the records, so that the model cannot use them.
 type Importance struct {
 	Column string
-	// Loss and Metrics are what is measured then.
+	// Loss and Metrics are the results with the column shuffled.
 	Loss    float64
 	Metrics map[string]float64
 }
 
-// Importances measures the model on labelled records of a table as they are, and then with each
-// column shuffled. It looks at the first 4096 records.
+// Importances computes the permutation importance of each column of a table. It evaluates the model on the first 4096
+// labeled records, first unchanged and then once with each column shuffled. The first result is the evaluation of the
+// unchanged records.
 func (m *Model) Importances(ctx context.Context, s *dataset.Stream) (as Importance, columns []Importance, err error) {
 	other := func(f nn.Feature) bool { return len(f.Shape) != 1 || f.Tokens > 0 }
 	if len(m.parts.Data.Fit.Columns) == 0 || slices.ContainsFunc(m.parts.Plan.Input().AllFeatures(), other) || m.parts.Plan.OwnTarget() || m.Embeds() {
@@ -73,7 +74,8 @@ func (m *Model) Importances(ctx context.Context, s *dataset.Stream) (as Importan
 	return as, columns, nil
 }
 
-// measure evaluates the model on a batch of one lane.
+// measure returns the model's loss and metrics on a batch. The batch must consist of a single lane, which means that it
+// is not divided into micro-batches.
 func (m *Model) measure(b *nn.Batch) (out Importance, err error) {
 	err = m.pool.run(b.Len(), 1, func(e *nn.Executor) (err error) {
 		v := nn.NewEvaluator(e)

@@ -9,10 +9,13 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 )
 
-// PredictMatrix applies a model of format arrays to the rows of matrices, one for each of its inputs by name. A row
-// holds the numbers of a record in row-major order. Row i of dst receives the probabilities of the classes for record i
-// if the model Classifies, and otherwise its Prediction.Values. An empty dst is resized; any other must have that size.
-// It stops at the first bad record; the error is then a *RecordError.
+// PredictMatrix applies a model of the data format "arrays" to the rows of matrices. inputs maps the name of each model
+// input to a matrix, in which row i holds record i, flattened in row-major order.
+//
+// Row i of dst receives the result for record i: the class probabilities if [Model.Classifies] is true, and otherwise
+// the Prediction.Values. An empty dst is resized. Any other dst must already have the right size.
+//
+// PredictMatrix stops at the first invalid record, and returns a *RecordError for it.
 func (m *Model) PredictMatrix(dst *mat.Dense, inputs map[string]mat.Matrix) error {
 	rows, err := m.countRows(inputs)
 	if err != nil {
@@ -36,7 +39,8 @@ func (m *Model) PredictMatrix(dst *mat.Dense, inputs map[string]mat.Matrix) erro
 	return err
 }
 
-// countRows returns the number of rows that the matrices of all inputs have.
+// countRows returns the number of rows in the input matrices. It returns an error if an input is missing or empty, or
+// if the row counts differ.
 func (m *Model) countRows(inputs map[string]mat.Matrix) (rows int, err error) {
 	if _, ok := m.parts.Job.Data.Options.(*dataset.Arrays); !ok {
 		return 0, fmt.Errorf("%s reads format %s, not arrays; use Predict", m.Name(), m.parts.Job.Data.Format)
@@ -58,7 +62,7 @@ func (m *Model) countRows(inputs map[string]mat.Matrix) (rows int, err error) {
 	return rows, nil
 }
 
-// predictRows fills rows first to end, exclusive, of dst.
+// predictRows predicts the rows in the range [first, end), and stores the results in dst.
 func (m *Model) predictRows(dst *mat.Dense, inputs map[string]mat.Matrix, first, end int) error {
 	var records []any
 	for row := first; row < end; row++ {

@@ -13,17 +13,19 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// assumedMemory stands for the memory of a machine that does not tell it.
+// assumedMemory is the memory size, in bytes, that is assumed if the machine does not report its own.
 const assumedMemory = 256 << 30
 
-// freeMemory estimates the bytes that a model may allocate. Some of those in use are garbage.
+// freeMemory estimates how many bytes a model may allocate. It returns at least a quarter of the machine's memory,
+// because some of the memory in use is garbage.
 func freeMemory() float64 {
 	all := cmp.Or(machine.Memory(), assumedMemory)
 	return float64(max(all-machine.Used(), all/4))
 }
 
-// rowsWithin returns how many records each thread may predict at once, in half of the free bytes. It
-// refuses a model for which even one record is too large: Go cannot recover from a failed allocation.
+// rowsWithin returns the number of records that each thread may predict at once, so that all threads together use at
+// most half of the free bytes. It returns an error if not even one record fits, because a Go program cannot recover
+// from a failed allocation.
 func (p Parts) rowsWithin(free float64, threads int) (int, error) {
 	fixed := p.Plan.PredictMemory(0)
 	perRow := p.Plan.PredictMemory(1) - fixed
@@ -40,7 +42,8 @@ func (p Parts) rowsWithin(free float64, threads int) (int, error) {
 	return int(max(min((free/float64(2*threads)-fixed)/perRow, maxRows), 1)), nil
 }
 
-// decodes reports whether the model runs on a KV cache, so that its memory depends on the prompt.
+// decodes reports whether the model is a pretrained language model. Such a model generates with a KV cache, so its
+// memory use depends on the prompt.
 func (p Parts) decodes() bool {
 	if p.Job == nil {
 		return false
@@ -49,8 +52,8 @@ func (p Parts) decodes() bool {
 	return language
 }
 
-// decoders keeps the texts that a model writes at once within a limit of bytes. A Continuation is not
-// closed, so its KV cache counts until it is collected.
+// decoders limits the total memory of the text generations that a model runs at once. A Continuation has no Close
+// method, so its KV cache counts toward the limit until it is garbage collected.
 type decoders struct {
 	limit float64
 	mu    sync.Mutex // guards live
@@ -62,7 +65,8 @@ type heldDecoder struct {
 	bytes   float64
 }
 
-// add calls create if there is room for a decoder of that many bytes.
+// add calls create to make a decoder that needs the given number of bytes. It returns an error instead if the decoder
+// would exceed the limit, even after a garbage collection.
 func (d *decoders) add(bytes float64, create func() (*nn.Decoder, error)) (*nn.Decoder, error) {
 	if bytes > d.limit {
 		return nil, fmt.Errorf("the prompt and its continuation need %.4g GB of memory, but %.4g GB are available; shorten the prompt, or ask for fewer tokens", bytes/1e9, d.limit/1e9)
@@ -82,7 +86,8 @@ func (d *decoders) add(bytes float64, create func() (*nn.Decoder, error)) (*nn.D
 	return decoder, err
 }
 
-// room returns the bytes that the live decoders leave.
+// available returns the number of bytes that remain under the limit, after dropping the decoders that have been garbage
+// collected.
 func (d *decoders) room() float64 {
 	d.live = slices.DeleteFunc(d.live, func(h heldDecoder) bool { return h.decoder.Value() == nil })
 	room := d.limit

@@ -18,75 +18,81 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// Options say how a model is opened. The zero value will do for files of this release.
+// Options controls how a model is opened. The zero value works for model files from this release.
 type Options struct {
-	// Job is the job file that the model was trained with, for model files that do not
-	// hold it. Its data need not be there.
+	// Job is the path of the job file that the model was trained with. It is needed only for model files that do not
+	// contain their job. The job's data files need not exist.
 	Job string
-	// Kinds are the layers and recipes of the program that trained the model, if it had
-	// some of its own.
+	// Kinds lists the custom layers and recipes of the program that trained the model, if it had any.
 	Kinds nn.Kinds
-	// Threads is the number of threads that compute; 0 means one per core.
+	// Threads is the number of compute threads. The value 0 means one per core.
 	Threads int
-	// ISA is the instruction set to compute with, one of tensor.ISAs; "" means the best
-	// of this machine. All give the same results.
+	// ISA is the CPU instruction set to use, one of tensor.ISAs. The value "" selects the best one that this machine
+	// supports. All instruction sets give identical results.
 	ISA string
-	// Column is the column of new records that a model of embeddings or of tags reads; "" means that of
-	// the anchors or the words in training.
+	// Column is the input column that an embedding model or a token classifier reads from new records. The value ""
+	// selects the column that held the anchors or the words in training.
 	Column string
-	// Prompt names the one of Model.Prompts that a model of text embeddings reads before each text; "" means "default".
+	// Prompt is the name of the prompt that a text embedding model prepends to each text. It is a key of
+	// [Model.Prompts], and "" means "default".
 	Prompt string
-	// Precision is Float32, Int8, or "" for that of training. With Int8, a model that was trained in int8
-	// computes as it did; any other has all dense, attention and conv2d layers quantized whose shape suits it.
+	// Precision is Float32, Int8, or "" for the precision that was used in training. With Int8, a model that was
+	// trained in int8 computes as it did in training. In any other model, all dense, attention and conv2d layers of a
+	// suitable shape are quantized.
 	Precision string
-	// Threshold makes a classifier of two classes predict one of them from some probability on, instead of the likelier one.
-	// It is AutoThreshold, a probability such as "0.2" for the class of HeldOut.Threshold, or both, as in "bad=0.2".
+	// Threshold sets the decision threshold of a binary classifier, which otherwise predicts the more likely class. It
+	// has one of three forms. AutoThreshold uses the threshold that training chose. A probability such as "0.2" applies
+	// to the class in HeldOut.Threshold. "bad=0.2" gives both the class and the probability.
 	Threshold string
-	// MaxTokens ends the answers that a language model predicts for a file; 0 means DefaultMaxTokens.
+	// MaxTokens is the maximum length of each answer when a language model answers a file of prompts. The value 0 means
+	// DefaultMaxTokens.
 	MaxTokens int
 }
 
-// Model is a trained network that is ready for use. Several goroutines may use it at once: they
-// compute in parallel, on one copy of the weights.
+// Model is a trained network that is ready for inference. It is safe for concurrent use. Concurrent calls compute in
+// parallel, and share one copy of the weights.
 type Model struct {
-	parts   Parts
-	heads   []head
-	task    task.Task
-	answers task.Decode // nil for classes and numbers
+	parts Parts
+	heads []head
+	task  task.Task
+	// answers converts the network's outputs to predictions for a specialized task. It is nil for plain classification
+	// and regression.
+	answers task.Decode
 	pool    *pool
-	rows    int       // how many records are predicted at once, at most
-	values  sync.Pool // of *dataset.Values
-	pairs   *Model    // has all towers, if this model is one of them or has another prompt
+	rows    int       // rows is the maximum number of records that are predicted at once.
+	values  sync.Pool // values holds reusable record encoders of type *dataset.Values.
+	// pairs is the full model as it was trained, if this Model is only one encoder tower of it or uses a different
+	// prompt. Otherwise it is nil.
+	pairs   *Model
 	options Options
-	file    *File // that Open has read; nil for a model of New
+	file    *File // file is the file that Open has read. It is nil for a Model from New.
 
 	measured         sync.Once // guards exportDifference
 	exportDifference string
 }
 
-// Parts are what a Model is made of, for programs that do not get them from one file.
+// Parts holds the components of a Model, for programs that do not load them from a single model file.
 type Parts struct {
 	// Name identifies the model in messages.
 	Name string
-	// Job describes the network and the form of the data.
+	// Job describes the network and the format of the data.
 	Job *job.Spec
-	// Data says how the training data were encoded, in Input and Fit.
+	// Data describes, in its Input and Fit fields, how the training data were encoded.
 	Data *shard.Manifest
-	// Plan is the network; nil means that of Job for records as in Data.
+	// Plan is the network. If it is nil, it is built from Job and Data.
 	Plan *nn.Plan
-	// Weights are the tensors of a model file; nil means what Plan starts from.
+	// Weights holds the tensors of a model file. If it is nil, the model uses the initial weights of Plan.
 	Weights []nn.Tensor
-	// SHA256 (hex) is that of the file that the weights are from.
+	// SHA256 is the hex-encoded hash of the file that the weights come from.
 	SHA256 string
-	// Provenance says how the weights were trained, and has their calibration; it may be nil.
+	// Provenance records how the weights were trained, and includes their calibration. It may be nil.
 	Provenance *Provenance
-	// ShareWeights makes the model use the data of Weights instead of a copy. They must not
-	// change afterwards.
+	// ShareWeights makes the model use the memory of Weights directly, instead of copying it. The caller must then not
+	// modify Weights.
 	ShareWeights bool
 }
 
-// ErrMisfit means that the weights are not those of the network. Give the job that they
-// were trained by.
+// ErrMisfit means that the weights do not match the network. Supply the job that the weights were trained with.
 var ErrMisfit = errors.New("the weights do not fit the network")
 
 // Open opens a model file. The Model must be closed.
@@ -97,14 +103,14 @@ func Open(path string, o Options) (*Model, error) {
 	}
 	m, err := f.model(o)
 	if err != nil {
-		f.Close() // read only: nothing can be lost
+		f.Close() // Ignore the error: the file was only read.
 		return nil, err
 	}
-	m.file, f.Weights = f, nil // the store has what it needs of them
+	m.file, f.Weights = f, nil // The model's parameters now hold the weights that they need, so drop the file's references.
 	return m, nil
 }
 
-// model makes the Model of a file.
+// model builds a Model from the file's contents.
 func (f *File) model(o Options) (_ *Model, err error) {
 	reader := job.Reader{Kinds: o.Kinds}
 	var spec *job.Spec
@@ -123,21 +129,20 @@ func (f *File) model(o Options) (_ *Model, err error) {
 	if err != nil {
 		return nil, err
 	}
-	provenance, _ := f.Provenance() // a model works without
+	provenance, _ := f.Provenance() // Ignore the error: a model also works without a provenance.
 	return New(Parts{Name: NameOf(f.Path), Job: f.KeepRules(spec), Data: data, Weights: f.Weights, SHA256: f.SHA256, Provenance: provenance, ShareWeights: true}, o)
 }
 
-// NameOf returns the name of a file without folder and ending.
+// NameOf returns the base name of path, without its extension.
 func NameOf(path string) string {
 	base := filepath.Base(path)
 	return strings.TrimSuffix(base, filepath.Ext(base))
 }
 
-// memoryToPack is the number of free bytes from which a second, packed copy of some weights does no harm.
+// memoryToPack is the amount of free memory, in bytes, above which New keeps a second, packed copy of some weights.
 const memoryToPack = 4 << 30
 
-// New makes a Model of its parts. Of the options, Job and Kinds are not read. The Model
-// must be closed.
+// New builds a Model from its parts. It ignores o.Job and o.Kinds. The Model must be closed.
 func New(p Parts, o Options) (*Model, error) {
 	all, err := assemble(p, o)
 	if err != nil {
@@ -154,11 +159,12 @@ func New(p Parts, o Options) (*Model, error) {
 	return m, nil
 }
 
-// assemble makes the model with all its towers.
+// assemble builds the full model as it was trained. For a contrastive model, that includes all of its encoder towers.
 func assemble(p Parts, o Options) (*Model, error) {
 	if p.Plan == nil {
 		var err error
-		if p.Plan, err = p.Job.CheckInput(dataset.InputOf(p.Data), 1); err != nil { // steps matter to training only
+		// The step count of 1 is arbitrary, because it only matters for training.
+		if p.Plan, err = p.Job.CheckInput(dataset.InputOf(p.Data), 1); err != nil {
 			return nil, err
 		}
 	}
@@ -195,11 +201,11 @@ func assemble(p Parts, o Options) (*Model, error) {
 		pool.close()
 		return nil, err
 	}
-	m.pool, m.rows, m.parts.Weights = pool, rows, nil // the store has the weights
+	m.pool, m.rows, m.parts.Weights = pool, rows, nil // pool.params now holds the weights, so drop this reference to them.
 	return m, nil
 }
 
-// parameters returns the store of the weights.
+// parameters returns the network's parameters, filled from p.Weights or, if that is nil, with their initial values.
 func (p Parts) parameters(engine *tensor.Engine) (*nn.Parameters, error) {
 	if p.Weights == nil {
 		return nn.InitialParameters(engine, p.Plan)
@@ -217,7 +223,7 @@ func (p Parts) parameters(engine *tensor.Engine) (*nn.Parameters, error) {
 	return params, nil
 }
 
-// Close frees what the model holds. It must not be used afterwards.
+// Close releases the model's resources. The model must not be used afterwards.
 func (m *Model) Close() error {
 	if m.pool.close(); m.pairs != nil {
 		return errors.Join(m.pairs.Close(), m.file.Close())
@@ -225,17 +231,17 @@ func (m *Model) Close() error {
 	return m.file.Close()
 }
 
-// Name returns the name of the model's file, without folder and ending.
+// Name returns the name of the model's file, without its directory and extension.
 func (m *Model) Name() string { return m.parts.Name }
 
-// SHA256 is that of the file that the weights are from, hex.
+// SHA256 returns the hex-encoded hash of the file that the weights come from.
 func (m *Model) SHA256() string { return m.parts.SHA256 }
 
-// Job describes the network and the form of the data.
+// Job returns the job that describes the network and the format of the data.
 func (m *Model) Job() *job.Spec { return m.parts.Job }
 
 // Plan returns the network.
 func (m *Model) Plan() *nn.Plan { return m.parts.Plan }
 
-// Data says how the data are encoded, in Input and Fit.
+// Data returns a manifest whose Input and Fit fields describe how records are encoded for the model.
 func (m *Model) Data() *shard.Manifest { return m.parts.Data }

@@ -14,22 +14,27 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// head decodes the numbers of one output.
+// head converts the raw values of one network output to predictions, such as class probabilities or numbers in the
+// units of the data.
 type head struct {
 	Output
-	decoder      dataset.TargetDecoder
-	ending, loss string // the kinds of its layer and its loss
-	target       int    // index in Batch.Targets
-	scaled       int    // as shard.Target.Scaled
-	numbers      int    // of the target of a record
+	decoder dataset.TargetDecoder
+	// ending is the kind of the output's last layer, such as "softmax", and loss is the kind of its loss.
+	ending, loss string
+	target       int // index in Batch.Targets
+	scaled       int // scaled is the number of target columns that have a scale and a shift per record, or 0.
+	numbers      int // numbers is the number of values in one record's target.
 	rules        rules.Version
-	predicts     []string // as nn.ModelOutput.Predicts
+	// predicts gives the meaning of each output, such as "estimate" or "log_scale", if the loss reads several outputs
+	// per target value. Otherwise it is nil.
+	predicts []string
 
-	intervals *heldout.Intervals // nil if its quantiles are not calibrated
-	threshold *threshold         // nil predicts the likeliest class
+	intervals *heldout.Intervals // intervals calibrates the predicted quantiles. It is nil if they are not calibrated.
+	threshold *threshold         // threshold is the decision threshold. If it is nil, the most likely class is predicted.
 }
 
-// rules returns the version of the rules by which the model reads records and names predictions.
+// rules returns the model's value of data.rules, the version of the rules by which records are read and predictions are
+// labeled.
 func (p Parts) rules() rules.Version {
 	if p.Job == nil {
 		return rules.Default
@@ -38,7 +43,7 @@ func (p Parts) rules() rules.Version {
 }
 
 func newHeads(p Parts) []head {
-	plan, data := p.Plan, cmp.Or(p.Data, &shard.Manifest{}) // Parts with a plan need no data
+	plan, data := p.Plan, cmp.Or(p.Data, &shard.Manifest{}) // p.Data may be nil if p.Plan is set.
 	var heads []head
 	targets, describe := dataset.InputOf(data).AllTargets(), tasks.Of(p.Job).Describe
 	for _, o := range plan.Outputs() {
@@ -53,9 +58,10 @@ func newHeads(p Parts) []head {
 		if o.Target = t; describe != nil {
 			describe(&h.Output, o)
 		}
-		if !plan.OwnTarget() { // an autoencoder gives numbers as the network reads them
+		if !plan.OwnTarget() { // An autoencoder's outputs stay in the encoding of its inputs, so they need no decoder.
 			h.decoder, h.scaled = dataset.NewTargetDecoder(data, t.Name), t.Scaled
-			column := p.Job != nil && p.Job.Data.Format == "arrays" && t.Size() == 1 && len(o.Shape) == 1 && o.BaseLoss != "raw" && o.BaseLoss != "multinomial" // classes of shape (N, 1)
+			// Arrays may give their class labels as a column, with the shape (N, 1).
+			column := p.Job != nil && p.Job.Data.Format == "arrays" && t.Size() == 1 && len(o.Shape) == 1 && o.BaseLoss != "raw" && o.BaseLoss != "multinomial"
 			if t.Kind == nn.TargetClass && (len(t.Shape) == 0 || column) {
 				h.Classes = classNames(h.decoder, t.Classes)
 			}
@@ -70,8 +76,9 @@ func newHeads(p Parts) []head {
 	return heads
 }
 
-// addColumn names what the head predicts of a target column. The labels of a list have probabilities
-// only behind a sigmoid; otherwise they are numbers like any others.
+// addColumn records the names of the values that the head predicts for a target column. The items of a list column are
+// treated as labels if the output gives probabilities, and always under the oldest version of data.rules. Otherwise
+// each item is an ordinary numeric output.
 func (h *head) addColumn(c shard.Column) {
 	switch {
 	case c.Type != "list":
@@ -95,7 +102,7 @@ func classNames(d dataset.TargetDecoder, n int) []string {
 	return names
 }
 
-// Outputs describes the outputs of the model, at least one, in the order of the job.
+// Outputs describes the model's outputs, in the order in which the job lists them. There is always at least one.
 func (m *Model) Outputs() []Output {
 	all := make([]Output, len(m.heads))
 	for i, h := range m.heads {
@@ -107,8 +114,8 @@ func (m *Model) Outputs() []Output {
 // Classifies reports whether the model's first output gives one class for each record.
 func (m *Model) Classifies() bool { return m.heads[0].Classes != nil }
 
-// Classes returns the names of the classes of the first output, in order; those without a name
-// in the data are called by their number.
+// Classes returns the class names of the first output, in order. A class that has no name in the data is named by its
+// number.
 func (m *Model) Classes() []string {
 	if m.Classifies() {
 		return slices.Clone(m.heads[0].Classes)
@@ -119,7 +126,7 @@ func (m *Model) Classes() []string {
 	return classNames(dataset.NewTargetDecoder(m.parts.Data, ""), m.parts.Data.Input.Target.Classes)
 }
 
-// decode returns the prediction for a row of b, of which the network computed y.
+// decode converts y, the network's output for the given row of b, to a prediction.
 func (m *Model) decode(h *head, y []float32, b *nn.Batch, row int) OutputPrediction {
 	p := OutputPrediction{Name: h.Name}
 	target := b.Targets[h.target]
@@ -152,7 +159,7 @@ func (m *Model) decode(h *head, y []float32, b *nn.Batch, row int) OutputPredict
 	return p
 }
 
-// targetSize returns the number of elements in the target of a record with the output y.
+// targetSize returns the number of values in the target of a record whose network output is y.
 func (h *head) targetSize(y []float32) int {
 	if h.loss == "raw" {
 		return h.numbers
@@ -160,7 +167,8 @@ func (h *head) targetSize(y []float32) int {
 	return len(y) / max(len(h.Quantiles), len(h.predicts), 1)
 }
 
-// splitMeans separates the quantiles of each number from the mean that follows them.
+// splitMeans splits an output into quantiles and means. For each predicted number, y holds levels quantiles followed by
+// one mean.
 func splitMeans(y []float32, levels int) (quantiles, means []float32) {
 	for group := range slices.Chunk(y, levels+1) {
 		quantiles, means = append(quantiles, group[:levels]...), append(means, group[levels])
@@ -168,7 +176,7 @@ func splitMeans(y []float32, levels int) (quantiles, means []float32) {
 	return quantiles, means
 }
 
-// values returns the numbers of a target of a row of b in the units of the data.
+// values converts normalized target values for the given row of b back to the units of the data.
 func (h *head) values(y []float32, b *nn.Batch, row int) []float64 {
 	values := h.decoder.Values(y)
 	for i := 0; h.scaled > 0 && i < len(values); i++ {
@@ -178,11 +186,12 @@ func (h *head) values(y []float32, b *nn.Batch, row int) []float64 {
 	return values
 }
 
-// predictions is values for an output. The quantiles of each number are sorted, so that they never cross.
+// predictions converts the network output y for the given row of b to the units of the data. It sorts the quantiles of
+// each number, so that they never cross, and then calibrates them.
 func (h *head) predictions(y []float32, b *nn.Batch, row int) []float64 {
 	n := len(h.Quantiles)
 	switch {
-	case h.loss == "raw": // the output need not be in the units of the target
+	case h.loss == "raw": // With the "raw" loss, the output need not be in the target's units, so leave it unscaled.
 		return dataset.TargetDecoder{}.Values(y)
 	case h.predicts != nil:
 		return h.converted(y, b, row)
@@ -205,7 +214,8 @@ func (h *head) predictions(y []float32, b *nn.Batch, row int) []float64 {
 	return values
 }
 
-// converted returns the outputs of a composed loss, (len(predicts), numbers of the target), in the units of the data.
+// converted rescales y to the units of the data, for a loss that reads several outputs per target value, such as an
+// estimate and a log scale. y has the shape (len(h.predicts), target values).
 func (h *head) converted(y []float32, b *nn.Batch, row int) []float64 {
 	n, all := len(y)/len(h.predicts), make([]float64, len(y))
 	zeros, ones := h.values(make([]float32, n), b, row), h.values(slices.Repeat([]float32{1}, n), b, row)
@@ -226,8 +236,8 @@ func (h *head) converted(y []float32, b *nn.Batch, row int) []float64 {
 	return all
 }
 
-// labels returns the labels with a probability above one half, the likeliest first; nil if the
-// output has no labels. Several target columns with independent probabilities are labels too.
+// labels returns the labels of a multi-label output whose probability is above 0.5, most likely first. It returns nil
+// for other outputs. Several target columns with independent probabilities also count as labels.
 func (h *head) labels(probabilities []float64) []Class {
 	names := h.Labels
 	if names == nil && h.loss == "binary_cross_entropy" && len(h.Columns) > 1 {
@@ -245,8 +255,8 @@ func (h *head) labels(probabilities []float64) []Class {
 	return OutputPrediction{Classes: likely}.Top(len(likely))
 }
 
-// activate returns the numbers that an output predicts. A network without the sigmoid or softmax
-// that its loss contains gives their logits.
+// activate applies the sigmoid or softmax that is built into the output's loss, if the network itself outputs logits.
+// It returns other outputs unchanged.
 func (m *Model) activate(h *head, y []float32) []float32 {
 	var out []float32
 	switch {
@@ -267,9 +277,9 @@ func (m *Model) activate(h *head, y []float32) []float32 {
 	return out
 }
 
-// probabilities reads y as one number for each class, or as one number for the second of
-// two. best is the likeliest class. A network that ends in softmax or sigmoid gives
-// probabilities; any other gives their logarithms, up to a constant, or their logit.
+// probabilities converts the output y to class probabilities, and also returns the most likely class. y has one value
+// per class or, for a binary classifier, a single value for the second class. The values are already probabilities if
+// the network ends in softmax or sigmoid, and are logits otherwise.
 func (h *head) probabilities(y []float32) (best int, p []float64) {
 	if len(y) == 1 {
 		second := float64(y[0])

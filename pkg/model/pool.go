@@ -8,27 +8,27 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// pool lends executors that share one store of parameters. A caller that is alone computes with
-// all threads. Concurrent callers get one thread each, and wait once there are as many as threads.
+// pool lends out executors that share one copy of the parameters. A lone caller computes with all threads. Each
+// additional concurrent caller gets one thread. Once there are as many callers as threads, further callers wait.
 type pool struct {
 	params *nn.Parameters
 	plan   *nn.Plan
-	wide   *runner       // has all threads
-	slots  chan struct{} // holds an element for each caller
+	wide   *runner       // wide is the runner that uses all threads.
+	slots  chan struct{} // slots is a semaphore that limits the number of concurrent callers.
 
 	decoders decoders
 
-	mu   sync.Mutex // guards what follows
+	mu   sync.Mutex // mu guards the fields below.
 	busy int
-	idle []*runner // with one thread
+	idle []*runner // idle holds the single-threaded runners that are not in use.
 }
 
-// runner is an executor with its engine.
+// runner pairs a compute engine with an executor that runs the network on it.
 type runner struct {
-	mu          sync.Mutex // guards what follows
+	mu          sync.Mutex // mu guards the fields below.
 	engine      *tensor.Engine
 	exec        *nn.Executor // nil until first needed
-	rows, lanes int          // what exec has room for
+	rows, lanes int          // rows and lanes are the numbers of records and micro-batches for which exec was allocated.
 }
 
 func newPool(config tensor.Config) (*pool, error) {
@@ -39,12 +39,13 @@ func newPool(config tensor.Config) (*pool, error) {
 	return &pool{wide: &runner{engine: engine}, slots: make(chan struct{}, engine.Threads())}, nil
 }
 
-// run calls f with an executor for at least the given numbers of records and lanes.
+// run calls f with an executor that can hold at least rows records, divided into at least lanes micro-batches.
 func (p *pool) run(rows, lanes int, f func(*nn.Executor) error) error {
 	return p.lend(func(r *runner) error {
 		if rows > r.rows || lanes > r.lanes {
 			rows, lanes = max(rows, r.rows), max(lanes, r.lanes)
-			if need, free := p.plan.PredictMemory(rows), freeMemory(); need > free { // loading has checked only one record, or one token
+			// Check the memory again, because opening the model only checked that one record or one token fits.
+			if need, free := p.plan.PredictMemory(rows), freeMemory(); need > free {
 				return fmt.Errorf("a batch of %d needs %.4g GB of memory, but %.4g GB are free; use a larger machine", rows, need/1e9, free/1e9)
 			}
 			exec, err := nn.NewExecutor(r.engine, p.params, rows, lanes)
@@ -57,7 +58,7 @@ func (p *pool) run(rows, lanes int, f func(*nn.Executor) error) error {
 	})
 }
 
-// lend calls f with a runner that nobody else uses meanwhile.
+// lend calls f with a runner that f has to itself until it returns.
 func (p *pool) lend(f func(*runner) error) error {
 	p.slots <- struct{}{}
 	defer func() { <-p.slots }()
@@ -98,8 +99,8 @@ func (p *pool) release(r *runner) {
 	}
 }
 
-// lock reserves the engine with all threads, for callers that keep an executor or a trainer of
-// their own on it. It returns the function that ends the reservation.
+// lock reserves the multi-threaded engine, for callers that run their own executor or trainer on it. It returns a
+// function that releases the engine.
 func (p *pool) lock() (unlock func()) {
 	p.wide.mu.Lock()
 	return p.wide.mu.Unlock

@@ -24,7 +24,8 @@ const (
 	Int8    = "int8"
 )
 
-// planIn returns the plan of the parts in a precision: see Options.Precision.
+// planIn returns the network converted to the given precision, which is Float32, Int8, or "" to keep the precision of
+// training.
 func (p Parts) planIn(precision string) (*nn.Plan, error) {
 	switch trainedInInt8 := p.Plan.Int8Weights() > 0; {
 	case precision == "", precision == Int8 && trainedInInt8, precision == Float32 && !trainedInInt8:
@@ -42,8 +43,9 @@ func (p Parts) planIn(precision string) (*nn.Plan, error) {
 	return plan, err
 }
 
-// ReadFileFor is ReadFileBF16 for a Model with a value of Options.Precision. If that model computes in int8,
-// matrices have a Stream instead of elements, and the file stays open as long as they are in use.
+// ReadFileFor is like [ReadFileBF16], for a model that will be opened with the given Options.Precision. If that model
+// computes in int8, the weight matrices are not loaded. Each has a Stream that reads it on demand instead, and the file
+// stays open until [File.Close].
 func ReadFileFor(path, precision string) (*File, error) {
 	f, err := delta.Open(path)
 	if err != nil {
@@ -52,7 +54,8 @@ func ReadFileFor(path, precision string) (*File, error) {
 	return ReadOpenFile(f, precision)
 }
 
-// ReadOpenFile is ReadFileFor for a file whose base the caller has found. It takes over f.
+// ReadOpenFile is like [ReadFileFor], for a file that the caller has already opened. If the file is stored as a delta,
+// the caller has also located its base model. ReadOpenFile takes ownership of f.
 func ReadOpenFile(f *delta.File, precision string) (*File, error) {
 	hash := sha256.New()
 	r := io.TeeReader(bufio.NewReaderSize(f, 64<<10), hash)
@@ -63,7 +66,7 @@ func ReadOpenFile(f *delta.File, precision string) (*File, error) {
 	tensors, metadata, err := read()
 	file := newFile(f.Name(), hex.EncodeToString(hash.Sum(nil)), tensors, metadata)
 	if err = cmp.Or(err, f.Verify(file.SHA256), startmodel.CheckReader(metadata)); err != nil || file.source == nil {
-		f.Close() // read only: nothing can be lost
+		f.Close() // Ignore the error: the file was only read.
 	}
 	if err != nil {
 		return nil, fmt.Errorf("model %s: %w", f.Name(), err)
@@ -71,14 +74,15 @@ func ReadOpenFile(f *delta.File, precision string) (*File, error) {
 	return file, nil
 }
 
-// saysInt8 reports whether a file has random access, and a job with precision: int8 or mixed.
+// declaresInt8 reports whether the job in a model file has the precision int8 or mixed. It returns false if the file
+// does not support random access.
 func saysInt8(f *delta.File) bool {
 	_, metadata, _ := safetensors.ReadHead(io.NewSectionReader(f, 0, f.Size()))
-	job := metadata[metaJob] // it is canonical
+	job := metadata[metaJob] // The stored job is in canonical form, so a substring search is enough.
 	return strings.Contains(job, "\nprecision: int8\n") || strings.Contains(job, "\nprecision: mixed\n")
 }
 
-// withoutOutliers returns the tensors of a model file that a network in float32 reads.
+// withoutOutliers returns tensors without the list of outlier channels, which only int8 computation uses.
 func withoutOutliers(tensors []nn.Tensor) []nn.Tensor {
 	return slices.DeleteFunc(slices.Clone(tensors), func(t nn.Tensor) bool { return t.Name == nn.OutlierTensor })
 }
@@ -86,7 +90,7 @@ func withoutOutliers(tensors []nn.Tensor) []nn.Tensor {
 // weights returns the parameters and buffers of the model.
 func (m *Model) weights() []nn.Tensor { return withoutOutliers(m.pool.params.Tensors()) }
 
-// originals returns the weights of the model as its file has them, all in memory.
+// originals loads the model's weights into memory in their original, unquantized form.
 func (m *Model) originals() (all []nn.Tensor, err error) {
 	all = m.weights()
 	for i := 0; i < len(all) && err == nil; i++ {

@@ -11,24 +11,24 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 )
 
-// RecordError reports what is wrong with one record; those after it can still be predicted.
+// RecordError is an error in a single record. The records after it can still be predicted.
 type RecordError struct{ Err *dataset.Error }
 
-// Error says where the record is and what is wrong with it.
+// Error returns the location of the record and a description of its problem.
 func (e *RecordError) Error() string { return e.Err.Error() }
 
 // Unwrap returns the cause.
 func (e *RecordError) Unwrap() error { return e.Err }
 
-// maxRows is the most records that are predicted at once. It changes speed and memory
-// only.
+// maxRows is the maximum number of records that are predicted at once. It affects speed and memory use, but not the
+// results.
 const maxRows = 256
 
-// errEnough ends a pass over records early.
+// errEnough is returned by a callback to stop iterating over records. It does not indicate a failure.
 var errEnough = errors.New("enough records")
 
-// Predict applies the model to records that are Go values; dataset.NewValues lists the
-// types. It stops at the first bad record; the error is then a *RecordError.
+// Predict applies the model to records that are given as Go values. [dataset.NewValues] lists the supported types.
+// Predict stops at the first invalid record, and returns a *RecordError for it.
 func (m *Model) Predict(records ...any) ([]Prediction, error) {
 	values, err := m.borrowValues()
 	if err != nil {
@@ -46,9 +46,11 @@ func (m *Model) Predict(records ...any) ([]Prediction, error) {
 	return out, errors.Join(bad, err)
 }
 
-// PredictRecords applies the model to clones of new records, which may come from several streams,
-// so that a server can batch its requests. A record with an error gets only its place. If the probabilities
-// of a record are NaN, PredictRecords sets its Err.
+// PredictRecords applies the model to already encoded records, which must be clones. The records may come from
+// different streams, so that a server can batch its requests.
+//
+// The prediction for a record with an error contains only the record's location. If a record's probabilities are NaN,
+// PredictRecords sets that record's Err field.
 func (m *Model) PredictRecords(records []*dataset.Record) ([]Prediction, error) {
 	values, err := m.borrowValues()
 	if err != nil {
@@ -66,7 +68,7 @@ func (m *Model) PredictRecords(records []*dataset.Record) ([]Prediction, error) 
 	return out, err
 }
 
-// borrowValues returns an encoder, which the caller puts back into m.values.
+// borrowValues returns a record encoder. The caller must put it back into m.values.
 func (m *Model) borrowValues() (*dataset.Values, error) {
 	if values, ok := m.values.Get().(*dataset.Values); ok {
 		return values, nil
@@ -74,12 +76,12 @@ func (m *Model) borrowValues() (*dataset.Values, error) {
 	return dataset.NewValues(m.parts.Job.Data, m.parts.Data)
 }
 
-// PredictFile applies the model to the new records of a file, which has the format of the
-// training data; their targets need not be there. keep names columns of a table that come
-// along with each prediction. A model that Writes answers prompts, greedily and in batches.
+// PredictFile yields a prediction for each record of a file. The file has the same format as the training data, but may
+// lack the targets. keep lists table columns whose values are copied into each prediction. A pretrained language model
+// answers the file's prompts, in batches and with greedy decoding.
 //
-// An error is that of one record, a *RecordError, and the loop may go on; any other error
-// is the last. A prediction tells in both cases where its record is.
+// A *RecordError concerns only one record, and iteration may continue. Its prediction still has the record's location.
+// Any other error ends the iteration.
 func (m *Model) PredictFile(ctx context.Context, file string, keep ...string) iter.Seq2[Prediction, error] {
 	return func(yield func(Prediction, error) bool) {
 		s, err := dataset.StreamRecords(m.parts.Job.Data, file, m.parts.Data)
@@ -92,8 +94,8 @@ func (m *Model) PredictFile(ctx context.Context, file string, keep ...string) it
 	}
 }
 
-// PredictInput is PredictFile for records that r gives, such as the body of a request. name is
-// what errors call them.
+// PredictInput is like [Model.PredictFile], but reads the records from r, such as the body of a request. name
+// identifies the input in error messages.
 func (m *Model) PredictInput(ctx context.Context, r io.Reader, name string, keep ...string) iter.Seq2[Prediction, error] {
 	return func(yield func(Prediction, error) bool) {
 		s, err := dataset.StreamInput(m.parts.Job.Data, r, name, m.parts.Data)
@@ -106,8 +108,8 @@ func (m *Model) PredictInput(ctx context.Context, r io.Reader, name string, keep
 	}
 }
 
-// PredictStream is PredictFile for any records that are encoded as the training data were. For records of its job,
-// a model that Writes gives the logits as Values.
+// PredictStream is like [Model.PredictFile], for any stream of records that are encoded like the training data. If a
+// pretrained language model gets its job's own records instead of prompts, each prediction's Values hold the logits.
 func (m *Model) PredictStream(ctx context.Context, s *dataset.Stream) iter.Seq2[Prediction, error] {
 	return func(yield func(Prediction, error) bool) {
 		var err error
@@ -122,8 +124,8 @@ func (m *Model) PredictStream(ctx context.Context, s *dataset.Stream) iter.Seq2[
 	}
 }
 
-// each calls f with the predictions in the order of the records, until it returns false.
-// It computes at most the given number at once.
+// each predicts the records of s in batches of at most batchSize, and calls f with each prediction in order. It stops
+// when f returns false.
 func (m *Model) each(ctx context.Context, s *dataset.Stream, most int, f func(Prediction, error) bool) error {
 	most = max(min(most, m.parts.Job.GlobalBatch, m.rows), 1)
 	batch, rows := s.NewBatch(most), 0

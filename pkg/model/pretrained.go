@@ -7,11 +7,11 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
-// OpenPretrained opens a model of the Hugging Face Hub, or in a folder, as it was published. A
-// classifier predicts its labels; any other model gives an embedding as the Values of a
-// Prediction. Of the options, Job and Kinds are not read. The Model must be closed.
+// OpenPretrained opens a model from the Hugging Face Hub or from a local folder, as it was published. A classifier
+// predicts its labels. Any other model returns an embedding in Prediction.Values. OpenPretrained ignores o.Job and
+// o.Kinds. The Model must be closed.
 func OpenPretrained(ctx context.Context, use prepare.Use, o Options) (*Model, error) {
-	if o.Precision == Int8 { // so that the original weights are never in memory
+	if o.Precision == Int8 { // Quantize while loading, so that the original weights are never all in memory.
 		use.Overrides = append(slices.Clip(use.Overrides), "precision=int8")
 	}
 	j, err := prepare.Published(ctx, use)

@@ -12,7 +12,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// The prompts that every model of text embeddings has, though they may be empty.
+// These are the names of the prompts that every text embedding model has. The prompts themselves may be empty.
 const (
 	queryPrompt    = "query"
 	documentPrompt = "document"
@@ -29,8 +29,9 @@ func (m *Model) embedsText() bool {
 	return m.Embeds() || len(all) == 1 && all[0].Last && all[0].Output == pretrained.Embedding
 }
 
-// Prompts returns, by name, the texts that a model of text embeddings can read before a text: "query", "document",
-// "default", and any others that its job or folder has. They may be empty. The result is nil for other models.
+// Prompts returns the prompts that a text embedding model can prepend to a text, by name. They include "query",
+// "document" and "default", which may be empty, and any others that the model's job or folder defines. Prompts returns
+// nil for other kinds of model.
 func (m *Model) Prompts() map[string]string {
 	if !m.embedsText() {
 		return nil
@@ -47,13 +48,15 @@ func (m *Model) Prompts() map[string]string {
 			all[name] = fallback
 		}
 	}
-	if !hasDefault && all[queryPrompt] == all[documentPrompt] { // it was trained with no other
+	// The model was trained with only this prompt, so make it the default.
+	if !hasDefault && all[queryPrompt] == all[documentPrompt] {
 		all[defaultPrompt] = all[queryPrompt]
 	}
 	return all
 }
 
-// DataWithPrompt returns Data for texts that follow one of the Prompts. "passage" is another name of "document".
+// DataWithPrompt is like [Model.Data], but the returned manifest prepends the named prompt to each text. name is a key
+// of [Model.Prompts], or "passage" as an alias for "document".
 func (m *Model) DataWithPrompt(name string) (*shard.Manifest, error) {
 	prompts := m.Prompts()
 	if _, own := prompts[name]; name == "passage" && !own {

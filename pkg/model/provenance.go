@@ -15,30 +15,32 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// metaProvenance is the metadata of a model file that holds its Provenance, as JSON.
+// metaProvenance is the metadata key under which a model file stores its Provenance, as JSON.
 const metaProvenance = startmodel.MetaProvenance
 
-// Unnamed stands for every local path in the job of a Provenance.
+// Unnamed is the placeholder that replaces every local path in Provenance.Job.
 const Unnamed = "unnamed"
 
-// ErrNoProvenance means that a model file does not say how it was trained.
+// ErrNoProvenance means that a model file does not record how it was trained.
 var ErrNoProvenance = errors.New("the file does not record how it was trained, as imported models and those of older releases do not")
 
 // Provenance records the inputs needed to reproduce a model. It omits the cluster and the names and
 // formats of files, so that they do not affect the hash of the model file.
 type Provenance struct {
-	// Edition is the version of the numerics that the job asks for.
+	// Edition is the job's numerics version, which fixes the exact arithmetic of training.
 	Edition int `json:"edition"`
-	// Job is the resolved job file, with the checksums of the weights that it starts from.
+	// Job is the job file with all settings resolved, including the checksums of the initial weights.
 	Job string `json:"job"`
 	// Data describes each split that the job has.
 	Data map[shard.Split]DataDigest `json:"data"`
-	// BatchesSHA256 is the hex digest of all batches that a client has fed, in order; the training split is then only a sample.
+	// BatchesSHA256 is set if a client streamed the training batches to the job. It is the hex digest of all those
+	// batches, in order. The training split in Data is then only a sample.
 	BatchesSHA256 string `json:"batches_sha256,omitempty"`
-	// UnfinishedAt is the number of steps after which the weights were taken from an interrupted
-	// training, or 0 if the job has ended.
+	// UnfinishedAt is the number of completed steps, if the weights were taken from an interrupted training run. It is
+	// 0 if the job finished.
 	UnfinishedAt int64 `json:"unfinished_at,omitempty"`
-	// HeldOut is what the job has learned from its held-out records; nil if nothing.
+	// HeldOut holds the calibration and the threshold that the job fitted on its held-out records. It is nil if there
+	// are none.
 	HeldOut *HeldOut `json:"held_out,omitempty"`
 }
 
@@ -46,9 +48,10 @@ type Provenance struct {
 type DataDigest struct {
 	Records int64  `json:"records"`
 	SHA256  string `json:"sha256"`
-	// Shards has the beginning of each shard's checksum, to find where two versions differ.
+	// Shards holds a prefix of each shard's checksum, which helps to locate where two versions of the data differ.
 	Shards []string `json:"shards"`
-	// Isolated is set as prepare.Job.Isolated says.
+	// Isolated is true if the split is known not to leak data from earlier training. For a held-out split, the initial
+	// weights were not trained on it. For the training split, they were not trained on any other records.
 	Isolated bool `json:"isolated,omitempty"`
 }
 
@@ -79,7 +82,7 @@ func ProvenanceOf(j *prepare.Job) (*Provenance, error) {
 	return p, nil
 }
 
-// Metadata is the function Metadata with the provenance added, unless p is nil.
+// Metadata returns the same entries as the function [Metadata], plus an entry for p. p may be nil.
 func (p *Provenance) Metadata(spec *job.Spec, data *shard.Manifest) (map[string]string, error) {
 	if p == nil {
 		return Metadata(spec, data)
@@ -93,7 +96,8 @@ func (p *Provenance) Metadata(spec *job.Spec, data *shard.Manifest) (map[string]
 	return metadata, err
 }
 
-// anonymous returns the settings that remove from a job what its weights do not depend on.
+// anonymous returns settings that remove from a job everything that does not affect its weights, such as its name, its
+// workers and its local paths.
 func anonymous(spec *job.Spec) []job.Setting {
 	set := []job.Setting{{Path: "name", Value: "model"}, {Path: "version"}, {Path: "priority"}, {Path: "workers"}, {Path: "checkpoint"}, {Path: "data.name"},
 		{Path: "data.rules", Value: startmodel.StateRules(spec, spec.Edition)}, statedEdition(spec)}
@@ -103,15 +107,19 @@ func anonymous(spec *job.Spec) []job.Setting {
 	return set
 }
 
-// statedEdition returns the field edition for the jobs in a model file. Release 0.7 did not write it.
+// statedEdition returns the setting for the field "edition", the numerics version, in the jobs that a model file
+// stores. It omits the field for edition.First, because release 0.7 did not write it.
 func statedEdition(spec *job.Spec) job.Setting {
 	if spec.Edition == edition.First {
 		return job.Setting{Path: "edition"}
 	}
-	return job.Setting{Path: "edition", Value: spec.Edition} // also if a field that the file omits implies it
+	// Write the edition even if another field implies it, because the model file may omit that field.
+	return job.Setting{Path: "edition", Value: spec.Edition}
 }
 
-// laneStatistics restores workers.records if it decides that a batch_norm is over each lane. Its value does not matter.
+// laneStatistics returns a setting that restores workers.records in the stored job, if that field affects the weights.
+// It does so when it makes a batch_norm layer compute its statistics per lane (micro-batch). Only the presence of the
+// field matters, not its value.
 func laneStatistics(j *prepare.Job) []job.Setting {
 	_, layers := j.Plan.Graph()
 	for _, l := range layers {
@@ -122,7 +130,7 @@ func laneStatistics(j *prepare.Job) []job.Setting {
 	return nil
 }
 
-// Paths yields each field of a job that names a file or a folder, with its value.
+// Paths yields each job field that refers to a local file or folder, together with its value.
 func Paths(spec *job.Spec) iter.Seq2[string, string] {
 	var all [][2]string
 	for i, f := range []dataset.Files{spec.Data.Train, spec.Data.Validation, spec.Data.Test} {
@@ -143,7 +151,8 @@ func Paths(spec *job.Spec) iter.Seq2[string, string] {
 	}
 }
 
-// TrainingJob returns the job of the model's Provenance, or nil if it has none that this program reads.
+// TrainingJob returns the job that the model was trained with, from its Provenance. It returns nil if there is no
+// provenance, or if this release cannot parse the job.
 func (m *Model) TrainingJob() *job.Spec {
 	if m.parts.Provenance == nil {
 		return nil
@@ -155,7 +164,7 @@ func (m *Model) TrainingJob() *job.Spec {
 	return spec
 }
 
-// Provenance returns how the model was trained. The error is ErrNoProvenance if the file does not say.
+// Provenance returns how the model was trained. It returns ErrNoProvenance if the file does not record that.
 func (f *File) Provenance() (*Provenance, error) {
 	text := f.metadata[metaProvenance]
 	if text == "" {

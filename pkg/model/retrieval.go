@@ -15,13 +15,15 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// Retrieval says how well a model ranks documents for queries. The metrics are means over the queries, for
-// the first 10 documents; docs/guides/embeddings.md defines them.
+// Retrieval holds metrics of how well a model ranks documents for queries. Each metric is computed on the top 10
+// documents, and is averaged over the queries. docs/guides/embeddings.md defines the metrics.
 type Retrieval struct {
-	// Documents is the size of the corpus or, for the pairs of a reranker, their number.
+	// Queries is the number of queries. Documents is the size of the corpus or, if a reranker is evaluated on pairs,
+	// the number of pairs.
 	Queries, Documents int64
 	NDCG, MRR, Recall  float64
-	// Tied counts the queries whose result suffers because a relevant document has exactly the score of another.
+	// Tied is the number of queries whose metrics are lower because a relevant document has exactly the same score as
+	// an irrelevant one.
 	Tied int64
 }
 
@@ -31,7 +33,8 @@ func retrievalOf(queries []query, documents int64) *Retrieval {
 	return r
 }
 
-// Ranks reports whether the model embeds texts, or gives a pair of texts one score as a reranker does.
+// Ranks reports whether the model can rank documents: it either embeds texts, or scores pairs of texts as a reranker
+// does.
 func (m *Model) Ranks() bool { return m.embedsText() || m.scoresPairs() }
 
 func (m *Model) scoresPairs() bool {
@@ -40,7 +43,8 @@ func (m *Model) scoresPairs() bool {
 		(len(h.Classes) == 2 || h.Classes == nil && h.Size == 1)
 }
 
-// pairScore returns the output of a reranker: its number, or the probability of the second class.
+// pairScore returns a reranker's score for a pair of texts. That is its single output value or, for a binary
+// classifier, the probability of the second class.
 func pairScore(p Prediction) float64 {
 	if p.Classes != nil {
 		return p.Classes[1].Probability
@@ -48,7 +52,7 @@ func pairScore(p Prediction) float64 {
 	return p.Values[0]
 }
 
-// RankFile is RankStream for a file of new records.
+// RankFile is like [Model.RankStream], but reads the labeled records from a file.
 func (m *Model) RankFile(ctx context.Context, path string) (*Retrieval, error) {
 	if !m.Ranks() {
 		return nil, nil
@@ -61,9 +65,12 @@ func (m *Model) RankFile(ctx context.Context, path string) (*Retrieval, error) {
 	return m.RankStream(ctx, s)
 }
 
-// RankStream measures retrieval on records like those of training. A model of embeddings searches all their positives
-// and negatives for each anchor. A reranker ranks the second texts of the pairs that have the same first text. The result is
-// nil for other models, and unless most queries of a reranker have both relevant and other documents.
+// RankStream measures retrieval quality on records in the format of the training data. An embedding model uses each
+// anchor as a query, and searches the positives and negatives of all records. A reranker uses the first text of a pair
+// as the query, and ranks the second texts of all pairs with that query.
+//
+// RankStream returns nil for other models. For a reranker, it also returns nil unless most queries have both relevant
+// and irrelevant documents.
 func (m *Model) RankStream(ctx context.Context, s *dataset.Stream) (*Retrieval, error) {
 	if m.scoresPairs() {
 		return m.rerankPairs(ctx, s)
@@ -76,9 +83,11 @@ func (m *Model) RankStream(ctx context.Context, s *dataset.Stream) (*Retrieval, 
 		features := m.pairs.parts.Data.Input.Features
 		s.Keep = append(s.Keep, features[slices.IndexFunc(features, func(f shard.Feature) bool { return f.Name == input })].Columns[0])
 	}
-	s.Keep = slices.Compact(s.Keep) // a list of negatives is several inputs
+	s.Keep = slices.Compact(s.Keep) // A column with a list of negatives feeds several inputs, so remove the duplicates.
 	var pairs queryPairs
-	texts := map[string]string{} // by id: texts that differ only by the white space around them are one document
+	// texts maps a document's ID to its text. The ID is the trimmed text, so texts that differ only in surrounding
+	// white space are one document.
+	texts := map[string]string{}
 	err := s.Each(ctx, func(r *dataset.Record) error {
 		if r.Err != nil {
 			return r.Err
@@ -126,7 +135,8 @@ func (m *Model) rerankPairs(ctx context.Context, s *dataset.Stream) (*Retrieval,
 		relevant := slices.Equal(p.TargetValues, []float64{1})
 		if p.Classes != nil {
 			relevant = p.TargetClass == p.Classes[1].Name
-		} else if !relevant && !slices.Equal(p.TargetValues, []float64{0}) { // a grade, or a similarity
+		} else if !relevant && !slices.Equal(p.TargetValues, []float64{0}) {
+			// The targets are grades or similarities and not binary relevance, so the metrics do not apply.
 			return nil, nil
 		}
 		q := pairs.Add(strings.TrimSpace(p.Kept[0]), p.Kept[1], relevant)
@@ -145,23 +155,24 @@ func (m *Model) rerankPairs(ctx context.Context, s *dataset.Stream) (*Retrieval,
 	return retrievalOf(pairs.Queries, count), nil
 }
 
-// Corpus names documents, queries and their relevance in the format of BEIR.
+// Corpus specifies a retrieval benchmark in the BEIR format: documents, queries and relevance judgments.
 type Corpus struct {
-	// Dir is a folder with corpus.jsonl, queries.jsonl and qrels/test.tsv. Qrels may name another file of the last kind.
+	// Dir is a folder with corpus.jsonl, queries.jsonl and qrels/test.tsv. Qrels, if not empty, is a file of relevance
+	// judgments to use instead of qrels/test.tsv.
 	Dir, Qrels string
-	// Retriever is the model of embeddings that finds the candidates of a reranker, and Candidates their
-	// number for each query; 0 means 100.
+	// Retriever is the embedding model that finds the candidate documents for a reranker. Candidates is the number of
+	// candidates per query, where 0 means 100.
 	Retriever  *Model
 	Candidates int
 }
 
-// Check reads the queries, their relevant documents and the first document.
+// Check validates the corpus cheaply, by reading the queries, the relevance judgments and the first document.
 func (c Corpus) Check() error {
 	_, _, err := openBEIR(c.Dir, c.Qrels)
 	return err
 }
 
-// RankCorpus measures retrieval on a corpus, which it reads once and does not hold in memory.
+// RankCorpus measures retrieval quality on a corpus. It streams the corpus once, and does not keep it in memory.
 func (m *Model) RankCorpus(ctx context.Context, c Corpus) (*Retrieval, error) {
 	searcher, n := m, rankCutoff
 	switch reranks := m.scoresPairs(); {
@@ -202,7 +213,8 @@ func (m *Model) rerank(q *query) error {
 	return err
 }
 
-// search finds the n nearest documents of each query, with the model's prompts for both.
+// search ranks the n most similar documents for each query, and returns the size of the corpus. It embeds the texts
+// with the model's "query" and "document" prompts.
 func (m *Model) search(ctx context.Context, queries []query, corpus documentSource, n int) (size int64, err error) {
 	var embed []embedFunc
 	for _, prompt := range []string{queryPrompt, documentPrompt} {

@@ -13,11 +13,12 @@ import (
 	"strings"
 )
 
-// maxLine bounds the bytes of a line.
+// maxLine is the maximum length of a line in a BEIR file, in bytes.
 const maxLine = 64 << 20
 
-// openBEIR reads the queries of a folder in the format of BEIR that have a relevant document: corpus.jsonl,
-// queries.jsonl, and qrels/test.tsv unless qrels names another file. The corpus is read when it is searched.
+// openBEIR opens a folder in the BEIR format, with corpus.jsonl, queries.jsonl and qrels/test.tsv. qrels, if not empty,
+// replaces the last of these. It returns the queries that have a relevant document, and a source that reads the corpus
+// on demand.
 func openBEIR(dir, qrels string) ([]query, documentSource, error) {
 	qrels = cmp.Or(qrels, filepath.Join(dir, "qrels", "test.tsv"))
 	corpus := textsOf(filepath.Join(dir, "corpus.jsonl"))
@@ -42,7 +43,8 @@ func openBEIR(dir, qrels string) ([]query, documentSource, error) {
 	return queries, corpus, err
 }
 
-// readQrels returns the documents with a positive score, by query.
+// readQrels reads a file of relevance judgments. It returns, for each query ID, the set of document IDs that have a
+// positive score.
 func readQrels(path string) (map[string]map[string]bool, error) {
 	relevant, first := map[string]map[string]bool{}, true
 	err := eachLine(path, func(line string) error {
@@ -64,7 +66,7 @@ func readQrels(path string) (map[string]map[string]bool, error) {
 	return relevant, err
 }
 
-// parseJudgment reads a line of qrels, as BEIR or TREC write it.
+// parseJudgment parses one line of relevance judgments, in the BEIR or the TREC format.
 func parseJudgment(line string) (query, document string, score float64, err error) {
 	fields := strings.Split(line, "\t")
 	if len(fields) == 1 {
@@ -81,7 +83,8 @@ func parseJudgment(line string) (query, document string, score float64, err erro
 // textsOf returns the documents or queries of a JSON Lines file.
 func textsOf(path string) documentSource {
 	return func(f func(document) error) error {
-		var stopped error // it is not about the line
+		// stopped is the error from f. It is returned without a line number, because it is not a problem of the line.
+		var stopped error
 		err := eachLine(path, func(line string) error {
 			d, err := parseDocument(line)
 			if err == nil {
@@ -93,7 +96,7 @@ func textsOf(path string) documentSource {
 	}
 }
 
-// parseDocument reads a line of the corpus or the queries. A title precedes the text.
+// parseDocument parses one line of the corpus or of the queries. If the line has a title, it is prepended to the text.
 func parseDocument(line string) (d document, err error) {
 	var object struct {
 		ID    json.RawMessage `json:"_id"`
@@ -102,7 +105,8 @@ func parseDocument(line string) (d document, err error) {
 	}
 	if json.Unmarshal([]byte(line), &object) == nil && object.Text != nil && json.Unmarshal(object.ID, &d.ID) != nil {
 		var number json.Number
-		_ = json.Unmarshal(object.ID, &number) // anything else leaves no id
+		// The ID is not a string, so try a number. Any other value leaves the ID empty, which is reported below.
+		_ = json.Unmarshal(object.ID, &number)
 		d.ID = number.String()
 	}
 	if d.ID == "" {
@@ -118,7 +122,7 @@ func eachLine(path string, f func(string) error) error {
 	if err != nil {
 		return fmt.Errorf("%w; a corpus is a folder with corpus.jsonl, queries.jsonl and qrels/test.tsv, as in BEIR", err)
 	}
-	defer file.Close() // read only: nothing can be lost
+	defer file.Close() // Ignore the error: the file is only read.
 	lines, n := bufio.NewScanner(file), 1
 	for lines.Buffer(nil, maxLine); lines.Scan(); n++ {
 		if line := strings.TrimSpace(strings.TrimPrefix(lines.Text(), "\ufeff")); line != "" {

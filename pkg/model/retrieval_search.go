@@ -10,16 +10,18 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// Retrieval is measured as the evaluators of sentence-transformers do: nDCG, MRR and recall of the first
+// Retrieval is measured in the same way as by the evaluators of sentence-transformers: nDCG, MRR and recall of the top
 // rankCutoff documents, with binary relevance.
 //
-// Search is exact and reads the corpus once, in chunks. For Q queries, N documents and embeddings of D
-// numbers it takes 2*Q*N*D operations, and memory for the queries and their hits, whatever N is.
+// Search is exact, and reads the corpus once, in chunks. For Q queries, N documents and embeddings of size D, it takes
+// 2*Q*N*D operations. It keeps only the queries and their best documents in memory, so its memory use does not depend
+// on N.
 
-// rankCutoff is the number of ranks that count.
+// rankCutoff is the number of top-ranked documents on which the retrieval metrics are computed.
 const rankCutoff = 10
 
-// searchChunk is the number of texts that are embedded and scored at once. It changes speed and memory only.
+// searchChunk is the number of texts that are embedded and scored at once. It affects speed and memory use, but not the
+// results.
 const searchChunk = 256
 
 // document is a text of a corpus, with its score for a query once it is ranked.
@@ -32,16 +34,18 @@ type document struct {
 type query struct {
 	Text     string
 	Relevant map[string]bool
-	// Ranking holds its candidates, the best first.
+	// Ranking holds the query's candidate documents, best first.
 	Ranking []document
 
-	relevantScores []float64 // also of documents that are not in the Ranking
+	// relevantScores holds the scores of relevant documents, for detecting ties. It includes documents that have
+	// dropped out of Ranking.
+	relevantScores []float64
 }
 
-// documentSource calls a function with every document, until that fails.
+// documentSource calls a function with each document of a corpus, and stops at the function's first error.
 type documentSource func(func(document) error) error
 
-// embedFunc returns the embeddings of texts, one after the other.
+// embedFunc returns the embeddings of texts, concatenated into one slice.
 type embedFunc func(texts []string) ([]float32, error)
 
 // searcher finds documents by the cosine similarity of embeddings.
@@ -50,8 +54,8 @@ type searcher struct {
 	Queries, Documents embedFunc
 }
 
-// Search sets the Ranking of each query to its n best documents, and returns the size of the corpus. A
-// relevant document loses a tie; of other equal scores, the smaller id comes first. There must be a query.
+// Search sets each query's Ranking to its n best documents, and returns the size of the corpus. Among documents with
+// equal scores, irrelevant ones rank before relevant ones, and then smaller IDs come first. queries must not be empty.
 func (s searcher) Search(ctx context.Context, queries []query, corpus documentSource, n int) (size int64, err error) {
 	var units []float32 // (Q, D)
 	for part := range slices.Chunk(queries, searchChunk) {
@@ -89,7 +93,7 @@ func (s searcher) Search(ctx context.Context, queries []query, corpus documentSo
 	return size, err
 }
 
-// unitVectors returns the embeddings of the texts of some items, scaled to length 1.
+// unitVectors embeds the text of each item, and returns the embeddings normalized to unit length.
 func unitVectors[T any](ctx context.Context, embed embedFunc, items []T, text func(T) string) ([]float32, error) {
 	texts := make([]string, len(items))
 	for i, item := range items {
@@ -134,7 +138,8 @@ func (q *query) Sort() {
 	slices.SortStableFunc(q.Ranking, q.compare)
 }
 
-// compare puts the higher score first. A relevant document loses a tie, or a constant score could be perfect.
+// compare orders documents by descending score. In a tie, a relevant document ranks last. Otherwise a model that gives
+// every document the same score could get perfect metrics.
 func (q *query) compare(a, b document) int {
 	switch {
 	case a.Score != b.Score || q.Relevant[a.ID] == q.Relevant[b.ID]:
@@ -151,7 +156,8 @@ func (q *query) note(d document) {
 	}
 }
 
-// countTied counts the queries with a relevant document that has lost a tie to one of the first rankCutoff.
+// countTied counts the queries in which a relevant document has lost a tie against an irrelevant document in the top
+// rankCutoff.
 func countTied(queries []query) (n int64) {
 	for _, q := range queries {
 		if slices.ContainsFunc(q.Ranking[:min(len(q.Ranking), rankCutoff)], func(d document) bool {
@@ -163,7 +169,8 @@ func countTied(queries []query) (n int64) {
 	return n
 }
 
-// rankingMetrics returns the means over the queries. One without a relevant document counts as 0.
+// rankingMetrics returns nDCG, MRR and recall, averaged over the queries. A query without any relevant document scores
+// 0.
 func rankingMetrics(queries []query) (ndcg, mrr, recall float64) {
 	gain := func(rank int) float64 { return 1 / math.Log2(float64(rank+2)) }
 	for _, q := range queries {
@@ -185,13 +192,15 @@ func rankingMetrics(queries []query) (ndcg, mrr, recall float64) {
 	return ndcg / n, mrr / n, recall / n
 }
 
-// queryPairs collects queries from pairs of texts. Equal texts are one query, or one document whose id is its text.
+// queryPairs builds queries from (query, document) pairs of texts. Pairs with the same query text belong to one query,
+// and a document's text serves as its ID.
 type queryPairs struct {
 	Queries []query
 	index   map[string]int
 }
 
-// Add notes the text of a query and the id of a document, and returns the query, which is valid until the next call.
+// Add records a pair of a query text and a document ID, and creates the query if it is new. The returned pointer is
+// only valid until the next call.
 func (p *queryPairs) Add(text, id string, relevant bool) *query {
 	if p.index == nil {
 		p.index = map[string]int{}

@@ -11,18 +11,17 @@ import (
 )
 
 var (
-	// ErrMakesNothing means that the model is no GAN and no variational autoencoder. It
-	// can be applied to records.
+	// ErrMakesNothing means that the model cannot generate samples, because it is neither a GAN nor a variational
+	// autoencoder. Apply it to records instead.
 	ErrMakesNothing = errors.New("makes nothing new: its recipe is not gan, and it has no gaussian_sample layer on which all that follows depends")
-	// ErrReadsNothing means that the model is a GAN. It can make samples.
+	// ErrReadsNothing means that the model is a GAN, which takes no records as input. Use [Model.Sample] instead.
 	ErrReadsNothing = errors.New("reads no records; it makes some of random numbers")
-	// ErrNoAutoencoder means that the model's output is not a record.
+	// ErrNoAutoencoder means that the model is not an autoencoder, so its output is not a reconstruction of its input.
 	ErrNoAutoencoder = errors.New("is not an autoencoder, so what it gives is not an image")
 )
 
-// Sample lets a GAN or a variational autoencoder make count new images from random
-// numbers. Image i is a function of the model, seed and first+i: the same on every
-// machine, however many are made.
+// Sample generates count new images with a GAN or a variational autoencoder. Image i depends only on the model, seed
+// and first+i. It is therefore identical on every machine, and for any count.
 func (m *Model) Sample(seed uint64, first, count int) ([]Picture, error) {
 	size, err := m.Picture()
 	if err != nil {
@@ -48,17 +47,17 @@ func (m *Model) Sample(seed uint64, first, count int) ([]Picture, error) {
 	return out, nil
 }
 
-// Reconstruction is an image with what an autoencoder made of it.
+// Reconstruction holds an image (Record) and an autoencoder's reconstruction of it (Made).
 type Reconstruction struct {
 	Record, Made Picture
-	// Seen holds the input of the model: Record with noise if it learned to remove that, else
-	// Record itself, and Repairs is false.
+	// Seen is the image that the model received as input. For a denoising autoencoder, it is Record with noise added,
+	// and Repairs is true. Otherwise it equals Record.
 	Seen    Picture
 	Repairs bool
 }
 
-// Reconstruct applies an autoencoder of images to records. After a *RecordError the loop
-// may go on; any other error is the last.
+// Reconstruct applies an image autoencoder to the records of s. Iteration may continue after a *RecordError. Any other
+// error ends it.
 func (m *Model) Reconstruct(ctx context.Context, s *dataset.Stream) iter.Seq2[Reconstruction, error] {
 	return func(yield func(Reconstruction, error) bool) {
 		if err := m.reconstruct(ctx, s, yield); err != nil {
@@ -112,7 +111,7 @@ func (m *Model) reconstruct(ctx context.Context, s *dataset.Stream, f func(Recon
 	return err
 }
 
-// remake applies the model to the records of a batch.
+// remake runs the autoencoder on a batch, and returns each record's reconstruction.
 func (m *Model) remake(e *nn.Executor, b *nn.Batch, size Picture) ([]Reconstruction, error) {
 	n := b.Len()
 	seen, made, err := e.Reconstruct(b)

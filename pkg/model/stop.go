@@ -5,19 +5,21 @@ import (
 	"strings"
 )
 
-// StopAt ends the text before the first of some strings, which may span tokens. Next then holds back what
-// may be the start of one. Empty strings are ignored. Call it before Next.
+// StopAt makes the text end just before the first occurrence of any of the stop strings. A stop string may span several
+// tokens, so Next withholds text that could be the start of one. Empty strings are ignored. Call StopAt before the
+// first call of Next.
 func (c *Continuation) StopAt(stops ...string) {
 	c.source.stops = stopper{stops: slices.DeleteFunc(slices.Clone(stops), func(stop string) bool { return stop == "" })}
 }
 
-// stopper ends a text before the first stop string.
+// stopper cuts a stream of text off before the first stop string.
 type stopper struct {
 	stops []string
-	held  string // the end of the text, which may be the start of a stop string
+	held  string // held is the withheld end of the text, which may be the start of a stop string.
 }
 
-// add appends to the text, and returns the part that is now known to precede any stop string. last says that no text follows.
+// add appends text to the stream, and returns the new part that is certain to precede any stop string. stopped reports
+// whether a stop string was found. If last is true, no more text follows, so nothing is withheld.
 func (s *stopper) add(text string, last bool) (known string, stopped bool) {
 	text = s.held + text
 	end := len(text)

@@ -17,7 +17,7 @@ import (
 
 //go:generate go run ../../internal/gen/aliasgen ../../internal/task/answer:Anomaly,Class,ForecastStep,ForecastValue,Output,OutputPrediction,Prediction,Span,ToolCall,UnusualColumn
 
-// MaxItems is the largest number of items that a Prediction has.
+// MaxItems is the maximum number of recommended items in a Prediction.
 const MaxItems = recommend.MaxItems
 
 // Recommends reports whether the model is a recommender, whose predictions have Items.
@@ -26,32 +26,35 @@ func (m *Model) Recommends() bool { return m.heads[0].Recommends }
 // TagsWords reports whether the model is a token classifier, whose predictions have Words.
 func (m *Model) TagsWords() bool { return m.heads[0].Tags != nil }
 
-// FindsAnomalies reports whether the model is an autoencoder of a table without a target. Its
-// predictions then have an Anomaly instead of Values.
+// FindsAnomalies reports whether the model is an anomaly detector, that is, an autoencoder trained on a table without a
+// target. Its predictions have an Anomaly instead of Values.
 func (m *Model) FindsAnomalies() bool {
 	return m.parts.Job != nil && m.parts.Data != nil && m.parts.Job.FindsAnomalies()
 }
 
-// ForecastsNumbers reports whether the model predicts numeric columns of series.
+// ForecastsNumbers reports whether the model forecasts numeric columns of time series.
 func (m *Model) ForecastsNumbers() bool { return forecast.OfNumbers(m) }
 
-// ToolCallStart opens a tool call in the Hermes form, which Qwen, SmolLM3 and the template chatml have.
+// ToolCallStart is the tag that opens a tool call in the Hermes format, which Qwen, SmolLM3 and the built-in "chatml"
+// template use.
 const ToolCallStart = language.ToolCallStart
 
-// ParseToolCalls separates the calls from the rest of an answer. It knows the Hermes form,
-// <tool_call>{"name": …, "arguments": {…}}</tool_call>, and those of Qwen3.5, Gemma 4 and Phi-4-mini. A call that is
-// cut off or malformed stays in the text. Names and arguments are not checked against the tools.
+// ParseToolCalls separates the tool calls in an answer from the remaining text. It supports the Hermes format,
+// <tool_call>{"name": …, "arguments": {…}}</tool_call>, and the formats of Qwen3.5, Gemma 4 and Phi-4-mini. A truncated
+// or malformed call stays in the text. Names and arguments are not checked against the tools.
 func ParseToolCalls(answer string) (text string, calls []ToolCall) {
 	return ParseToolCallsOf(answer, "")
 }
 
-// ParseToolCallsOf is ParseToolCalls for an answer to ChatOptions.Tools. Qwen3.5 writes strings without quotes, so only
-// the tools tell the string "12" from the number.
+// ParseToolCallsOf is like [ParseToolCalls], but also takes the tool schemas that were passed in ChatOptions.Tools.
+// Qwen3.5 writes string arguments without quotes, so only the schemas can distinguish the string "12" from the number
+// 12.
 func ParseToolCallsOf(answer string, tools tokenizer.JSON) (text string, calls []ToolCall) {
 	return language.ParseToolCallsOf(answer, tools)
 }
 
-// BeforeToolCall returns the length of the text before the first tag that starts a call, or before a part of such a tag at its end.
+// BeforeToolCall returns the length of the part of text that precedes the first tool call. An incomplete opening tag at
+// the end of text also counts as the start of a call.
 func BeforeToolCall(text string) int {
 	return language.BeforeToolCall(text)
 }
@@ -67,7 +70,8 @@ func nextText(t *tokenizer.Tokenizer, s *tokenizer.Stream, token int32) string {
 	return language.NextText(t, s, token)
 }
 
-// answerEach is each for a model that Writes.
+// answerEach generates an answer to each prompt in s with a pretrained language model, and calls f with each result
+// until f returns false.
 func (m *Model) answerEach(ctx context.Context, s *dataset.Stream, f func(Prediction, error) bool) error {
 	w, err := m.writer()
 	if err != nil {
@@ -85,14 +89,16 @@ func (m *Model) answerEach(ctx context.Context, s *dataset.Stream, f func(Predic
 	})
 	switch {
 	case errors.Is(err, language.ErrNoPrompts):
-		return m.each(ctx, s, 1, f) // their outputs differ in length
+		// The stream holds token records and not prompts. Predict them one at a time, because their outputs differ in
+		// length.
+		return m.each(ctx, s, 1, f)
 	case errors.Is(err, errEnough):
 		return nil
 	}
 	return err
 }
 
-// network is the model as the decoder of its task sees it.
+// network adapts a Model to the interface that the decoders of specialized tasks use to run the network.
 type network struct{ m *Model }
 
 func (n network) Run(rows int, f func(*nn.Executor) error) error { return n.m.pool.run(rows, 1, f) }
@@ -117,7 +123,7 @@ func (n network) Fill(b *task.Batch) error {
 	})
 }
 
-// fill computes the predictions of a batch.
+// fill computes the predictions for a batch, and stores them in b.Answers.
 func (m *Model) fill(ctx context.Context, b *task.Batch) error {
 	switch {
 	case b.Rows == 0:

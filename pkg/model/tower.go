@@ -10,11 +10,13 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Embeds reports whether the model was trained with the contrastive loss. It then turns one text
-// into an embedding, and Job, Data and Plan describe that single tower. Only evaluations read pairs.
+// Embeds reports whether the model is an embedding model that was trained with the contrastive loss. Such a model is
+// trained on pairs, with one encoder tower per input, but predicts the embedding of a single text. Job, Data and Plan
+// describe that single tower. Only evaluation reads pairs.
 func (m *Model) Embeds() bool { return m.parts.Plan.Towers() != nil }
 
-// tower returns the model as its users see it: the first tower if it has several, with the prompt of the options.
+// tower returns the model to expose to callers. If m has several encoder towers, that is a view of the first tower. It
+// also applies the Column and Prompt options.
 func (m *Model) tower() (tower *Model, err error) {
 	spec, data := m.parts.Job, m.parts.Data
 	if towers := m.parts.Plan.Towers(); len(towers) > 1 {
@@ -43,14 +45,15 @@ func (m *Model) tower() (tower *Model, err error) {
 	return tower, err
 }
 
-// view returns a model that shares the weights of m, for other records.
+// view returns a Model that shares the weights of m, but reads records as spec and data describe.
 func (m *Model) view(spec *job.Spec, data *shard.Manifest) (*Model, error) {
 	p := m.parts
 	p.Job, p.Data, p.Plan, p.Weights, p.ShareWeights = spec, data, nil, m.pool.params.Tensors(), true
 	return assemble(p, m.options)
 }
 
-// anchors returns a batch for a single tower. Of a batch of the job's pairs, that is the anchors.
+// anchors adapts a batch for a model that is a single encoder tower. If b holds training pairs, anchors returns a batch
+// with only their anchor input. Otherwise it returns b.
 func (m *Model) anchors(b *nn.Batch) *nn.Batch {
 	if m.pairs == nil || len(b.Inputs) < 2 {
 		return b

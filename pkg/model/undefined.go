@@ -8,7 +8,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 )
 
-// refuseUndefined replaces a prediction whose probabilities are NaN by an error. It would otherwise name the first class.
+// refuseUndefined replaces a prediction whose probabilities are NaN with an error. Otherwise it would silently predict
+// the first class.
 func refuseUndefined(a *task.Pending) {
 	if a.Err != nil || !hasUndefinedClass(&a.Prediction) {
 		return

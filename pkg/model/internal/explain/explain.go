@@ -1,24 +1,25 @@
-// Package explain finds out what a network's output rests on.
+// Package explain attributes a network's output to the parts of its input.
 //
 // # Integrated gradients
 //
-// The input x changes in steps from a baseline, which says nothing, to what it is. The gradients
-// of the output along the way, averaged and multiplied by the change, are the effects of the
-// parts of x: their sum is the difference between the output for x and for the baseline.
-// (M. Sundararajan, A. Taly, Q. Yan, "Axiomatic Attribution for Deep Networks", ICML 2017.)
-// Words and ids have no steps between them, so their vectors change instead, in all embeddings
-// at once. Where the sum misses the difference, the steps are made smaller.
+// The input is moved in steps along a straight path from a neutral baseline to the actual record. The effect of a part
+// of the input is the mean gradient of the output along that path, times the change of that part. The effects sum to
+// the difference between the outputs for the record and for the baseline. (M. Sundararajan, A. Taly, Q. Yan, "Axiomatic
+// Attribution for Deep Networks", ICML 2017.)
+//
+// Words and IDs cannot be interpolated, so their embedding vectors are interpolated instead, in all embedding layers at
+// once. Where the integral is inaccurate, the steps are made smaller.
 //
 // # Grad-CAM
 //
-// The channels of the last convolution, weighted by their mean gradients, show where in a
-// image the network sees a class. (R. Selvaraju et al., "Grad-CAM", ICCV 2017.) In a vision
-// transformer, the patches that the last attention layer reads take the place of the convolution.
+// The channels of the last convolution, weighted by their mean gradients, show which regions of an image support a
+// class. (R. Selvaraju et al., "Grad-CAM", ICCV 2017.) In a vision transformer, the patches that enter the last
+// attention layer take the place of the convolution.
 //
 // # Cost
 //
-// Integrated gradients cost a forward and a backward pass at 16 to 256 points, Grad-CAM one forward
-// pass. The weights are shared with the caller, and activations take at most maxBytes or one record.
+// Integrated gradients cost a forward and a backward pass at each of 16 to 256 points. Grad-CAM costs one forward pass.
+// The weights are shared with the caller. Activations take at most maxBytes, unless a single record needs more.
 package explain
 
 import (
@@ -31,29 +32,30 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// maxBytes bounds the activations of the points that are computed at once.
+// maxBytes is the memory limit for the activations of the interpolation points that are computed in one batch.
 const maxBytes = 512 << 20
 
-// Explainer explains one output of a network. It is used by one goroutine at a time.
+// Explainer explains one output of a network. It is not safe for concurrent use.
 type Explainer struct {
 	trainer *nn.Trainer
-	rows    int    // that the trainer computes at once
-	taps    []*tap // one for each explained value
+	rows    int    // rows is the trainer's batch size.
+	taps    []*tap // taps holds one inserted layer for each activation that is explained.
 	score   *score
 }
 
-// Place says which value of the network is explained.
+// Place selects the activation of the network to which the output is attributed.
 type Place int
 
 const (
-	// Input is the record, or the vectors of its tokens in all embeddings.
+	// Input selects the record itself or, for tokens, their vectors in all embedding layers. It is used for integrated
+	// gradients.
 	Input Place = iota
-	// Pictures is the output of the last layer that gives images of more than one pixel.
+	// Pictures selects the last feature map that is larger than one pixel. It is used for Grad-CAM.
 	Pictures
 )
 
-// New makes an Explainer of a network with the weights of a model file. output counts as in
-// Plan.Outputs.
+// New returns an Explainer for a network with the given weights from a model file. output is an index into
+// [nn.Plan.Outputs].
 func New(engine *tensor.Engine, spec nn.Spec, in nn.Input, weights []nn.Tensor, place Place, output int) (*Explainer, error) {
 	net, err := newNetwork(spec, in)
 	if err != nil {
@@ -82,7 +84,8 @@ func New(engine *tensor.Engine, spec nn.Spec, in nn.Input, weights []nn.Tensor, 
 	return e, nil
 }
 
-// withWeights gives a plan the weights, which have other names in it but the same order.
+// withWeights returns a plan that starts from the given weights. It matches the weights by position, because this
+// package renames the layers but keeps their order.
 func withWeights(plan *nn.Plan, weights []nn.Tensor) (*nn.Plan, error) {
 	own := slices.DeleteFunc(plan.Tensors(), func(t nn.Tensor) bool { return strings.HasPrefix(t.Name, tapPrefix) })
 	if len(own) != len(weights) {
@@ -95,8 +98,8 @@ func withWeights(plan *nn.Plan, weights []nn.Tensor) (*nn.Plan, error) {
 	return plan.StartFrom(weights)
 }
 
-// Shape returns the shape of the explained value: that of a record, of the vectors of its tokens,
-// or (channels, height, width).
+// Shape returns the shape of the explained activation. That is the shape of a record or of its token embeddings, or
+// (channels, height, width) for a feature map.
 func (e *Explainer) Shape() []int {
 	if t := e.taps[0]; t.patches != nil {
 		return []int{t.shape[1], t.patches[0], t.patches[1]}
@@ -104,7 +107,8 @@ func (e *Explainer) Shape() []int {
 	return e.taps[0].shape
 }
 
-// run computes the score and its gradients for copies of a record, which has a column for each input.
+// run computes the score and its gradients on a batch of identical copies of a record. record has one column for each
+// network input.
 func (e *Explainer) run(record []nn.Column, copies int) error {
 	b := &nn.Batch{Lanes: []int{0}, Rows: []int{0, copies}, Targets: []nn.Column{{F32: make([]float32, copies)}}}
 	for _, c := range record {
@@ -114,7 +118,7 @@ func (e *Explainer) run(record []nn.Column, copies int) error {
 		}
 		b.Inputs = append(b.Inputs, all)
 	}
-	for _, t := range e.taps { // a tap does not run on an empty text
+	for _, t := range e.taps { // Clear the previous results, because a tap is not run for an empty text.
 		t.x, t.dy = t.x[:0], t.dy[:0]
 	}
 	return e.trainer.Gradient(b, nil)

@@ -7,7 +7,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// featureMap returns the tap of Grad-CAM.
+// featureMap returns the tap that records the feature map for Grad-CAM. That is the output of the last convolution or,
+// in a vision transformer, the input of the last attention layer.
 func (net *network) featureMap() ([]*tap, error) {
 	rows, layers := net.rows, net.spec.Model
 	for i, row := range slices.Backward(rows) {
@@ -23,8 +24,8 @@ func (net *network) featureMap() ([]*tap, error) {
 	return nil, errors.New("the network has no layer that gives images, such as conv2d")
 }
 
-// lastAttentionInput returns the number of the layer normalization before the last attention, or -1.
-// Behind that attention, only the class token affects the output.
+// lastAttentionInput returns the index of the layer normalization that precedes the last attention layer, or -1. It is
+// the last place where the patches matter: after that attention, only the class token affects the output.
 func lastAttentionInput(layers []nn.Node) int {
 	found, norm := -1, -1
 	for i, l := range layers {
@@ -38,8 +39,8 @@ func lastAttentionInput(layers []nn.Node) int {
 	return found
 }
 
-// Map returns where in an image the network sees what raises an output: (height, width) of
-// the explained value. Negative numbers speak against it.
+// Map returns the Grad-CAM map of the image x for a class, with the height and width of the explained feature map.
+// Positive values mark regions that raise the class's score, and negative values mark regions that lower it.
 func (e *Explainer) Map(x []float32, class int) ([]float64, error) {
 	t, shape := e.taps[0], e.Shape()
 	e.score.class = class

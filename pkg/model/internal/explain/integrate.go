@@ -10,35 +10,38 @@ import (
 )
 
 const (
-	// The line from the baseline to the record starts with fineSteps points or, for a network of more
-	// than cheapFlops per record, with coarseSteps. Points are added, at most refinement at once.
+	// The path from the baseline to the record is first sampled at fineSteps points, or at coarseSteps points if the
+	// network takes more than cheapFlops per record. Each round of refinement then adds at most refinement points,
+	// until there are maxPoints.
 	fineSteps, coarseSteps = 128, 16
 	cheapFlops             = 1e8
 	refinement, maxPoints  = 8, 256
-	// tolerance is the error of the integral at which refinement ends, as a fraction of the distance
-	// that the score travels along the line.
+	// tolerance is the integration error at which refinement stops, as a fraction of the score's total variation along
+	// the path.
 	tolerance = 0.02
 )
 
-// Attribution holds the effects of the parts of a record on a score: the input of the loss or, for a
-// classifier, the log-odds of a class.
+// Attribution holds the effects of the parts of a record on a score. The score is the network output that the loss
+// receives or, for a classifier, the log-odds of a class.
 type Attribution struct {
 	// Effects has, for each input, the effect of each number or token.
 	Effects [][]float64
-	// Change is the score of the record minus that of the baseline. The effects add up to it, but
-	// for the error of the integration.
+	// Change is the record's score minus the baseline's score. The effects sum to it, apart from the error of numerical
+	// integration.
 	Change float64
 }
 
-// point is a place on the line from the baseline (0) to the record (1).
+// point holds the score and its derivatives at one position on the path from the baseline (0) to the record (1).
 type point struct {
 	place, score float64
-	slopes       [][]float64 // the derivative of the score, split as Attribution.Effects
-	slope        float64     // their sum
+	// slopes holds each input part's contribution to the derivative of the score. It is indexed like
+	// Attribution.Effects.
+	slopes [][]float64
+	slope  float64 // slope is the sum of slopes.
 }
 
-// Effects attributes the score of a class to the parts of a record. The record and its baseline have
-// a column for each input, with the same lengths.
+// Effects attributes the score of a class to the parts of a record, using integrated gradients. record and baseline
+// each have one column per network input, and corresponding columns must have the same length.
 func (e *Explainer) Effects(ctx context.Context, record, baseline []nn.Column, class int) (Attribution, error) {
 	e.score.class = class
 	for _, t := range e.taps {
@@ -72,7 +75,7 @@ func (e *Explainer) Effects(ctx context.Context, record, baseline []nn.Column, c
 	return integrate(line), nil
 }
 
-// measure computes the points at some places.
+// measure computes the score and its derivatives at the given positions on the path from the baseline to the record.
 func (e *Explainer) measure(record []nn.Column, places []float64) ([]point, error) {
 	for _, t := range e.taps {
 		t.places = places
@@ -101,14 +104,15 @@ func (e *Explainer) measure(record []nn.Column, places []float64) ([]point, erro
 	return points, nil
 }
 
-// sides returns the points whose mean slope stands for the interval from point i to the next: its ends.
-// The slopes at the baseline and the record are not used, because kinks often lie just there.
+// sides returns the two points whose mean slope represents the interval from point i to point i+1. These are normally
+// the interval's ends. The first and last points of the path are replaced by their neighbors, because the score often
+// has a kink exactly at the baseline or the record.
 func sides(line []point, i int) (left, right *point) {
 	return &line[max(i, 1)], &line[min(i+1, len(line)-2)]
 }
 
-// refine returns the middles of the intervals whose slopes fit their scores worst, or nothing if the
-// integral is good enough.
+// refine returns the positions to sample next: the midpoints of the intervals in which the slopes explain the change of
+// the score worst. It returns nil if the integral is accurate enough.
 func refine(line []point) (places []float64) {
 	type interval struct{ middle, miss float64 }
 	var all []interval

@@ -10,18 +10,18 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// Names that only networks of this package have.
+// These are the names of the layers that this package inserts into a network.
 const (
 	tapPrefix = "explained:"
 	scoreKind = "explain"
 )
 
-// network is a model as it works when it is applied. It has no blocks, and every layer has a name,
-// names its inputs and states its size, so that layers can be inserted anywhere.
+// network is a model in inference mode, in a form in which layers can be inserted anywhere. Its blocks are expanded
+// into single layers, and every layer has an explicit name, inputs and size.
 type network struct {
 	spec    nn.Spec
 	in      nn.Input
-	rows    []nn.Row // of spec.Model
+	rows    []nn.Row // rows[i] describes the shapes of spec.Model[i].
 	outputs []nn.ModelOutput
 }
 
@@ -58,7 +58,8 @@ func newNetwork(spec nn.Spec, in nn.Input) (*network, error) {
 		case "dot_product_attention":
 			set("dropout", 0.0)
 		case "batch_norm":
-			if n.Fields["affine"] == false { // no group can freeze it
+			// This layer has no parameters, so a parameter group cannot freeze it. Freeze it directly.
+			if n.Fields["affine"] == false {
 				set("lr_factor", 0.0)
 			}
 		case "dense", "ensemble_head":
@@ -76,7 +77,8 @@ func (net *network) layer(name string) *nn.Node {
 	return nil
 }
 
-// inputTaps returns a tap for every input of numbers, and for every embedding of tokens.
+// inputTaps returns the taps for integrated gradients: one for each numeric input, and one for each embedding layer
+// that reads input tokens.
 func (net *network) inputTaps() (taps []*tap) {
 	features := net.in.AllFeatures()
 	for i, f := range features {
@@ -93,7 +95,7 @@ func (net *network) inputTaps() (taps []*tap) {
 			source = l.From[0]
 		}
 		t := &tap{after: n.Name, column: -1, feature: slices.IndexFunc(features, func(f nn.Feature) bool { return f.Name == source })}
-		if t.feature < 0 || features[t.feature].Tokens == 0 { // the ids are computed
+		if t.feature < 0 || features[t.feature].Tokens == 0 { // Skip an embedding whose IDs are computed by other layers.
 			continue
 		}
 		if column, ok := n.Fields["column"].(int64); ok && !features[t.feature].Variable {
@@ -104,8 +106,8 @@ func (net *network) inputTaps() (taps []*tap) {
 	return taps
 }
 
-// scored returns the layer that computes the score of an output. It also reads the other outputs,
-// because a plan has no unused layers.
+// scored returns the layer that computes the score to explain from the given output. The layer also takes all other
+// outputs as inputs, because a plan must not have unused layers.
 func (net *network) scored(output int) nn.Node {
 	var layers []string
 	for _, o := range net.outputs {
@@ -118,8 +120,9 @@ func (net *network) scored(output int) nn.Node {
 	return nn.Node{Kind: scoreKind, From: append([]string{first}, layers...), Path: "explain"}
 }
 
-// tapped returns the plan with the taps behind their values, and the score at its end. All
-// parameters but one of each tap are frozen, so gradients reach the taps and no further.
+// tapped returns a plan of the network with each tap inserted after the activation that it records, and with the score
+// layer at the end. All parameters are frozen except for one dummy parameter per tap, so backpropagation reaches the
+// taps and goes no further.
 func (net *network) tapped(taps []*tap, s *score, output int) (*nn.Plan, error) {
 	spec := nn.Spec{Model: append(slices.Clone(net.spec.Model), net.scored(output)), Lanes: 1, Epochs: 1, StepsPerEpoch: 1,
 		Recipe: nn.Node{Kind: scoreKind}, Loss: nn.Node{Kind: "mse"}, Optimizer: nn.Node{Kind: "sgd"},

@@ -7,19 +7,24 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// tap is a layer that passes a value on and keeps it with its gradient. With places, the rows are
-// copies of one record, and row r is moved to places[r] on the line from base (0) to the record (1).
+// tap is a layer that passes an activation through, and records the activation and its gradient.
+//
+// If places is set, all rows of the batch are copies of one record, and the tap interpolates them. It moves row r to
+// the position places[r] on the path from the baseline (0) to the record (1).
 type tap struct {
-	after   string // the layer or the input whose value passes
-	feature int    // the input that the value is made of
-	column  int    // the token whose vector passes; -1 for those of all tokens
-	shape   []int
-	// patches is the height and width of the grid, if the value is a class token and the patches of an image.
+	after   string // after is the name of the layer or input whose output the tap records.
+	feature int    // feature is the index of the network input that the activation is derived from.
+	// column is the position of the single token whose embedding is recorded, or -1 if the activation covers the whole
+	// input.
+	column int
+	shape  []int
+	// patches is the height and width of the patch grid, if the activation consists of a class token and the patches of
+	// an image.
 	patches []int
 
 	places []float64
-	base   []float32 // of one record
-	x, dy  []float32 // of all rows
+	base   []float32 // base is the baseline's activation.
+	x, dy  []float32 // x and dy are the recorded activations and gradients of all rows.
 }
 
 func (t *tap) kind(name string) nn.LayerKind {
@@ -29,7 +34,8 @@ func (t *tap) kind(name string) nn.LayerKind {
 	}})
 }
 
-// Forward passes the value on, or places between it and the baseline.
+// Forward records the activation and passes it through. If t.places is set, it outputs interpolations between the
+// baseline and the activation instead.
 func (t *tap) Forward(p *nn.Pass) {
 	t.x = append(t.x[:0], p.X(0)...)
 	y := p.Y()
@@ -41,7 +47,7 @@ func (t *tap) Forward(p *nn.Pass) {
 	}
 }
 
-// Backward keeps the gradient.
+// Backward records the gradient, and does not propagate it further.
 func (t *tap) Backward(p *nn.Pass) {
 	t.dy = append(t.dy[:0], p.DY()...)
 	if dx := p.DX(0); dx != nil {
@@ -49,7 +55,8 @@ func (t *tap) Backward(p *nn.Pass) {
 	}
 }
 
-// addSlopes adds, for each part of the input, the derivative of row r's score along the line.
+// addSlopes adds to parts the contribution of each part of the input to the derivative of row r's score, along the path
+// from the baseline to the record.
 func (t *tap) addSlopes(parts []float64, r int) {
 	for i, base := range t.base {
 		part := t.column
@@ -60,12 +67,12 @@ func (t *tap) addSlopes(parts []float64, r int) {
 	}
 }
 
-// score is the last layer, and the recipe that differentiates it. It is the explained number: the
-// only one of its first input, or the log-odds of one class against the others.
+// score computes the number that is explained: the network's single output, or the log-odds of one class against all
+// others. It acts both as the network's last layer and as the training recipe that backpropagates from that layer.
 type score struct {
 	class  int
-	logit  bool      // the outputs are independent, so the score is that of the class alone
-	values []float64 // of the rows of the last batch
+	logit  bool      // logit is true if the outputs are independent labels, so that the score is the class's own logit.
+	values []float64 // values holds the score of each row of the last batch.
 }
 
 // UseLogits makes the score of a class its own logit, as suits the independent labels of a multi-label output.
@@ -87,7 +94,7 @@ func (s *score) Step(step *nn.Step) {
 	step.Network(0).Backward()
 }
 
-// Forward computes values, which take the place of the layer's output.
+// Forward computes the score of each row. It stores the scores in s.values, and not in the layer's output.
 func (s *score) Forward(p *nn.Pass) {
 	s.values = s.values[:0]
 	for logits := range slices.Chunk(p.X(0), len(p.X(0))/p.Rows()) {
@@ -99,7 +106,7 @@ func (s *score) Forward(p *nn.Pass) {
 	}
 }
 
-// Backward computes the gradient of the sum of values.
+// Backward computes the gradient of the sum of all rows' scores.
 func (s *score) Backward(p *nn.Pass) {
 	for i := range p.Inputs() {
 		clear(p.DX(i))
@@ -116,8 +123,9 @@ func (s *score) Backward(p *nn.Pass) {
 	}
 }
 
-// logSumOthers returns the logsumexp of the logits of the other classes, or 0 if there are none. A
-// logit by itself means nothing, because softmax ignores what all of them have in common.
+// logSumOthers returns the logsumexp of the logits of all classes except class, or 0 if there are no others.
+// Subtracting it turns a logit into log-odds. A logit alone is meaningless, because softmax ignores any offset that all
+// logits share.
 func logSumOthers(logits []float32, class int) float64 {
 	if len(logits) == 1 {
 		return 0

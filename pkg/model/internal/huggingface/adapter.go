@@ -14,10 +14,12 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
-// UnnamedBase stands for a pretrained model from a folder in a model file, which holds no paths.
+// UnnamedBase is the placeholder that a model file stores as the name of a base model from a local folder. Model files
+// never contain local paths.
 const UnnamedBase = "folder"
 
-// base returns the name of the pretrained model as Python's libraries take it, "" if it is unknown.
+// base returns the name and revision of the base model, in the form that the Python libraries accept. name is "" if it
+// is unknown.
 func (e *export) base() (name, revision string, onHub bool) {
 	name = cmp.Or(e.Base, e.entry.Base, e.entry.Model)
 	if ref, err := hub.ParseRef(name); err == nil {
@@ -26,7 +28,8 @@ func (e *export) base() (name, revision string, onHub bool) {
 	return choose(e.Base == "" && name == UnnamedBase, "", name), "", false
 }
 
-// addAdapter writes what LoRA has trained as an adapter of PEFT: the matrices of low rank, and the head.
+// addAdapter adds the files of a PEFT adapter, with the weights that LoRA training has changed: the low-rank matrices
+// and the head.
 func (e *export) addAdapter(rest []nn.Tensor, head []safetensors.Tensor) error {
 	base, revision, _ := e.base()
 	switch {
@@ -56,12 +59,13 @@ func (e *export) addAdapter(rest []nn.Tensor, head []safetensors.Tensor) error {
 		"task_type": map[string]any{"": "FEATURE_EXTRACTION", "ForCausalLM": "CAUSAL_LM", "ForSequenceClassification": "SEQ_CLS", "ForTokenClassification": "TOKEN_CLS"}[e.task],
 		"r":         e.entry.Rank, "lora_alpha": e.entry.Alpha, "bias": "none", "inference_mode": true, "fan_in_fan_out": e.net.Family == "gpt2",
 		"target_modules": e.net.Targets(), "lora_dropout": e.entry.LoRADropout, "modules_to_save": slices.Sorted(maps.Keys(saved))}
-	if e.net.Kind == pretrained.ImageModel { // PEFT has no task types for images
+	if e.net.Kind == pretrained.ImageModel { // PEFT has no task types for images.
 		config["task_type"] = nil
 	}
 	if e.multimodalBase() {
 		config["target_modules"] = e.nestInMultimodal(tensors)
-	} else if e.twoClasses() { // no module of the vision part has the name of a target
+	} else if e.twoClasses() {
+		// No module of the vision encoder has the name of a target module, so target_modules can stay as it is.
 		nested := slices.Clone(tensors)
 		e.nestInMultimodal(nested)
 		tensors = append(tensors, nested...)
@@ -76,14 +80,15 @@ func (e *export) multimodalBase() bool {
 	return e.entry.Config[pretrained.MultimodalKey] != nil && !e.twoClasses()
 }
 
-// twoClasses reports whether AutoModelForCausalLM loads only the text model of a multimodal base. That and the
-// multimodal class name their modules differently, so an adapter has each tensor under both names.
+// twoClasses reports whether the adapter must work with two classes of transformers. For some multimodal base models,
+// AutoModelForCausalLM loads only the text model, whose modules are named differently from those of the multimodal
+// class. The adapter then stores each tensor under both names.
 func (e *export) twoClasses() bool {
 	return e.entry.Config[pretrained.MultimodalKey] == "qwen3_5" && e.task == "ForCausalLM"
 }
 
-// nestInMultimodal gives an adapter's tensors the names that they have in the multimodal model.
-// It returns the target_modules, as a pattern that leaves out the vision and audio parts.
+// nestInMultimodal renames an adapter's tensors, in place, to the names that they have in the multimodal model. It
+// returns the value for target_modules, a pattern that excludes the vision and audio encoders.
 func (e *export) nestInMultimodal(tensors []safetensors.Tensor) string {
 	outer := choose(e.task == "", "", "model.")
 	for i, t := range tensors {
@@ -94,8 +99,9 @@ func (e *export) nestInMultimodal(tensors []safetensors.Tensor) string {
 	return `.*language_model\.(.*\.)?(` + strings.ReplaceAll(strings.Join(e.net.Targets(), "|"), ".", `\.`) + ")"
 }
 
-// checkBase returns an error unless the frozen tensors are those of the base model, which an adapter
-// does not hold. A base model that is not on this machine is not checked, unless the job started from an adapter.
+// checkBase verifies that the frozen tensors equal those of the base model, because an adapter does not include them.
+// If the base model is not available on this machine, it skips the check. That is an error if the job started from
+// another adapter, which may have been merged into the frozen tensors.
 func (e *export) checkBase(rest []nn.Tensor) error {
 	frozen := slices.DeleteFunc(slices.Clone(rest), func(t nn.Tensor) bool {
 		s, _ := e.net.Source(t.Name)

@@ -58,13 +58,16 @@ func (e *export) addCard() error {
 	return nil
 }
 
-// note says where the usual pipeline of transformers does not give the model's outputs; "" if it does.
+// note returns a warning about the cases in which the standard transformers pipeline does not reproduce the model's
+// outputs. It returns "" if there are none.
 func (e *export) note() string {
 	return strings.Join(slices.DeleteFunc(append([]string{e.loadingNote()}, e.notes...), func(note string) bool { return note == "" }), ". Also, ")
 }
 
 func (e *export) loadingNote() string {
-	if e.hasHead() && e.library() == "peft" { // with a config.json of its own, the folder would count as a whole model
+	// The adapter cannot include a config.json with the labels, because transformers would then treat the folder as a
+	// full model.
+	if e.hasHead() && e.library() == "peft" {
 		return fmt.Sprintf("pipeline(%q) cannot load this folder by its path, as it takes the head's size and labels from the base model; "+
 			"load it with the code in README.md, or export without --adapter", e.pipeline())
 	}
@@ -72,7 +75,9 @@ func (e *export) loadingNote() string {
 		return e.ollamaNote
 	}
 	note := `the head is a module of sentence-transformers, so load the folder with SentenceTransformer. pipeline("text-classification") would add a random head`
-	if e.net.Kind == pretrained.LanguageModel && e.shifted() { // its own head has no bias
+	// Training without pooling would not help, because a decoder's classification head in transformers has no bias for
+	// the shift.
+	if e.net.Kind == pretrained.LanguageModel && e.shifted() {
 		return note
 	}
 	return note + "; for that pipeline, train with model.pooling: none"
@@ -90,7 +95,7 @@ func (e *export) library() string {
 	return "transformers"
 }
 
-// pipeline returns the task as the Hub names it.
+// pipeline returns the model's pipeline tag, which is the name of its task on the Hugging Face Hub.
 func (e *export) pipeline() string {
 	image := e.net.Kind == pretrained.ImageModel
 	switch {
@@ -98,7 +103,7 @@ func (e *export) pipeline() string {
 		return "text-generation"
 	case e.entry.PerToken:
 		return "token-classification"
-	case e.hasHead() && e.pooling != "": // no pipeline of transformers has this head
+	case e.hasHead() && e.pooling != "": // No transformers pipeline supports this head.
 		return "feature-extraction"
 	case e.hasHead():
 		return choose(image, "image-classification", "text-classification")

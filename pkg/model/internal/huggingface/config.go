@@ -14,7 +14,7 @@ import (
 
 const identityClass = "torch.nn.modules.linear.Identity"
 
-// addConfig describes the architecture and the labels.
+// addConfig builds the contents of config.json, which describes the architecture and the labels.
 func (e *export) addConfig() error {
 	c := withFloats("", object(e.entry.Config)).(object)
 	for _, key := range []string{"_name_or_path", "auto_map", "num_labels", "_num_labels", "id2label", "label2id", "problem_type", "label_names", "label_descriptions",
@@ -24,7 +24,9 @@ func (e *export) addConfig() error {
 	e.config = c
 	var labels []string
 	if e.hasHead() {
-		if labels = e.Head.Labels; e.pooling != "" { // transformers would add a random head to a folder with labels
+		// Put the labels into a separate file. If config.json had them, transformers would add a randomly initialized
+		// head.
+		if labels = e.Head.Labels; e.pooling != "" {
 			c = object{}
 			e.addJSON(pretrained.DenseLabels, c)
 		}
@@ -49,7 +51,8 @@ func (e *export) addConfig() error {
 		}
 		c["id2label"], c["label2id"] = names, ids
 	}
-	if e.task == "ForSequenceClassification" && e.Head.Problem == Regression { // CrossEncoder would apply a sigmoid to one output
+	// Set the activation explicitly, because CrossEncoder would otherwise apply a sigmoid to a single output.
+	if e.task == "ForSequenceClassification" && e.Head.Problem == Regression {
 		c["sentence_transformers"] = object{"activation_fn": identityClass}
 	}
 	return nil
@@ -70,8 +73,8 @@ func (e *export) class() string {
 
 var floatKeys = regexp.MustCompile(`dropout|pdrop|_prob$|_eps|_theta$|_freq$|factor$|^beta_|^mscale|_range$|_rate$|_value$|softcapping$`)
 
-// withFloats returns a copy of a JSON value in which rates and factors have a decimal point. Go writes
-// 8.0 as 8, which Python reads as an int, and transformers checks types.
+// withFloats returns a copy of a JSON value in which rates and factors are always written with a decimal point. Go
+// writes 8.0 as 8, which Python reads as an int, and transformers checks the types of these fields.
 func withFloats(key string, value any) any {
 	switch value := value.(type) {
 	case object:
@@ -88,7 +91,8 @@ func withFloats(key string, value any) any {
 	return value
 }
 
-// addModules describes what sentence-transformers does behind the backbone.
+// addModules adds the configuration of the sentence-transformers modules that follow the backbone: pooling, dense
+// layers and normalization.
 func (e *export) addModules() {
 	var modules []object
 	add := func(kind string) (path string) {
@@ -122,7 +126,8 @@ func (e *export) addModules() {
 	e.addJSON("modules.json", modules)
 }
 
-// addSentenceConfig keeps the base model's settings of encoding, with the prompts that the model was trained with.
+// addSentenceConfig adds the sentence-transformers configuration. It keeps the base model's encoding settings, but uses
+// the prompts that the model was trained with.
 func (e *export) addSentenceConfig(prompt string) {
 	settings, prompts := object{}, object{}
 	if base, ok := e.entry.Config[pretrained.SentenceConfig].(object); ok {
@@ -145,7 +150,7 @@ func (e *export) addSentenceConfig(prompt string) {
 			prompts["default"], settings["prompts"], settings["default_prompt_name"] = prompt, prompts, "default"
 		}
 	}
-	if delete(settings, "include_prompt"); e.hasHead() { // it would cut the outputs of the head
+	if delete(settings, "include_prompt"); e.hasHead() { // truncate_dim would cut off outputs of the head.
 		delete(settings, "truncate_dim")
 	}
 	if len(settings) > 0 {

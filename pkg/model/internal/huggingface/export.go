@@ -1,15 +1,15 @@
-// Package huggingface writes a fine-tuned model as a folder that Python's libraries load.
+// Package huggingface exports a fine-tuned model as a folder that the Hugging Face Python libraries can load.
 //
-// The output of the model decides which library that is:
+// The model's output determines the library and the class:
 //
-//	next tokens                        transformers, AutoModelForCausalLM
-//	the family's own head              transformers, AutoModelForSequenceClassification or …ImageClassification
-//	a head on each token               transformers, AutoModelForTokenClassification
+//	next tokens                          transformers, AutoModelForCausalLM
+//	the family's own head                transformers, AutoModelForSequenceClassification or …ImageClassification
+//	a head on each token                 transformers, AutoModelForTokenClassification
 //	pooled text, or a linear head on it  sentence-transformers
-//	hidden states, image embeddings    transformers, AutoModel
-//	any output of a model of timm      timm
+//	hidden states, image embeddings      transformers, AutoModel
+//	any output of a timm model           timm
 //
-// Weights are float32, and memory holds all of them. Equal models give equal folders.
+// The weights are written as float32, and are all held in memory during the export. The output is deterministic.
 package huggingface
 
 import (
@@ -31,9 +31,10 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Model is what a folder is made of.
+// Model holds everything that is needed to export a model.
 type Model struct {
-	// Prompts, unless it is nil, replaces the prompts of the base model. That of "default" is used if none is named.
+	// Prompts, if not nil, replaces the base model's embedding prompts. The entry "default" is used when the user
+	// selects no prompt.
 	Prompts map[string]string
 
 	Name    string
@@ -41,22 +42,23 @@ type Model struct {
 	Fit     shard.Fit
 	Tensors []nn.Tensor
 	Head    Head
-	// EndTokens are those at which a language model stops generating.
+	// EndTokens lists the tokens at which a language model stops generating.
 	EndTokens []int32
 	// Quantized means that frozen weights were in int8 during training.
 	Quantized bool
-	// Difference says how much that changes the outputs; it may be empty.
+	// Difference is a sentence for the model card on how much the quantization changes the outputs. It may be empty.
 	Difference string
 	// Adapter writes LoRA as a PEFT adapter instead of merging it.
 	Adapter bool
-	// Base, unless it is "", replaces the job's name for the pretrained model.
+	// Base, if not empty, overrides the name of the base model in the job.
 	Base string
-	// Metrics, for the model card, were measured on this number of Records.
+	// Metrics holds the evaluation results for the model card, and Records is the number of records that were
+	// evaluated.
 	Metrics map[string]float64
 	Records int64
 }
 
-// Problem is the problem_type of transformers.
+// Problem is a value of the problem_type field in a transformers configuration.
 type Problem string
 
 // The problem types.
@@ -66,35 +68,37 @@ const (
 	Regression  Problem = "regression"
 )
 
-// Head says what the outputs of a classification or regression head mean.
+// Head describes the meaning of the outputs of a classification or regression head.
 type Head struct {
 	Problem Problem
-	// Labels names the outputs. Two classes may have a single output, the logit of the second.
+	// Labels holds the name of each output. A binary classifier may have two labels but a single output, which is the
+	// logit of the second class.
 	Labels []string
-	// For Regression, output i means Scale[i]*y + Shift[i].
+	// Scale and Shift convert a Regression output to the units of the data: output i with the value y stands for
+	// Scale[i]*y + Shift[i].
 	Scale, Shift []float64
 }
 
 // object is a JSON object.
 type object = map[string]any
 
-// export collects the files of a folder.
+// export collects the files of an exported folder before they are written.
 type export struct {
 	Model
 	entry job.Pretrained
 	net   *pretrained.Network
-	// task ends the name of the class in transformers, such as ForCausalLM; "" is the backbone alone.
+	// task is the suffix of the class name in transformers, such as "ForCausalLM". It is "" for the bare backbone.
 	task string
-	// pooling is set if sentence-transformers computes the output.
+	// pooling is the pooling mode, if the model is exported for sentence-transformers. Otherwise it is "".
 	pooling    string
-	ollamaNote string   // what the Modelfile lacks
-	notes      []string // where AutoTokenizer differs from training
+	ollamaNote string   // ollamaNote describes the limitations of the Ollama Modelfile.
+	notes      []string // notes describes where AutoTokenizer tokenizes differently from training.
 	config     object
 	files      map[string]func(io.Writer) error
 }
 
-// Check returns the error for which Write would refuse the architecture or the inputs of a model, and else
-// what a user of its folder must know, if anything. It reads no Tensors.
+// Check returns the error that Write would return for the model's architecture or inputs. If the model can be exported,
+// note holds any caveats for users of the folder. Check does not read m.Tensors.
 func Check(m Model) (note string, err error) {
 	e := &export{Model: m, files: map[string]func(io.Writer) error{}}
 	for _, step := range []func() error{e.chooseClass, e.addConfig, e.addInputs, e.addModelfile} {
@@ -105,7 +109,8 @@ func Check(m Model) (note string, err error) {
 	return e.note(), nil
 }
 
-// Write writes the model into a folder, which must be empty or absent. An error leaves no file in it.
+// Write exports the model to the folder dir, which must be empty or not exist. If it fails, it removes the files that
+// it has written.
 func Write(dir string, m Model) error {
 	e := &export{Model: m, files: map[string]func(io.Writer) error{}}
 	for _, step := range []func() error{func() error { return checkFolder(dir) }, e.chooseClass, e.addConfig, e.addInputs, e.addModelfile, e.addWeights, e.addCard} {
@@ -114,7 +119,8 @@ func Write(dir string, m Model) error {
 		}
 	}
 	e.addJSON(e.configFile(), e.config)
-	last := choose(e.Adapter, pretrained.AdapterConfig, e.configFile()) // so that nothing loads an unfinished folder
+	// Write the configuration last, so that no library loads an incomplete folder.
+	last := choose(e.Adapter, pretrained.AdapterConfig, e.configFile())
 	names := append(slices.DeleteFunc(slices.Sorted(maps.Keys(e.files)), func(name string) bool { return name == last }), last)
 	for i, name := range names {
 		path := filepath.Join(dir, name)
@@ -130,10 +136,11 @@ func Write(dir string, m Model) error {
 	return nil
 }
 
-// configFile names the configuration. transformers takes a folder with config.json for a whole model.
+// configFile returns the name of the model's configuration file. An adapter uses a different name, because transformers
+// treats any folder with a config.json as a full model.
 func (e *export) configFile() string { return choose(e.Adapter, "model_config.json", "config.json") }
 
-// remove deletes what it can of the files in dir, and of their subfolders.
+// remove deletes the named files in dir, and their subfolders once those are empty. It ignores errors.
 func remove(dir string, names []string) {
 	for _, name := range names {
 		_ = os.Remove(filepath.Join(dir, name))
@@ -156,7 +163,8 @@ func checkFolder(dir string) error {
 	return nil
 }
 
-// chooseClass finds the class that computes the model's output, or says why there is none.
+// chooseClass selects the Python class that reproduces the model's output, by setting e.task or e.pooling. It returns
+// an error if no class does.
 func (e *export) chooseClass() error {
 	const remedy = "; export it as ONNX instead"
 	switch all := e.Job.Pretrained; {
@@ -189,9 +197,10 @@ func (e *export) chooseClass() error {
 		}
 	case pooling != "":
 		e.pooling = pooling
-	case output == pretrained.Embedding, e.net.Kind == pretrained.LanguageModel && e.shifted(): // a decoder's head has no bias
+	// A decoder's classification head in transformers has no bias, so it cannot add the target's shift.
+	case output == pretrained.Embedding, e.net.Kind == pretrained.LanguageModel && e.shifted():
 		e.pooling = e.net.Pooling
-	case strings.HasPrefix(e.net.Family, "gemma4"): // transformers has no classifier for it
+	case strings.HasPrefix(e.net.Family, "gemma4"): // transformers has no classifier for Gemma 4.
 		e.pooling = e.net.Pooling
 	default:
 		e.task = "ForSequenceClassification"
@@ -220,7 +229,8 @@ func (e *export) addJSON(name string, value any) {
 	}
 }
 
-// editJSON returns the object of a file, which may be empty, and adds it to the folder. Numbers keep their spelling.
+// editJSON parses text, which may be empty, as a JSON object, and adds the object to the folder as the file name.
+// Changes that the caller makes to the returned object are written too. Numbers keep their original spelling.
 func (e *export) editJSON(name, text string) (object, error) {
 	value, decoder := object{}, json.NewDecoder(strings.NewReader(text))
 	decoder.UseNumber()

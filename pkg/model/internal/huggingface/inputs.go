@@ -12,14 +12,14 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// The files of a tokenizer that an export changes.
+// These are the tokenizer files that an export modifies.
 const (
 	tokenizerConfig  = "tokenizer_config.json"
 	generationConfig = "generation_config.json"
 	chatTemplate     = "chat_template.jinja"
 )
 
-// addInputs describes how texts or images become the input of the network.
+// addInputs adds the files that describe the preprocessing: the tokenizer for texts, or the image processor for images.
 func (e *export) addInputs() error {
 	if e.net.Kind == pretrained.ImageModel {
 		return e.addPreprocessing()
@@ -35,9 +35,11 @@ func (e *export) addInputs() error {
 	if e.entry.Output == pretrained.Tokens {
 		return e.addGeneration(t, settings)
 	}
-	e.removeTemplate(settings) // the model read plain texts, but sentence-transformers would apply it
+	// Remove the chat template. The model was trained on plain texts, but sentence-transformers would apply the
+	// template.
+	e.removeTemplate(settings)
 	delete(e.files, generationConfig)
-	// Padding on the left would shift learned positions.
+	// Pad on the right, because left padding would shift the learned position embeddings.
 	maps.Copy(settings, object{"model_max_length": length, "padding_side": "right", "truncation_side": choose(e.Fit.Tokenizers[0].TruncateLeft, "left", "right")})
 	if e.net.Kind == pretrained.LanguageModel {
 		e.addPadding(t, settings)
@@ -54,7 +56,8 @@ func (e *export) addInputs() error {
 	return nil
 }
 
-// addGeneration writes the end tokens, and the chat template that the model was trained with.
+// addGeneration adds the generation settings of a language model: its end tokens, and the chat template that it was
+// trained with.
 func (e *export) addGeneration(t *tokenizer.Tokenizer, settings object) error {
 	generation, err := e.editJSON(generationConfig, t.Files()[generationConfig])
 	if err != nil {
@@ -62,7 +65,7 @@ func (e *export) addGeneration(t *tokenizer.Tokenizer, settings object) error {
 	}
 	if len(e.EndTokens) > 0 {
 		generation["eos_token_id"] = e.EndTokens
-		delete(generation, "_from_model_config") // or transformers may prefer config.json
+		delete(generation, "_from_model_config") // With this key present, transformers may prefer the values in config.json.
 	}
 	data, ok := e.Job.Data.Options.(*dataset.Language)
 	if _, ownFile := t.Files()[chatTemplate]; !ok || data.Template == "" && len(data.TemplateArguments) == 0 && e.Fit.Omitted == "" && !ownFile {
@@ -71,7 +74,7 @@ func (e *export) addGeneration(t *tokenizer.Tokenizer, settings object) error {
 	chat, err := data.FittedChat(t, e.Fit)
 	if e.removeTemplate(settings); chat != nil {
 		e.addText(chatTemplate, chat.Source())
-		settings["chat_template"] = chat.Source() // Ollama's converter reads only this
+		settings["chat_template"] = chat.Source() // Ollama's converter reads the template only from this setting.
 	}
 	return err
 }
@@ -81,7 +84,8 @@ func (e *export) removeTemplate(settings object) {
 	delete(e.files, chatTemplate)
 }
 
-// addPadding gives a decoder the padding token by which transformers finds the end of a text in a batch.
+// addPadding sets a padding token for a decoder model. transformers needs that token to find the end of each text in a
+// batch.
 func (e *export) addPadding(t *tokenizer.Tokenizer, settings object) {
 	special := t.Special()
 	for _, id := range []int32{special.Pad, special.EOS, special.Unknown} {
@@ -92,7 +96,8 @@ func (e *export) addPadding(t *tokenizer.Tokenizer, settings object) {
 	}
 }
 
-// addPreprocessing describes the job's preprocessing, which may differ from the base model's.
+// addPreprocessing adds the image processor's configuration. It reflects the job's preprocessing, which may differ from
+// the base model's.
 func (e *export) addPreprocessing() error {
 	images, ok := e.Job.Data.Options.(*dataset.Images)
 	channels := e.Fit.Columns
@@ -121,7 +126,8 @@ func (e *export) addPreprocessing() error {
 	case e.net.Family == "dinov2" && !images.Stretch && square:
 		maps.Copy(processor, object{"image_processor_type": "BitImageProcessor", "size": object{"shortest_edge": int(float64(side) / crop)},
 			"do_center_crop": true, "crop_size": object{"height": side, "width": side}})
-	case !e.isTimm() && !images.Stretch && square && side < 384: // it does not crop larger sizes
+	// ConvNextImageProcessor does not crop at sizes of 384 and above.
+	case !e.isTimm() && !images.Stretch && square && side < 384:
 		maps.Copy(processor, object{"image_processor_type": "ConvNextImageProcessor", "size": object{"shortest_edge": side}, "crop_pct": crop})
 	default:
 		return fmt.Errorf("no image processor of this model's library makes images of %d x %d with the job's stretch and crop_pct; export it as ONNX instead", images.Height, images.Width)
@@ -130,7 +136,8 @@ func (e *export) addPreprocessing() error {
 	return nil
 }
 
-// perUnit converts a number from pixels up to 255 to pixels up to 1, without the noise of the division.
+// perUnit converts x from the pixel range [0, 255] to the range [0, 1]. It rounds the result to 14 digits, to remove
+// the rounding noise of the division.
 func perUnit(x float64) float64 {
 	rounded, _ := strconv.ParseFloat(strconv.FormatFloat(x/255, 'g', 14, 64), 64)
 	return rounded

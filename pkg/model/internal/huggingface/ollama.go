@@ -10,7 +10,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// addModelfile makes the folder of a merged language model ready for `ollama create`.
+// addModelfile adds an Ollama Modelfile, so that `ollama create` can import the folder. It does nothing unless the
+// export is a full language model, as opposed to an adapter.
 func (e *export) addModelfile() (err error) {
 	data, ok := e.Job.Data.Options.(*dataset.Language)
 	if !ok || e.entry.Output != pretrained.Tokens || e.Adapter {
@@ -30,7 +31,8 @@ func (e *export) addModelfile() (err error) {
 	return nil
 }
 
-// respellRope writes rope_parameters as transformers 4 did. Version 5 reads both forms, but Ollama only the old one, and would use its default theta.
+// respellRope rewrites rope_parameters in the configuration to the layout of transformers 4. Version 5 reads both
+// layouts. Ollama reads only the old one, and would otherwise fall back to its default theta.
 func (e *export) respellRope() {
 	rope, _ := e.config["rope_parameters"].(object)
 	if rope["rope_theta"] == nil || e.config["rope_scaling"] != nil {

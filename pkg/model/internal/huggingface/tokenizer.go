@@ -11,15 +11,16 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// Training follows tokenizer.json. A class such as GPT2Tokenizer takes only the vocabulary from that file and has
-// its own rules for the rest, so a folder names the one class that follows it, and states what other classes imply.
+// genericTokenizer is the only tokenizer class of transformers that follows tokenizer.json exactly, as training does. A
+// class such as GPT2Tokenizer takes only the vocabulary from that file, and applies its own rules for the rest. An
+// export therefore selects this class, and spells out the settings that the original class would imply.
 const genericTokenizer = "PreTrainedTokenizerFast"
 
 // tokenizerFile is the content of tokenizer.json, by section.
 type tokenizerFile map[string]json.RawMessage
 
-// addTokenizer adds the files with which AutoTokenizer gives the ids of training, and returns the content of
-// tokenizer_config.json. Where no file can achieve that, it adds a note.
+// addTokenizer adds tokenizer files with which AutoTokenizer produces the same token IDs as training. Where that is
+// impossible, it adds a note. It returns the contents of tokenizer_config.json, which the caller may still modify.
 func (e *export) addTokenizer(t *tokenizer.Tokenizer) (settings object, err error) {
 	files := t.Files()
 	for name, content := range files {
@@ -43,7 +44,8 @@ func (e *export) addTokenizer(t *tokenizer.Tokenizer) (settings object, err erro
 	if e.entry.PerToken && file.section("pre_tokenizer")["type"] == "ByteLevel" {
 		e.spaceWords(file)
 	}
-	if space, ok := file.section("pre_tokenizer")["add_prefix_space"]; ok { // transformers 4 overrides the file with this setting
+	// Repeat the setting here, because transformers 4 overrides tokenizer.json with it.
+	if space, ok := file.section("pre_tokenizer")["add_prefix_space"]; ok {
 		settings["add_prefix_space"] = space
 	}
 	nameTokens(t, settings)
@@ -52,9 +54,9 @@ func (e *export) addTokenizer(t *tokenizer.Tokenizer) (settings object, err erro
 	return settings, nil
 }
 
-// section returns a part such as the normalizer, or nil.
+// section returns a top-level section of tokenizer.json, such as "normalizer", or nil if it is absent.
 func (f tokenizerFile) section(name string) (fields object) {
-	_ = json.Unmarshal(f[name], &fields) // it may be absent
+	_ = json.Unmarshal(f[name], &fields) // Ignore the error: the section may be absent.
 	return fields
 }
 
@@ -65,31 +67,36 @@ func (e *export) inputNames() []string {
 	return []string{"input_ids", "attention_mask"}
 }
 
-// cleanPostProcessor removes RoBERTa's fields from BERT's post-processor, which has them if it was made from vocab.txt.
-// The library tokenizers goes by the fields, not by the type, and would write pairs as RoBERTa does.
+// cleanPostProcessor removes RoBERTa's fields from a BERT post-processor, which has them if the tokenizer was converted
+// from vocab.txt. The tokenizers library picks the processor by its fields and not by its type, so it would format text
+// pairs in RoBERTa's way.
 func (e *export) cleanPostProcessor(file tokenizerFile) {
 	if fields := file.section("post_processor"); fields["type"] == "BertProcessing" && fields["trim_offsets"] != nil {
-		file["post_processor"], _ = json.Marshal(object{"type": fields["type"], "cls": fields["cls"], "sep": fields["sep"]}) // it was JSON
+		// Marshaling cannot fail, because the values were parsed from JSON.
+		file["post_processor"], _ = json.Marshal(object{"type": fields["type"], "cls": fields["cls"], "sep": fields["sep"]})
 		e.addJSON(tokenizer.File, file)
 	}
 }
 
-// spaceWords makes a byte-level tokenizer put a space before each word, as Tokenizer.EncodeWords does.
+// spaceWords configures a byte-level tokenizer to put a space before each word, as Tokenizer.EncodeWords does in
+// training.
 func (e *export) spaceWords(file tokenizerFile) {
-	for _, name := range []string{"pre_tokenizer", "post_processor"} { // the second trims that space from the offsets
+	// The post-processor needs the setting too, to trim that space from the offsets.
+	for _, name := range []string{"pre_tokenizer", "post_processor"} {
 		if fields := file.section(name); fields["add_prefix_space"] != nil {
 			fields["add_prefix_space"] = true
-			file[name], _ = json.Marshal(fields) // it was JSON
+			file[name], _ = json.Marshal(fields) // Marshaling cannot fail, because the values were parsed from JSON.
 		}
 	}
 	e.addJSON(tokenizer.File, file)
 	e.notes = append(e.notes, "the model was trained on words, so give the tokenizer a list of them with is_split_into_words=True; in a whole text, punctuation gets other ids")
 }
 
-// nameTokens gives settings the tokens with a role that only special_tokens_map.json or the class has named.
+// nameTokens adds the special tokens, such as "eos_token", that are missing from settings. They are otherwise defined
+// only in special_tokens_map.json, or implied by the original tokenizer class.
 func nameTokens(t *tokenizer.Tokenizer, settings object) {
 	var named object
-	_ = json.Unmarshal([]byte(t.Files()["special_tokens_map.json"]), &named) // it may be absent
+	_ = json.Unmarshal([]byte(t.Files()["special_tokens_map.json"]), &named) // Ignore the error: the file may be absent.
 	for key, value := range named {
 		if token, ok := value.(object); ok && token["content"] != nil {
 			value = token["content"]
@@ -118,11 +125,12 @@ func nameTokens(t *tokenizer.Tokenizer, settings object) {
 	}
 }
 
-// listAddedTokens makes the added tokens of settings those of the file. transformers adds every other token that
-// settings name, and then finds it within texts.
+// listAddedTokens sets the added tokens in settings to exactly those of tokenizer.json. It adds a note if settings
+// mention any other special token. transformers would register such a token too and match it inside texts, unlike
+// training.
 func (e *export) listAddedTokens(file tokenizerFile, settings object) {
 	var added []object
-	_ = json.Unmarshal(file["added_tokens"], &added) // there may be none
+	_ = json.Unmarshal(file["added_tokens"], &added) // Ignore the error: the file may have no added tokens.
 	byID, known := object{}, map[any]bool{nil: true, "": true}
 	for _, token := range added {
 		id, _ := token["id"].(float64)
@@ -142,7 +150,8 @@ func (e *export) listAddedTokens(file tokenizerFile, settings object) {
 	}
 }
 
-// tokensIn returns the tokens of a setting: a string, an object with content, or a list or an object of those.
+// tokensIn returns the tokens in the value of a tokenizer setting. The value is a string, an object with a "content"
+// key, or a list or object of such values.
 func tokensIn(value any) (tokens []string) {
 	switch value := value.(type) {
 	case string:
@@ -160,7 +169,8 @@ func tokensIn(value any) (tokens []string) {
 	return tokens
 }
 
-// checkForcedClass notes a tokenizer that differs from the class which transformers 5 takes for a model type, whatever the folder names.
+// checkForcedClass adds a note if transformers 5 would tokenize differently from training. For Qwen model types, that
+// version always uses Qwen's tokenizer class, regardless of the class that the folder specifies.
 func (e *export) checkForcedClass(file tokenizerFile) {
 	const qwen = `(?i:'s|'t|'re|'ve|'m|'ll|'d)|[^\r\n\p{L}\p{N}]?%s+|\p{N}| ?[^\s%s\p{N}]+[\r\n]*|\s*[\r\n]+|\s+(?!\S)|\s+`
 	kind, _ := e.config["model_type"].(string)
@@ -172,9 +182,9 @@ func (e *export) checkForcedClass(file tokenizerFile) {
 			Spaced  bool `json:"add_prefix_space"`
 		} `json:"pretokenizers"`
 	}
-	_ = json.Unmarshal(file["pre_tokenizer"], &pre) // another kind has no steps
+	_ = json.Unmarshal(file["pre_tokenizer"], &pre) // Ignore the error: other kinds of pre-tokenizer leave Steps empty.
 	same := file.section("normalizer")["type"] == "NFC" && len(pre.Steps) == 2 && pre.Steps[0].Pattern.Regex == pattern && pre.Steps[1].Type == "ByteLevel" && !pre.Steps[1].Spaced
-	if pattern != "" && !same && !e.Adapter { // an adapter has no config.json
+	if pattern != "" && !same && !e.Adapter { // An adapter is not affected, because it has no config.json with a model type.
 		e.notes = append(e.notes, fmt.Sprintf("AutoTokenizer of transformers 5 splits the texts of every %s model by Qwen's rules, which give other ids than training; "+
 			"load the tokenizer with %s.from_pretrained", kind, genericTokenizer))
 	}

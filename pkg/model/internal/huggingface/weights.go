@@ -10,7 +10,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
-// The tensors of a dense layer.
+// These are the name suffixes of a dense layer's tensors.
 const (
 	weight = ".weight"
 	bias   = ".bias"
@@ -18,7 +18,7 @@ const (
 	loraB  = ".lora_B.weight"
 )
 
-// addWeights writes the tensors under the names that they have in the chosen class.
+// addWeights adds the weight files, with each tensor named as the chosen Python class expects.
 func (e *export) addWeights() error {
 	rest, head, err := e.splitHead()
 	if err != nil {
@@ -38,14 +38,16 @@ func (e *export) addWeights() error {
 	for _, t := range e.merge(rest) {
 		stored := e.stored(t)
 		tensors = append(tensors, stored)
-		if norm, ok := strings.CutSuffix(stored.Name, ".running_var"); ok { // a buffer of PyTorch that changes no result
+		// PyTorch's batch norm has this extra buffer, which does not affect the results.
+		if norm, ok := strings.CutSuffix(stored.Name, ".running_var"); ok {
 			tensors = append(tensors, safetensors.Tensor{Name: norm + ".num_batches_tracked", Shape: []int{}, I64: []int64{0}})
 		}
 	}
 	if e.needsPooler() {
 		tensors = append(tensors, identity("pooler.dense", e.net.Width)...)
 	}
-	if e.net.Family == "dinov2" && e.entry.Config["use_mask_token"] != false { // only pretraining uses it
+	// DINOv2 has a mask token that only pretraining uses, so zeros suffice.
+	if e.net.Family == "dinov2" && e.entry.Config["use_mask_token"] != false {
 		name := choose(e.task == "", "", "dinov2.") + "embeddings.mask_token"
 		tensors = append(tensors, safetensors.Tensor{Name: name, Shape: []int{1, e.net.Width}, F32: make([]float32, e.net.Width)})
 	}
@@ -53,7 +55,8 @@ func (e *export) addWeights() error {
 	return nil
 }
 
-// addProjections writes the tensors of the Dense modules that project an embedding, and returns the others.
+// addProjections adds the weight files of the sentence-transformers Dense modules that project the embedding. It
+// returns the remaining tensors.
 func (e *export) addProjections(tensors []nn.Tensor) (rest []nn.Tensor) {
 	modules := map[string][]safetensors.Tensor{}
 	for _, t := range tensors {
@@ -71,10 +74,11 @@ func (e *export) addProjections(tensors []nn.Tensor) (rest []nn.Tensor) {
 	return rest
 }
 
-// needsPooler reports whether the class has a pooler that the model does not use.
+// needsPooler reports whether the Python class has a pooler layer that our model lacks, so that the export must supply
+// placeholder weights.
 func (e *export) needsPooler() bool { return e.task == "" && e.net.Pooler }
 
-// identity returns the tensors of a dense layer that changes nothing.
+// identity returns the weight and the bias of a dense layer that computes the identity function.
 func identity(name string, width int) []safetensors.Tensor {
 	w := make([]float32, width*width)
 	for i := range width {
@@ -90,7 +94,7 @@ func named(layer string, tensors []safetensors.Tensor) []safetensors.Tensor {
 	return tensors
 }
 
-// stored returns a tensor with the name and the layout of the files.
+// stored converts a tensor to the name and the memory layout that Hugging Face files use.
 func (e *export) stored(t nn.Tensor) safetensors.Tensor {
 	s, _ := e.net.Source(t.Name)
 	out := safetensors.Tensor{Name: s.Name, Shape: s.Shape(t.Shape), F32: t.Widen().F32}
@@ -103,8 +107,8 @@ func (e *export) stored(t nn.Tensor) safetensors.Tensor {
 	return out
 }
 
-// merge returns the tensors with the LoRA adapters added to their weights. Embeddings and the head
-// of a language model have no adapters, so they stay tied.
+// merge returns the tensors with each LoRA adapter merged into its weight matrix. A language model's embeddings and
+// output head have no adapters, so they remain tied.
 func (e *export) merge(tensors []nn.Tensor) (merged []nn.Tensor) {
 	values := map[string][]float32{}
 	for _, t := range tensors {
@@ -136,8 +140,9 @@ func lastDense(n *pretrained.Network) string {
 	return ""
 }
 
-// splitHead separates the last layer of a head from the other tensors. Its tensors are named weight
-// and bias, and compute one output for each label, in the units of the target.
+// splitHead separates the last layer of the head from the other tensors. It converts that layer to have one output per
+// label, and folds the target's scaling into it, so that the outputs are in the units of the data. The layer's tensors
+// are named only by their suffixes, ".weight" and ".bias".
 func (e *export) splitHead() (rest []nn.Tensor, head []safetensors.Tensor, err error) {
 	if !e.hasHead() {
 		return e.Tensors, nil, nil
@@ -158,7 +163,8 @@ func (e *export) splitHead() (rest []nn.Tensor, head []safetensors.Tensor, err e
 	if b == nil {
 		b = make([]float32, len(w)/width)
 	}
-	if len(b) == 1 && labels == 2 { // softmax(0, z) is (1 - sigmoid(z), sigmoid(z))
+	// Expand a single logit z to two classes, because softmax(0, z) is (1 - sigmoid(z), sigmoid(z)).
+	if len(b) == 1 && labels == 2 {
 		w, b = append(make([]float32, width), w...), []float32{0, b[0]}
 	}
 	if len(b) != labels {
@@ -174,7 +180,8 @@ func (e *export) splitHead() (rest []nn.Tensor, head []safetensors.Tensor, err e
 	return rest, head[:choose(biased, 2, 1)], nil
 }
 
-// nameHead gives the tensors of splitHead the name of the last layer in the family's own head.
+// nameHead prefixes the head tensors from splitHead with the name of the last layer in the model family's standard
+// head.
 func (e *export) nameHead(head []safetensors.Tensor) ([]safetensors.Tensor, error) {
 	own, err := pretrained.Build(e.entry.Config, pretrained.Options{Output: pretrained.Head, Mode: pretrained.Full, PerToken: e.entry.PerToken})
 	if err != nil {

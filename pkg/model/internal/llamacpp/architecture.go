@@ -13,19 +13,22 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// architecture is how llama.cpp computes a family.
+// architecture describes how llama.cpp implements a model family.
 type architecture struct {
 	name, activation string
-	// biased lists the layers that may have a bias.
+	// biased is a space-separated list of the layers that may have a bias.
 	biased string
-	// centeredNorms means that the model's norms multiply by 1 + weight.
+	// centeredNorms is true if the model's normalization layers multiply by 1 + weight instead of by weight.
 	centeredNorms bool
-	// names adds to those of rename. visible lists special tokens that llama.cpp parses in answers.
+	// names extends the table of tensor names in File.rename. visible lists special tokens that must remain visible in
+	// answers, because llama.cpp parses them.
 	names   map[string]string
 	visible []string
-	// positions adds the rotary embeddings and windows of the attention layers, and what else the architecture reads.
+	// positions adds the metadata for rotary embeddings and sliding windows, and any other metadata that are specific
+	// to the architecture.
 	positions func(f *File, layers []attention) error
-	// order, if not nil, returns the row of the model's tensor that llama.cpp wants at a place. edit, if not nil, changes a row.
+	// order, if not nil, permutes the rows of a tensor: it maps a row index in llama.cpp to the row index in our model.
+	// edit, if not nil, modifies a row in place before it is written.
 	order func(f *File, layer string, row int) int
 	edit  func(f *File, layer string, row []float32)
 }
@@ -49,7 +52,8 @@ func architectures() map[string]architecture {
 	}
 }
 
-// interleave is the order for rotary embeddings that turn neighboring elements of a head, not its two halves.
+// interleave is the row order for architectures whose rotary embeddings in llama.cpp rotate pairs of adjacent elements.
+// Our model pairs the two halves of each head instead, so the query and key rows must be interleaved.
 func interleave(f *File, layer string, row int) int {
 	if layer != "attn_q" && layer != "attn_k" {
 		return row
@@ -58,12 +62,12 @@ func interleave(f *File, layer string, row int) int {
 	return row - row%width + row%2*width/2 + row%width/2
 }
 
-// attention has the fields of an attention layer. Absent ones are zero.
+// attention holds the settings of an attention layer. A setting that the layer does not have is zero.
 type attention struct {
 	heads, kvHeads, window, rotated int
 	theta, scale, ropeScale         float64
 	divisors                        []float32
-	width                           int // of a key head
+	width                           int // width is the size of one key head.
 	linear                          bool
 }
 
@@ -89,11 +93,12 @@ func number(field any) float64 {
 	return x
 }
 
-// set and size write and read the metadata of the architecture.
+// set writes a metadata value under the architecture's key prefix, and size reads an integer value back.
 func (f *File) set(key string, value any) { f.metadata[f.arch.name+"."+key] = value }
 func (f *File) size(key string) int       { return f.metadata[f.arch.name+"."+key].(int) }
 
-// addArchitecture takes the sizes from the layers, in which pkg/pretrained has resolved all defaults of the configuration.
+// addArchitecture adds the architecture's metadata, such as the numbers of layers and heads. It reads them from the
+// network's layers and not from the configuration, because package pretrained has already resolved all defaults there.
 func (f *File) addArchitecture() error {
 	net, known := f.model.Entry.Network, false
 	if f.arch, known = architectures()[net.Family]; !known {
@@ -148,7 +153,8 @@ const ollamaWindow = "beyond the sliding window of %d tokens, Ollama 0.24 comput
 
 var errScaledRope = errors.New("GGUF is not implemented for the rope_scaling of this model")
 
-// plainPositions is for unscaled rotary embeddings. llama.cpp ignores windows here, so the context ends where one would matter.
+// plainPositions handles architectures with unscaled rotary embeddings. llama.cpp ignores sliding windows in these
+// architectures, so plainPositions limits the context length to the window size.
 func plainPositions(f *File, layers []attention) error {
 	for _, a := range layers {
 		if a.divisors != nil || a.scale != 0 {
@@ -162,7 +168,8 @@ func plainPositions(f *File, layers []attention) error {
 	return nil
 }
 
-// takeDivisors moves the divisors of the frequencies, which all layers share, into tensors.
+// takeDivisors writes the divisors of the rotary frequencies, which all layers share, as one tensor for each of names.
+// It then clears the divisors in layers.
 func (f *File) takeDivisors(layers []attention, names ...string) {
 	divisors := layers[0].divisors
 	for i := range layers {
@@ -178,7 +185,8 @@ func llamaPositions(f *File, layers []attention) error {
 	return plainPositions(f, layers)
 }
 
-// phi3Positions gives LongRoPE its short factors at every length, as training does.
+// phi3Positions adds the rotary embedding metadata of Phi-3. It makes LongRoPE use its short factors at every sequence
+// length, as training does.
 func phi3Positions(f *File, layers []attention) error {
 	f.set("attention.sliding_window", 0)
 	f.set("rope.scaling.original_context_length", f.size("context_length"))
@@ -196,7 +204,8 @@ func smolLM3Positions(f *File, layers []attention) error {
 	return plainPositions(f, layers)
 }
 
-// gemma3Positions checks what llama.cpp or Ollama assume of Gemma 3 instead of reading it.
+// gemma3Positions adds the rotary embedding and window metadata of Gemma 3. It also checks the model against the
+// settings that llama.cpp or Ollama hard-code instead of reading them from the file.
 func gemma3Positions(f *File, layers []attention) error {
 	const pattern, localTheta, layersOf27B = 6, 1e4, 62
 	scaledBy := f.size("attention.key_length")

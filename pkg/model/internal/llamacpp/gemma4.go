@@ -14,9 +14,10 @@ func gemma4Architecture() architecture {
 			"per_layer_input_gate": "inp_gate", "per_layer_projection": "proj", "post_per_layer_input_norm": "post_norm"}}
 }
 
-// gemma4Layers adds the sizes of the two types of layers, sliding and full, and says which layers reuse keys and values.
+// gemma4Layers adds the metadata of Gemma 4: the sizes of its sliding-window and full attention layers, and how many
+// layers reuse the keys and values of earlier layers.
 func gemma4Layers(f *File, layers []attention) error {
-	local, full, own := layers[0], layers[len(layers)-1], 0 // own counts the layers that compute keys
+	local, full, own := layers[0], layers[len(layers)-1], 0 // own counts the layers that compute their own keys.
 	var slides []bool
 	var kvHeads, inner []int32
 	for i, a := range layers {
@@ -50,7 +51,8 @@ func gemma4Layers(f *File, layers []attention) error {
 	}
 	divisors := slices.Repeat([]float32{1}, full.width/2)
 	for i, d := range full.divisors {
-		divisors[i] = min(d, 1e30) // proportional RoPE stops the low frequencies; llama-quantize would refuse infinity
+		// Proportional RoPE disables the low frequencies with an infinite divisor, which llama-quantize would reject.
+		divisors[i] = min(d, 1e30)
 	}
 	f.takeDivisors([]attention{{divisors: divisors}}, "rope_freqs.weight")
 	f.note(ollamaWindow, local.window)

@@ -8,9 +8,11 @@ import (
 	"strings"
 )
 
-// JSON is not Jinja, least of all that of llama.cpp: it has no null, no exponents, and no escapes \u and \/.
+// This file converts JSON values to Jinja literals. JSON cannot simply be pasted into a template, because llama.cpp's
+// Jinja has no null, no exponents in numbers, and no \u or \/ escapes.
 
-// literal returns the next JSON value of a decoder with UseNumber as a Jinja expression. Objects keep their order.
+// literal reads the next JSON value from d, and returns it as a Jinja expression. Objects keep their key order. d must
+// have UseNumber set.
 func (f *File) literal(d *json.Decoder) (string, error) {
 	token, err := d.Token()
 	switch token := token.(type) {
@@ -26,7 +28,8 @@ func (f *File) literal(d *json.Decoder) (string, error) {
 	return "none", err
 }
 
-// collection returns the list or the object that open has begun.
+// collection reads the rest of the JSON list or object whose opening delimiter is open, and returns it as a Jinja
+// expression.
 func (f *File) collection(d *json.Decoder, open json.Delim) (string, error) {
 	var b strings.Builder
 	for i := 0; d.More(); i++ {
@@ -45,12 +48,13 @@ func (f *File) collection(d *json.Decoder, open json.Delim) (string, error) {
 	if open == '[' {
 		return "[" + b.String() + "]", err
 	}
-	return "{" + b.String() + " }", err // "}}" would end an expression
+	return "{" + b.String() + " }", err // The space avoids "}}", which would end the Jinja expression.
 }
 
-// number keeps integers and floats apart, because templates print 1 and 1.0.
+// number returns n as a Jinja literal. It preserves the distinction between integers and floats, because templates
+// print 1 and 1.0 differently.
 func (f *File) number(n json.Number) string {
-	const minNormal = 0x1p-1022 // llama.cpp refuses smaller floats
+	const minNormal = 0x1p-1022 // llama.cpp rejects floats that are smaller than this.
 	if _, err := n.Int64(); err == nil {
 		return string(n)
 	}
@@ -66,7 +70,8 @@ func (f *File) number(n json.Number) string {
 	return text
 }
 
-// quote returns a string literal. It escapes line breaks, which lexers normalize, and leaves other characters as they are.
+// quote returns text as a Jinja string literal. It escapes quotes and backslashes, and also line breaks, which Jinja
+// lexers would normalize.
 func (f *File) quote(text string) string {
 	if strings.Contains(text, "\x00") {
 		f.note("llama.cpp ends a chat template at a NUL character, so %.40q is written without it", text)
@@ -76,7 +81,7 @@ func (f *File) quote(text string) string {
 
 var identifier = regexp.MustCompile(`^[A-Za-z_]\w*$`)
 
-// isVariable reports whether a template can read an argument of this name in llama.cpp.
+// isVariable reports whether name is a valid variable name in llama.cpp's templates.
 func isVariable(name string) bool {
 	return identifier.MatchString(name) && !slices.Contains([]string{"true", "false", "none", "True", "False", "None"}, name)
 }

@@ -1,7 +1,9 @@
-// Package llamacpp converts a fine-tuned language model to the architectures and tokenizers of llama.cpp, for a GGUF file.
+// Package llamacpp converts a fine-tuned language model to a GGUF file, in terms of the architectures and tokenizers of
+// llama.cpp.
 //
-// llama.cpp has fixed code for each architecture and pre-tokenizer, which metadata only selects. A model that this code would
-// compute differently is refused. Differences that only some texts show become notes.
+// llama.cpp hard-codes each architecture and pre-tokenizer, and the file's metadata only select among them. The
+// conversion fails if that code would compute the model differently from training. Differences that affect only some
+// texts are reported as notes instead.
 package llamacpp
 
 import (
@@ -15,24 +17,27 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// Model is what a file is made of.
+// Model holds everything that is needed to write a GGUF file.
 type Model struct {
 	ollama.Model
 	Entry job.Pretrained
-	// Tensors may have a Stream. Memory holds one of those at a time.
+	// Tensors holds the weights. A tensor with a Stream is loaded on demand, so that only one such tensor is in memory
+	// at a time.
 	Tensors []nn.Tensor
-	// Type is that of the matrices.
+	// Type is the storage type of the weight matrices.
 	Type gguf.Type
-	// Template is the chat template, even if the model was trained on documents. It is nil if there is none.
+	// Template is the chat template, or nil if there is none. It is set even if the model was trained on plain
+	// documents.
 	Template *tokenizer.Chat
-	// Prompt has the ids of any prompt, as in training. AnswerEnd is the token that ends an answer.
+	// Prompt holds the token IDs of an arbitrary prompt, encoded as in training. AnswerEnd is the token that ends an
+	// answer.
 	Prompt    []int32
 	AnswerEnd int32
 }
 
-// File is a converted model, whose weights have not been read yet.
+// File is a converted model that is ready to be written. Its weights are only read when Write is called.
 type File struct {
-	// Notes say where llama.cpp and Ollama will differ from training.
+	// Notes describes where llama.cpp and Ollama will behave differently from training.
 	Notes []string
 
 	model    Model
@@ -41,7 +46,7 @@ type File struct {
 	tensors  []gguf.Tensor
 }
 
-// Convert returns the file for a model, or the reason why llama.cpp cannot run it.
+// Convert converts a model to a GGUF file. It returns an error if llama.cpp cannot run the model correctly.
 func Convert(m Model) (*File, error) {
 	const mostlyF16, mostlyQ8 = 1, 7
 	f := &File{model: m, metadata: gguf.Metadata{"general.type": "model", "general.file_type": mostlyF16, "general.quantization_version": 2}}

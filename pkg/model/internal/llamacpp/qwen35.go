@@ -16,7 +16,7 @@ func qwen35Architecture() architecture {
 			switch layer {
 			case "ssm_a":
 				row[0] = -float32(detmath.Exp(float64(row[0])))
-			case "ssm_out": // its columns are the value heads
+			case "ssm_out": // The columns of this matrix are grouped by value head, so reorder them to match.
 				grouped, width := slices.Clone(row), f.size("ssm.state_size")
 				for i := 0; i < len(row); i += width {
 					copy(row[i:i+width], grouped[groupedHead(f, i/width)*width:])
@@ -25,7 +25,8 @@ func qwen35Architecture() architecture {
 		}}
 }
 
-// qwen35Layers adds the sizes of linear attention, and says which layers have it.
+// qwen35Layers adds the metadata of Qwen3.5: the sizes of its linear attention layers, and the interval between its
+// full attention layers.
 func qwen35Layers(f *File, layers []attention) error {
 	interval := 1 + slices.IndexFunc(layers, func(a attention) bool { return !a.linear })
 	for i, a := range layers {
@@ -41,22 +42,24 @@ func qwen35Layers(f *File, layers []attention) error {
 		"ssm.state_size": linear.width, "ssm.group_count": linear.kvHeads, "ssm.time_step_rank": linear.heads, "ssm.inner_size": linear.heads * linear.width} {
 		f.set(key, n)
 	}
-	pairs := int32(f.size("rope.dimension_count") / 2) // they take turns among three axes, which all count the tokens of a text
+	// The rotary pairs alternate among three position axes. For text, all three axes hold the token position.
+	pairs := int32(f.size("rope.dimension_count") / 2)
 	f.set("rope.dimension_sections", []int32{(pairs + 2) / 3, (pairs + 1) / 3, pairs / 3, 0})
-	f.set("rope.mrope_interleaved", true) // for Ollama, as is the next
+	f.set("rope.mrope_interleaved", true) // This key and the next are for Ollama.
 	f.set("ssm.v_head_reordered", true)
 	return plainPositions(f, layers)
 }
 
-// groupedHead returns the value head of the model that is head i in llama.cpp.
-// In the model, consecutive value heads share a key head. In llama.cpp, they cycle through the key heads.
+// groupedHead maps the index i of a value head in llama.cpp to the index of that head in our model. In our model,
+// consecutive value heads share a key head. In llama.cpp, they cycle through the key heads.
 func groupedHead(f *File, i int) int {
 	heads, keyHeads := f.size("ssm.time_step_rank"), f.size("ssm.group_count")
 	return i%keyHeads*(heads/keyHeads) + i/keyHeads
 }
 
 func qwen35Order(f *File, layer string, row int) int {
-	first, width := 0, f.size("ssm.state_size") // the first row of the value heads, and the rows of each
+	// first is the first row that belongs to a value head, and width is the number of rows per head.
+	first, width := 0, f.size("ssm.state_size")
 	switch layer {
 	case "attn_qkv", "ssm_conv1d":
 		first = 2 * f.size("ssm.group_count") * width

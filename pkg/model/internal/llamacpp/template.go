@@ -13,10 +13,12 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// noTemplate lets an answer follow its prompt directly. Without a template, llama-server would use ChatML.
+// noTemplate is the chat template for a model that has none. It makes an answer follow its prompt directly. Without any
+// template in the file, llama-server would use ChatML.
 const noTemplate = `{% for message in messages %}{{ message['content'] }}{% endfor %}`
 
-// addTemplate adds the chat template, behind statements that give it the system message and the arguments of training.
+// addTemplate adds the chat template to the metadata. It prepends Jinja statements that supply the system message and
+// the template arguments that were used in training.
 func (f *File) addTemplate() error {
 	const key = "tokenizer.chat_template"
 	m := f.model
@@ -48,22 +50,24 @@ func (f *File) addTemplate() error {
 		fmt.Fprintf(&b, "{%% if messages and messages[0]['role'] != 'system' %%}{%% set messages = [{'role': 'system', 'content': %s}] + messages %%}{%% endif %%}", f.quote(m.System))
 	}
 	if b.Len() > 0 {
-		b.WriteString("{{ '' }}") // a line break behind a statement would be dropped
+		// End with an expression, because Jinja would drop a line break that directly follows a statement.
+		b.WriteString("{{ '' }}")
 	}
 	f.metadata[key] = b.String() + f.withFixedDate(m.Template.Source())
 	return nil
 }
 
-// prompt returns the text of a short prompt, or "" if the template fails.
+// prompt renders a one-message conversation with the template and arguments. It returns "" if the template fails.
 func prompt(chat *tokenizer.Chat, arguments map[string]json.RawMessage) (text string) {
-	object, _ := json.Marshal(arguments) // they were JSON
+	object, _ := json.Marshal(arguments) // Marshaling cannot fail, because the values were parsed from JSON.
 	if chat, err := chat.With("", tokenizer.JSON(object)); err == nil {
 		text, _ = chat.Render([]tokenizer.Message{{Role: "user", Content: "a"}}, true)
 	}
 	return text
 }
 
-// overridden returns the variables that llama-server sets unasked, and that would change the prompts of training.
+// overridden returns the template variables that llama-server sets on its own, and whose values would make prompts
+// differ from those in training.
 func (f *File) overridden(arguments map[string]json.RawMessage) (names []string) {
 	for _, set := range [][2]string{{"date_string", `"today"`}, {"enable_thinking", "true"}} {
 		served := map[string]json.RawMessage{set[0]: json.RawMessage(set[1])}
@@ -76,7 +80,8 @@ func (f *File) overridden(arguments map[string]json.RawMessage) (names []string)
 
 var dateCall = regexp.MustCompile(`strftime_now\(\s*("[^"]*"|'[^']*')\s*\)`)
 
-// withFixedDate replaces today's date in a template by the one that training had.
+// withFixedDate replaces the template's calls of strftime_now with the fixed date that training used, so that prompts
+// do not change from day to day.
 func (f *File) withFixedDate(source string) string {
 	source = dateCall.ReplaceAllStringFunc(source, func(call string) string {
 		date, err := f.model.Tokenizer.NewChat("{{ " + call + " }}")

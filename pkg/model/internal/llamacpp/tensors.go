@@ -11,7 +11,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// rename returns the name of a tensor in llama.cpp, and that of its layer without the block. These are "" if it has none.
+// rename returns a tensor's name in llama.cpp, such as "blk.7.ffn_up.weight", and the layer part of that name, such as
+// "ffn_up". Both are "" if llama.cpp has no such tensor.
 func (f *File) rename(tensor string) (name, layer string) {
 	names := map[string]string{"embed_tokens": "token_embd", "norm": "output_norm", "lm_head": "output",
 		"input_layernorm": "attn_norm", "post_attention_layernorm": "ffn_norm", "self_attn.q_norm": "attn_q_norm", "self_attn.k_norm": "attn_k_norm",
@@ -23,10 +24,11 @@ func (f *File) rename(tensor string) (name, layer string) {
 	maps.Copy(names, f.arch.names)
 	source, _ := f.model.Entry.Network.Source(tensor)
 	parts, block := strings.Split(source.Name, "."), ""
-	if len(parts) > 2 { // layers.7.mlp.up_proj.weight
+	if len(parts) > 2 { // The tensor belongs to a block, as in layers.7.mlp.up_proj.weight.
 		parts, block = parts[2:], "blk."+parts[1]+"."
 	}
-	if whole := names[strings.Join(parts, ".")]; whole != "" { // neither a weight nor a bias
+	// The table has the full name of a tensor that is neither a weight nor a bias.
+	if whole := names[strings.Join(parts, ".")]; whole != "" {
 		layer, _, _ = strings.Cut(whole, ".")
 		return block + whole, layer
 	}
@@ -37,7 +39,7 @@ func (f *File) rename(tensor string) (name, layer string) {
 	return block + layer + "." + parts[last], layer
 }
 
-// shapeOf returns the shape of a tensor by its name in llama.cpp, or nil.
+// shapeOf returns the shape of the tensor with the given llama.cpp name, or nil if the model has no such tensor.
 func (f *File) shapeOf(tensor string) []int {
 	for _, t := range f.model.Tensors {
 		if name, _ := f.rename(t.Name); name == tensor {
@@ -47,7 +49,8 @@ func (f *File) shapeOf(tensor string) []int {
 	return nil
 }
 
-// inputsOf returns the number of columns of a matrix, or 0.
+// inputsOf returns the number of columns of the matrix with the given llama.cpp name, or 0 if the model has no such
+// matrix.
 func (f *File) inputsOf(matrix string) int {
 	if shape := f.shapeOf(matrix); shape != nil {
 		return shape[len(shape)-1]
@@ -83,7 +86,8 @@ func (f *File) addTensors() error {
 	return nil
 }
 
-// rows returns the rows of a tensor as llama.cpp wants them, with LoRA merged. Each element of a vector is a row.
+// rows returns an iterator over the rows of a tensor, in the order and form that llama.cpp expects, and with any LoRA
+// adapter merged in. Each element of a vector counts as a row.
 func (f *File) rows(t nn.Tensor, layer string) func(each func([]float32) error) error {
 	return func(each func([]float32) error) error {
 		loaded, err := t.Load()
@@ -123,7 +127,7 @@ func copyRow(row []float32, t nn.Tensor, i int) {
 	}
 }
 
-// adapter returns the LoRA matrices of a weight, or nil.
+// adapter returns the LoRA matrices A and B of the named weight. Both are nil if the weight has no adapter.
 func (f *File) adapter(weight string) (a, b []float32, err error) {
 	layer := strings.TrimSuffix(weight, ".weight")
 	for _, t := range f.model.Tensors {

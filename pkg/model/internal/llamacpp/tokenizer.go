@@ -10,7 +10,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// tokenizerFile is tokenizer.json.
+// tokenizerFile holds the parts of tokenizer.json that the conversion needs.
 type tokenizerFile struct {
 	Added []struct {
 		Content                    string
@@ -26,7 +26,7 @@ type tokenizerFile struct {
 	}
 }
 
-// merge is a pair of tokens, written "a b" or ["a", "b"].
+// merge is a BPE merge: a pair of tokens, which tokenizer.json writes as "a b" or as ["a", "b"].
 type merge [2]string
 
 func (m *merge) UnmarshalJSON(data []byte) error {
@@ -38,7 +38,7 @@ func (m *merge) UnmarshalJSON(data []byte) error {
 	return nil
 }
 
-// stage is a normalizer or a pre-tokenizer.
+// stage is a normalizer or a pre-tokenizer in tokenizer.json.
 type stage struct {
 	Type, Behavior, Content, Prepend string
 	Normalizers, PreTokenizers       []*stage
@@ -51,7 +51,8 @@ type stage struct {
 	PrependScheme                    string `json:"prepend_scheme"`
 }
 
-// steps describes what a stage does, so that equal descriptions give equal tokens.
+// steps returns a canonical description of what a stage does, with one string per step. Stages with equal descriptions
+// produce the same tokens.
 func (s *stage) steps() (all []string) {
 	if s == nil {
 		return nil
@@ -77,7 +78,7 @@ func (s *stage) steps() (all []string) {
 	}
 }
 
-// The patterns by which byte-level tokenizers split a text.
+// These are the regular expressions with which byte-level tokenizers split a text.
 const (
 	gpt2Words    = `'s|'t|'re|'ve|'m|'ll|'d| ?\p{L}+| ?\p{N}+| ?[^\s\p{L}\p{N}]+|\s+(?!\S)|\s+`
 	contractions = `(?i:'s|'t|'re|'ve|'m|'ll|'d)`
@@ -91,7 +92,8 @@ const (
 	o200k        = lowerCase + contractions + "?|" + upperCase + contractions + `?|\p{N}{1,3}` + restSlash
 )
 
-// preTokenizers returns the names in llama.cpp of byte-level tokenizers, by their steps. "whole" stands for ignore_merges.
+// preTokenizers maps the description of a byte-level tokenizer, as returned by stage.steps, to the name of the matching
+// pre-tokenizer in llama.cpp. The step "whole" stands for the setting ignore_merges.
 func preTokenizers() map[string]string {
 	return map[string]string{
 		gpt2Words + " bytes":                                                "gpt-2",
@@ -121,7 +123,7 @@ func (f *File) addTokenizer() error {
 	}
 	f.addVocabulary(&file)
 	f.addRoles()
-	if !file.Model.ByteFallback || f.arch.name == "gemma4" { // Ollama's gemma4 reads merges, not scores
+	if !file.Model.ByteFallback || f.arch.name == "gemma4" { // Ollama's gemma4 implementation reads merges and not scores.
 		merges := make([]string, len(file.Model.Merges))
 		for i, m := range file.Model.Merges {
 			merges[i] = m[0] + " " + m[1]
@@ -145,16 +147,20 @@ func (f *File) addTokenizer() error {
 	return nil
 }
 
-// addSentencePiece turns the ranks of the merges into scores: llama.cpp joins the pair whose result has the highest.
+// addSentencePiece adds the metadata of a SentencePiece-style tokenizer. It converts the ranks of the merges to token
+// scores, because llama.cpp always merges the pair whose result has the highest score.
 func (f *File) addSentencePiece(steps string, merges []merge) error {
-	if m := f.model; steps == "Metaspace(first)" && m.Chat != nil && len(m.Prompt) > 0 && m.Tokenizer.IsSpecial(m.Prompt[0]) { // no text of a chat is the first
+	// "first" adds a space only at the very beginning of the input. A chat begins with a special token, so it never
+	// gets one.
+	if m := f.model; steps == "Metaspace(first)" && m.Chat != nil && len(m.Prompt) > 0 && m.Tokenizer.IsSpecial(m.Prompt[0]) {
 		steps = "Metaspace(never)"
 		f.note("llama.cpp and Ollama give chats the tokens of training, but a raw prompt only if you begin it with a space")
 	}
 	switch steps {
 	case "Prepend(▁) Replace( ▁)", "Metaspace(always)", "Metaspace(first)":
 		f.metadata[prefix+"add_space_prefix"] = true
-	case "Replace( ▁)", "Replace( ▁) Split( )", "Metaspace(never)": // Split finds no space that is left
+	// The Split step has no effect, because Replace has already removed all spaces.
+	case "Replace( ▁)", "Replace( ▁) Split( )", "Metaspace(never)":
 		f.metadata[prefix+"add_space_prefix"] = false
 	default:
 		return fmt.Errorf("llama.cpp would split texts otherwise than the tokenizer, whose steps are %q", steps)
@@ -172,8 +178,11 @@ func (f *File) addSentencePiece(steps string, merges []merge) error {
 	return nil
 }
 
-// addStripping makes llama.cpp drop the white space behind added tokens, if the tokenizer does as that of Phi-3. It
-// returns which tokens then do. llama.cpp has that rule only for models of this name, and fails if they lack one of four tokens.
+// addStripping makes llama.cpp strip the white space after added tokens, if the tokenizer does so in the way that
+// Phi-3's does. It returns a function that reports whether llama.cpp will strip after a given token.
+//
+// llama.cpp applies this rule only to models named "phi3", and fails if such a model lacks any of the four tokens in
+// needed.
 func (f *File) addStripping(file *tokenizerFile) (strips func(token string) bool) {
 	needed, roles := []string{"</s>", "<unk>", "<s>", "<|endoftext|>"}, 0
 	isPhi3 := !slices.ContainsFunc(needed, func(token string) bool {
@@ -191,7 +200,7 @@ func (f *File) addStripping(file *tokenizerFile) (strips func(token string) bool
 	return func(token string) bool { return isPhi3 && !slices.Contains(needed[1:], token) }
 }
 
-// addVocabulary lists a token for each row of the embeddings.
+// addVocabulary adds the token list and the token types, with one entry for each row of the embedding matrix.
 func (f *File) addVocabulary(file *tokenizerFile) {
 	const normal, control, userDefined, unused, oneByte = 1, 3, 4, 5, 6
 	t, added := f.model.Tokenizer, map[int32]string{}
@@ -214,9 +223,11 @@ func (f *File) addVocabulary(file *tokenizerFile) {
 			tokens[i], types[i] = fmt.Sprintf("[PAD%d]", i), unused
 		case file.Model.ByteFallback && len(token) == len("<0x00>") && strings.HasPrefix(token, "<0x"):
 			tokens[i], types[i] = token, oneByte
-		case t.IsSpecial(int32(i)) && content != "<tool_call>" && content != "</tool_call>" && !slices.Contains(f.arch.visible, content): // answers do not show control tokens
+		// Tool call tags must not be control tokens, because llama.cpp hides those in answers.
+		case t.IsSpecial(int32(i)) && content != "<tool_call>" && content != "</tool_call>" && !slices.Contains(f.arch.visible, content):
 			tokens[i], types[i] = content, control
-		case isAdded && !(file.Model.ByteFallback && strings.Contains(content, "▁")): // only in normal tokens is that a space
+		// llama.cpp decodes "▁" as a space only in normal tokens.
+		case isAdded && !(file.Model.ByteFallback && strings.Contains(content, "▁")):
 			tokens[i], types[i] = content, userDefined
 		default:
 			tokens[i], types[i] = token, normal
@@ -225,7 +236,8 @@ func (f *File) addVocabulary(file *tokenizerFile) {
 	f.metadata[prefix+"tokens"], f.metadata[prefix+"token_type"] = tokens, types
 }
 
-// addRoles names the tokens that start a prompt and end an answer. The start token is added only if training had it.
+// addRoles adds the IDs of the special tokens, such as those that start a prompt and end an answer. It makes llama.cpp
+// prepend the start token only if training did.
 func (f *File) addRoles() {
 	m, special := f.model, f.model.Tokenizer.Special()
 	roles := map[string]int32{"bos": special.BOS, "eos": special.EOS, "unknown": special.Unknown, "padding": special.Pad}
@@ -243,9 +255,10 @@ func (f *File) addRoles() {
 	}
 	added := m.Tokenizer.Encode("", tokenizer.Options{}).IDs
 	f.metadata[prefix+"add_bos_token"] = len(added) > 0 && added[0] == special.BOS && len(m.Prompt) > 0 && m.Prompt[0] == special.BOS
-	if f.arch.name == "gemma4" && m.Chat != nil { // the template writes it, and Ollama would add a second
+	// The chat template already writes the start token, and Ollama would add a second one.
+	if f.arch.name == "gemma4" && m.Chat != nil {
 		f.metadata[prefix+"add_bos_token"] = false
 	}
 	f.metadata[prefix+"add_eos_token"] = false
-	f.metadata[prefix+"eos_token_ids"] = m.EndTokens // for Ollama
+	f.metadata[prefix+"eos_token_ids"] = m.EndTokens // Ollama reads the end tokens from this key.
 }

@@ -1,8 +1,8 @@
-// Package ollama writes the Modelfile of a language model.
+// Package ollama writes the Ollama Modelfile for a language model.
 //
-// Ollama formats conversations with Go's templates, not with Jinja. The package renders short conversations with the model's
-// own template, takes the texts between their messages, and builds a Go template from these. It keeps that only if both
-// templates then agree on other conversations.
+// Ollama formats conversations with Go templates, while models come with Jinja templates. To translate a template, the
+// package renders short probe conversations with it, extracts the text between their messages, and builds a Go template
+// from those pieces. It uses the result only if both templates also agree on other conversations.
 package ollama
 
 import (
@@ -13,25 +13,27 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// Model is what a Modelfile says.
+// Model holds the properties of a language model that go into its Modelfile.
 type Model struct {
 	Tokenizer *tokenizer.Tokenizer
-	// Chat is nil if the model continues raw text.
+	// Chat is the chat template. It is nil if the model continues raw text.
 	Chat *tokenizer.Chat
-	// Arguments are those of its template in training.
+	// Arguments holds the template arguments that were used in training.
 	Arguments tokenizer.JSON
 	// System is the default system message, or "".
 	System    string
 	EndTokens []int32
 }
 
-// Modelfile returns the Modelfile for the GGUF file at a path. The note says what it lacks, if anything.
+// Modelfile returns the Modelfile for the GGUF file at path. note describes what could not be translated, and is "" if
+// everything was.
 func Modelfile(m Model, path string) (text, note string) {
 	var b strings.Builder
 	fmt.Fprintf(&b, "FROM %s\n", path)
 	template, system := "{{ .Prompt }}", ""
 	if m.Chat != nil {
-		fallback := m.System // for one that SYSTEM cannot quote
+		// If the SYSTEM directive cannot quote the system message, build the message into the template instead.
+		fallback := m.System
 		if quotable(m.System) {
 			system, fallback = m.System, ""
 		}
@@ -51,11 +53,13 @@ func Modelfile(m Model, path string) (text, note string) {
 			fmt.Fprintf(&b, "PARAMETER stop \"\"\"%s\"\"\"\n", token)
 		}
 	}
-	b.WriteString("PARAMETER repeat_penalty 1\n") // Ollama's default of 1.1 works against answers that copy from the prompt
+	// Disable the penalty, because Ollama's default of 1.1 hurts answers that copy from the prompt.
+	b.WriteString("PARAMETER repeat_penalty 1\n")
 	return b.String(), note
 }
 
-// addedStart returns the token that the tokenizer puts before every text, as Ollama's does, or "".
+// addedStart returns the start token that the tokenizer prepends to every text, or "" if there is none. Ollama's
+// tokenizer prepends the same token.
 func addedStart(t *tokenizer.Tokenizer) string {
 	if ids := t.Encode("", tokenizer.Options{}).IDs; len(ids) > 0 && ids[0] == t.Special().BOS {
 		token, _ := t.Token(ids[0])
@@ -64,7 +68,8 @@ func addedStart(t *tokenizer.Tokenizer) string {
 	return ""
 }
 
-// quotable reports whether a text survives between triple quotes. A Modelfile has no escapes, and loses unprintable characters.
+// quotable reports whether text can be written between triple quotes in a Modelfile. The format has no escape
+// sequences, and drops unprintable characters.
 func quotable(text string) bool {
 	return !strings.Contains(text, `"""`) && !strings.ContainsFunc(text, func(r rune) bool { return r != '\n' && !unicode15.IsPrint(r) })
 }

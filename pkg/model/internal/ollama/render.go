@@ -10,7 +10,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// values are what Ollama gives a template, as far as ours read them.
+// values mirrors the data that Ollama passes to a template. It has only the fields that our generated templates read.
 type values struct {
 	System   string
 	Messages []message
@@ -36,7 +36,8 @@ type call struct {
 	Arguments json.RawMessage
 }
 
-// render formats a conversation as Ollama does. Tool calls have the form {"name": …, "arguments": …}.
+// render formats a conversation with the Go template source, as Ollama would. Tool calls in messages must have the form
+// {"name": …, "arguments": …}.
 func render(source string, tools tokenizer.JSON, messages []tokenizer.Message) (string, error) {
 	var v values
 	if err := json.Unmarshal([]byte(cmp.Or(tools, "null")), &v.Tools); err != nil {
@@ -67,7 +68,8 @@ func render(source string, tools tokenizer.JSON, messages []tokenizer.Message) (
 	return text.String(), err
 }
 
-// agrees reports whether a Go template gives the prompts of the Jinja template, on longer conversations than it was made from.
+// agrees reports whether the Go template source produces the same prompts as the Jinja template. It tests conversations
+// that are longer than the probes from which source was built.
 func (p *prober) agrees(source string, withTools bool, defaultSystem string) bool {
 	say := func(role, text string) tokenizer.Message { return tokenizer.Message{Role: role, Content: text} }
 	messages := []tokenizer.Message{say("user", "a"), say("assistant", "b"), say("user", "c"), say("assistant", "d"), say("user", "e")}

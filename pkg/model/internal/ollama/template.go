@@ -7,7 +7,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// The texts of the probing conversations, in the spelling that templates give them.
+// These are the contents of the probe conversations. They are spelled exactly as templates render them, so that they
+// can be found in the output.
 const (
 	systemText, userText, answerText, resultText = "PROBE-SYSTEM", "PROBE-USER", "PROBE-ANSWER", "PROBE-RESULT"
 	laterText                                    = "PROBE-LATER"
@@ -18,7 +19,8 @@ const (
 	probeCall  = `{"name": "first", "arguments": {"x": "a, b", "y": 2}}`
 )
 
-// Parts of the Go template. Ollama writes JSON without the spaces that Jinja's tojson has, and that the model has learned.
+// These are fragments of the generated Go template. Ollama writes JSON without spaces, but the model was trained on the
+// output of Jinja's tojson, which has them. The fragments therefore add the spaces back.
 const (
 	spacedJSON = `{{ define "spaced" }}{{ $json := json . }}{{ $quoted := false }}{{ $escaped := false }}
 {{- range $i := len $json }}{{ $c := slice (slice $json $i) 0 1 }}{{ $c }}
@@ -29,8 +31,8 @@ const (
 	toolJSON = `{{ with .Function }}{"type": "function", "function": {"name": {{ json .Name }}{{ with .Description }}, "description": {{ json . }}{{ end }}
     {{- with .Parameters }}, "parameters": {"type": {{ json .Type }}, "properties": {{ template "spaced" .Properties }}
     {{- with .Required }}, "required": {{ template "spaced" . }}{{ end }}{{ end }}}}}{{ end }}`
-	// Ollama recognizes calls in answers by the first text behind "if .ToolCalls". It finds none if an
-	// action or the end of a block comes first.
+	// Ollama detects tool calls in answers by the first literal text after "if .ToolCalls" in the template. It finds no
+	// such text if an action or the end of a block comes first.
 	hermesCalls = `  {{- $text := .Content }}{{ if .ToolCalls }}{{ range $i, $_ := .ToolCalls }}{{ if or $i $text }}
 <tool_call>{{ else }}<tool_call>{{ end }}
 {"name": "{{ .Function.Name }}", "arguments": {{ template "spaced" .Function.Arguments }}}
@@ -38,7 +40,8 @@ const (
 `
 )
 
-// translate returns the Go template for a model's Jinja template. system is the default system message.
+// translate converts a model's Jinja chat template to a Go template. system is the default system message. note
+// describes what could not be translated.
 func translate(m Model, system string) (template, note string) {
 	for _, tools := range []bool{true, false} {
 		p := &prober{chat: m.Chat, arguments: m.Arguments, start: addedStart(m.Tokenizer)}
@@ -53,11 +56,11 @@ func translate(m Model, system string) (template, note string) {
 	return "", "the chat template could not be translated for Ollama, so write a TEMPLATE into the Modelfile; llama.cpp reads the original"
 }
 
-// prober finds what a Jinja template writes between messages.
+// prober renders probe conversations with a Jinja template, to find the text that the template writes between messages.
 type prober struct {
 	chat      *tokenizer.Chat
 	arguments tokenizer.JSON
-	start     string // what Ollama puts before the prompt itself
+	start     string // start is the start token that Ollama itself prepends to the prompt.
 	failed    bool
 }
 
@@ -76,7 +79,9 @@ func (p *prober) writesTools() bool {
 	return strings.Contains(text, "second")
 }
 
-// between returns an action that writes the part of a prompt between two texts; "" is its beginning or its end.
+// between renders messages, and returns a Go template action that writes the text between the strings from and to. An
+// empty from means the beginning of the prompt, and an empty to means its end. If rendering fails or a string is not
+// found, between sets p.failed.
 func (p *prober) between(from, to string, tools tokenizer.JSON, messages ...tokenizer.Message) string {
 	text, err := p.render(tools, messages)
 	_, text, found := strings.Cut(text, from)
@@ -93,7 +98,7 @@ func (p *prober) template(tools bool, defaultSystem string) string {
 	later := func(role string) tokenizer.Message { return tokenizer.Message{Role: role, Content: laterText} }
 	head := fmt.Sprintf("if $system }}%s{{ $system }}%s\n{{- else }}%s\n{{- end }}\n",
 		p.between("", systemText, "", system, user), p.between(systemText, userText, "", system, user), p.between("", userText, "", user))
-	steps := [][2]string{ // a role and the next one, or the end
+	steps := [][2]string{ // Each entry holds two consecutive roles, and the text that goes between their messages.
 		{"user assistant", p.between(userText, answerText, "", user, answer, later("user"))},
 		{"assistant user", p.between(answerText, laterText, "", user, answer, later("user"))},
 	}
@@ -119,7 +124,8 @@ func (p *prober) template(tools bool, defaultSystem string) string {
 		"  {{- .Content }}\n" + calls + "{{- end }}{{ end }}\n" + strings.TrimSuffix(cases("$last", ends), "\n")
 }
 
-// cases returns actions that write the text for the value of a variable.
+// cases returns Go template actions that act like a switch on variable. Each entry of texts holds a value and the
+// action to run for that value.
 func cases(variable string, texts [][2]string) (actions string) {
 	for _, text := range texts {
 		actions += fmt.Sprintf("  {{- if eq %s %q }}%s{{ end }}\n", variable, text[0], text[1])
