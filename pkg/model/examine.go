@@ -106,23 +106,23 @@ func (m *Model) Examine(ctx context.Context, s *dataset.Stream, records int64, u
 
 // examiner collects an Examination.
 type examiner struct {
-	m       *Model
-	s       *dataset.Stream
-	until   time.Time
-	stride  int64 // only every stride-th record is examined
-	seen    int64
-	most    int // batchSize is the number of records that are predicted at once.
-	batch   *nn.Batch
-	waiting []task.Pending
-	index   map[string]int // index maps a class name to its row in the confusion matrix. It is nil if there is no matrix.
-	size    *Picture       // size is the size of the input images, or nil if the records are not images.
-	found   Examination
+	m         *Model
+	s         *dataset.Stream
+	until     time.Time
+	stride    int64 // only every stride-th record is examined
+	seen      int64
+	batchSize int // batchSize is the number of records that are predicted at once.
+	batch     *nn.Batch
+	waiting   []task.Pending
+	index     map[string]int // index maps a class name to its row in the confusion matrix. It is nil if there is no matrix.
+	size      *Picture       // size is the size of the input images, or nil if the records are not images.
+	found     Examination
 }
 
 func (x *examiner) prepare() {
 	m := x.m
-	x.most = max(min(m.parts.Job.GlobalBatch, maxRows), 1)
-	x.batch = x.s.NewBatch(x.most)
+	x.batchSize = max(min(m.parts.Job.GlobalBatch, maxRows), 1)
+	x.batch = x.s.NewBatch(x.batchSize)
 	if size, err := m.Picture(); err == nil {
 		x.size = &size
 	}
@@ -153,7 +153,7 @@ func (x *examiner) add(ctx context.Context, r *dataset.Record) error {
 	row := len(x.waiting)
 	x.s.Put(x.batch, row, r)
 	x.waiting = append(x.waiting, task.Pending{Prediction: Prediction{Record: r.Number, Line: r.Line, File: r.File, Kept: r.Kept}, Row: row})
-	if len(x.waiting) < x.most {
+	if len(x.waiting) < x.batchSize {
 		return nil
 	}
 	return x.flush(ctx)
@@ -161,7 +161,7 @@ func (x *examiner) add(ctx context.Context, r *dataset.Record) error {
 
 // flush predicts the records in the current batch, and adds the results to the examination.
 func (x *examiner) flush(ctx context.Context) error {
-	if err := x.m.fill(ctx, &task.Batch{Data: x.batch, Rows: len(x.waiting), Limit: x.most, Answers: x.waiting}); err != nil {
+	if err := x.m.fill(ctx, &task.Batch{Data: x.batch, Rows: len(x.waiting), Limit: x.batchSize, Answers: x.waiting}); err != nil {
 		return err
 	}
 	for i := range x.waiting {

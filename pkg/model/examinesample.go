@@ -106,8 +106,8 @@ func encoded(p Picture) []byte {
 }
 
 // reduced scales the image down by averaging square blocks of pixels, so that neither side is longer than limit.
-func (p Picture) reduced(most int) Picture {
-	n := (max(p.Height, p.Width) + most - 1) / most
+func (p Picture) reduced(limit int) Picture {
+	n := (max(p.Height, p.Width) + limit - 1) / limit
 	if n <= 1 {
 		return p
 	}

@@ -209,9 +209,9 @@ func metadataOf(spec *job.Spec, data *shard.Manifest, p *Provenance) (map[string
 	return metadata, data.Fit.StoreTokenizers(metadata)
 }
 
-// described lists the job fields that are stored in a model file. They determine what the network computes and how it
+// storedFields lists the job fields that are stored in a model file. They determine what the network computes and how it
 // is evaluated.
-var described = []string{"edition", "seed", "data", "model", "recipe", "loss", "metrics", "outputs", "global_batch", "lanes", "precision"}
+var storedFields = []string{"edition", "seed", "data", "model", "recipe", "loss", "metrics", "outputs", "global_batch", "lanes", "precision"}
 
 // withoutSettings returns job overrides that remove the optimizer settings and schedules from the parameter groups.
 func withoutSettings(groups []nn.Group) (set []string) {
@@ -236,7 +236,7 @@ func describe(spec *job.Spec, edition int) ([]byte, error) {
 			set = append(set, withoutSettings(spec.Net.Groups)...)
 			continue
 		}
-		if !slices.Contains(described, f.Name) && !slices.Contains([]string{"name", "epochs", "optimizer"}, f.Name) {
+		if !slices.Contains(storedFields, f.Name) && !slices.Contains([]string{"name", "epochs", "optimizer"}, f.Name) {
 			set = append(set, f.Name+"=null")
 		}
 	}

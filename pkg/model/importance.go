@@ -26,10 +26,10 @@ type Importance struct {
 // Importances computes the permutation importance of each column of a table. It evaluates the model on the first 4096
 // labeled records, first unchanged and then once with each column shuffled. The first result is the evaluation of the
 // unchanged records.
-func (m *Model) Importances(ctx context.Context, s *dataset.Stream) (as Importance, columns []Importance, err error) {
+func (m *Model) Importances(ctx context.Context, s *dataset.Stream) (baseline Importance, columns []Importance, err error) {
 	other := func(f nn.Feature) bool { return len(f.Shape) != 1 || f.Tokens > 0 }
 	if len(m.parts.Data.Fit.Columns) == 0 || slices.ContainsFunc(m.parts.Plan.Input().AllFeatures(), other) || m.parts.Plan.OwnTarget() || m.Embeds() {
-		return as, nil, fmt.Errorf("%s was not trained on single rows of a table, whose columns can be shuffled; explain its predictions for some records instead", m.parts.Name)
+		return baseline, nil, fmt.Errorf("%s was not trained on single rows of a table, whose columns can be shuffled; explain its predictions for some records instead", m.parts.Name)
 	}
 	b, rows := s.NewBatch(maxShuffled), 0
 	err = s.Each(ctx, func(r *dataset.Record) error {
@@ -43,11 +43,11 @@ func (m *Model) Importances(ctx context.Context, s *dataset.Stream) (as Importan
 		return nil
 	})
 	if err != nil && !errors.Is(err, errEnough) {
-		return as, nil, err
+		return baseline, nil, err
 	}
 	b.Rows[1] = rows
-	if as, err = m.measure(b); err != nil {
-		return as, nil, err
+	if baseline, err = m.measure(b); err != nil {
+		return baseline, nil, err
 	}
 	for _, in := range m.inputsOf(b, nil) {
 		width, at := len(in.F32)/maxShuffled, 0
@@ -63,7 +63,7 @@ func (m *Model) Importances(ctx context.Context, s *dataset.Stream) (as Importan
 			}
 			found, err := m.measure(b)
 			if err != nil {
-				return as, nil, err
+				return baseline, nil, err
 			}
 			found.Column = c.Name
 			columns = append(columns, found)
@@ -71,7 +71,7 @@ func (m *Model) Importances(ctx context.Context, s *dataset.Stream) (as Importan
 			at += c.Width()
 		}
 	}
-	return as, columns, nil
+	return baseline, columns, nil
 }
 
 // measure returns the model's loss and metrics on a batch. The batch must consist of a single lane, which means that it

@@ -73,11 +73,11 @@ func (d *decoders) add(bytes float64, create func() (*nn.Decoder, error)) (*nn.D
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if bytes > d.room() {
+	if bytes > d.available() {
 		runtime.GC()
 	}
-	if room := d.room(); bytes > room {
-		return nil, fmt.Errorf("the prompt and its continuation need %.4g GB of memory, but other texts leave %.4g GB; try again later, or ask for fewer tokens", bytes/1e9, room/1e9)
+	if available := d.available(); bytes > available {
+		return nil, fmt.Errorf("the prompt and its continuation need %.4g GB of memory, but other texts leave %.4g GB; try again later, or ask for fewer tokens", bytes/1e9, available/1e9)
 	}
 	decoder, err := create()
 	if err == nil {
@@ -88,11 +88,11 @@ func (d *decoders) add(bytes float64, create func() (*nn.Decoder, error)) (*nn.D
 
 // available returns the number of bytes that remain under the limit, after dropping the decoders that have been garbage
 // collected.
-func (d *decoders) room() float64 {
+func (d *decoders) available() float64 {
 	d.live = slices.DeleteFunc(d.live, func(h heldDecoder) bool { return h.decoder.Value() == nil })
-	room := d.limit
+	available := d.limit
 	for _, h := range d.live {
-		room -= h.bytes
+		available -= h.bytes
 	}
-	return room
+	return available
 }

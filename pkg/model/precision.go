@@ -60,7 +60,7 @@ func ReadOpenFile(f *delta.File, precision string) (*File, error) {
 	hash := sha256.New()
 	r := io.TeeReader(bufio.NewReaderSize(f, 64<<10), hash)
 	read := func() ([]checkpoint.Tensor, map[string]string, error) { return safetensors.ReadBF16(r, f.Size()) }
-	if precision == Int8 || precision == "" && saysInt8(f) {
+	if precision == Int8 || precision == "" && declaresInt8(f) {
 		read = func() ([]checkpoint.Tensor, map[string]string, error) { return safetensors.ReadStreamed(r, f) }
 	}
 	tensors, metadata, err := read()
@@ -76,7 +76,7 @@ func ReadOpenFile(f *delta.File, precision string) (*File, error) {
 
 // declaresInt8 reports whether the job in a model file has the precision int8 or mixed. It returns false if the file
 // does not support random access.
-func saysInt8(f *delta.File) bool {
+func declaresInt8(f *delta.File) bool {
 	_, metadata, _ := safetensors.ReadHead(io.NewSectionReader(f, 0, f.Size()))
 	job := metadata[metaJob] // The stored job is in canonical form, so a substring search is enough.
 	return strings.Contains(job, "\nprecision: int8\n") || strings.Contains(job, "\nprecision: mixed\n")

@@ -126,12 +126,12 @@ func (m *Model) PredictStream(ctx context.Context, s *dataset.Stream) iter.Seq2[
 
 // each predicts the records of s in batches of at most batchSize, and calls f with each prediction in order. It stops
 // when f returns false.
-func (m *Model) each(ctx context.Context, s *dataset.Stream, most int, f func(Prediction, error) bool) error {
-	most = max(min(most, m.parts.Job.GlobalBatch, m.rows), 1)
-	batch, rows := s.NewBatch(most), 0
+func (m *Model) each(ctx context.Context, s *dataset.Stream, batchSize int, f func(Prediction, error) bool) error {
+	batchSize = max(min(batchSize, m.parts.Job.GlobalBatch, m.rows), 1)
+	batch, rows := s.NewBatch(batchSize), 0
 	var waiting []task.Pending
 	flush := func() error {
-		if err := m.fill(ctx, &task.Batch{Data: batch, Rows: rows, Limit: most, Answers: waiting}); err != nil {
+		if err := m.fill(ctx, &task.Batch{Data: batch, Rows: rows, Limit: batchSize, Answers: waiting}); err != nil {
 			return err
 		}
 		for _, a := range waiting {
@@ -152,7 +152,7 @@ func (m *Model) each(ctx context.Context, s *dataset.Stream, most int, f func(Pr
 			rows++
 		}
 		waiting = append(waiting, a)
-		if len(waiting) < most {
+		if len(waiting) < batchSize {
 			return nil
 		}
 		return flush()

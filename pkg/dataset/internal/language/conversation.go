@@ -55,7 +55,7 @@ func (e exampleEncoder) With(tools, arguments tokenizer.JSON) (_ exampleEncoder,
 // Prompt returns the tokens from which the model generates its answer to messages. In training, the same tokens precede
 // that answer.
 func (e exampleEncoder) Prompt(messages []tokenizer.Message) ([]int32, error) {
-	switch e, messages = e.once(messages); {
+	switch e, messages = e.dedupeToolMarkup(messages); {
 	case e.Chat != nil:
 		ids, err := e.Chat.EncodePrompt(messages)
 		return ids, withRemedy(err)
@@ -96,7 +96,7 @@ func (e exampleEncoder) RawPrompt(text string) []int32 {
 //
 // cut describes what was dropped to fit the maximum length. It is also valid if the error is errTooLong.
 func (e exampleEncoder) Records(messages []tokenizer.Message) (records []tokenizer.Conversation, cut truncation, err error) {
-	e, messages = e.once(messages)
+	e, messages = e.dedupeToolMarkup(messages)
 	c, cut, err := e.fit(messages, e.encode)
 	if err == nil || e.Chat == nil || errors.Is(err, errTooLong) || errors.Is(err, tokenizer.ErrTemplateLimit) || errors.Is(err, tokenizer.ErrToolsDropped) {
 		return []tokenizer.Conversation{c}, cut, err

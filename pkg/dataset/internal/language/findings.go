@@ -56,13 +56,13 @@ func sourceOf(s core.Split) source { return source{s.Files.Path, s.Files.Skip, s
 // an echo. A shorter prompt could match by coincidence.
 const minEcho = 16
 
-// speaker matches the role field of a serialized message, in JSON or in Python's repr syntax.
-var speaker = regexp.MustCompile(`["'](role|from)["']\s*:\s*["'](user|human|assistant|gpt)["']`)
+// rolePattern matches the role field of a serialized message, in JSON or in Python's repr syntax.
+var rolePattern = regexp.MustCompile(`["'](role|from)["']\s*:\s*["'](user|human|assistant|gpt)["']`)
 
-// spellsMessages reports whether text looks like a serialized conversation, in JSON or in Python's repr syntax.
-func spellsMessages(text string) bool {
+// isSerializedChat reports whether text looks like a serialized conversation, in JSON or in Python's repr syntax.
+func isSerializedChat(text string) bool {
 	text = strings.TrimSpace(text)
-	return (strings.HasPrefix(text, "[") || strings.HasPrefix(text, "{")) && speaker.MatchString(text)
+	return (strings.HasPrefix(text, "[") || strings.HasPrefix(text, "{")) && rolePattern.MatchString(text)
 }
 
 // examine checks an example for signs that the loss covers the wrong text, and counts what it finds.
@@ -79,7 +79,7 @@ func (f *findings) examine(x example, at place) {
 	f.contradictions = union(f.contradictions, x.Contradictions)
 	f.guessed.addIf(x.Guessed, at)
 	f.hiding.addIf(x.HidesChat, at)
-	f.serialized.addIf(spellsMessages(x.Text), at)
+	f.serialized.addIf(isSerializedChat(x.Text), at)
 	for i, m := range x.Messages {
 		if i == 0 || m.Role != "assistant" || m.NoLoss {
 			continue
@@ -88,8 +88,8 @@ func (f *findings) examine(x example, at place) {
 
 		f.answers++
 		f.blank.addIf((answer == "" || answer == "nan") && m.ToolCalls == "" && m.Reasoning == "", at)
-		f.serialized.addIf(spellsMessages(answer), at)
-		f.quoted.addIf(x.Messages[i-1].Role == "user" && spellsMessages(question), at)
+		f.serialized.addIf(isSerializedChat(answer), at)
+		f.quoted.addIf(x.Messages[i-1].Role == "user" && isSerializedChat(question), at)
 		f.echoes.addIf(len(question) >= minEcho && len(answer) > len(question) && strings.HasPrefix(answer, question), at)
 	}
 }

@@ -15,7 +15,7 @@ import (
 // the given role, or a list of messages. isText reports which of the two it was.
 func (e *example) addTextOrMessages(object fields, key, role string) (isText bool, _ error) {
 	text, ok := contentOf(object[key])
-	if !ok || e.spellsTurns(object[key], key, role) {
+	if !ok || e.holdsMessageList(object[key], key, role) {
 		return false, e.addMessages(object, key, role)
 	}
 
@@ -54,10 +54,10 @@ func (e *example) addMessages(object fields, key, role string) error {
 	return nil
 }
 
-// spellsTurns reports whether the string given is a serialized list of messages that should be parsed as such. That is
+// holdsMessageList reports whether the string given is a serialized list of messages that should be parsed as such. That is
 // the case for a prompt that does not end with an answer, and for a completion that begins with one. Any other list is
 // left as text, because it may be something that the user is asking about.
-func (e *example) spellsTurns(given value, key, role string) bool {
+func (e *example) holdsMessageList(given value, key, role string) bool {
 	if !bytes.HasPrefix(given, []byte(`"[`)) {
 		return false
 	}

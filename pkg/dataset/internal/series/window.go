@@ -32,7 +32,7 @@ type seriesRow struct {
 	// known target.
 	context, future bool
 	padding         bool // padding is true if the row was inserted before a history that is shorter than a window.
-	spoilt          bool // spoilt is true if a window that contains this row is unusable. During prediction, bad holds the reason.
+	unusable        bool // unusable is true if a window that contains this row is unusable. During prediction, bad holds the reason.
 }
 
 // windows slides a window over the rows of each series, and builds the records. Time steps that are absent from the
@@ -90,7 +90,7 @@ func (w *windows) addGap(n int, next *seriesRow) error {
 			row.at = w.clock.After(next.at, i-n)
 		}
 		row.number, row.context, row.future = next.number, next.context, next.future
-		if row.spoilt && !row.future {
+		if row.unusable && !row.future {
 			row.bad = w.errorf(next, "%s missing before %s; fill in what the window needs",
 				wording.Are(n, "point in time", "points in time"), w.clock.Format(next.at))
 		}
@@ -104,7 +104,7 @@ func (w *windows) addGap(n int, next *seriesRow) error {
 // absent returns a row for the given time in which all values are missing.
 func (w *windows) absent(at timeaxis.Instant) *seriesRow {
 	row := w.opts.emptyTargets()
-	row.at, row.spoilt = at, w.encoder.Opts.Missing == "error" || w.encoder.Opts.Missing == "drop"
+	row.at, row.unusable = at, w.encoder.Opts.Missing == "error" || w.encoder.Opts.Missing == "drop"
 	for i, col := range w.encoder.Inputs {
 		if row.lost = append(row.lost, i); col.Fill != nil {
 			row.x, _ = col.Encode(row.x, encoder.Value{Number: *col.Fill})
@@ -134,7 +134,7 @@ func (w *windows) add(row *seriesRow) error {
 	case !w.encoder.Unlabelled():
 		return w.emitLabelled(newest - w.opts.lastStep())
 	case !w.opts.ForecastsFuture() && row.real && len(w.rows) >= w.opts.Window:
-		return w.emit(newest, w.spoiler(newest))
+		return w.emit(newest, w.unusableRow(newest))
 	}
 	return nil
 }
@@ -143,7 +143,7 @@ func (w *windows) add(row *seriesRow) error {
 // may be nil. It also marks unusable rows, and encodes the features that are known in advance.
 func (w *windows) complete(row, before *seriesRow) {
 	missing := w.encoder.Opts.Missing
-	row.spoilt = row.spoilt || row.bad != nil || len(row.lost) > 0 && missing == "drop"
+	row.unusable = row.unusable || row.bad != nil || len(row.lost) > 0 && missing == "drop"
 	if row.last = slices.Clone(row.y); before != nil {
 		for c, y := range row.y {
 			if math.IsNaN(y) {
@@ -159,10 +159,10 @@ func (w *windows) complete(row, before *seriesRow) {
 	row.ahead = w.layout.ahead(row)
 }
 
-// spoiler returns the last unusable row in the window that ends at origin, or nil if all of its rows are usable.
-func (w *windows) spoiler(origin int) *seriesRow {
+// unusableRow returns the last unusable row in the window that ends at origin, or nil if all of its rows are usable.
+func (w *windows) unusableRow(origin int) *seriesRow {
 	for _, row := range slices.Backward(w.rows[origin+1-w.opts.Window : origin+1]) {
-		if row.spoilt {
+		if row.unusable {
 			return row
 		}
 	}
@@ -193,7 +193,7 @@ func (w *windows) emitLabelled(origin int) error {
 	if w.origins++; (w.origins-1)%max(w.opts.Stride, 1) != 0 {
 		return nil
 	}
-	usable := w.rows[origin].real && w.spoiler(origin) == nil && slices.ContainsFunc(targets, func(row *seriesRow) bool {
+	usable := w.rows[origin].real && w.unusableRow(origin) == nil && slices.ContainsFunc(targets, func(row *seriesRow) bool {
 		return slices.ContainsFunc(row.y, func(y float64) bool { return !math.IsNaN(y) })
 	})
 	if usable && w.encoder.Opts.Missing == "drop" {
@@ -209,16 +209,16 @@ func (w *windows) emitLabelled(origin int) error {
 	return nil
 }
 
-// emit builds the record for the window that ends at origin, and passes it to w.f. If spoiler is not nil, the record
+// emit builds the record for the window that ends at origin, and passes it to w.f. If unusable is not nil, the record
 // carries that row's error.
-func (w *windows) emit(origin int, spoiler *seriesRow) error {
-	if w.made++; w.encoder.Unlabelled() && spoiler == nil {
+func (w *windows) emit(origin int, unusable *seriesRow) error {
+	if w.made++; w.encoder.Unlabelled() && unusable == nil {
 		w.warnFilled(origin)
 	}
 	r := w.layout.record(w, origin)
 	r.Warnings, w.pending = w.pending, nil
-	if spoiler != nil {
-		r.Err = spoiler.bad
+	if unusable != nil {
+		r.Err = unusable.bad
 	}
 	return w.f(r)
 }
@@ -236,7 +236,7 @@ func (w *windows) end(named bool) error {
 	if history < w.opts.Window {
 		last := w.rows[max(history-1, 0)]
 		short := w.errorf(last, "%shas %s, but a record is a window of %d", subject, wording.Plural(history, "row"), w.opts.Window)
-		if history == 0 || !w.opts.ForecastsFuture() || w.absent(last.at).spoilt {
+		if history == 0 || !w.opts.ForecastsFuture() || w.absent(last.at).unusable {
 			return w.f(&core.Record{Number: last.number, File: last.file, Line: last.line, Kept: last.kept, Forecast: &core.Forecast{Key: w.key, Series: w.name}, Err: short})
 		}
 		w.pending = append(w.pending, core.Warning{Field: "data.window", File: short.File, Line: short.Line, Message: short.Msg + "; the earlier rows count as missing"})
@@ -273,7 +273,7 @@ func (w *windows) forecast(subject string) error {
 	origin := len(w.rows) - 1 - w.future
 	row, column := w.lacksKnown(origin)
 	if row == nil {
-		return w.emit(origin, w.spoiler(origin))
+		return w.emit(origin, w.unusableRow(origin))
 	}
 	if row.bad == nil {
 		when := w.clock.Format(row.at)

@@ -167,7 +167,7 @@ func (o *Tagged) sentenceOf(value any) (s sentence, err error) {
 
 func (o *Tagged) load(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest) (*core.Table, error) {
 	c := newEncoder(m)
-	seen := tally{tags: make([]int64, len(c.names))}
+	seen := sentenceStats{tags: make([]int64, len(c.names))}
 	var table *tablefile.Rows
 	stored, err := e.Fill(s.Files.Path, m, func(put func(planes ...[]byte) error) error {
 		return o.read(ctx, e, s, func(r *row) error {
@@ -203,14 +203,14 @@ func (o *Tagged) load(ctx context.Context, e *core.Env, s core.Split, m *shard.M
 	return t, nil
 }
 
-// tally accumulates statistics about the sentences of a split, for its summary and warnings.
-type tally struct {
+// sentenceStats accumulates statistics about the sentences of a split, for its summary and warnings.
+type sentenceStats struct {
 	text                   core.PartText
 	tags                   []int64 // words per class
 	empty, long, tokenless core.Skipped
 }
 
-func (t *tally) add(s *core.Sentence, classes []int32, line int) {
+func (t *sentenceStats) add(s *core.Sentence, classes []int32, line int) {
 	note := func(what *core.Skipped, n int) {
 		if n > 0 {
 			what.Count, what.Line = what.Count+int64(n), cmp.Or(what.Line, line)
@@ -237,7 +237,7 @@ func (t *tally) add(s *core.Sentence, classes []int32, line int) {
 	note(&t.tokenless, len(s.Words)-words)
 }
 
-func (t *tally) warnings(s core.Split, c *sentenceEncoder) (all []core.Warning) {
+func (t *sentenceStats) warnings(s core.Split, c *sentenceEncoder) (all []core.Warning) {
 	warn := func(field string, what core.Skipped, noun, message string) {
 		if what.Count > 0 {
 			amount := wording.Plural(int(what.Count), noun)

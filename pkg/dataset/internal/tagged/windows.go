@@ -27,18 +27,18 @@ func windows(ids []int32, origins []int, length int, continues func(word int) bo
 	for origins[last-1] < 0 {
 		last--
 	}
-	// Every window repeats the special tokens at both ends of the sentence, which leaves room tokens for words.
-	room := max(length-first-(len(ids)-last), 1)
-	words := groupTokens(ids[first:last], origins[first:last], room)
+	// Every window repeats the special tokens at both ends of the sentence, which leaves capacity tokens for words.
+	capacity := max(length-first-(len(ids)-last), 1)
+	words := groupTokens(ids[first:last], origins[first:last], capacity)
 	// The window begins at words[start], and predicts the words in words[from:to].
 	for start, from := 0, 0; from < len(words); {
 		end := start
-		for n := 0; end < len(words) && n+len(words[end].tokens) <= room; end++ {
+		for n := 0; end < len(words) && n+len(words[end].tokens) <= capacity; end++ {
 			n += len(words[end].tokens)
 		}
 		next, to := end, end
 		if end < len(words) {
-			next, to = handOver(words, from, end, room, continues)
+			next, to = handOver(words, from, end, capacity, continues)
 		}
 		w := core.Window{Tokens: slices.Clone(ids[:first]), Words: slices.Clone(origins[:first])}
 		for i := start; i < end; i++ {
@@ -54,15 +54,15 @@ func windows(ids []int32, origins []int, length int, continues func(word int) bo
 	return all
 }
 
-// groupTokens groups tokens by the word that they belong to. A word with more than room tokens keeps only its first
-// room tokens.
-func groupTokens(ids []int32, origins []int, room int) (words []word) {
+// groupTokens groups tokens by the word that they belong to. A word with more than capacity tokens keeps only its first
+// capacity tokens.
+func groupTokens(ids []int32, origins []int, capacity int) (words []word) {
 	for i := 0; i < len(ids); {
 		end := i + 1
 		for end < len(ids) && origins[end] == origins[i] {
 			end++
 		}
-		words, i = append(words, word{origins[i], ids[i:min(end, i+room)]}), end
+		words, i = append(words, word{origins[i], ids[i:min(end, i+capacity)]}), end
 	}
 	return words
 }
@@ -70,9 +70,9 @@ func groupTokens(ids []int32, origins []int, room int) (words []word) {
 // handOver chooses where the next window begins. The current window ends before words[end], and predicts the words
 // starting at words[from]. start is the next window's first word, and first is the first word that it predicts. The
 // next window is guaranteed to fit words[end].
-func handOver(words []word, from, end, room int, continues func(word int) bool) (start, first int) {
+func handOver(words []word, from, end, capacity int, continues func(word int) bool) (start, first int) {
 	start = end
-	for left := min(room/4, room-len(words[end].tokens)); start > from+1 && len(words[start-1].tokens) <= left; start-- {
+	for left := min(capacity/4, capacity-len(words[end].tokens)); start > from+1 && len(words[start-1].tokens) <= left; start-- {
 		left -= len(words[start-1].tokens)
 	}
 	middle := (start + end + 1) / 2
