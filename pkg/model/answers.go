@@ -48,7 +48,8 @@ func (m *Model) ScoreAnswers(ctx context.Context, s *dataset.Stream, o Scoring) 
 		if within := m.withoutLoRA(); within != nil || o.Start == nil {
 			return within, nil
 		}
-		if opened, err = o.Start(); opened == nil {
+		opened, err = o.Start()
+		if opened == nil {
 			return nil, err
 		}
 		return opened.pool.params, err

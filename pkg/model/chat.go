@@ -109,7 +109,8 @@ func (m *Model) checkRoughly(t *tokenizer.Tokenizer, texts ...string) error {
 	tokens, limit := 0, m.contextLength()
 	for _, text := range texts {
 		for ; text != ""; text = text[min(piece, len(text)):] {
-			if tokens += len(t.Encode(text[:min(piece, len(text))], tokenizer.Options{NoSpecialTokens: true}).IDs); tokens > 2*limit+piece/4 {
+			tokens += len(t.Encode(text[:min(piece, len(text))], tokenizer.Options{NoSpecialTokens: true}).IDs)
+			if tokens > 2*limit+piece/4 {
 				return fmt.Errorf("the prompt has over %d tokens, but %s reads at most %d; shorten it", 2*limit, m.parts.Name, limit)
 			}
 		}

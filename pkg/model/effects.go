@@ -81,7 +81,8 @@ func (e *explainer) attribute(ctx context.Context, x *Explanation, b *nn.Batch, 
 	if err != nil {
 		return err
 	}
-	if x.Change = sign * a.Change; e.maps {
+	x.Change = sign * a.Change
+	if e.maps {
 		shape := e.Shape()
 		x.Map = e.m.effectMap(b.Inputs[0].F32, shape[2], shape[1], sums(scaled(a.Effects[0], sign), shape[1]*shape[2]))
 		return nil

@@ -70,7 +70,8 @@ func (x *examiner) write(ctx context.Context, temperature float64, until time.Ti
 			break
 		}
 		var next string
-		if next, err = c.Next(); errors.Is(err, io.EOF) {
+		next, err = c.Next()
+		if errors.Is(err, io.EOF) {
 			return b.String(), nil
 		}
 		b.WriteString(next)

@@ -73,7 +73,10 @@ func (m *Model) ExplainOutput(ctx context.Context, s *dataset.Stream, output, cl
 				var wrong error
 				if r.Err != nil {
 					wrong = &RecordError{r.Err}
-				} else if wrong = e.explain(ctx, &x, s, r, cells); wrong != nil && !errors.As(wrong, new(*RecordError)) {
+				} else {
+					wrong = e.explain(ctx, &x, s, r, cells)
+				}
+				if wrong != nil && !errors.As(wrong, new(*RecordError)) {
 					return wrong
 				}
 				if !yield(x, wrong) {
@@ -144,7 +147,8 @@ func (m *Model) explainer(output, class string) (*explainer, error) {
 func (m *Model) findOutput(name string) (int, error) {
 	var names []string
 	for i, h := range m.heads {
-		if names = append(names, h.Name); name == h.Name || name == "" {
+		names = append(names, h.Name)
+		if name == h.Name || name == "" {
 			return i, nil
 		}
 	}
@@ -162,7 +166,8 @@ func (e *explainer) explain(ctx context.Context, x *Explanation, s *dataset.Stre
 	if err := e.m.fill(ctx, &task.Batch{Data: b, Rows: 1, Limit: 1, Answers: answers}); err != nil {
 		return err
 	}
-	if refuseUndefined(&answers[0]); answers[0].Err != nil {
+	refuseUndefined(&answers[0])
+	if answers[0].Err != nil {
 		return answers[0].Err
 	}
 	h := e.head
@@ -172,8 +177,9 @@ func (e *explainer) explain(ctx context.Context, x *Explanation, s *dataset.Stre
 		if predicted, _ := x.Output(h.Name); e.class < 0 {
 			class = slices.Index(h.Classes, predicted.Class)
 		}
+		x.Of = h.Classes[class]
 		// A binary classifier with a single output scores the second class, so negate the effects for the first.
-		if x.Of = h.Classes[class]; h.Size == 1 {
+		if h.Size == 1 {
 			class, sign = 0, float64(2*class-1)
 		}
 	}

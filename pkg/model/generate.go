@@ -167,7 +167,8 @@ func (c *Continuation) NextContext(ctx context.Context) (text string, err error)
 	if text, c.stopped, err = c.source.next(ctx); err != nil {
 		return "", fmt.Errorf("%s: %w", c.name, err)
 	}
-	if c.tokens++; c.done() && c.source.flush != nil {
+	c.tokens++
+	if c.done() && c.source.flush != nil {
 		text += c.source.flush()
 	}
 	text, stopped := c.source.stops.add(text, c.done())

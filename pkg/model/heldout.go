@@ -65,8 +65,11 @@ func (p Parts) thresholdOf(text string, heads []head) (*threshold, error) {
 		class, number = text[:i], text[i+1:]
 	} else if stored == nil {
 		return nil, fmt.Errorf("%s has no threshold of its own, which takes a table with validation data; give a class and a probability, such as %s=0.2", p.Name, classes[1])
-	} else if class = stored.Class; text == AutoThreshold {
-		number = fmt.Sprint(stored.Probability)
+	} else {
+		class = stored.Class
+		if text == AutoThreshold {
+			number = fmt.Sprint(stored.Probability)
+		}
 	}
 	probability, err := strconv.ParseFloat(number, 64)
 	if t := (&threshold{slices.Index(classes, class), probability}); err == nil && t.class >= 0 && probability >= 0 && probability <= 1 {

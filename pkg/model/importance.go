@@ -37,7 +37,8 @@ func (m *Model) Importances(ctx context.Context, s *dataset.Stream) (baseline Im
 			return r.Err
 		}
 		s.Put(b, rows, r)
-		if rows++; rows == maxShuffled {
+		rows++
+		if rows == maxShuffled {
 			return errEnough
 		}
 		return nil

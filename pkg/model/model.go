@@ -169,7 +169,8 @@ func assemble(p Parts, o Options) (*Model, error) {
 		}
 	}
 	plan, err := p.planIn(o.Precision)
-	if p.Plan = plan; err != nil {
+	p.Plan = plan
+	if err != nil {
 		return nil, err
 	}
 	if p.Provenance != nil && p.Job != nil {
@@ -225,7 +226,8 @@ func (p Parts) parameters(engine *tensor.Engine) (*nn.Parameters, error) {
 
 // Close releases the model's resources. The model must not be used afterwards.
 func (m *Model) Close() error {
-	if m.pool.close(); m.pairs != nil {
+	m.pool.close()
+	if m.pairs != nil {
 		return errors.Join(m.pairs.Close(), m.file.Close())
 	}
 	return m.file.Close()

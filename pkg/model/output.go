@@ -48,14 +48,16 @@ func newHeads(p Parts) []head {
 	targets, describe := dataset.InputOf(data).AllTargets(), tasks.Of(p.Job).Describe
 	for _, o := range plan.Outputs() {
 		h := head{Output: Output{Name: o.Name, Size: shapes.Size(o.Shape), Quantiles: o.Quantiles}, ending: o.Kind, loss: o.BaseLoss, rules: p.rules(), predicts: o.Predicts}
-		if h.Means = o.Mean; h.Means {
+		h.Means = o.Mean
+		if h.Means {
 			h.Size -= h.Size / (len(h.Quantiles) + 1)
 		}
 		var t nn.Target
 		if i := slices.IndexFunc(targets, func(t nn.Target) bool { return t.Name == o.Target.Name }); i >= 0 {
 			h.target, t, h.numbers = i, targets[i], targets[i].Size()
 		}
-		if o.Target = t; describe != nil {
+		o.Target = t
+		if describe != nil {
 			describe(&h.Output, o)
 		}
 		if !plan.OwnTarget() { // An autoencoder's outputs stay in the encoding of its inputs, so they need no decoder.
@@ -134,7 +136,8 @@ func (m *Model) decode(h *head, y []float32, b *nn.Batch, row int) OutputPredict
 		target = nn.Column{}
 	}
 	if h.Classes == nil {
-		if y = m.activate(h, y); h.Means {
+		y = m.activate(h, y)
+		if h.Means {
 			var means []float32
 			y, means = splitMeans(y, len(h.Quantiles))
 			p.Means = h.values(means, b, row)

@@ -94,7 +94,8 @@ func (p *pool) acquire() (*runner, error) {
 func (p *pool) release(r *runner) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.busy--; r != p.wide {
+	p.busy--
+	if r != p.wide {
 		p.idle = append(p.idle, r)
 	}
 }

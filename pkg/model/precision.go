@@ -65,7 +65,8 @@ func ReadOpenFile(f *delta.File, precision string) (*File, error) {
 	}
 	tensors, metadata, err := read()
 	file := newFile(f.Name(), hex.EncodeToString(hash.Sum(nil)), tensors, metadata)
-	if err = cmp.Or(err, f.Verify(file.SHA256), startmodel.CheckReader(metadata)); err != nil || file.source == nil {
+	err = cmp.Or(err, f.Verify(file.SHA256), startmodel.CheckReader(metadata))
+	if err != nil || file.source == nil {
 		f.Close() // Ignore the error: the file was only read.
 	}
 	if err != nil {

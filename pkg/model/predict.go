@@ -38,7 +38,8 @@ func (m *Model) Predict(records ...any) ([]Prediction, error) {
 	out := make([]Prediction, 0, len(records))
 	var bad error
 	err = m.each(context.Background(), values.Stream(records...), len(records), func(p Prediction, err error) bool {
-		if bad = err; err == nil {
+		bad = err
+		if err == nil {
 			out = append(out, p)
 		}
 		return err == nil
@@ -135,7 +136,8 @@ func (m *Model) each(ctx context.Context, s *dataset.Stream, batchSize int, f fu
 			return err
 		}
 		for _, a := range waiting {
-			if refuseUndefined(&a); !f(a.Prediction, a.Err) {
+			refuseUndefined(&a)
+			if !f(a.Prediction, a.Err) {
 				return errEnough
 			}
 		}

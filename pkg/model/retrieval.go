@@ -145,7 +145,8 @@ func (m *Model) rerankPairs(ctx context.Context, s *dataset.Stream) (*Retrieval,
 	mixed := 0
 	for i := range pairs.Queries {
 		q := &pairs.Queries[i]
-		if q.Sort(); len(q.Relevant) > 0 && slices.ContainsFunc(q.Ranking, func(d document) bool { return !q.Relevant[d.ID] }) {
+		q.Sort()
+		if len(q.Relevant) > 0 && slices.ContainsFunc(q.Ranking, func(d document) bool { return !q.Relevant[d.ID] }) {
 			mixed++
 		}
 	}

@@ -52,7 +52,8 @@ func readQrels(path string) (map[string]map[string]bool, error) {
 		if header := first && err != nil && strings.HasSuffix(line, "score"); header {
 			err = nil
 		}
-		if first = false; score > 0 {
+		first = false
+		if score > 0 {
 			if relevant[query] == nil {
 				relevant[query] = map[string]bool{}
 			}

@@ -60,7 +60,8 @@ func (s searcher) Search(ctx context.Context, queries []query, corpus documentSo
 	var units []float32 // (Q, D)
 	for part := range slices.Chunk(queries, searchChunk) {
 		more, err := unitVectors(ctx, s.Queries, part, func(q query) string { return q.Text })
-		if units = append(units, more...); err != nil {
+		units = append(units, more...)
+		if err != nil {
 			return 0, err
 		}
 	}
@@ -82,7 +83,8 @@ func (s searcher) Search(ctx context.Context, queries []query, corpus documentSo
 		return nil
 	}
 	err = corpus(func(d document) error {
-		if size, docs = size+1, append(docs, d); len(docs) < searchChunk {
+		size, docs = size+1, append(docs, d)
+		if len(docs) < searchChunk {
 			return nil
 		}
 		return flush()
@@ -182,7 +184,8 @@ func rankingMetrics(queries []query) (ndcg, mrr, recall float64) {
 			if !q.Relevant[d.ID] || found[d.ID] {
 				continue
 			}
-			if found[d.ID] = true; len(found) == 1 {
+			found[d.ID] = true
+			if len(found) == 1 {
 				mrr += 1 / float64(rank+1)
 			}
 			ndcg, recall = ndcg+gain(rank)/ideal, recall+1/float64(len(q.Relevant))

@@ -97,7 +97,8 @@ func (m *Model) reconstruct(ctx context.Context, s *dataset.Stream, f func(Recon
 			return nil
 		}
 		s.Put(b, b.Len(), r)
-		if b.Rows[1]++; b.Len() < max(m.parts.Job.GlobalBatch, 1) {
+		b.Rows[1]++
+		if b.Len() < max(m.parts.Job.GlobalBatch, 1) {
 			return nil
 		}
 		return flush()

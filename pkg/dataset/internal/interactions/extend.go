@@ -57,11 +57,13 @@ func (x *extender) add() (first bool) {
 		return true
 	}
 	user := int(r.users.add(r.Field(r.at[userColumn])))
-	if first = user == len(x.users); first {
+	first = user == len(x.users)
+	if first {
 		x.users = append(x.users, extension{})
 	}
 	if u, at, n := &x.users[user], r.at[itemColumn], len(r.all); u.err == nil && !r.Missing(at, r.Field(at)) {
-		if u.err = r.add(); len(r.all) == n {
+		u.err = r.add()
+		if len(r.all) == n {
 			u.leftOut = cmp.Or(u.leftOut, fmt.Sprintf("%q lacks its user or its time", wording.Clip(r.Field(at))))
 		}
 	}
@@ -81,13 +83,15 @@ func (x *extender) end() {
 		stored, err := index(fit.Interactions.Histories).find(x.r.users.names[user], len(fit.Classes))
 		all, u.err = all[:0], cmp.Or(err, u.err)
 		for _, e := range stored {
-			if all = append(all, row{item: e.item(), rating: math.NaN()}); !e.liked() {
+			all = append(all, row{item: e.item(), rating: math.NaN()})
+			if !e.liked() {
 				all[len(all)-1].rating = math.Inf(-1)
 			}
 		}
 		for _, w := range rows {
 			name := x.r.items.names[w.item]
-			if w.item = x.numbers[name] - 1; w.item >= 0 {
+			w.item = x.numbers[name] - 1
+			if w.item >= 0 {
 				all = append(all, w)
 			} else if u.leftOut == "" {
 				u.leftOut = fmt.Sprintf("%q is not in the training data", wording.Clip(name))
@@ -111,7 +115,8 @@ func (x *extender) complete(r core.Record) (core.Record, error) {
 	encoded := u.encoded
 	if encoded == nil {
 		record := x.encoder.encode(cut{past: u.history})
-		if encoded = &record; extended && len(u.history) > shortHistory {
+		encoded = &record
+		if extended && len(u.history) > shortHistory {
 			x.users[user].encoded = record.Clone()
 		}
 	}

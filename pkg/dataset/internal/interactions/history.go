@@ -161,7 +161,8 @@ func (l *log) sortedByItem() bool {
 	for _, h := range l.histories {
 		for i := 1; i < len(h); i++ {
 			a, b := l.items[h[i-1].item()], l.items[h[i].item()]
-			if pairs++; a < b {
+			pairs++
+			if a < b {
 				asText++
 			}
 			if len(a) < len(b) || len(a) == len(b) && a < b {

@@ -118,7 +118,8 @@ func decode(a nn.Args, bad core.Reporter) core.Options {
 		Repeats: a.Has("repeats") && a.Bool("repeats")}
 	core.CheckEncoding(o.Encoding, bad)
 	if a.Has("min_rating") {
-		if o.MinRating = new(a.Float("min_rating")); o.Rating == "" {
+		o.MinRating = new(a.Float("min_rating"))
+		if o.Rating == "" {
 			bad("min_rating", "needs the column of ratings; name it in rating, or remove min_rating")
 		}
 	}

@@ -52,7 +52,8 @@ func (o *Interactions) later(ctx context.Context, e *core.Env, s core.Split, m *
 		liked := int64(h.liked())
 		h = slices.DeleteFunc(h, func(e event) bool { return owner[e.item()] == user+1 })
 		n := int64(h.liked())
-		if out.owned += liked - n; past.liked() == 0 {
+		out.owned += liked - n
+		if past.liked() == 0 {
 			out.newUsers += n
 		} else if n > 0 {
 			cuts, out.beyond = append(cuts, cut{l.users[user], past, h}), out.beyond+max(n-ranking.Cutoff, 0)

@@ -29,7 +29,8 @@ func (s source) popularMetrics(ids []string, repeats bool) map[string]float64 {
 	for at := range s.cuts {
 		users, top, relevant = users+1, top[:0], targetItems(relevant[:0], at.next)
 		for _, e := range at.past {
-			if counts[e.item()]++; counts[e.item()] == 1 && !e.excludes(repeats) {
+			counts[e.item()]++
+			if counts[e.item()] == 1 && !e.excludes(repeats) {
 				top = append(top, e.item())
 			}
 		}

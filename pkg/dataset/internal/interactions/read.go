@@ -262,7 +262,8 @@ func (r *reader) describe(l *log, split core.Split) core.Part {
 		{Name: r.Names[r.at[itemColumn]], Type: core.ColID, Different: len(l.items), Words: core.MostFrequent(l.items, l.likes)},
 	}}
 	skip := func(s core.Skipped, format string, args ...any) {
-		if s.Reason = fmt.Sprintf(format, args...); s.Count > 0 {
+		s.Reason = fmt.Sprintf(format, args...)
+		if s.Count > 0 {
 			p.Skipped = append(p.Skipped, s)
 		}
 	}

@@ -85,7 +85,8 @@ func (c *recordEncoder) encode(at cut) core.Record {
 		slices.Sort(c.items)
 		c.items = slices.Compact(c.items)
 	}
-	if set(OwnedInput); len(at.next) > 0 {
+	set(OwnedInput)
+	if len(at.next) > 0 {
 		for c.items = targetItems(c.items[:0], at.next); len(c.items) < ranking.Cutoff; {
 			c.items = append(c.items, c.items[0])
 		}
@@ -116,7 +117,8 @@ func (o *Interactions) split(l *log, s core.Split) source {
 	which, _ := s.Tail()
 	whole, past := make([]history, len(l.histories)), make([]history, len(l.histories))
 	for user, h := range l.histories {
-		if whole[user], past[user] = h, holdOut(h, user, s.Tails[0].Fraction); which != 0 {
+		whole[user], past[user] = h, holdOut(h, user, s.Tails[0].Fraction)
+		if which != 0 {
 			whole[user], past[user] = past[user], holdOut(past[user], user/10, s.Tails[1].Fraction)
 		}
 	}
@@ -140,7 +142,8 @@ func (o *Interactions) trainingCuts(users []string, histories []history) func(yi
 			n := h.liked()
 			step := max(min(o.Stride, n/2), 1)
 			for past := h; n > step; n -= step {
-				if past = past.before(step); !yield(cut{users[user], past, h[len(past):]}) {
+				past = past.before(step)
+				if !yield(cut{users[user], past, h[len(past):]}) {
 					return
 				}
 			}

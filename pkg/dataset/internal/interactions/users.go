@@ -65,7 +65,8 @@ func (o *Interactions) eachUser(ctx context.Context, e *core.Env, s core.Split, 
 	x.begin(rows, at)
 	emit := func(r core.Record) (err error) {
 		notes := r.Warnings
-		if r.Warnings = nil; r.Err == nil {
+		r.Warnings = nil
+		if r.Err == nil {
 			r, err = x.complete(r)
 		}
 		if row, other := core.OfRow(err); other != nil {
@@ -85,7 +86,8 @@ func (o *Interactions) eachUser(ctx context.Context, e *core.Env, s core.Split, 
 		if r.Err, err = core.OfRow(err); err != nil {
 			return err
 		}
-		if r.Kept = rows.Take(keep); r.Err == nil {
+		r.Kept = rows.Take(keep)
+		if r.Err == nil {
 			r.User = strings.Clone(rows.Field(at[userColumn]))
 		}
 		if at[itemColumn] < 0 || !m.Fit.Interactions.Extensible {
@@ -130,7 +132,8 @@ func (o *Interactions) values(m *shard.Manifest) (core.ValueEncoder, error) {
 		x.end()
 		return func(value any) (core.Record, error) {
 			rows, at, err := o.rowsOf(value, m)
-			if x.r.at = at; err != nil {
+			x.r.at = at
+			if err != nil {
 				return core.Record{}, err
 			}
 			return x.complete(core.Record{User: strings.TrimSpace(rows[0][userColumn])})
@@ -157,7 +160,8 @@ func (o *Interactions) rowsOf(value any, m *shard.Manifest) (rows [][]string, at
 			if !ok || name == "" {
 				continue
 			}
-			if at[role] = role; role == itemColumn {
+			at[role] = role
+			if role == itemColumn {
 				v = item
 			}
 			if role == userColumn || m.Fit.Interactions.Extensible && item != nil {

@@ -44,7 +44,8 @@ type exampleEncoder struct {
 // With returns a copy of the encoder that passes the given tool schemas and template arguments to its chat template. It
 // returns an error if there are tools but no template.
 func (e exampleEncoder) With(tools, arguments tokenizer.JSON) (_ exampleEncoder, err error) {
-	if e.tools, e.arguments = tools, arguments; e.Chat != nil {
+	e.tools, e.arguments = tools, arguments
+	if e.Chat != nil {
 		e.Chat, err = e.Chat.With(tools, arguments)
 	} else if tools != "" {
 		err = errToolsNeedTemplate
@@ -55,7 +56,8 @@ func (e exampleEncoder) With(tools, arguments tokenizer.JSON) (_ exampleEncoder,
 // Prompt returns the tokens from which the model generates its answer to messages. In training, the same tokens precede
 // that answer.
 func (e exampleEncoder) Prompt(messages []tokenizer.Message) ([]int32, error) {
-	switch e, messages = e.dedupeToolMarkup(messages); {
+	e, messages = e.dedupeToolMarkup(messages)
+	switch {
 	case e.Chat != nil:
 		ids, err := e.Chat.EncodePrompt(messages)
 		return ids, withRemedy(err)

@@ -29,7 +29,8 @@ func (e exampleEncoder) NewDocument(queue *offload.Queue, emit func(tokenizer.Co
 // that boundary. The rest is kept for the next call.
 func (d *document) Write(text string) error {
 	at := strings.LastIndexByte(text, ' ')
-	if at = len(strings.TrimRight(text[:max(at, 0)], " \t\r\n")); at > 0 && text[at] == ' ' {
+	at = len(strings.TrimRight(text[:max(at, 0)], " \t\r\n"))
+	if at > 0 && text[at] == ' ' {
 		d.text = append(d.text, text[:at])
 		if err := d.tokenize(false); err != nil {
 			return err
@@ -53,7 +54,8 @@ func (d *document) tokenize(last bool) error {
 	}
 	d.begun, d.text = true, nil
 	return d.queue.Add(func(r []offload.Result) error {
-		if d.ids = append(d.ids, r[0].IDs...); !last {
+		d.ids = append(d.ids, r[0].IDs...)
+		if !last {
 			return d.flush(d.encoder.Length + 1)
 		}
 		d.ids = d.encoder.ended(d.ids)

@@ -142,7 +142,8 @@ func (e *example) readCompletion(object fields, optional bool) error {
 	for i, m := range e.Messages {
 		e.Messages[i].NoLoss = m.Role == "assistant"
 	}
-	if e.Unanswered = !object.has("completion") && (optional || object["completion"] != nil); e.Unanswered {
+	e.Unanswered = !object.has("completion") && (optional || object["completion"] != nil)
+	if e.Unanswered {
 		return err
 	}
 	if err == nil && !object.has("completion") {
@@ -186,7 +187,8 @@ func functionsAsTools(object fields) {
 func asFunctions(tools []value) value {
 	texts := make([]string, len(tools))
 	for i, tool := range tools {
-		if texts[i] = string(tool); objectOf(tool).has("name") {
+		texts[i] = string(tool)
+		if objectOf(tool).has("name") {
 			texts[i] = `{"type": "function", "function": ` + texts[i] + "}"
 		}
 	}
@@ -202,7 +204,8 @@ func (e *example) readAlpaca(object fields, optional bool) error {
 		return errors.New(`"history" must be a list like [["question", "answer"]]`)
 	}
 	outputKey := object.first("output", "response")
-	if e.Unanswered = !object.has(outputKey); e.Unanswered && !optional && object[outputKey] == nil {
+	e.Unanswered = !object.has(outputKey)
+	if e.Unanswered && !optional && object[outputKey] == nil {
 		return errors.New(`has "instruction", but no "output"; add the answer to learn`)
 	}
 	instruction, err1 := object.content("instruction")
@@ -224,7 +227,8 @@ func (e *example) readAlpaca(object fields, optional bool) error {
 // absent, or encoded in a JSON string. ok is false if v has any other form.
 func historyOf(v value) (history [][]string, ok bool) {
 	var pairs [][]value
-	if v = unquoted(v); len(v) > 0 && json.Unmarshal(v, &pairs) != nil {
+	v = unquoted(v)
+	if len(v) > 0 && json.Unmarshal(v, &pairs) != nil {
 		return nil, false
 	}
 	for _, pair := range pairs {
@@ -233,7 +237,8 @@ func historyOf(v value) (history [][]string, ok bool) {
 		}
 		texts := make([]string, 2)
 		for i, v := range pair {
-			if texts[i], ok = contentOf(v); !ok && string(v) != "null" {
+			texts[i], ok = contentOf(v)
+			if !ok && string(v) != "null" {
 				return nil, false
 			}
 		}

@@ -48,7 +48,8 @@ func (m chatMarkup) occursIn(x example) bool {
 // the answer. The header may lie partly or wholly in the completion. If the prompt ends with a closed turn and the
 // header is missing, split adds the header.
 func (m chatMarkup) split(x example) (prompt, answer string) {
-	if prompt = x.Messages[0].Content; len(x.Messages) > 1 {
+	prompt = x.Messages[0].Content
+	if len(x.Messages) > 1 {
 		answer = x.Messages[1].Content
 	}
 	whole := prompt + answer
@@ -89,7 +90,8 @@ func (m chatMarkup) cutEnds(text string) (_ string, end int32) {
 	for _, id := range m.suffix {
 		token, _ := m.encoder.Tokenizer.Token(id)
 		if rest, ok := strings.CutSuffix(trimEnd(text), token); ok && token != "" {
-			if text, end = m.cutEnds(rest); end < 0 {
+			text, end = m.cutEnds(rest)
+			if end < 0 {
 				end = id
 			}
 			return text, end

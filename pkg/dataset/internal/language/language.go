@@ -101,7 +101,8 @@ func (o *Language) encoder(m *shard.Manifest) (c exampleEncoder, err error) {
 	if t == nil || t.Loaded == nil {
 		return c, &core.Error{Path: "data.format", Msg: "language needs a pretrained language model, as in " + remedy.Set("model", "hf://distilbert/distilgpt2") + "; a new network trains with " + remedy.Set("data.format", "text")}
 	}
-	if c.Tokenizer, c.Length = t.Loaded, t.Length; c.Tokenizer.Special().EOS < 0 {
+	c.Tokenizer, c.Length = t.Loaded, t.Length
+	if c.Tokenizer.Special().EOS < 0 {
 		return c, &core.Error{Path: "model", Msg: "the tokenizer has no end token, so the model could not learn to stop; set eos_token in tokenizer_config.json"}
 	}
 	c.Chat, err = o.FittedChat(c.Tokenizer, m.Fit)
@@ -146,7 +147,8 @@ func (o *Language) fit(ctx context.Context, e *core.Env, s core.Split, m *shard.
 		return nil, err
 	}
 	m.Input = languageInput(m.Fit)
-	if m.Planes, err = o.planes(m, true); err != nil || !o.HasExamples(s.Files.Path) || c.Chat == nil {
+	m.Planes, err = o.planes(m, true)
+	if err != nil || !o.HasExamples(s.Files.Path) || c.Chat == nil {
 		return nil, err
 	}
 	markup := o.markup(c)

@@ -100,7 +100,8 @@ func (e *example) readMessage(object fields) (m tokenizer.Message, off string, e
 		return m, "", errors.New(`expected an object with "role" and "content", or with "from" and "value"`)
 	}
 	role, _ := object.text(object.first("role", "from"))
-	if m.Role = roleOf(role); m.Role == "" {
+	m.Role = roleOf(role)
+	if m.Role == "" {
 		return m, "", fmt.Errorf("has the role %q; expected system, user, assistant or tool, or ShareGPT's human, gpt, function_call or observation", wording.Clip(role))
 	}
 	e.Novel = e.Novel || role == "ipython"
@@ -123,7 +124,8 @@ func (e *example) readMessage(object fields) (m tokenizer.Message, off string, e
 		err = fmt.Errorf("%q is missing", key)
 	case content == nil:
 	case role == "function_call":
-		if m.ToolCalls = callsOf(content); m.ToolCalls == "" {
+		m.ToolCalls = callsOf(content)
+		if m.ToolCalls == "" {
 			err = errors.New(`a function_call must hold JSON like {"name": "…", "arguments": {…}}, or a list of such calls`)
 		}
 	default:
@@ -136,7 +138,8 @@ func (e *example) readMessage(object fields) (m tokenizer.Message, off string, e
 func readAnswer(object fields, m *tokenizer.Message) (err error) {
 	key := object.first("tool_calls", "function_call")
 	given := object.take(key)
-	if m.ToolCalls = callsOf(given); m.ToolCalls == "" && !isEmpty(unquoted(given)) {
+	m.ToolCalls = callsOf(given)
+	if m.ToolCalls == "" && !isEmpty(unquoted(given)) {
 		return fmt.Errorf(`%q must be a list like [{"function": {"name": "…", "arguments": {…}}}]`, key)
 	}
 	m.Reasoning, err = object.text("reasoning_content")
@@ -158,7 +161,8 @@ func callsOf(v value) tokenizer.JSON {
 // any JSON value.
 func (e *example) readContent(content value, m *tokenizer.Message) error {
 	var ok bool
-	if m.Content, ok = contentOf(content); ok {
+	m.Content, ok = contentOf(content)
+	if ok {
 		return nil
 	}
 	parts, ok := listOf(content)

@@ -42,7 +42,8 @@ func Needed(ctx context.Context, o *Language, e *core.Env, splits []core.Split, 
 	var markupErr error
 	markup := sync.OnceValue(func() chatMarkup {
 		var encoder exampleEncoder
-		if encoder, markupErr = o.loadEncoder(load); markupErr != nil {
+		encoder, markupErr = o.loadEncoder(load)
+		if markupErr != nil {
 			return chatMarkup{}
 		}
 		return o.markup(encoder)

@@ -20,7 +20,8 @@ func fromPython(v value) value {
 		return v
 	}
 	text, _ := textOf(v)
-	if text = strings.TrimSpace(text); !strings.HasPrefix(text, "[") || json.Valid([]byte(text)) {
+	text = strings.TrimSpace(text)
+	if !strings.HasPrefix(text, "[") || json.Valid([]byte(text)) {
 		return v
 	}
 
@@ -106,7 +107,8 @@ func (p *pythonParser) items(end string, item func() bool) bool {
 func (p *pythonParser) text() bool {
 	quote := "'"
 	if !p.accept(quote) {
-		if quote = `"`; !p.accept(quote) {
+		quote = `"`
+		if !p.accept(quote) {
 			return false
 		}
 	}

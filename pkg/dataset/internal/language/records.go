@@ -75,7 +75,8 @@ func (o *Language) examples(ctx context.Context, e *core.Env, s core.Split, mark
 	defer queue.Close()
 	n, keys := int64(-1), o.keys(s)
 	err = o.splitRecords(ctx, e, s, func(src *datafile.File, record []byte, at place) error {
-		if n++; !s.Part.Keep(n) {
+		n++
+		if !s.Part.Keep(n) {
 			return nil
 		}
 		err := checkRecord(src, record, at)

@@ -58,7 +58,8 @@ type occurrences struct {
 }
 
 func (o *occurrences) add(at place) {
-	if o.count++; o.count == 1 {
+	o.count++
+	if o.count == 1 {
 		o.first = at
 	}
 }

@@ -55,7 +55,8 @@ func (o *Series) fit(ctx context.Context, e *core.Env, s core.Split, m *shard.Ma
 		}
 		o.fitForecast(m.Fit.Forecast, order, all)
 	}
-	if err = LayOut(o, m); o.legacy {
+	err = LayOut(o, m)
+	if o.legacy {
 		m.Fit.Forecast = nil
 	}
 	return nil, err
@@ -119,7 +120,8 @@ func (o *Series) season(order *timeaxis.Order, all histories) int {
 // fitForecast fills in f from the numeric targets: the season length, which targets are never negative, and whether
 // targets are scaled per window.
 func (o *Series) fitForecast(f *shard.Forecast, order *timeaxis.Order, all histories) {
-	if f.Season = o.season(order, all); o.Smoothing {
+	f.Season = o.season(order, all)
+	if o.Smoothing {
 		f.SmoothedSeason = o.smoothedSeason(f.Season, order.Clock())
 	}
 	for c, name := range tables.TargetNames(&o.CSV) {
@@ -128,7 +130,8 @@ func (o *Series) fitForecast(f *shard.Forecast, order *timeaxis.Order, all histo
 		}
 	}
 	auto := cmp.Or(o.Scaling, core.ScalingAuto) == core.ScalingAuto && Table(o, false).NormaliseTarget == "standard"
-	if f.WindowScaling = o.Scaling == core.ScalingWindow || auto && slices.ContainsFunc(all.byTarget, timeaxis.Unsteady); !f.WindowScaling {
+	f.WindowScaling = o.Scaling == core.ScalingWindow || auto && slices.ContainsFunc(all.byTarget, timeaxis.Unsteady)
+	if !f.WindowScaling {
 		return
 	}
 	f.Deviations = map[string][]float64{}
@@ -149,7 +152,8 @@ func ContinueScaling(o *Series, m, old *shard.Manifest) error {
 	if cmp.Or(o.Scaling, core.ScalingAuto) != core.ScalingAuto {
 		return &core.Error{Path: "data.scaling", Msg: fmt.Sprintf("is %s, but the start weights were trained with another; remove scaling", o.Scaling)}
 	}
-	if f.WindowScaling, f.Deviations = was, nil; was && len(old.Fit.Target) == len(m.Fit.Target) {
+	f.WindowScaling, f.Deviations = was, nil
+	if was && len(old.Fit.Target) == len(m.Fit.Target) {
 		f.Deviations = old.Fit.Forecast.Deviations
 	}
 	m.Fit.Forecast = &f
@@ -183,7 +187,8 @@ func LayOut(o *Series, m *shard.Manifest) (err error) {
 	m.Input.Shape = []int{o.inputRows(), tables.RowWidth(m.Fit.RowColumns(), 0)}
 	if columns := len(m.Fit.Target); columns > 0 {
 		shape := slices.DeleteFunc([]int{o.steps(), columns}, func(n int) bool { return n == 1 })
-		if m.Input.Target = (shard.Target{Kind: shard.Value}); len(shape) > 0 {
+		m.Input.Target = (shard.Target{Kind: shard.Value})
+		if len(shape) > 0 {
 			m.Input.Target.Shape, m.Input.Target.Incomplete = shape, true
 		}
 		if f.WindowScaling || columns > 1 {

@@ -161,7 +161,8 @@ func (o *Series) warnings(ctx context.Context, e *core.Env, s core.Split, rows *
 		if err != nil {
 			continue // This column does not hold times.
 		}
-		if err = again.Close(); err != nil || t.Times.Settle(o.Dates, cell.DayFirst) != nil || !t.Times.Dates() && !t.IsCounter() {
+		err = again.Close()
+		if err != nil || t.Times.Settle(o.Dates, cell.DayFirst) != nil || !t.Times.Dates() && !t.IsCounter() {
 			continue
 		}
 		t.Sort(o.timeOptions(nil), nil)

@@ -49,7 +49,8 @@ func (o *Series) profileFuture(ctx context.Context, e *core.Env, s core.Split, h
 		if history.Has(rows.Number) {
 			continue
 		}
-		if p.Future++; lacking == nil {
+		p.Future++
+		if lacking == nil {
 			lacking = make([]bool, len(rows.Names))
 		}
 		for at := range lacking {

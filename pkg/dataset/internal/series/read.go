@@ -153,7 +153,8 @@ func (o *Series) readPoints(ctx context.Context, e *core.Env, s core.Split, m *s
 		return nil, err
 	}
 	row := &shard.Manifest{Planes: []shard.Plane{{Type: shard.F32, Count: len(p.encoder.Planes[0]) / 4}, {Type: shard.U8, Count: 8 * len(tables.TargetNames(&o.CSV))}}}
-	if p.Table, err = (&recordstore.Store{Limit: e.Limit}).Fill(rows.Source.Name, row, r.read); err == nil && s.Seen != nil {
+	p.Table, err = (&recordstore.Store{Limit: e.Limit}).Fill(rows.Source.Name, row, r.read)
+	if err == nil && s.Seen != nil {
 		p.encoder.Describe(s.Seen)
 		core.NotesOf(s.Seen).Warnings = append(core.NotesOf(s.Seen).Warnings, o.warnings(ctx, e, s, rows, order)...)
 	}
@@ -185,7 +186,8 @@ func (r *pointReader) read(put func(planes ...[]byte) error) error {
 		if err == nil {
 			row, err = r.opts.encodeRow(c, future)
 		}
-		if row.bad, _ = core.OfRow(err); err != nil && (row.bad == nil || !c.Unlabelled()) {
+		row.bad, _ = core.OfRow(err)
+		if err != nil && (row.bad == nil || !c.Unlabelled()) {
 			return err
 		}
 		if c == r.other && !future {

@@ -79,7 +79,8 @@ func (l *recordLayout) record(w *windows, origin int) *core.Record {
 	r := &core.Record{Number: w.rows[first].number, File: last.file, Line: last.line, Kept: last.kept, Forecast: w.describe(origin)}
 	l.x, l.scaling = l.x[:0], l.scaling[:0]
 	for i := first; i <= origin; i++ {
-		if l.x = append(l.x, w.rows[i].x...); len(l.fit.Ahead) > 0 {
+		l.x = append(l.x, w.rows[i].x...)
+		if len(l.fit.Ahead) > 0 {
 			l.x = append(l.x, w.rows[i+w.opts.lastStep()].ahead...)
 		}
 		if last.kept != nil {
@@ -95,7 +96,8 @@ func (l *recordLayout) record(w *windows, origin int) *core.Record {
 	if w.opts.Smoothing {
 		l.appendSmoothed(w, origin, scales, effects)
 	}
-	if core.DataOf(r).Planes = [][]byte{l.x}; !w.encoder.Unlabelled() {
+	core.DataOf(r).Planes = [][]byte{l.x}
+	if !w.encoder.Unlabelled() {
 		core.DataOf(r).Planes = append(core.DataOf(r).Planes, l.encodeTargets(r.Forecast.Actual, scales))
 	}
 	if l.m.Input.Target.Scaled > 0 {
@@ -116,7 +118,8 @@ func (l *recordLayout) floors(window []*seriesRow, scales []encoder.Number) []fl
 		zeros, negative, smallest := false, false, 0.0 // smallest is the smallest positive value in the window.
 		for _, row := range window {
 			y := row.y[c]
-			if zeros, negative = zeros || y == 0, negative || y < 0; y > 0 && (smallest == 0 || y < smallest) {
+			zeros, negative = zeros || y == 0, negative || y < 0
+			if y > 0 && (smallest == 0 || y < smallest) {
 				smallest = y
 			}
 		}

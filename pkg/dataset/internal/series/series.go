@@ -219,7 +219,8 @@ func (o *Series) steps() int {
 // not model inputs, unless the job gives them a type.
 func Table(o *Series, unlabelled bool) *tables.CSV {
 	t := tables.ForSeries(&o.CSV, len(o.Time) > 0, unlabelled)
-	if t.Columns = maps.Clone(t.Columns); t.Columns == nil {
+	t.Columns = maps.Clone(t.Columns)
+	if t.Columns == nil {
 		t.Columns = map[string]string{}
 	}
 	for _, name := range slices.Concat(o.Time, o.By) {
@@ -234,7 +235,8 @@ func Table(o *Series, unlabelled bool) *tables.CSV {
 func Fitted(o *Series, fit shard.Fit) *Series {
 	c := *o
 	c.legacy = fit.Forecast == nil && !o.ForecastsFuture()
-	if c.Scaling = core.ScalingGlobal; fit.Forecast != nil && fit.Forecast.WindowScaling {
+	c.Scaling = core.ScalingGlobal
+	if fit.Forecast != nil && fit.Forecast.WindowScaling {
 		c.Scaling = core.ScalingWindow
 	}
 	return &c

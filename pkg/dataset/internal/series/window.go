@@ -106,7 +106,8 @@ func (w *windows) absent(at timeaxis.Instant) *seriesRow {
 	row := w.opts.emptyTargets()
 	row.at, row.unusable = at, w.encoder.Opts.Missing == "error" || w.encoder.Opts.Missing == "drop"
 	for i, col := range w.encoder.Inputs {
-		if row.lost = append(row.lost, i); col.Fill != nil {
+		row.lost = append(row.lost, i)
+		if col.Fill != nil {
 			row.x, _ = col.Encode(row.x, encoder.Value{Number: *col.Fill})
 		} else {
 			row.x = append(row.x, make([]byte, 4*col.Numbers)...)
@@ -144,7 +145,8 @@ func (w *windows) add(row *seriesRow) error {
 func (w *windows) complete(row, before *seriesRow) {
 	missing := w.encoder.Opts.Missing
 	row.unusable = row.unusable || row.bad != nil || len(row.lost) > 0 && missing == "drop"
-	if row.last = slices.Clone(row.y); before != nil {
+	row.last = slices.Clone(row.y)
+	if before != nil {
 		for c, y := range row.y {
 			if math.IsNaN(y) {
 				row.last[c] = before.last[c]
@@ -190,7 +192,8 @@ func (w *windows) emitLabelled(origin int) error {
 	if origin+1 < w.opts.Window || targets[0].context {
 		return nil
 	}
-	if w.origins++; (w.origins-1)%max(w.opts.Stride, 1) != 0 {
+	w.origins++
+	if (w.origins-1)%max(w.opts.Stride, 1) != 0 {
 		return nil
 	}
 	usable := w.rows[origin].real && w.unusableRow(origin) == nil && slices.ContainsFunc(targets, func(row *seriesRow) bool {
@@ -212,7 +215,8 @@ func (w *windows) emitLabelled(origin int) error {
 // emit builds the record for the window that ends at origin, and passes it to w.f. If unusable is not nil, the record
 // carries that row's error.
 func (w *windows) emit(origin int, unusable *seriesRow) error {
-	if w.made++; w.encoder.Unlabelled() && unusable == nil {
+	w.made++
+	if w.encoder.Unlabelled() && unusable == nil {
 		w.warnFilled(origin)
 	}
 	r := w.layout.record(w, origin)

@@ -36,7 +36,8 @@ type conllLayout struct {
 
 // splitLine splits a line into its columns. It returns no columns for a blank line, which ends a sentence.
 func splitLine(line string) []string {
-	if line = strings.TrimRight(line, " \t"); !strings.Contains(line, "\t") {
+	line = strings.TrimRight(line, " \t")
+	if !strings.Contains(line, "\t") {
 		return strings.FieldsFunc(line, func(r rune) bool { return r == ' ' })
 	}
 	fields := strings.Split(line, "\t")
@@ -67,7 +68,8 @@ func eachBlock(src *datafile.File, text io.Reader, f func([]conllLine) error) er
 				lines = slices.Delete(lines, i, i+1)
 			}
 		}
-		if block, leading = nil, nil; len(lines) == 0 {
+		block, leading = nil, nil
+		if len(lines) == 0 {
 			return nil
 		}
 		return f(lines)
@@ -141,10 +143,12 @@ func (o *Tagged) layOut(first []conllLine, labelled bool) (l conllLayout, err er
 	if l.numbered && l.columns != 10 && labelled && o.Target == "" && first[0].fields[l.tags] == "-" {
 		return l, fmt.Errorf(`has %d columns, and the last has no tags; give the number of theirs, as in %s`, l.columns, remedy.Set("data.target", "3"))
 	}
-	if l.words, err = l.find(o.Words, "words", l.words, names, wordColumns()); err != nil || !labelled {
+	l.words, err = l.find(o.Words, "words", l.words, names, wordColumns())
+	if err != nil || !labelled {
 		return l, err
 	}
-	if l.tags, err = l.find(o.Target, "target", l.tags, names, append(tagColumns(), "ner", "tag", "label")); err == nil && l.tags == l.words {
+	l.tags, err = l.find(o.Target, "target", l.tags, names, append(tagColumns(), "ner", "tag", "label"))
+	if err == nil && l.tags == l.words {
 		err = fmt.Errorf("has no column of tags beside that of the words, %q; a CoNLL file has both, separated by a tab or a space", wording.Clip(first[0].fields[l.words]))
 	}
 	return l, err

@@ -122,7 +122,8 @@ func (o *Tagged) each(ctx context.Context, e *core.Env, s core.Split, m *shard.M
 			r, in.err = c.record(in.sentence)
 		}
 		r.ID = in.table.ID()
-		if r.Number, r.Line, r.Kept = in.number, in.line, in.kept; s.Unlabelled {
+		r.Number, r.Line, r.Kept = in.number, in.line, in.kept
+		if s.Unlabelled {
 			r.Warnings = append(core.NewNotes(in.table), r.Warnings...)
 		}
 		errors.As(in.failure(), &r.Err)
@@ -149,7 +150,8 @@ func (o *Tagged) sentenceOf(value any) (s sentence, err error) {
 	if columns, ok := value.(map[string]any); ok {
 		value = nil
 		for _, name := range o.wordColumns(true) {
-			if value = columns[name]; value != nil {
+			value = columns[name]
+			if value != nil {
 				break
 			}
 		}
@@ -171,11 +173,13 @@ func (o *Tagged) load(ctx context.Context, e *core.Env, s core.Split, m *shard.M
 	var table *tablefile.Rows
 	stored, err := e.Fill(s.Files.Path, m, func(put func(planes ...[]byte) error) error {
 		return o.read(ctx, e, s, func(r *row) error {
-			if table = r.table; r.err != nil {
+			table = r.table
+			if r.err != nil {
 				return r.failure()
 			}
 			sentence, classes, err := c.encode(r.sentence)
-			if r.err = err; err != nil {
+			r.err = err
+			if err != nil {
 				return r.failure()
 			}
 			seen.add(sentence, classes, r.line)
@@ -196,7 +200,8 @@ func (o *Tagged) load(ctx context.Context, e *core.Env, s core.Split, m *shard.M
 		seen.text.Words = core.MostFrequent(c.names, seen.tags)
 		s.Seen.Text, core.NotesOf(s.Seen).Warnings = &seen.text, t.Warnings
 		s.Seen.Skipped = core.SkippedRows(table)
-		if seen.empty.Reason = "without words"; seen.empty.Count > 0 {
+		seen.empty.Reason = "without words"
+		if seen.empty.Count > 0 {
 			s.Seen.Skipped = append(s.Seen.Skipped, seen.empty)
 		}
 	}
@@ -227,7 +232,8 @@ func (t *sentenceStats) add(s *core.Sentence, classes []int32, line int) {
 			if at < 0 {
 				continue
 			}
-			if words++; classes[at] >= 0 {
+			words++
+			if classes[at] >= 0 {
 				t.tags[classes[at]]++
 			}
 		}

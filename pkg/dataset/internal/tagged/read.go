@@ -63,10 +63,12 @@ func (o *Tagged) read(ctx context.Context, e *core.Env, s core.Split, f func(*ro
 	}
 	number := int64(-1)
 	return o.readAll(ctx, e, s, func(r *row) error {
-		if number++; !s.Part.Keep(number) {
+		number++
+		if !s.Part.Keep(number) {
 			return nil
 		}
-		if r.number = number; r.err == nil {
+		r.number = number
+		if r.err == nil {
 			r.err = o.nameTags(r)
 		}
 		return f(r)

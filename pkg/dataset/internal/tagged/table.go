@@ -93,7 +93,8 @@ func (o *Tagged) readTable(ctx context.Context, e *core.Env, s core.Split, f fun
 }
 
 func (o *Tagged) tableColumns(rows *tablefile.Rows, labelled bool) (words []int, tags int, err error) {
-	if words, err = findColumns(rows, o.wordColumns(!labelled), "name the one with the words in data.words, or for a model with --text"); err != nil || !labelled {
+	words, err = findColumns(rows, o.wordColumns(!labelled), "name the one with the words in data.words, or for a model with --text")
+	if err != nil || !labelled {
 		return words, 0, err
 	}
 	names := tagColumns()
@@ -126,7 +127,8 @@ func taggedSentence(rows *tablefile.Rows, words, tags int) (s sentence, err erro
 	if s.Words, err = items(words); err != nil {
 		return s, err
 	}
-	if s.Tags, err = items(tags); err == nil && len(s.Tags) != len(s.Words) {
+	s.Tags, err = items(tags)
+	if err == nil && len(s.Tags) != len(s.Words) {
 		err = fmt.Errorf("has %s but %s; give each word one tag", wording.Plural(len(s.Words), "word"), wording.Plural(len(s.Tags), "tag"))
 	}
 	if err != nil {

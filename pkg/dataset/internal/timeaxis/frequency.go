@@ -70,7 +70,8 @@ func (c Clock) span(step float64) string {
 // periodOf returns the shortest calendar period that is at least about as long as interval, or a year if there is none.
 func periodOf(interval float64) (p Period) {
 	for _, name := range Periods() {
-		if p = Period(name); p.Length() > 0.9*interval || p == "year" {
+		p = Period(name)
+		if p.Length() > 0.9*interval || p == "year" {
 			break
 		}
 	}
@@ -118,7 +119,8 @@ func (t *Order) Advice() string {
 	var absent, shared, gaps int64
 	t.between(func(a, b *Point) {
 		d := p.Index(b.Instant().Local()) - p.Index(a.Instant().Local())
-		if absent, gaps = absent+max(d-1, 0), gaps+int64(b.Steps-1); d == 0 {
+		absent, gaps = absent+max(d-1, 0), gaps+int64(b.Steps-1)
+		if d == 0 {
 			shared++
 		}
 	})

@@ -117,7 +117,8 @@ func (t *Order) Read(o Options, rows *tablefile.Rows) error {
 			series = t.addSeries(known, rows.Take(by), o)
 		}
 		p.Future = len(targets) > 0 && !slices.ContainsFunc(targets, func(at int) bool { return !rows.Missing(at, rows.Field(at)) })
-		if p.Series = series; len(time) > 0 {
+		p.Series = series
+		if len(time) > 0 {
 			if p.Parsed, err = rows.Time(&t.Times, time...); err != nil {
 				return err
 			}

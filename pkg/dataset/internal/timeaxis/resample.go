@@ -185,9 +185,10 @@ func (r *resampler) read(rows *tablefile.Rows) error {
 		}
 		i, _ := slices.BinarySearchFunc(r.buckets, bucket{series: p.Series, index: r.Period.Index(p.At)}, compareBuckets)
 		b := &r.buckets[i]
+		b.future = b.future && p.Future
 		// Record the line only for a single file. With several files, a line number without its file would be
 		// misleading.
-		if b.future = b.future && p.Future; len(r.order.Files) == 1 {
+		if len(r.order.Files) == 1 {
 			b.line = p.Line
 		}
 		for c, at := range r.columns {
@@ -217,7 +218,8 @@ func (c *combined) add(how string, rows *tablefile.Rows, at int, time float64) (
 			field = strconv.FormatFloat(v, 'g', -1, 64)
 		}
 	}
-	switch c.n++; {
+	c.n++
+	switch {
 	case how == Last:
 		if c.n == 1 || time >= c.number {
 			c.number, c.text = time, strings.Clone(field)
@@ -268,7 +270,8 @@ func (r *resampler) trim() {
 // the empty periods after it.
 func (r *resampler) zerosAround(i int) (first, end int64) {
 	b := r.buckets[i]
-	if first, end = b.index, b.index+1; !r.Zeros {
+	first, end = b.index, b.index+1
+	if !r.Zeros {
 		return first, end
 	}
 	if i > 0 && r.buckets[i-1].series == b.series {

@@ -69,8 +69,9 @@ func (h History) movingAverage(season int) History {
 	}
 	for t := first; t <= last; t++ {
 		sum += h[t+half]
+		level[t] = sum / float64(season)
 		// With an even season, the window has one extra row, so its two end values get half weight.
-		if level[t] = sum / float64(season); season%2 == 0 {
+		if season%2 == 0 {
 			level[t] = (sum - float64((h[t-half]+h[t+half])/2)) / float64(season)
 		}
 		sum -= h[t-half]

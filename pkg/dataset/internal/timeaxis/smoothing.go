@@ -31,7 +31,8 @@ func SmoothedRows(season int) int { return max(256, 6*season) }
 // optimizing the filters' parameters, it averages the filters, weighted by the likelihood of their one-step errors.
 // That costs about 50 updates per row, and is more stable on short histories.
 func (h History) Smooth(season, n int) []Smoothed {
-	if h = h.filled(season); len(h) == 0 {
+	h = h.filled(season)
+	if len(h) == 0 {
 		return nil
 	}
 	pattern := h.seasonality(season)
@@ -180,7 +181,8 @@ func (f *filter) advance() float64 {
 func likelihoods(filters []filter, n int) []float64 {
 	errors, penalties := make([]float64, len(filters)), make([]float64, len(filters))
 	for i, f := range filters {
-		if errors[i] = f.errors; f.beta > 0 {
+		errors[i] = f.errors
+		if f.beta > 0 {
 			penalties[i] = trendParameters
 		}
 	}

@@ -51,7 +51,8 @@ func (t *Order) Sort(o Options, fitted *shard.Time) {
 	slices.SortStableFunc(t.Points, func(a, b Point) int {
 		return cmp.Or(cmp.Compare(a.Series, b.Series), cmp.Compare(a.At, b.At))
 	})
-	if t.Fit = fitted; fitted == nil {
+	t.Fit = fitted
+	if fitted == nil {
 		t.Fit = new(t.Notation())
 		if !o.Irregular {
 			t.measure(o.Period)
@@ -82,7 +83,8 @@ const (
 // measure sets the interval between rows in t.Fit, and detects series that skip weekends. The interval is the length of
 // period or, if period is "", the typical interval in the data.
 func (t *Order) measure(period Period) {
-	if t.Fit.Step = period.Length(); period == "" {
+	t.Fit.Step = period.Length()
+	if period == "" {
 		t.Fit.Step = usual(t.intervals())
 	}
 	t.Fit.Workdays = t.Times.Dates() && t.Fit.Step == day &&
@@ -136,8 +138,10 @@ func (t *Order) findGaps(daylight bool) {
 		if t.Fit.Step == 0 {
 			return
 		}
-		if b.Steps = t.steps(a.At, b.At); b.Steps > 1 {
-			if t.Gaps++; t.Gap == nil {
+		b.Steps = t.steps(a.At, b.At)
+		if b.Steps > 1 {
+			t.Gaps++
+			if t.Gap == nil {
 				t.Gap = new(*b)
 			}
 		}

@@ -38,7 +38,8 @@ func newNetwork(spec nn.Spec, in nn.Input) (*network, error) {
 	previous := in.AllFeatures()[0].Name
 	for i := range spec.Model {
 		n := &spec.Model[i]
-		if n.Name, n.From = cmp.Or(n.Name, "layer:"+strconv.Itoa(i)), slices.Clone(n.From); len(n.From) == 0 {
+		n.Name, n.From = cmp.Or(n.Name, "layer:"+strconv.Itoa(i)), slices.Clone(n.From)
+		if len(n.From) == 0 {
 			n.From = []string{previous}
 		}
 		for j, from := range n.From {

@@ -24,9 +24,10 @@ func (e *export) addConfig() error {
 	e.config = c
 	var labels []string
 	if e.hasHead() {
+		labels = e.Head.Labels
 		// Put the labels into a separate file. If config.json had them, transformers would add a randomly initialized
 		// head.
-		if labels = e.Head.Labels; e.pooling != "" {
+		if e.pooling != "" {
 			c = object{}
 			e.addJSON(pretrained.DenseLabels, c)
 		}
@@ -146,11 +147,13 @@ func (e *export) addSentenceConfig(prompt string) {
 	delete(settings, "do_lower_case")
 	delete(settings, pretrained.DenseModules)
 	if name, _ := settings["default_prompt_name"].(string); prompts[name] != prompt {
-		if delete(settings, "default_prompt_name"); prompt != "" {
+		delete(settings, "default_prompt_name")
+		if prompt != "" {
 			prompts["default"], settings["prompts"], settings["default_prompt_name"] = prompt, prompts, "default"
 		}
 	}
-	if delete(settings, "include_prompt"); e.hasHead() { // truncate_dim would cut off outputs of the head.
+	delete(settings, "include_prompt")
+	if e.hasHead() { // truncate_dim would cut off outputs of the head.
 		delete(settings, "truncate_dim")
 	}
 	if len(settings) > 0 {

@@ -72,7 +72,8 @@ func (e *export) addGeneration(t *tokenizer.Tokenizer, settings object) error {
 		return nil
 	}
 	chat, err := data.FittedChat(t, e.Fit)
-	if e.removeTemplate(settings); chat != nil {
+	e.removeTemplate(settings)
+	if chat != nil {
 		e.addText(chatTemplate, chat.Source())
 		settings["chat_template"] = chat.Source() // Ollama's converter reads the template only from this setting.
 	}

@@ -44,7 +44,8 @@ func (e *export) respellRope() {
 	if fraction := rope["partial_rotary_factor"]; fraction != nil {
 		e.config["partial_rotary_factor"] = fraction
 	}
-	if e.config["rope_theta"] = rope["rope_theta"]; len(scaling) > 0 && scaling["rope_type"] != "default" {
+	e.config["rope_theta"] = rope["rope_theta"]
+	if len(scaling) > 0 && scaling["rope_type"] != "default" {
 		e.config["rope_scaling"] = scaling
 	}
 }

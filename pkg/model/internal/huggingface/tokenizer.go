@@ -144,7 +144,8 @@ func (e *export) listAddedTokens(file tokenizerFile, settings object) {
 			others = append(others, slices.DeleteFunc(tokensIn(value), func(token string) bool { return known[token] })...)
 		}
 	}
-	if slices.Sort(others); len(others) > 0 {
+	slices.Sort(others)
+	if len(others) > 0 {
 		e.notes = append(e.notes, fmt.Sprintf("AutoTokenizer gives other ids than training for texts that contain %q, which %s names but %s does not list as added tokens",
 			slices.Compact(others), tokenizerConfig, tokenizer.File))
 	}

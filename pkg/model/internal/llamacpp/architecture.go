@@ -101,7 +101,8 @@ func (f *File) size(key string) int       { return f.metadata[f.arch.name+"."+ke
 // network's layers and not from the configuration, because package pretrained has already resolved all defaults there.
 func (f *File) addArchitecture() error {
 	net, known := f.model.Entry.Network, false
-	if f.arch, known = architectures()[net.Family]; !known {
+	f.arch, known = architectures()[net.Family]
+	if !known {
 		return fmt.Errorf("GGUF is not implemented for the family %s, only for %s", net.Family, strings.Join(slices.Sorted(maps.Keys(architectures())), ", "))
 	}
 	var layers []attention

@@ -71,7 +71,8 @@ func prompt(chat *tokenizer.Chat, arguments map[string]json.RawMessage) (text st
 func (f *File) overridden(arguments map[string]json.RawMessage) (names []string) {
 	for _, set := range [][2]string{{"date_string", `"today"`}, {"enable_thinking", "true"}} {
 		served := map[string]json.RawMessage{set[0]: json.RawMessage(set[1])}
-		if maps.Copy(served, arguments); prompt(f.model.Template, served) != prompt(f.model.Template, arguments) {
+		maps.Copy(served, arguments)
+		if prompt(f.model.Template, served) != prompt(f.model.Template, arguments) {
 			names = append(names, set[0])
 		}
 	}

@@ -33,7 +33,8 @@ func (f *File) rename(tensor string) (name, layer string) {
 		return block + whole, layer
 	}
 	last := len(parts) - 1
-	if layer = names[strings.Join(parts[:last], ".")]; layer == "" {
+	layer = names[strings.Join(parts[:last], ".")]
+	if layer == "" {
 		return "", ""
 	}
 	return block + layer + "." + parts[last], layer

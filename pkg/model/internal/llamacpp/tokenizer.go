@@ -194,7 +194,8 @@ func (f *File) addStripping(file *tokenizerFile) (strips func(token string) bool
 			isPhi3, roles = isPhi3 && a.RStrip, roles+1
 		}
 	}
-	if isPhi3 = isPhi3 && roles > 0; isPhi3 {
+	isPhi3 = isPhi3 && roles > 0
+	if isPhi3 {
 		f.metadata["general.name"] = "phi3"
 	}
 	return func(token string) bool { return isPhi3 && !slices.Contains(needed[1:], token) }
@@ -208,7 +209,8 @@ func (f *File) addVocabulary(file *tokenizerFile) {
 	for _, a := range file.Added {
 		id, _ := t.ID(a.Content)
 		spelled, _ := t.Token(id)
-		if added[id] = a.Content; a.LStrip || a.RStrip != strips(a.Content) || a.SingleWord || spelled != a.Content {
+		added[id] = a.Content
+		if a.LStrip || a.RStrip != strips(a.Content) || a.SingleWord || spelled != a.Content {
 			inexact = append(inexact, a.Content)
 		}
 	}
@@ -245,7 +247,8 @@ func (f *File) addRoles() {
 		roles["eos"] = m.AnswerEnd
 	}
 	others := slices.DeleteFunc(slices.Clone(m.EndTokens), func(id int32) bool { return id == roles["eos"] || id == m.AnswerEnd })
-	if roles["eot"] = m.AnswerEnd; len(others) > 0 {
+	roles["eot"] = m.AnswerEnd
+	if len(others) > 0 {
 		roles["eom"] = others[0]
 	}
 	for role, id := range roles {

@@ -45,7 +45,8 @@ const (
 func translate(m Model, system string) (template, note string) {
 	for _, tools := range []bool{true, false} {
 		p := &prober{chat: m.Chat, arguments: m.Arguments, start: addedStart(m.Tokenizer)}
-		if template = p.template(tools, system); p.failed || !p.agrees(template, tools, system) {
+		template = p.template(tools, system)
+		if p.failed || !p.agrees(template, tools, system) {
 			continue
 		}
 		if !tools && p.writesTools() {
