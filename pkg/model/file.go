@@ -209,8 +209,8 @@ func metadataOf(spec *job.Spec, data *shard.Manifest, p *Provenance) (map[string
 	return metadata, data.Fit.StoreTokenizers(metadata)
 }
 
-// storedFields lists the job fields that are stored in a model file. They determine what the network computes and how it
-// is evaluated.
+// storedFields lists the job fields that are stored in a model file. They determine what the network computes and how
+// it is evaluated.
 var storedFields = []string{"edition", "seed", "data", "model", "recipe", "loss", "metrics", "outputs", "global_batch", "lanes", "precision"}
 
 // withoutSettings returns job overrides that remove the optimizer settings and schedules from the parameter groups.
@@ -226,7 +226,7 @@ func withoutSettings(groups []nn.Group) (set []string) {
 	return set
 }
 
-// describe returns the job file to store in a model file. It keeps the fields of spec that are listed in described, and
+// describe returns the job file to store in a model file. It keeps the fields of spec that storedFields lists, and
 // gives the other required fields placeholder values.
 func describe(spec *job.Spec, edition int) ([]byte, error) {
 	set := []string{"name=model", "epochs=1", "optimizer=sgd"}

@@ -10,9 +10,9 @@ import (
 // Hermes-style tool-calling data are already partly formatted: the system message lists the tools, and tool results are
 // wrapped in <tool_response> tags. This file keeps the chat template from writing both a second time.
 
-// dedupeToolMarkup adjusts the encoder and the messages so that tool markup appears only once in the rendered chat. It drops the
-// encoder's tools if the system message already lists them. It strips <tool_response> tags from tool results if the
-// template adds those tags itself.
+// dedupeToolMarkup adjusts the encoder and the messages so that tool markup appears only once in the rendered chat. It
+// drops the encoder's tools if the system message already lists them. It strips <tool_response> tags from tool results
+// if the template adds those tags itself.
 func (e exampleEncoder) dedupeToolMarkup(messages []tokenizer.Message) (exampleEncoder, []tokenizer.Message) {
 	if e.Chat == nil || e.Verbatim {
 		return e, messages

@@ -32,7 +32,7 @@ type seriesRow struct {
 	// known target.
 	context, future bool
 	padding         bool // padding is true if the row was inserted before a history that is shorter than a window.
-	unusable        bool // unusable is true if a window that contains this row is unusable. During prediction, bad holds the reason.
+	unusable        bool // unusable is true if no window may contain this row. During prediction, bad holds the reason.
 }
 
 // windows slides a window over the rows of each series, and builds the records. Time steps that are absent from the
