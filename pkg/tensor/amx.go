@@ -41,12 +41,12 @@ func amxOf(isa string) amxChoice {
 type amxUnit struct {
 	// permit asks the operating system for permission to use AMX. It must succeed before any AMX kernel runs.
 	permit func() error
-	// fallback returns a new set of kernels that do not use AMX. They must store quantized inputs as int8, not in the
-	// wide int16 form.
+	// fallback returns a new set of kernels that do not use AMX. These kernels must store their quantized inputs as
+	// int8, and not as int16 (see int8Form.wide).
 	fallback func() *kernels
 	mixed    mixedKernel
-	// multiply[r-1] is the AMX kernel for panels of r rows, like int8Form.multiply. It covers taller panels than the
-	// fallback kernels do.
+	// multiply[r-1] is the AMX kernel that multiplies r rows of the quantized input by int8 weights, like
+	// int8Form.multiply. The AMX kernels handle more rows at once than the fallback kernels do.
 	multiply []func(*int8Tile)
 }
 
@@ -55,7 +55,9 @@ type amxProduct struct {
 	name    string
 	install func(*int8Kernels)
 	compute func(p *amxProbe, rows int)
-	rows    []int // rows lists the row counts at which results are checked. Only the first one is timed.
+	// rows lists the numbers of input rows with which the probe checks the product's results. The probe measures the
+	// speed only with the first entry.
+	rows []int
 }
 
 // amxChoice is the outcome of the AMX probe: the kinds of products that use AMX, and a report of the reasons.
@@ -121,8 +123,9 @@ func (u *amxUnit) choose(setting string) amxChoice {
 	return amxChoice{used, strings.Join(reasons, "; ")}
 }
 
-// installRows makes k use AMX for panels with the given numbers of rows. Panels of other heights still use the kernels
-// that k already has.
+// installRows replaces some of the int8 multiplication kernels in k with AMX kernels. Each kernel handles a fixed
+// number of input rows, and heights lists the row counts whose kernels are replaced. All other row counts still use the
+// kernels that k already has.
 func (u *amxUnit) installRows(k *int8Kernels, heights ...int) {
 	for _, form := range []*int8Form{&k.plain, &k.paired} {
 		all := slices.Clone(form.multiply)
@@ -136,8 +139,8 @@ func (u *amxUnit) installRows(k *int8Kernels, heights ...int) {
 	}
 }
 
-// stacked returns a kernel for panels of the given height. It covers the rows by calling the kernels of form, which
-// handle shorter panels, as often as needed.
+// stacked builds a kernel that multiplies more input rows at once (height) than any existing kernel in form does. The
+// new kernel calls the existing ones repeatedly until all rows are covered.
 func stacked(form int8Form, height int) func(*int8Tile) {
 	return func(t *int8Tile) {
 		a, c, panels := t.a, t.c, t.panels

@@ -8,8 +8,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/numerics/philox"
 )
 
-// These constants give the shape of the dense layer on which AMX is checked and timed. The number of rows is a multiple
-// of the panel height both with and without AMX.
+// These constants give the shape of the dense layer on which the AMX kernels are checked and timed. The AMX kernels and
+// the fallback kernels each process a fixed number of rows at once, and amxProbeRows is a multiple of both numbers.
 const (
 	amxProbeRows = 96
 	amxProbeIn   = 384
@@ -19,10 +19,11 @@ const (
 // amxProbe compares two sets of kernels on one thread. It runs complete matrix products, so that the timings include
 // the cost of padding and of configuring the AMX tiles.
 type amxProbe struct {
-	e       *Engine
-	x, w    []float32 // (rows, in), (out, in)
+	e *Engine
+	// x is the test layer's input (amxProbeRows, amxProbeIn), and w is its weight matrix (amxProbeOut, amxProbeIn).
+	x, w    []float32
 	frozen  *Int8Matrix
-	y, dw   []float32 // (rows, out), (out, in)
+	y, dw   []float32 // y is the test layer's output (amxProbeRows, amxProbeOut), and dw is the gradient of w.
 	results []float32 // results is the buffer that holds both y and dw.
 }
 

@@ -9,16 +9,23 @@ package tensor
 // images, they also divide the 16 partial sums of an image.
 type pixelJob struct {
 	normJob
-	// do processes n elements, starting at index at. If the pass computes sums, do accumulates them in first and
-	// second.
+	// do is the function that the pass applies to n elements of the images, starting at index at. If the pass computes
+	// sums, first and second are the buffers in which do accumulates them.
 	do      func(j *pixelJob, w *worker, at, n int, first, second []float32)
-	run     int       // run is the number of pixels per kernel call. It is a power of two, at most 16.
-	results int       // results is the number of sums that the pass computes per channel: 0, 1 or 2.
-	parts   int       // parts is the number of parallel parts into which the pass is split.
-	cuts    int       // cuts is the number of parts that share the partial sums of one image. It is a power of two, at most 16.
-	tiled   []float32 // (pixelFactors, run, Count)
-	partial []float32 // (Rows, results, 16, Count); used only if cuts > 1
-	totals  []float32 // (Rows, results, Count)
+	run     int // run is the number of pixels per kernel call. It is a power of two, at most 16.
+	results int // results is the number of sums that the pass computes per channel: 0, 1 or 2.
+	parts   int // parts is the number of parallel parts into which the pass is split.
+	// cuts is the number of parallel parts among which the 16 partial sums of one image are divided. It is a power of
+	// two, at most 16.
+	cuts int
+	// tiled holds the per-channel factors, such as the mean and the scale, each repeated once for every pixel of a
+	// kernel call. Its shape is (pixelFactors, run, Count).
+	tiled []float32
+	// partial holds the 16 partial sums for each image, result and channel, with the shape (Rows, results, 16, Count).
+	// It is used only if several threads work on the same image (cuts > 1).
+	partial []float32
+	// totals holds the finished sums for each image, result and channel, with the shape (Rows, results, Count).
+	totals []float32
 }
 
 // These constants identify the per-channel factors in pixelJob.tiled.
@@ -94,7 +101,8 @@ func (j *pixelJob) part(w *worker, i int) {
 	}
 }
 
-// sumImage computes the partial sums of image r whose indexes are in own, a subrange of the 16 strided partial sums.
+// sumImage computes one thread's portion of the per-channel sums of image r. Pixel i belongs to partial sum i mod 16,
+// and the range own selects which of these 16 partial sums to compute.
 func (j *pixelJob) sumImage(w *worker, r int, own interval, partial []float32) {
 	first, second := partial, partial[(j.results-1)*sums*j.Count:]
 	clear(first[own.from*j.Count : own.to*j.Count])
@@ -106,8 +114,8 @@ func (j *pixelJob) sumImage(w *worker, r int, own interval, partial []float32) {
 	}
 }
 
-// join reduces the 16 partial sums of each channel of image r, and stores the results in j.totals. It adds them in the
-// same order as the function tree.
+// join reduces the 16 partial sums of each channel of image r, and stores the results in j.totals. It adds them by
+// repeated halving, in the same fixed order as all other reductions (see tree).
 func (j *pixelJob) join(w *worker, r int, partial []float32) {
 	for i := range j.results {
 		p := partial[i*sums*j.Count:]
@@ -118,7 +126,8 @@ func (j *pixelJob) join(w *worker, r int, partial []float32) {
 	}
 }
 
-// total sets dst to the per-channel totals of result i of the last pass. It adds the images in ascending order.
+// total adds up the per-image sums of the last pass, in ascending order of the images, and stores one total per channel
+// in dst. A pass computes up to two sums per channel, and i selects which of them to use.
 func (j *pixelJob) total(e *Engine, dst []float32, i int) {
 	clear(dst[:j.Count])
 	for r := range j.Rows {

@@ -22,8 +22,8 @@ type ChannelNorm struct {
 	// Act is the activation that is applied last. If Plus is set, Act must be an activation whose derivative can be
 	// computed from the output y.
 	Act Act
-	// N is the number of elements per channel over which Mean, Variance and the sums passed to ChannelNormInput were
-	// computed. 0 means Rows*Plane.
+	// N is the number of elements per channel that the batch statistics cover. These statistics are Mean, Variance and
+	// the gradient sums that are passed to ChannelNormInput. 0 means Rows*Plane.
 	N int
 }
 
@@ -42,8 +42,9 @@ type normJob struct {
 	pixels            func(j *pixelJob, e *Engine)
 	y, dx, dy, dw, db []float32
 	spare             []float32 // spare holds five scratch rows of Count elements, for per-channel factors and intermediate results.
-	// count is the number of channels or planes to process. They are split into cuts ranges, and each range into rounds
-	// pieces.
+	// These fields divide the work among the threads. count is the number of channels or planes to process, and cuts is
+	// the number of equal ranges into which they are split. For load balancing, each range is split further into pieces
+	// of decreasing size, and rounds is their number.
 	count, cuts, rounds int
 }
 
@@ -153,7 +154,7 @@ func (n *ChannelNorm) check(op string, y int) {
 	}
 }
 
-// separate panics if any of the results overlap each other or an input of n.
+// separate panics if any of the result slices overlap each other, or overlap an input of the normalization.
 func (n *ChannelNorm) separate(op string, results ...[]float32) {
 	separate(op, results...)
 	for _, s := range [...][]float32{n.X, n.Plus, n.Weight, n.Bias} {
@@ -356,14 +357,16 @@ func (j *normJob) inputGradPlane(w *worker, r, ch int) {
 	rectified(j.fusedAct(), w.k.opPlaneBack, w.k.opPlaneBackReLU, w.k.opPlaneBackReLU6)(v)
 }
 
-// setBackward returns the arguments that the backward kernels have in common, for channel ch of image r.
+// setBackward prepares the arguments that all backward kernels of the normalization need for channel ch of image r, and
+// returns them.
 func (j *normJob) setBackward(w *worker, r, ch int) *vector {
 	v := w.resetVec(j.Plane)
 	v.x, v.y, v.s0 = start(j.plane(j.dy, r, ch)), start(j.plane(j.X, r, ch)), bits(j.Mean[ch])
 	return v
 }
 
-// setSums stores db and dw of channel ch, given sum = sum(dy) and dots = sum(dy*(x - mean)).
+// setSums stores the bias gradient db and the weight gradient dw of channel ch. It derives them from two sums over the
+// channel: sum = sum(dy) and dots = sum(dy*(x - mean)).
 func (j *normJob) setSums(ch int, sum, dots float32) {
 	_, _, root := j.factors(ch)
 	j.db[ch], j.dw[ch] = sum, float32(dots*root)

@@ -47,8 +47,8 @@ func (p Pool) full() Pool {
 	return p
 }
 
-// check panics unless the windows are valid, each contains an element of the plane, and all
-// slices are long enough.
+// check panics if the pooling parameters are invalid, if a window could lie entirely in the padding, or if a slice is
+// too short.
 func (p Pool) check(op string, x, y []float32, argmax int) {
 	p = p.full()
 	positive(op, p.C, p.H, p.W, p.KH, p.KW, p.StrideH, p.StrideW)
@@ -242,7 +242,8 @@ func (e *Engine) AvgPoolForward(y, x []float32, p Pool) {
 		plane = avgPlaneWhole
 	} else if p.KH == p.H && p.KW == p.W && p.PadH == 0 && p.PadW == 0 && p.C%4 == 0 {
 		plane = avgFourPlanes
-		p.C, p.H, p.StrideH = p.C/4, 4*p.H, p.H // Treat four channels as one tall plane with four windows.
+		// Stack every four channels into one tall plane, so that one call pools all four with a window each.
+		p.C, p.H, p.StrideH = p.C/4, 4*p.H, p.H
 	}
 	e.pooled(p, x, y, nil, plane)
 }

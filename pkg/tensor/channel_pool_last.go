@@ -63,8 +63,8 @@ func avgPixel(j *windowJob, w *worker, x []float32, at, row, col int) {
 	h0, h1, w0, w1 := j.window(row, col)
 	y, v := j.y[at:][:j.C], w.resetVec(j.C)
 	v.p, v.s0 = start(y), 0
-	// The channels-first kernel for 2 x 2 windows starts each sum from its first element. Starting from -0 gives the
-	// same bits, because adding -0 changes no number.
+	// The result must be bit-identical to the channels-first kernel for 2 x 2 windows, which starts each sum from its
+	// first element instead of +0. Starting from -0 has the same effect, because adding -0 never changes a number.
 	if j.plain2x2() {
 		v.s0 = 1 << 31 // the bits of -0
 	}

@@ -145,7 +145,7 @@ type convJobs struct {
 	patches      patchJob
 }
 
-// convCall holds the arguments of ConvForward or ConvBackwardInput.
+// convCall holds the arguments of one call of ConvForward or ConvBackwardInput.
 type convCall struct {
 	plan     *convPlan
 	kind     convKind
@@ -162,7 +162,8 @@ const (
 	convInput
 )
 
-// channels returns the number of channels per group in the result, which is y or dx.
+// channels returns the number of channels per group in the result, which is the output y in the forward pass and the
+// input gradient dx in the backward pass.
 func (c *convCall) channels() int {
 	if c.kind == convInput {
 		return c.plan.c.InC / c.plan.c.Groups
@@ -170,7 +171,8 @@ func (c *convCall) channels() int {
 	return c.plan.c.OutC / c.plan.c.Groups
 }
 
-// convolve computes y or dx with the algorithm that was planned for the shape of the convolution.
+// convolve computes the output or the input gradient of a convolution, with the algorithm that was planned for its
+// shape.
 func (e *Engine) convolve(c *convCall) {
 	switch {
 	case c.plan.winograd != nil:

@@ -3,8 +3,9 @@ package tensor
 // whole rounds n up to a multiple of the SIMD vector width.
 func (k *kernels) whole(n int) int { return (n + k.width - 1) / k.width * k.width }
 
-// multiplyAcross computes a range of output channels of a convolution, with kernels whose SIMD vectors run across the
-// channels. The weights must already be packed, and rows must start at a panel boundary.
+// multiplyAcross computes the output channels of a convolution that the range rows selects. It uses the kernels whose
+// SIMD vectors hold several output channels of one pixel. The weights must already be packed into panels of channels,
+// and the range must start at the beginning of a panel.
 func (w *worker) multiplyAcross(p *product, rows interval) {
 	// First try the faster kernels, which skip multiplications with the zero padding.
 	if p.banded {
@@ -23,9 +24,9 @@ func (w *worker) multiplyAcross(p *product, rows interval) {
 	w.acrossBands(p, rows, p.taps.whole)
 }
 
-// acrossBands computes the given output channels for each band of output rows. The kernels may skip multiplications
-// with the zero padding. The result is true if that cannot have changed any sum, which is the case unless a sum ended
-// as -0.
+// acrossBands computes a range of output channels of a convolution, one band of output rows after another. The kernels
+// may skip multiplications with the zero padding, which can affect only a sum that ends as -0. acrossBands returns
+// false if they found such a sum, and true if the results are certain to be correct.
 func (w *worker) acrossBands(p *product, rows interval, bands []band) bool {
 	t := &w.across
 	t.cRow, t.relu, t.minus, t.threes = uintptr(4*p.cRow), flag(p.relu), 0, flag(p.taps.threes)
@@ -41,7 +42,8 @@ func (w *worker) acrossBands(p *product, rows interval, bands []band) bool {
 	return t.minus == 0
 }
 
-// acrossLines computes the output rows of band b, for the panel of output channels that starts at channel at.
+// acrossLines computes the output rows of a convolution that belong to band b. It covers one panel (up to two SIMD
+// vectors) of output channels, and at is the index of the first of these channels.
 func (w *worker) acrossLines(p *product, at int, b *band) {
 	g := p.taps
 	n, shared := strips(g.outW, len(w.k.across[(w.across.channels-1)/w.k.width]))
@@ -73,13 +75,16 @@ func strips(width, most int) (n, shared int) {
 	return n, shared
 }
 
-// span is a set of output pixels: the columns [from, to) of several rows. There are lines rows, which start at row line
-// and lie step rows apart. If the columns continue into the next row, gap is the number of input elements to skip after
-// the first half of the columns.
+// span selects the same range of columns, [from, to), in several output rows of a convolution. line is the first row,
+// lines is the number of rows, and step is the distance between them.
+//
+// The columns may run past the end of a row and continue in the next one. In that case, gap is the number of input
+// elements to skip after the first half of the columns.
 type span struct{ line, from, to, lines, step, gap int }
 
-// acrossStrips computes the output pixels r of band b, for the panel of output channels that starts at channel at. It
-// splits the columns into n strips and makes one kernel call for each.
+// acrossStrips computes the output pixels that the span r selects within band b. It splits their columns into n strips
+// and makes one kernel call for each. It covers one panel of output channels, and at is the index of the first of these
+// channels.
 func (w *worker) acrossStrips(p *product, at int, b *band, r span, n int) {
 	if r.lines == 0 {
 		return

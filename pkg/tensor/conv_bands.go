@@ -11,15 +11,17 @@ package tensor
 // sum that ends as -0 can be wrong, which is very rare. The kernels report such a sum, and the image is then recomputed
 // with all taps.
 
-// band is a range of output rows for which the same filter taps lie outside the top and bottom padding. These are the
-// taps [from, from+taps) of each input channel.
+// band is a range of output rows of a convolution that can all skip the same filter taps (filter positions), because
+// those taps read only the top or bottom padding. The taps that remain are [from, from+taps) in each input channel.
 type band struct {
 	line, lines int
 	from, taps  int
 	offsets     []int32 // offsets holds the byte offset of each tap in the input image.
 	rowStep     int     // rowStep is the distance in the input, in elements, between consecutive output rows.
-	filters     int     // filters locates the band's packed weights, in steps of k from the start of the grid's weights.
-	bare        bool    // bare means that the band never reads the padding, so the image needs no padded copy.
+	// filters is the offset of the band's packed weights from the start of the grid's weights. It is counted in weights
+	// per output channel.
+	filters int
+	bare    bool // bare means that the band never reads the padding, so the image needs no padded copy.
 }
 
 // next returns the distance in bytes between consecutive input channels, or 0 if there is only one channel.
@@ -30,9 +32,11 @@ func (b *band) next() uintptr {
 	return uintptr(b.offsets[b.taps] - b.offsets[0])
 }
 
-// cut divides the output rows into bands, within which the same filter taps lie outside the padding. If bare is true,
-// the bands may read the unpadded image. It returns the number of packed weights per output channel that the full
-// filter and all bands need together.
+// cut divides the output rows of a convolution into bands. All rows of a band can skip the same filter taps, which read
+// only the top or bottom padding. If bare is true, the bands may read the unpadded image.
+//
+// Each band that skips taps needs its own shortened copy of the filters. cut returns the total number of weights per
+// output channel in the full filter and in these copies.
 func (g *grid) cut(channels int, bare bool) int {
 	all := len(g.offsets) / channels
 	whole := band{lines: g.outH, taps: all, offsets: g.offsetsBytes, rowStep: g.outRowStep}
@@ -54,7 +58,8 @@ func (g *grid) cut(channels int, bare bool) int {
 	if bare {
 		whole.offsets, whole.rowStep = g.bareOffsets(), g.outRowStep/g.rowStep*g.width
 	}
-	// A band that skips taps needs its own offsets and its own copy of the weights, which follows the full filter.
+	// A band that skips filter taps needs its own offsets and its own shortened copy of the weights. These copies are
+	// stored after the full filter.
 	depth := len(g.offsets)
 	for i := range g.bands {
 		b := &g.bands[i]
@@ -71,8 +76,8 @@ func (g *grid) cut(channels int, bare bool) int {
 	return depth
 }
 
-// inside returns the range of filter taps that lie outside the top and bottom padding for the given output row. all is
-// the number of taps per channel.
+// inside returns the range of filter taps that read real image rows, and not the top or bottom padding, for the given
+// output row. The argument all is the number of taps per channel.
 func (g *grid) inside(line, all int) (from, taps int) {
 	for i, at := range g.offsets[:all] {
 		if row := (int(at)+line*g.outRowStep)/g.rowStep - g.top; row >= 0 && row < g.height {

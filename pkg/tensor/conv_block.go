@@ -38,8 +38,8 @@ func (m *images) at(n, ch, pixel int) int {
 	return n*m.size() + ch*m.height*m.width + pixel
 }
 
-// padding describes zero-padded images. There are top rows of zeros above each image and left columns of zeros before
-// it. A padded row has cols pixels in total.
+// padding describes images with a border of zeros. top is the number of zero rows above each image, and left is the
+// number of zero columns before it. cols is the width of a row including its padding.
 type padding struct {
 	images
 	top, left, cols int
@@ -175,8 +175,8 @@ func (t *transform) run() {
 	}
 }
 
-// chain returns the dot product of a row of the matrix with x, for each of the 16 channels. It skips zero coefficients
-// and adds the others in descending order.
+// chain multiplies one row of the Winograd transform matrix by the pixels in x, and returns the dot product for each of
+// the 16 channels. It skips zero coefficients, and adds the other terms from the last column to the first.
 func (m *winogradMatrix) chain(row int, x *[winogradSize]pixel) (sum pixel) {
 	begun := false
 	for j := m.cols - 1; j >= 0; j-- {

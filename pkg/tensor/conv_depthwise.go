@@ -19,21 +19,24 @@ func (c *Conv) depthwise() bool {
 		(c.H+2*c.PadH+c.DilH*c.KH+c.StrideH)*(c.W+2*c.PadW+c.DilW*c.KW) <= maxBlockPlane
 }
 
-// depthwisePass is the plan for computing either y or dx of a depthwise convolution.
+// depthwisePass is the plan for computing either the output or the input gradient of a depthwise convolution.
 type depthwisePass struct {
 	in     padding
-	images // The embedded images is the shape of the result.
-	// The result is computed in horizontal bands. Each band has rows rows, and reads inRows rows of the padded input.
-	// The input of the next band starts advance rows further down.
+	images // The embedded field describes the shape and layout of the result.
+	// The result is computed in horizontal bands. rows is the height of a band, and inRows is the number of padded
+	// input rows that a band reads. advance is the distance, in input rows, from the start of one band to the start of
+	// the next.
 	rows, inRows, advance int
 	phases                []depthwisePhase
 	// direct is set if both the input and the result are channels-last, so that the kernel can write the result in
-	// place. It holds the phases for a full band and for the last band, which may be shorter.
+	// place. direct[0] holds the kernel's offset tables for a full band of rows. direct[1] holds them for the last
+	// band, which may be shorter.
 	direct *[2][]depthwisePhase
 }
 
-// depthwisePhase is the set of pixels in a band of rows that use the same filter taps. Only the input gradient of a
-// strided convolution has several phases. A phase has width pixels in each of the rows first, first+stride, and so on.
+// depthwisePhase is a set of result pixels, within one band of rows, that are all computed from the same filter taps.
+// Only the input gradient of a strided convolution has several phases. A phase covers the rows first, first+stride, and
+// so on, and width is its number of pixels in each of these rows.
 type depthwisePhase struct {
 	first, stride, width int
 	// These are the kernel's tables of byte offsets for inputs, outputs and filter taps; see stencil.
@@ -146,8 +149,8 @@ func (j *depthwiseJob) block(w *worker, n, band, first int) {
 	j.storeBlock(w, &p.images, w.blocks.out, n, first, interval{at, at + rows*p.width})
 }
 
-// depthwiseFilters returns the filters of up to 16 channels with the channels interleaved. The weights are reordered
-// into the sequence in which the phases of p read them.
+// depthwiseFilters returns a copy of the filters of up to 16 channels, in which the channels are interleaved. The
+// weights are arranged in the order in which the plan p reads them.
 func (w *worker) depthwiseFilters(p *depthwisePass, filters []float32, channels, taps int) []float32 {
 	w.blocks.filters = grow(w.blocks.filters, 2*taps*blockWidth)
 	ordered, stored := w.blocks.filters, w.blocks.filters[taps*blockWidth:]

@@ -86,9 +86,10 @@ func (w *worker) padBand(p *padding, src []float32, n, first, rows int) []float3
 	return dst
 }
 
-// lookAhead sets up the kernel arguments s to prefetch the next band of rows of the input x and the result y. Each
-// block of 16 channels prefetches its own fraction of that band. The prefetches are spread over the given number of
-// kernel iterations, groups.
+// lookAhead makes the depthwise kernel prefetch the next band of rows of the input x and of the result y. It stores the
+// addresses in the kernel arguments s. The current band is computed 16 channels at a time, and each of these calls
+// prefetches its own fraction of the next band. groups is the number of kernel iterations over which the prefetches are
+// spread.
 func (p *depthwisePass) lookAhead(s *stencil, x, y []float32, n, band, ch, groups int) {
 	read := func(band int) int { return min(max(band*p.advance+p.inRows-p.in.top, 0), p.in.height) }
 	written := func(band int) int { return min((band+1)*p.rows, p.height) }
@@ -101,9 +102,10 @@ func (p *depthwisePass) lookAhead(s *stencil, x, y []float32, n, band, ch, group
 	s.aheadY, s.linesY = p.share(y, n+1, ch, interval{0, written(0)}, groups)
 }
 
-// share divides the memory of some rows of the channels-last image n among the blocks of 16 channels, for prefetching.
-// It returns the start address of the range for the block at channel ch, and the number of cache lines to prefetch in
-// each of steps steps.
+// share returns the memory that the depthwise kernel should prefetch while it computes the 16 channels that start at
+// channel ch. The given rows of the channels-last image n are divided evenly among all such blocks of channels. The
+// results are the start address and the number of cache lines to prefetch per iteration, assuming that the kernel runs
+// steps iterations.
 func (m *images) share(x []float32, n, ch int, rows interval, steps int) (at uintptr, lines int) {
 	first, pixels := m.at(n, 0, rows.from*m.width), rows.len()*m.width
 	if !m.last || first >= len(x) {

@@ -72,7 +72,8 @@ func (w *worker) multiplyTaps(p *product, rows interval) {
 	p.activate(w, rows.from, rows.to, 0, p.n)
 }
 
-// border points p.b at the zero-padded form of p.image. If p.image is nil, the caller has already done that.
+// border sets the product's right operand, p.b, to a zero-padded version of the convolution's input image. If p.image
+// is nil, the caller has already set p.b.
 func (p *product) border(w *worker) {
 	if p.image != nil {
 		p.b = w.image(p.taps, p.image, p.channels)

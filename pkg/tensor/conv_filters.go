@@ -1,8 +1,10 @@
 package tensor
 
-// transposeJob reorders convolution weights for computing the input gradient. For each group and stride phase (see
-// phase), the new layout is (input channel, output channel, taps in descending order). Threads divide the input
-// channels, and also the output channels if there are too few input channels.
+// transposeJob reorders convolution weights for computing the input gradient. That gradient is computed as one matrix
+// product for each group and each position modulo the stride (see phase). The weights of each product get the layout
+// (input channel, output channel, filter taps in descending order).
+//
+// Threads divide the input channels, and also the output channels if there are too few input channels.
 type transposeJob struct {
 	plan            *convPlan
 	dst, src        []float32
@@ -65,7 +67,8 @@ type packJob struct {
 	parts int
 }
 
-// packFilters packs the weights of j into the engine's scratch memory, followed by a copy of the bias.
+// packFilters copies the convolution's weights into the engine's scratch memory, in the layout of the kernels that
+// vectorize across output channels. A copy of the bias follows the weights.
 func (e *Engine) packFilters(j *convJob) {
 	c, depth := &j.plan.c, j.plan.packedY
 	if j.kind == convInput {
@@ -107,13 +110,15 @@ func (j *packJob) part(w *worker, i int) {
 	}
 }
 
-// groupFilters returns the packed weights for grid g of the given group, which has m channels.
+// groupFilters returns the packed weights of one group of a convolution, for the input layout g. m is the number of
+// result channels in the group.
 func (j *convJob) groupFilters(k *kernels, g *grid, m, group int) []float32 {
 	return j.filters[group*j.packed+k.whole(m)*g.filters:]
 }
 
-// packPanel packs the weights of one panel of channels, starting at channel first of the group, for grid g. It goes
-// through a temporary buffer, because the transpose kernel writes past the end of the panel.
+// packPanel packs the weights of one panel (up to two SIMD vectors) of result channels, for the input layout g. first
+// is the index of the panel's first channel within its group. The weights go through a temporary buffer, because the
+// transpose kernel writes past the end of the panel.
 func (j *packJob) packPanel(w *worker, g *grid, weights []float32, group, first int) {
 	if g.bands == nil {
 		return

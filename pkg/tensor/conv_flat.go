@@ -61,8 +61,9 @@ func (g *grid) flattened(k *kernels, channels int) *grid {
 	return &f
 }
 
-// place recomputes the offsets of the filter taps after a change of layout from was to g. f maps a row and column of
-// the old layout to an index within a channel of the new one.
+// place recomputes the offsets of the filter taps after the image layout has changed. The argument was is the old
+// layout, and g is the new one. The function f maps a row and a column of the old layout to an index within a channel
+// of the new layout.
 func (g *grid) place(was *grid, f func(row, col int) int) {
 	g.offsets, g.offsetsBytes = nil, nil
 	for _, at := range was.offsets {

@@ -66,11 +66,12 @@ type patchJob struct {
 	c       Conv
 	w       *Int8Matrix // w holds the int8 weights. It is nil in a mixed-precision convolution.
 	filters []float32   // filters holds the float32 weights of a mixed-precision convolution.
-	least   int         // least is the minimum number of pixels for which a matrix product is efficient.
+	least   int         // least is the minimum number of output pixels that a matrix product must cover to be efficient.
 	g       Gemm        // g describes the matrix product. g.TransB is set in the forward pass.
 
 	images, matrix []float32
-	// pixels is the range of output pixels, numbered across all images, whose patches are the rows of matrix.
+	// pixels is the range of output pixels whose input patches are currently held in matrix, one patch per row. The
+	// pixels are numbered consecutively across all images.
 	pixels interval
 	parts  int
 }
@@ -79,8 +80,8 @@ type patchJob struct {
 // pointwise convolution with stride 1.
 func (c *Conv) pixelsArePatches() bool { return c.pointwise() && c.StrideH*c.StrideW == 1 }
 
-// convolveInt8 computes y or dx of a quantized convolution. The products need channels-last data, so channels-first
-// images are transposed, a few at a time.
+// convolveInt8 computes the output or the input gradient of a quantized convolution. The matrix products need
+// channels-last data, so channels-first images are transposed, a few at a time.
 func (e *Engine) convolveInt8(dst, src []float32, to, from images) {
 	j, s := &e.patches, &e.planar
 	step := max(e.k.planarChunk/(from.size()+to.size()), pieceCount(j.least, j.c.OutH()*j.c.OutW()))

@@ -11,7 +11,8 @@ import "slices"
 // into runs of whole rows, and very long rows are split further. The few rows of the im2col matrix then stay in L1
 // while they are multiplied by all channels of dy.
 
-// narrowRun is the maximum number of output pixels that one narrow product of a weight gradient sums over.
+// narrowRun is the maximum number of output pixels that are summed in one matrix product, when the weight gradient of
+// small filters is computed.
 const narrowRun = 1024
 
 // These thresholds decide when the weight gradient of small filters is faster with the narrow kernel, which vectorizes
@@ -43,11 +44,14 @@ func (g *grid) runs() (lines, pieces int) {
 // rows of it.
 type tapRows struct {
 	grid
-	// copies holds the index in the stored image at which each copy starts. Its source rows are outRowStep apart.
+	// copies has one entry for each copy of the image rows that must be made. The entry is the index in the stored
+	// image at which the copy starts. The rows to copy are outRowStep elements apart.
 	copies []int
-	more   int     // more is the number of extra rows that a copy needs beyond the number of output rows.
-	size   int     // size is the number of elements in one copy.
-	rows   []int64 // rows holds the byte offset at which each row of the im2col matrix starts.
+	// more is the number of rows by which a copy must be taller than the output, because the lower filter taps start
+	// further down.
+	more int
+	size int     // size is the number of elements in one copy.
+	rows []int64 // rows holds the byte offset at which each row of the im2col matrix starts.
 }
 
 // rowsOfTaps plans the im2col rows for a weight gradient that uses the narrow kernel. It returns nil if the convolution
@@ -107,8 +111,9 @@ func (j *weightJob) narrowPart(w *worker, i int) {
 	}
 }
 
-// narrowImages adds the weight gradients of the images [n0, n1) to sums. It covers as many output channels as fit in
-// sums, starting at channel out of the group.
+// narrowImages adds the weight gradients of the images [n0, n1) to sums, using the kernel for filters with few weights.
+// out is the first output channel to compute, counted within the given group. The length of sums determines the number
+// of channels.
 func (j *weightJob) narrowImages(w *worker, sums []float32, group, out, n0, n1 int) {
 	c, t, depth := &j.plan.c, j.plan.narrow, j.plan.c.depth()
 	ic, oc, plane := c.InC/c.Groups, c.OutC/c.Groups, t.outH*t.outW

@@ -25,9 +25,9 @@ func (e *Engine) runPixelwise(call *convCall) {
 	e.product, e.thin = product{}, thinJob{}
 }
 
-// A 1 x 1 convolution with at most thinChannels channels on one side is memory-bound, because it does little arithmetic
-// per element of the other side. It therefore processes thinTiles tiles of pixels at a time, and prefetches the next
-// ones meanwhile.
+// A 1 x 1 convolution with at most thinChannels input or output channels is memory-bound, because it does little
+// arithmetic per element that it reads or writes. Such a convolution processes thinTiles tiles of pixels at a time, and
+// prefetches the next tiles meanwhile.
 const (
 	thinChannels = 48
 	thinTiles    = 12
@@ -51,8 +51,8 @@ func (j *thinJob) part(w *worker, i int) {
 	}
 }
 
-// thinBlock multiplies a block of rows of A by the packed B. Meanwhile it prefetches n elements of next, starting at
-// index from.
+// thinBlock multiplies a block of rows of the left matrix A by the packed right matrix B, in a memory-bound product.
+// Meanwhile it prefetches next[from:from+n], the data for the following block.
 func (w *worker) thinBlock(p *product, a source, first, rows int, next []float32, from, n int) {
 	panel := w.k.panel()
 	each := pieceCount(n, pieces(p.n, 1, panel))

@@ -14,10 +14,11 @@ package tensor
 type grid struct {
 	// height and width are the size of the image without padding.
 	height, width int
-	// The stored image begins with top rows of zeros. Each row consists of left zeros, the pixels, and more zeros.
+	// top is the number of zero rows above the stored image. left is the number of zeros before the pixels of each row,
+	// which are followed by more zeros.
 	//
 	// If split > 1, the columns are grouped by their index modulo split, so that a strided convolution reads contiguous
-	// memory. Columns 0, split, 2*split, … come first and take up wide elements.
+	// memory. The group of the columns 0, split, 2*split, … comes first, and is wide elements long.
 	top, left  int
 	wide       int // wide is the number of columns per row that have the same index modulo split.
 	split      int
@@ -36,11 +37,15 @@ type grid struct {
 	offsets      []int32
 	offsetsBytes []int32
 	flat         []flatPlane // flat has one entry per filter column if the image is stored in the flat layout; see flatten.
-	lead         int         // lead is the number of unused elements before each channel in the flat layout.
-	// bands divides the output rows by the filter taps that they can skip as padding; see cut. whole is a single band
-	// with all rows and all taps.
+	// lead is the number of unused elements before each channel, if the image is stored as one shifted copy per filter
+	// column (see flatten).
+	lead int
+	// bands divides the output rows into ranges that can skip the same filter taps, because those taps read only
+	// padding (see cut). whole is the alternative that skips nothing: a single band with all rows and all taps.
 	bands, whole []band
-	filters      int // filters is the offset of this grid's packed weights within those of a group, in steps of k.
+	// filters is the offset of this grid's packed weights from the start of a group's weights. It is counted in weights
+	// per result channel.
+	filters int
 }
 
 // phase is one of the matrix products that make up the input gradient dx of a strided convolution. It covers the
@@ -149,9 +154,11 @@ func inputGrid(c Conv) grid {
 	return g
 }
 
-// shifts finds the filter taps along one axis that contribute to dx at the positions x = first + stride*i. These are
-// the k for which x+pad-k*dil is a multiple of stride, and they are returned in descending order. For each tap, from
-// holds the position in dy that it reads for x = first.
+// shifts finds the filter taps along one axis that contribute to the input gradient at the positions first,
+// first+stride, and so on. Tap k contributes if first+pad-k*dil is a multiple of stride.
+//
+// The result taps lists these taps in descending order. For each of them, from holds the position in the output
+// gradient that the tap reads for the position first.
 func shifts(first, kernel, stride, pad, dil int) (taps, from []int) {
 	for k := kernel - 1; k >= 0; k-- {
 		if at := first + pad - k*dil; at%stride == 0 {
@@ -208,8 +215,9 @@ func commonBorder(in, kernel, stride, pad, dil, out int) (before, length int) {
 	return before, before + after
 }
 
-// border computes the zero padding for an axis of size elements, so that n consecutive elements can be read from every
-// start position in from. It returns the number of leading zeros and the padded size.
+// border computes the zero padding that one axis of an image needs. size is the length of the axis. With the padding, n
+// consecutive elements can be read from each of the start positions listed in from. border returns the number of
+// leading zeros and the padded length.
 func border(from []int, n, size int) (before, length int) {
 	length = size
 	for _, f := range from {

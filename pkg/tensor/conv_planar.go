@@ -9,7 +9,7 @@ type planarScratch struct {
 	x, y  []float32
 	rows  []int
 	grad  Grad
-	round Rounding // round is the storage for grad.Round.
+	round Rounding // round is the Rounding that grad.Round points to.
 }
 
 // chunkImages returns the number of images to transpose and convolve at a time. The filters are packed again for every

@@ -5,8 +5,8 @@ func (c *Conv) pointwise() bool {
 	return c.KH == 1 && c.KW == 1 && c.PadH == 0 && c.PadW == 0 && c.Groups == 1
 }
 
-// pointwiseJob computes y or dx of a 1 x 1 convolution on channels-first images. Each parallel part covers some
-// channels of the result, for either some pixels of one image or several whole images.
+// pointwiseJob computes the output or the input gradient of a 1 x 1 convolution on channels-first images. Each parallel
+// part covers some channels of the result, for either some pixels of one image or several whole images.
 //
 // Small images would leave SIMD vectors partly empty, so several of them are copied side by side into one matrix. The
 // pixels of a strided convolution are gathered in the same way.
@@ -19,8 +19,8 @@ type pointwiseJob struct {
 	rounds                            int // rounds is the number of shrinking pieces into which each range of images is split, for load balancing.
 }
 
-// joinedPanels is the minimum number of panels that the pixels of one parallel part should fill when several images are
-// copied side by side.
+// joinedPanels is the minimum width of the matrix that one parallel part builds by copying small images side by side.
+// It is counted in panels, each of which is two SIMD vectors of pixels.
 const joinedPanels = 6
 
 func (e *Engine) runPointwise(call *convCall) {

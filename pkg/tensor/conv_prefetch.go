@@ -2,8 +2,8 @@ package tensor
 
 import "unsafe"
 
-// These constants are the number of steps of k that a convolution kernel computes between two prefetches. acrossSteps
-// applies to the kernels that vectorize across channels, and tapSteps to the others.
+// These constants are the number of filter weights per output channel that a convolution kernel processes between two
+// prefetches. acrossSteps applies to the kernels that vectorize across channels, and tapSteps to the others.
 const (
 	tapSteps    = 4
 	acrossSteps = 3
@@ -12,13 +12,15 @@ const (
 // prefetcher tracks the memory that a convolution will read or write for the next image. The kernels prefetch this
 // memory gradually while they compute the current image.
 type prefetcher struct {
-	x         []float32
-	done, all int // done counts the results of the current image that have been computed, out of a total of all.
+	x []float32
+	// done is the number of results of the current image that have been computed so far, and all is their total number.
+	done, all int
 }
 
-// next returns a prefetcher for the given channel group of image n+1 in x. size is the number of elements in that
-// group, and all is the number of results that will be computed for image n. The prefetcher is empty if n is the last
-// image, or if each thread has at most one image.
+// next returns a prefetcher for the image that follows image n in x. It covers one channel group of that image, which
+// has size elements. The argument all is the number of results that will be computed for image n.
+//
+// The prefetcher is empty if n is the last image, or if each thread has at most one image.
 func (j *convJob) next(x []float32, n, group, size, all int) prefetcher {
 	if n+1 == j.n || j.imageCuts == j.n {
 		return prefetcher{}
@@ -26,8 +28,9 @@ func (j *convJob) next(x []float32, n, group, size, all int) prefetcher {
 	return prefetcher{x: x[((n+1)*j.plan.c.Groups+group)*size:][:size], all: all}
 }
 
-// setRange sets the start address and the step of the prefetches for one kernel call. The call computes part results
-// and issues times prefetches.
+// setRange assigns the next piece of memory to prefetch to one kernel call. It stores the start address in *at, and the
+// distance between prefetches in *step. part is the number of results that the call computes, and times is the number
+// of prefetches that it issues.
 //
 // If the call issues too few prefetches to touch every cache line of its range, it prefetches nothing useful. It still
 // gets a valid address, because prefetching nil is slow.

@@ -12,8 +12,9 @@ type convJob struct {
 	rounds                            int // rounds is the number of shrinking pieces into which each range of images is split, for load balancing.
 
 	filters []float32 // filters holds the weights, packed for the kernels that vectorize across channels.
-	packed  int       // packed is the number of elements of filters per group.
-	// banded means that the kernels may skip the zero padding, and that the shortened filters for doing so are packed.
+	packed  int       // packed is the number of elements that each channel group occupies in filters.
+	// banded means that the kernels may skip the filter taps that read only zero padding. The field filters then also
+	// holds copies of the weights without those taps.
 	banded bool
 }
 
@@ -81,7 +82,8 @@ func (j *convJob) input(w *worker, n, group int, channels interval) {
 	w.prefetchX, w.prefetchY = j.next(j.src, n, group, oc*out, len(dx)), j.next(j.dst, n, group, len(dx), len(dx))
 	whole := c.StrideH == 1 && c.StrideW == 1
 	one, run := len(j.plan.phases) == 1, min(c.StrideW, c.W)
-	// Several phases share one padded copy of dy. A single phase pads dy later, and only if its kernel needs that.
+	// If a strided convolution needs several matrix products (phases), pad dy once here so that they share the copy.
+	// With a single product, dy is padded later, and only if the chosen kernel needs that.
 	var img []float32
 	if !one {
 		img = w.image(&j.plan.phases[0].grid, dy, oc)
@@ -119,8 +121,8 @@ func (j *convJob) input(w *worker, n, group int, channels interval) {
 	}
 }
 
-// empty reports whether none of the phases receives a gradient through any filter tap. For example, a 1 x 1 filter with
-// stride 2 never reads every other input row.
+// empty reports whether the elements of the input gradient that the given phases cover are all zero, because no filter
+// tap reads them. For example, a 1 x 1 filter with stride 2 never reads every other input row.
 func empty(phases []phase) bool {
 	return !slices.ContainsFunc(phases, func(p phase) bool { return p.k > 0 })
 }
@@ -135,8 +137,9 @@ func clearLines(dx []float32, p *phase, c *Conv, channels interval) {
 	}
 }
 
-// join interleaves the columns of several stride phases, stored one after another in src, into the rows of dx that they
-// share. part is the range of channels to copy.
+// join assembles rows of the input gradient dx of a strided convolution. The columns were computed in separate phases,
+// one for each column index modulo the stride, and src holds these phases one after another. join interleaves them.
+// part is the range of channels to copy.
 func (w *worker) join(dx, src []float32, phases []phase, c *Conv, part interval) {
 	high, channels := phases[0].outH, c.InC/c.Groups
 	for ch := part.from; ch < part.to; ch++ {

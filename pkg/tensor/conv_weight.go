@@ -57,7 +57,8 @@ func (e *Engine) convWeight(dst *Grad, x, dy []float32, c Conv, rows []int) {
 		}
 	default:
 		j.cut(e.k, e.threads)
-		// Split blocks into rounds only if x is read in place, because otherwise every round would copy x again.
+		// Split the blocks further for load balancing only if the input x is read in place. Otherwise every additional
+		// piece would copy x again.
 		if j.plan.x.borderless && j.plan.narrow == nil && j.blocks <= 2*e.threads {
 			j.rounds = e.roundsOf(partsOf((rows[lanes]-rows[0])*c.OutH()*c.OutW()*j.ins*j.outs, e.k.workPart, j.outs/e.k.panel()))
 		}
@@ -66,8 +67,9 @@ func (e *Engine) convWeight(dst *Grad, x, dy []float32, c Conv, rows []int) {
 	*j = weightJob{}
 }
 
-// runByLanes computes a separate float32 gradient for each of the lanes (slices of the batch) that rows delimits, and
-// then quantizes them and adds them to j.dst. first is the index of the first of these lanes.
+// runByLanes computes the weight gradient with the lanes (slices of the batch) divided among the threads. Each lane
+// gets a separate float32 gradient, which is then quantized and added to j.dst. rows holds the boundaries of the lanes,
+// and first is the index of the first lane.
 func (e *Engine) runByLanes(j *weightJob, first int, rows []int) {
 	lanes := len(rows) - 1
 	j.rows, j.lanes = rows, e.zeros.take(lanes*j.plan.c.OutC*j.plan.c.depth())
@@ -157,7 +159,7 @@ func (j *weightJob) part(w *worker, i int) {
 func (j *weightJob) directPart(w *worker, i int) {
 	p := j.weightPart(w, i)
 	size := p.cols * p.taps
-	if size == 0 { // A round can be empty, because the last block may have fewer channels than the others.
+	if size == 0 { // This part may have no channels, because the last block of the gradient can be smaller than the others.
 		return
 	}
 	w.sum = grow(w.sum, size)
@@ -181,7 +183,8 @@ func (j *weightJob) directPart(w *worker, i int) {
 	p.store(floats(j.dst.Int), w.spare)
 }
 
-// load transposes this part's piece of the gradient grad into panel layout.
+// load copies this part's piece of the weight gradient grad into panels. It transposes the piece, so that the output
+// channels of each filter tap are adjacent, as the kernels require.
 func (p *weightPart) load(panels, grad []float32) {
 	depth := p.plan.c.depth()
 	for o := 0; o < p.outs; o += p.panel {

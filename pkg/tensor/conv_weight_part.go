@@ -6,8 +6,8 @@ package tensor
 type weightPart struct {
 	*weightJob
 	w         *worker
-	in, ins   int // in is the first channel of x, and ins the number of channels.
-	out, outs int // out is the first channel of dy, and outs the number of channels.
+	in, ins   int // in is the index of the first input channel, and ins is the number of input channels.
+	out, outs int // out is the index of the first output channel, and outs is the number of output channels.
 	tap, taps int
 	span      int // span is the number of adjacent filter taps that the kernel processes together: 1 or 3.
 	panel     int // panel is the number of output channels in a panel.
@@ -35,7 +35,8 @@ func (j *weightJob) weightPart(w *worker, i int) *weightPart {
 // wide returns the number of columns of the panel that begins with output channel o.
 func (p *weightPart) wide(o int) int { return min(p.panel, p.cols-o) }
 
-// kernels returns the weight gradient kernels for a panel of wide output channels.
+// kernels returns the weight gradient kernels to use for a panel of output channels. wide is the number of channels in
+// the panel.
 func (p *weightPart) kernels(wide int) []func(*weigh) {
 	return p.w.k.weight[2*flag(p.span > 1)+wide/p.w.k.width-1]
 }
@@ -103,9 +104,11 @@ func (p *weightPart) tiles(sums []float32, wide, size int) {
 	}
 }
 
-// turn transposes n rows of count floats, which are step elements apart, into a panel with wide columns. If n is less
-// than wide, the last column is repeated, so that the unused columns cannot raise the recorded maximum of the gradient.
-// It may write up to 7 rows past the end of the panel.
+// turn transposes a block of src into a panel in dst. The block has n rows of count floats each, and its rows are step
+// elements apart. wide is the number of columns in the panel.
+//
+// If n is less than wide, the last column is repeated, so that the unused columns cannot raise the recorded maximum of
+// the gradient. turn may write up to 7 rows past the end of the panel.
 func (p *weightPart) turn(dst []float32, wide int, src []float32, step, n, count int) {
 	w, col := p.w, 0
 	for ; w.k.turn != nil && col+16 <= min(n, wide); col += 16 {
@@ -147,8 +150,9 @@ func (a *ahead) piece(i int, of []float32, from, n int) {
 	a.at[i], a.left[i] = int(uintptr(start(of)))+4*from, 4*n
 }
 
-// take returns the start address and the address increment for the prefetches of one kernel call, and marks that memory
-// as done. The call runs for steps steps of about cycles CPU cycles each.
+// take returns the start address and the address increment for the prefetches of one kernel call, and records that this
+// memory has been prefetched. steps is the number of prefetches in the call, and cycles is the estimated number of CPU
+// cycles between two of them.
 func (a *ahead) take(cycles, steps int) (at uintptr, step int) {
 	i := flag(a.left[0] <= 0)
 	at, step = uintptr(a.at[i]), int(float32(cycles)*a.rate)

@@ -9,8 +9,9 @@ package tensor
 type winogradJob struct {
 	convCall
 	pass *winogradPass
-	// shared is the operand that the first stage transformed. It has one row per tile or, for filters, one row per
-	// input channel of each panel.
+	// shared holds the Winograd transform of either the input tiles or the filters. The first stage computes it, and
+	// all threads read it in the second stage. It has one row per tile or, for filters, one row per input channel of
+	// each panel.
 	shared     pointMatrices
 	shareTiles bool
 	second     bool     // second is true during the second stage.
@@ -24,7 +25,7 @@ func (e *Engine) runWinograd(call *convCall) {
 	j, p := &e.winograd, &call.plan.winograd[call.kind]
 	j.convCall, j.pass, j.unit = *call, p, e.k.panel()
 	all := interval{0, j.n * p.high}
-	// most is the number of transformed tiles or filters that fit in the shared buffer.
+	// Compute how many transformed tiles or filters fit in the buffer that the threads share.
 	most := max(e.k.winogradShared/winogradPoints/p.in.channels, 1)
 	j.shareTiles = p.out.channels > min(all.len()*p.wide, most)
 	if j.shareTiles {
@@ -64,7 +65,7 @@ func (j *winogradJob) runSharedFilters(e *Engine) {
 	j.shared.reshape(panels*p.in.channels, e.k.panel())
 	j.run(e, false, min(pieceCount(e.threads, panels), p.in.channels/blockWidth), panels)
 	channelCuts := min(pieceCount(e.threads, partsOf(rows*p.wide, minTiles, rows)), panels)
-	// Adjust the count so that all ranges have about the same number of panels.
+	// Adjust the number of channel ranges, so that all ranges get about the same number of channel panels.
 	channelCuts = min(pieceCount(panels, panels/channelCuts), e.threads)
 	j.run(e, true, min(pieces(cuts, 1, e.threads/channelCuts), rows), channelCuts)
 }
@@ -94,8 +95,8 @@ func (j *winogradJob) part(w *worker, i int) {
 	}
 }
 
-// transformFilters applies the Winograd filter transform for the panel of result channels that starts at channel first,
-// and for the input channels in steps. It stores the transformed filters in m, starting at element at.
+// transformFilters applies the Winograd transform to the filters of one panel of result channels, and stores them in m
+// from index at on. first is the panel's first channel, and steps is the range of input channels to transform.
 func (j *winogradJob) transformFilters(w *worker, m *pointMatrices, at, first int, steps interval) {
 	p, depth := j.pass, j.plan.c.depth()
 	src := planes{channels: blockWidth, channelStep: depth, rows: steps.len(), rowStep: 9, width: 9}
@@ -111,8 +112,9 @@ func (j *winogradJob) transformFilters(w *worker, m *pointMatrices, at, first in
 	}
 }
 
-// multiply runs the second stage for the given rows of tiles and panels of result channels. It transforms the operand
-// that is not shared, multiplies, and stores the result.
+// multiply runs the second stage of a Winograd convolution, for the given rows of tiles and panels of result channels.
+// The first stage has already transformed either the filters or the input tiles. multiply transforms the other of the
+// two, multiplies them, and stores the result.
 func (j *winogradJob) multiply(w *worker, rows, panels interval) {
 	p, panel, own, sums := j.pass, j.unit, &w.blocks.a, &w.blocks.c
 	all, count := interval{0, p.in.channels}, rows.len()*p.wide

@@ -16,13 +16,14 @@ const (
 	winogradPoints = winogradSize * winogradSize
 )
 
-// These constants identify the Winograd transforms. Each is annotated with its matrix in the formulas above.
+// These constants identify the Winograd transforms. The matrices Bᵀ, G and Aᵀ are named as in the paper by Lavin and
+// Gray.
 const (
-	transformInput      = iota // Bᵀ
-	transformFilter            // G
-	transformOutput            // Aᵀ
-	transformOutputBack        // A
-	transformFilterBack        // Gᵀ
+	transformInput      = iota // Bᵀ transforms an input tile.
+	transformFilter            // G transforms a filter.
+	transformOutput            // Aᵀ converts the sums to an output tile.
+	transformOutputBack        // A transforms a tile of the output gradient.
+	transformFilterBack        // Gᵀ converts the sums to the gradient of a filter.
 	winogradTransforms
 )
 
@@ -134,7 +135,8 @@ func (m *pointMatrices) reshape(rows, step int) {
 	}
 }
 
-// applyTransform runs the Winograd transform with index which. The caller sets the source and destination in t.
+// applyTransform runs one of the Winograd transform kernels. The argument which selects it, for example transformInput.
+// The caller must have set the source and the destination in t.
 func (p *winogradPass) applyTransform(w *worker, which int, t transform) {
 	w.blocks.temp = grow(w.blocks.temp, winogradPoints*blockWidth)
 	t.matrix, t.temp = &p.matrices[which], start(w.blocks.temp)
@@ -142,8 +144,9 @@ func (p *winogradPass) applyTransform(w *worker, which int, t transform) {
 	w.k.winograd[which](&w.transform)
 }
 
-// transformTiles applies the Winograd transform of t to the given tile rows and channels of the images in src. It
-// stores one tile per row of m, starting at element at.
+// transformTiles applies a Winograd transform to the given tile rows and channels of the images in src. The tiling t
+// selects the transform and locates the tiles. Each transformed tile becomes one row of the matrices m, starting at
+// index at.
 func (p *winogradPass) transformTiles(w *worker, m *pointMatrices, at int, t *tiling, src []float32, rows, channels interval) {
 	overlap := p.matrices[t.transform].cols - winogradStep
 	for r := rows.from; r < rows.to; {

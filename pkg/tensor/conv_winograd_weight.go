@@ -2,15 +2,17 @@ package tensor
 
 import "unsafe"
 
-// One parallel part of a Winograd weight gradient has at most winogradSide input channels and as many output channels.
-// Each of its products covers winogradRows input channels and one panel of output channels.
+// These constants limit the blocks in which a Winograd weight gradient is computed. winogradSide is the maximum number
+// of input channels, and also of output channels, in one parallel part. Within a part, each matrix product covers
+// winogradRows input channels and one panel of output channels.
 const (
 	winogradSide = 128
 	winogradRows = 48
 )
 
 // winogradPart computes the i-th block of input and output channels of the weight gradient with Winograd's algorithm.
-// It works on a copy of that block in w.spare, in which each 16 output channels are interleaved.
+// It works on a copy of that block in the scratch buffer w.spare, where the output channels are interleaved in groups
+// of 16.
 func (j *weightJob) winogradPart(w *worker, i int) {
 	c, depth := &j.plan.c, j.plan.c.depth()
 	cuts := pieceCount(c.OutC, j.outs)

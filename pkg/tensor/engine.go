@@ -22,10 +22,11 @@ type Config struct {
 // name of the operation.
 type Engine struct {
 	k *kernels
-	// threads is the number of parts into which operations are split. On a CPU that also has efficiency cores, each
-	// performance core counts several times.
+	// threads is the number of parts into which operations are split. It can exceed the number of goroutines: on a CPU
+	// with both performance and efficiency cores, each performance core gets several parts.
 	threads int
-	// extra is the amount by which threads exceeds the value of Threads, because performance cores count several times.
+	// extra is the number of additional parts that exist only because performance cores get several parts each. The
+	// method Threads reports threads - extra.
 	extra int
 	pool  *pool
 
@@ -118,8 +119,8 @@ func newEngine(k *kernels, threads int) *Engine {
 	return &Engine{plans: map[Conv]*convPlan{}, k: k, threads: min(threads, max(8*running, maxCuts)), pool: newPool(k, running)}
 }
 
-// maxCuts limits the number of threads for which an operation is split. If eight times the number of running threads is
-// greater, that is the limit instead.
+// maxCuts limits the number of parts into which an operation is split when far more threads are requested than can run
+// at once. The limit is maxCuts or eight times the number of running threads, whichever is greater.
 const maxCuts = 256
 
 // Close stops the goroutines of the engine and waits for them. The engine must not be used

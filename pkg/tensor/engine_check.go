@@ -22,7 +22,8 @@ func need(op, name string, got, want int) {
 	}
 }
 
-// need2 panics if either operand length, a or b, is less than the result length dst.
+// need2 panics if either operand of a binary operation is shorter than its result. The arguments a, b and dst are the
+// lengths of the three slices.
 func need2(op string, dst, a, b int) {
 	need(op, "a", a, dst)
 	need(op, "b", b, dst)

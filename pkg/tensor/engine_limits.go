@@ -9,42 +9,49 @@ package tensor
 //
 // Sizes are in elements unless noted otherwise. L1 and L2 are the caches of one core.
 type limits struct {
-	// These fields limit a block of A in multiplyBlocks. It has at most blockA elements, so that it stays in L2 while
-	// it is multiplied by the panels of B. It has at most blockRows rows, so that the writes to C do not touch too many
-	// pages, and at most blockDepth steps of k.
+	// These fields limit the size of a block of the left matrix A in multiplyBlocks. blockA is the maximum number of
+	// elements, so that the block stays in L2 while it is multiplied by all of B. blockRows is the maximum number of
+	// rows, so that the writes to the result do not touch too many pages. blockDepth is the maximum length along the
+	// inner dimension k.
 	blockA, blockRows, blockDepth int
-	// If several blocks of A share one packed copy of B, that copy also passes through L2. A block of A is then limited
-	// to sharedRows rows and sharedDepth steps of k, and the copy of B to sharedN columns.
+	// These limits apply if several blocks of the left matrix A share one packed copy of the right matrix B, which then
+	// also passes through L2. sharedRows and sharedDepth are the maximum numbers of rows and columns in a block of A.
+	// sharedN is the maximum number of columns in the copy of B.
 	sharedRows, sharedDepth, sharedN int
 	// In multiplyMany and multiplyShallow, a block of B has at most manyDepth rows and manyN columns. It stays in L2
 	// while it is multiplied by one panel of A after another, each of which stays in L1.
 	manyDepth, manyN int
-	// With more than fewRows rows of A, it pays to pack many panels of B at once, which reads long contiguous runs. Up
-	// to this number, rows of B that are half a page apart also do not yet evict each other from the cache.
+	// fewRows is the largest number of rows for which the left matrix A counts as small. With more rows, it pays to
+	// pack many panels of the right matrix B at once, which reads long contiguous runs. With at most this many, rows of
+	// B that are half a page apart can be read in place, because they do not yet evict each other from the cache.
 	fewRows int
-	// partDepth applies to a partial last panel of B, whose vectors can be read in place only while they stay inside
-	// the matrix. If that holds for fewer than partDepth steps of k, the whole panel is copied instead.
+	// partDepth applies when the last columns of the right matrix B do not fill a SIMD vector. Loading whole vectors
+	// could then read past the end of B, so only its leading rows can be read in place. If fewer than partDepth rows
+	// are safe to read, all rows of these columns are copied instead.
 	partDepth int
 
 	// widePanels is the number of row panels of A above which copying B is faster than reading it in place with
 	// multiplyInPlace.
 	widePanels int
-	// With more than steepRows rows of A, tall tiles are faster than wide ones, because they read B less often. If B
-	// has more than steepB elements, that is already true above two panels of rows.
+	// These fields choose the shape of the result tiles when the right matrix B is read in place. If the left matrix
+	// has more than steepRows rows, tall tiles are faster than wide ones, because they read B less often. If B has more
+	// than steepB elements, tall tiles are already faster above two tiles' worth of rows.
 	steepRows, steepB int
-	// Rows of B that are a multiple of pageApart elements apart map to the same L1 sets. Rows that are half that far
-	// apart map to twice as many sets. In the second case, crowdedDepth rows of B fit in L1, and in the first case half
-	// as many.
+	// These fields describe conflicts in the L1 cache. If the row stride of the right matrix B is a multiple of
+	// pageApart elements, all its rows map to the same cache sets, and only crowdedDepth/2 rows fit. If the stride is
+	// only a multiple of pageApart/2, the rows map to twice as many sets, and crowdedDepth rows fit.
 	pageApart, crowdedDepth int
-	// Rows that are a multiple of farApart elements apart also map to the same L2 sets, which can hold farDepth of
-	// these rows.
+	// These fields describe conflicts in the L2 cache. If the row stride of a matrix is a multiple of farApart
+	// elements, all its rows map to the same cache sets, and only farDepth rows fit.
 	farApart, farDepth int
 
-	// multiplyHeld writes C column by column, so C must have at most heldC elements to stay in L1. A C of twice that
-	// size is acceptable if it avoids transposing a B with at most heldDepth steps of k.
+	// These fields decide when multiplyHeld is used. It writes the result column by column, so the result must stay in
+	// L1 and may have at most heldC elements. Twice that size is acceptable if it avoids transposing the right matrix,
+	// and the inner dimension is at most heldDepth.
 	heldC, heldDepth int
-	// These fields decide when multiplyShallow is used. k must be at most shallowDepth, or at most shallowFew if B is
-	// transposed or A has no more than shallowRows rows. B must have at least shallowPanels panels.
+	// These fields decide when a product uses multiplyShallow, the code path for a short inner dimension k. Normally k
+	// may be at most shallowDepth. If the right matrix is transposed or the left matrix has at most shallowRows rows, k
+	// may be at most shallowFew. In both cases, the right matrix must be at least shallowPanels panels wide.
 	shallowDepth, shallowFew, shallowRows, shallowPanels int
 	// streamB is the size from which multiplyTransposed assumes that B is not in the caches, and prefetches it.
 	streamB int
@@ -54,17 +61,19 @@ type limits struct {
 	// fit in L2.
 	batchRun int
 
-	// If the rows of A map to the same L1 sets, packA copies them when C has more than streamN columns.
+	// streamN is the number of result columns above which packA copies a left matrix whose rows map to the same L1
+	// cache sets.
 	streamN int
-	// If A is stored transposed, packA repacks it only for more than skimmedDepth steps of k.
+	// skimmedDepth is the length of the inner dimension up to which a transposed left matrix is read in place. Above
+	// it, packA may repack that matrix.
 	skimmedDepth int
 
 	// These fields apply to GemmLanes. Consecutive lanes (slices of the batch) are processed together up to a total of
 	// laneDepth rows. Blocks of A and B have at most laneA and laneB elements. A lane with more than longLane rows is
 	// computed in blocks of k.
 	laneDepth, laneA, laneB, longLane int
-	// A gradient counts as thin if one side is at most thinSide and the other at least thinWidth. It is then summed
-	// over thinDepth rows of the batch at a time.
+	// These fields define a thin gradient matrix, such as that of a LoRA adapter. Its shorter side is at most thinSide,
+	// and its longer side is at least thinWidth. A thin gradient is summed over thinDepth rows of the batch at a time.
 	thinSide, thinWidth, thinDepth int
 
 	// A convolution avoids the tapDirect kernels if its filters have more than directDepth weights and its image more
@@ -75,8 +84,10 @@ type limits struct {
 	// padding.
 	bandImages int
 	// weightBlock is the number of output pixels over which a convolution's weight gradient is summed at a time. It is
-	// large enough that loading and storing the sums takes little time. The smaller weightSmall applies if a single
-	// tile holds all sums, where it matters more that the packed dy is still in L1.
+	// large enough that loading and storing the sums takes little time.
+	//
+	// The smaller weightSmall is used instead if all sums fit in the registers at once. In that case it matters more
+	// that the packed output gradient is still in L1.
 	weightBlock, weightSmall int
 	// depthwiseBand is the number of output pixels that a depthwise convolution computes at once.
 	depthwiseBand int

@@ -12,8 +12,9 @@ package tensor
 
 const maxRounds = 4
 
-// roundsOf returns the number of load-balancing rounds for work that can be split into no more than the given number of
-// pieces. Each round gets half of the remaining work, and the result is small enough that no round is empty.
+// roundsOf returns the number of rounds in which to process one thread's work, for load balancing. Each round takes
+// half of the remaining work. pieces is the largest number of pieces into which that work can be divided, and it limits
+// the result so that no round is empty.
 func (e *Engine) roundsOf(pieces int) int {
 	n := 1
 	for e.threads > 1 && n < maxRounds && pieces>>n > 0 {
@@ -36,6 +37,6 @@ func (r interval) round(i, n, unit int) interval {
 	return interval{begin(i), begin(i + 1)}
 }
 
-// part returns the subrange of r for part i of an operation. r is split into cuts equal ranges, and each of these into
-// n rounds of decreasing size.
+// part returns the subrange of r that parallel part i of an operation processes. r is first split into equal ranges,
+// and cuts is their number. For load balancing, each of those ranges is then split into n pieces of decreasing size.
 func (r interval) part(i, cuts, n int) interval { return r.piece(i%cuts, cuts).round(i/cuts, n, 1) }

@@ -10,11 +10,13 @@ type job interface {
 
 // worker holds the scratch state of one thread: the argument structs for the kernels, and buffers that grow as needed.
 type worker struct {
-	k        *kernels
-	thread   int
-	t        tile
-	narrow   narrow
-	narrowAt [6]int64 // narrowAt holds the byte offsets of evenly spaced rows of B, for multiplyNarrow.
+	k      *kernels
+	thread int
+	t      tile
+	narrow narrow
+	// narrowAt holds the byte offsets of the first six stored rows of a transposed right matrix, as the kernels of
+	// multiplyNarrow expect them.
+	narrowAt [6]int64
 	p        pack
 	weigh    weigh
 	weight   weightPart
@@ -45,9 +47,11 @@ type worker struct {
 	sum       []float32 // sum holds the float32 sums of one lane (slice of the batch).
 	columns   [8]int32
 	mask      [2][8]int32
-	tops      []uint32 // tops holds laneWidth partial maxima of the gradient magnitude for each lane; see runLanes.
-	fine      []int32  // fine holds a lane's integer gradient before stochastic rounding. It is all zeros between uses.
-	keys      []uint64 // keys holds the rows of one lane as id<<32 | row, so that ScatterAddLanes can sort them by id.
+	// tops tracks the largest gradient magnitude in each lane (slice of the batch), as laneWidth partial maxima per
+	// lane. runLanes combines them.
+	tops []uint32
+	fine []int32  // fine holds a lane's integer gradient before stochastic rounding. It is all zeros between uses.
+	keys []uint64 // keys holds the rows of one lane as id<<32 | row, so that ScatterAddLanes can sort them by id.
 }
 
 // pool is an engine's thread pool. It runs one job at a time, and passes each part the worker of the thread that runs
@@ -89,9 +93,11 @@ func partsOf(size, least, most int) int {
 	return max(min(size/least, most), 1)
 }
 
-// threadsFor returns how many of the available threads should work on an operation of the given size. Below 2*least,
-// the cost of forking and joining does not pay off, so it returns 1. Once that cost is paid, another thread adds little
-// overhead, so each thread needs only a quarter of least.
+// threadsFor returns how many of the available threads should work on an operation of the given size. least is the
+// amount of work that justifies waking a thread.
+//
+// Below 2*least, forking and joining does not pay off, so the result is 1. Once that cost is paid, another thread adds
+// little overhead, so the work is split into pieces as small as least/4.
 func threadsFor(size, least, threads int) int {
 	if size < 2*least {
 		return 1

@@ -48,8 +48,9 @@ func (e *Engine) Gemm(c, a, b []float32, g Gemm) {
 	e.multiply(&e.product)
 }
 
-// set initializes p, which must be zero, from g, on which complete must have been called. It assigns the fields one by
-// one, because copying the whole struct takes as long as computing a small product.
+// set initializes the product p from the operands and the description g. p must be the zero value, and g.complete must
+// already have been called. The fields are assigned one by one, because copying the whole struct takes as long as
+// computing a small product.
 func (p *product) set(c, a, b []float32, g *Gemm) {
 	p.m, p.n, p.k = g.M, g.N, g.K
 	p.a, p.b, p.c = a, b, c

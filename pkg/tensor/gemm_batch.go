@@ -60,8 +60,9 @@ func (j *batchJob) part(w *worker, i int) {
 	}
 }
 
-// together returns the number of products that multiplyTogether should compute at once, or 0 if it cannot be used. Its
-// kernels read whole vectors of B, so the slice must be long enough for that.
+// together returns how many products of the batch multiplyTogether should compute at once, or 0 if that function cannot
+// be used. Its kernels load whole SIMD vectors, so one requirement is that the slice of right operands has enough
+// elements after its last row.
 func (j *batchJob) together(k *kernels) int {
 	end := (j.count-1)*j.strideB + (j.k-1)*j.bRow + pieces(j.n, 1, k.width)
 	if j.bCol != 1 || j.k == 0 || j.strideC == 0 || j.colBias != nil || j.act != ActNone || j.relu || end > len(j.b) {

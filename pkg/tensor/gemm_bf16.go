@@ -8,7 +8,9 @@ func (e *Engine) GemmBF16(c, a []float32, b []uint16, g Gemm) {
 	apart("GemmBF16", c[:sizeC], a[:sizeA], g.Bias)
 	p := &e.product
 	p.set(c, a, nil, &g)
-	if p.narrow { // The narrow kernel reads B's few rows from end to end, so convert all of B first.
+	// The kernel for products with few columns reads the stored rows of b from end to end, so convert all of b to
+	// float32 first.
+	if p.narrow {
 		e.spare = grow(e.spare, sizeB)
 		p.b = e.spare[:sizeB]
 		e.pool.workers[0].widen(p.b, b)
@@ -18,9 +20,9 @@ func (e *Engine) GemmBF16(c, a []float32, b []uint16, g Gemm) {
 	e.multiply(p)
 }
 
-// multiplyTransposedBF16 is the bfloat16 version of multiplyTransposed. Its kernels handle only whole vectors of k and
-// whole groups of 32 columns. multiplyBlocks computes the remaining steps of k, the bias, the ReLU and the remaining
-// columns.
+// multiplyTransposedBF16 computes a few rows of a product whose right matrix is stored transposed as bfloat16 (see
+// multiplyTransposed). Its kernels handle only whole SIMD vectors along the inner dimension, and only whole groups of
+// 32 columns. multiplyBlocks computes what remains, and applies the bias and the ReLU.
 func (w *worker) multiplyTransposedBF16(p *product, i0, i1, j0, j1 int) {
 	whole, last := p.k-p.k%(2*w.k.width), j1-(j1-j0)%transposedColumns
 	if whole == 0 {

@@ -124,8 +124,8 @@ func (w *worker) tiles(p *product, src source, kernels []func(*tile), i, rows, c
 	}
 }
 
-// tile makes one kernel call, which multiplies the row panels g of a block of A by one panel of B. The block starts at
-// row i of C, and the panel at column col.
+// tile makes one kernel call, which multiplies some rows of the left matrix A by one panel of columns of the right
+// matrix B. g selects these rows within the block of A whose results start at row i. The panel starts at column col.
 func (w *worker) tile(p *product, src source, kernel func(*tile), i int, g group, col int, last bool) {
 	t := &w.t
 	w.setA(src, g.rows, g.first)

@@ -1,8 +1,10 @@
 package tensor
 
-// held reports whether multiplyHeld is the fastest code path. That path keeps one vector-wide strip of B in registers
-// while it loops over the rows of A. It is best if k is small, or if C is small and B would otherwise have to be
-// transposed. For a single row and a non-transposed B, wide tiles are faster.
+// held reports whether multiplyHeld is the fastest way to compute the product C = A·B. That function keeps a strip of
+// B, one SIMD vector wide, in registers while it loops over the rows of A.
+//
+// It is fastest if the inner dimension is short, or if C is small and B would otherwise have to be transposed. If A has
+// a single row and B is not transposed, the kernels for wide tiles are faster.
 func (p *product) held(k *kernels, rows, cols int) bool {
 	if len(k.held[0]) == 0 || p.k == 0 || cols < k.width || p.aCol != 1 || p.rowBias != nil || !p.stored() {
 		return false

@@ -29,8 +29,9 @@ func (p *product) aligned() bool {
 // crowded reports whether the rows of B are spaced so that they map to the same few L1 sets.
 func (p *product) crowded(k *kernels) bool { return multiple(2*p.bRow, k.pageApart) }
 
-// wide reports whether wide tiles are faster than tall tiles for the given number of rows. Tall tiles read B less
-// often, but they pay off only if the next panel of B, which they prefetch, fits in the caches.
+// wide reports whether the product should be computed in wide tiles (few rows, many columns) instead of tall ones, if
+// the left matrix has the given number of rows. Tall tiles read the right matrix less often. But they pay off only if
+// its next panel of columns, which they prefetch, fits in the caches.
 func (p *product) wide(k *kernels, rows int) bool {
 	most := k.steepRows
 	if p.n*p.k > k.steepB {
@@ -39,9 +40,9 @@ func (p *product) wide(k *kernels, rows int) bool {
 	return k.wide != nil && (rows <= most || p.crowded(k) || !p.aligned())
 }
 
-// inPlaceDepth returns the number of steps of k per block when B is read in place. Blocks are shorter if the rows of B
-// compete for the same L2 sets. They are also shorter if the rows compete for L1 sets and are reused by several panels
-// of A.
+// inPlaceDepth returns how many rows of the right matrix B to process per block when B is read in place. Blocks are
+// shorter if these rows compete for the same L2 cache sets. They are also shorter if the rows compete for L1 sets and
+// are read repeatedly, because the left matrix has many rows.
 func (p *product) inPlaceDepth(k *kernels, rows int) int {
 	switch {
 	case multiple(p.bRow, k.farApart):
@@ -69,9 +70,11 @@ func (w *worker) multiplyInPlace(p *product, i0, i1, j0, j1 int) {
 	}
 }
 
-// inPlace multiplies one block of A by a block of B that is read in place. It first computes the columns that fill
-// whole vectors, and then the remainder. The block has row panels of two heights, whose tiles may differ in width, so
-// it advances by a multiple of both widths.
+// inPlace multiplies one block of the left matrix by a block of the right matrix, which it reads without packing. It
+// first computes the columns that fill whole SIMD vectors, and then the remainder.
+//
+// The rows are split into tiles of two different heights, whose kernels may differ in width. The loop over the columns
+// therefore advances by a multiple of both widths.
 func (w *worker) inPlace(p *product, i, rows int, b *blockOfB) {
 	src, most := w.packA(p, i, rows, b.k0), w.k.rows
 	if b.wide {

@@ -27,8 +27,8 @@ type Grad struct {
 
 func (g *Grad) none() bool { return g.Float == nil && g.Int == nil }
 
-// from returns a view of g in which the per-lane slices start at the given local lane. The view's Rounding is stored in
-// *room.
+// from returns a view of g that omits the lanes (slices of the batch) before the given one, so that this lane has the
+// index 0. The view needs its own copy of the Rounding, for which the caller provides the memory in room.
 func (g Grad) from(lane int, room *Rounding) Grad {
 	if g.Int != nil {
 		g.Max = g.Max[lane:]

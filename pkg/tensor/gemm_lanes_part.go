@@ -8,9 +8,11 @@ import (
 // laneProduct computes GemmLanes for an integer gradient. Each output tile loops over the lanes (slices of the batch),
 // and converts each lane's float32 sums to integers while they are still in registers.
 type laneProduct struct {
-	a, b  []float32 // a and b start at the first row of the first lane.
-	dst   laneAdder
-	fine  []int32 // fine is a zeroed buffer for one lane's integers. It is set only with stochastic rounding.
+	a, b []float32 // a and b start at the first row of the first lane.
+	dst  laneAdder
+	// fine is a zeroed buffer that holds one lane's integer gradient before stochastic rounding. It is nil without
+	// stochastic rounding.
+	fine  []int32
 	m, n  int
 	rows  int   // rows is the total number of rows in all lanes.
 	sizes []int // sizes holds the number of rows in each lane.
@@ -71,9 +73,11 @@ type laneGroup struct {
 	c           []int32 // c is the buffer to which the group's integer gradients are added.
 }
 
-// group returns the group of consecutive lanes that starts at lane and has at most depth rows, or a single longer lane.
-// Larger groups read and write C less often, while smaller groups let more rows of C fit in a cache block. With
-// stochastic rounding, every lane forms its own group.
+// group returns the next group of consecutive lanes (slices of the batch) to process together, starting with the given
+// lane. Their total number of rows is at most depth, unless the first lane alone has more.
+//
+// Larger groups read and write the gradient less often, while smaller groups let more rows of the gradient fit in a
+// cache block. With stochastic rounding, every lane forms its own group.
 func (p *laneProduct) group(lane, depth int) laneGroup {
 	g := laneGroup{from: lane, to: lane + 1, rows: p.sizes[lane], c: p.dst.Int}
 	for _, n := range p.sizes[:lane] {

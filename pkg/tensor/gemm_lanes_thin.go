@@ -1,7 +1,8 @@
 package tensor
 
-// thin reports whether the gradient is so thin that a lane with the given number of rows is memory-bound on its one
-// wide operand. This is typical of LoRA gradients.
+// thin reports whether the gradient of a lane (slice of the batch) with the given number of rows is memory-bound. That
+// happens if one side of the gradient matrix is very short, as in LoRA, so that most of the time goes into reading the
+// wider operand.
 func (p *laneProduct) thin(k *kernels, rows int) bool {
 	return min(p.m, p.n) <= k.thinSide && max(p.m, p.n) >= k.thinWidth && rows >= 4*k.thinDepth
 }
@@ -27,9 +28,9 @@ func (p *laneProduct) thinLane(w *worker, g laneGroup, rows, cols interval) {
 	}
 }
 
-// computeStrips computes a memory-bound product, and modifies p in doing so. It makes the wider operand B and reads it
-// a few whole rows at a time. Hardware prefetchers can follow that pattern, whereas they cannot follow a narrow panel
-// down all rows.
+// computeStrips computes a memory-bound matrix product, and modifies p in doing so. If necessary, it swaps the operands
+// so that the wider one is on the right. It then reads that operand a few whole rows at a time. Hardware prefetchers
+// can follow this pattern, but they cannot follow a narrow strip of columns down all rows.
 func (w *worker) computeStrips(p *product) {
 	if p.m > p.n {
 		w.spare = grow(w.spare, p.m*p.n)

@@ -4,10 +4,11 @@ package tensor
 // which reads long contiguous runs.
 func (p *product) plain() bool { return p.aCol == 1 && (p.bCol == 1 || p.taps != nil) }
 
-// many reports whether multiplyMany is the fastest code path for the given number of rows.
+// many reports whether multiplyMany is the fastest code path for a left matrix with the given number of rows.
 //
-// Products with a large k and several blocks of A are left to multiplyBlocks, which passes over C less often. It also
-// suffers less if its block is evicted from L2, because a tile reads fewer elements of A than of B.
+// If the inner dimension is long and the left matrix takes several cache blocks, multiplyBlocks is faster, because it
+// passes over the result less often. multiplyBlocks also suffers less if its block is evicted from L2, because a tile
+// reads fewer elements of the left matrix than of the right one.
 func (p *product) many(k *kernels, rows int) bool {
 	if !p.plain() || rows <= k.fewRows && p.bf16 == nil {
 		return false
@@ -72,8 +73,9 @@ func (w *worker) strip(p *product, i, rows, j, cols, k0 int, last bool, next int
 	}
 }
 
-// setB points the kernel arguments at the packed panel of B for column j. Unless all of B was packed in advance, that
-// panel starts at column at of the worker's buffer.
+// setB points the kernel arguments at the packed panel of the right matrix B that starts at column j. If all of B was
+// packed in advance, the panel is taken from that copy. Otherwise it is in the worker's buffer, and at is its first
+// column there.
 func (w *worker) setB(p *product, at, vecs, k0, j int) {
 	wide := vecs * w.k.width
 	w.t.bRow = uintptr(4 * wide)
@@ -84,8 +86,9 @@ func (w *worker) setB(p *product, at, vecs, k0, j int) {
 	}
 }
 
-// aheadA makes the kernel prefetch a fraction of the next row panel of A. The panel is prefetched over steps kernel
-// calls, one or a few rows in each, and s is the index of this call.
+// aheadA makes the next kernel call prefetch some of the rows of the left matrix that will be multiplied next. The
+// prefetching is spread over several calls, each of which takes one row or a few rows. steps is the number of these
+// calls, and s is the index of the current one.
 func (w *worker) aheadA(p *product, i, rows, k0, s, steps int) {
 	kn, each := w.t.k, blocksOf(rows, steps)
 	switch {

@@ -71,8 +71,8 @@ func flag(b bool) int {
 	return 0
 }
 
-// ahead makes the next kernel calls prefetch n panel rows of s while they compute. The rows start at element from and
-// are step elements apart.
+// ahead makes the next kernel calls issue n prefetches while they compute, each for one row of a panel. The first row
+// starts at s[from], and the rows are step elements apart.
 func (w *worker) ahead(s []float32, from, n, step int) {
 	t := &w.t
 	t.aheadAddr, t.aheadStep, t.aheadLeft = pointer(s, from), uintptr(4*step), n
@@ -86,7 +86,8 @@ func (w *worker) ahead(s []float32, from, n, step int) {
 // load their operands from L2.
 func (w *worker) aheadEvenly(s []float32, from, rows int) {
 	panel, tiles := w.k.panel(), groups(rows, w.k.rows)
-	// Subtract the prefetches that each tile first spends on its rows of C.
+	// Count the prefetches that are available for the right matrix. Each tile first spends some on its own rows of the
+	// result, so subtract those.
 	times := max(tiles[0].panels, tiles[1].panels) * (w.t.k/tileSteps - w.k.rows)
 	step := panel
 	if times > w.t.k {
@@ -102,8 +103,9 @@ const tileSteps = 4
 // height of each panel, and panels is their number.
 type group struct{ first, rows, panels int }
 
-// groups splits the given number of rows into panels, as evenly as possible. most is the maximum height of a panel. The
-// panels of the second group have one row fewer than those of the first.
+// groups splits a number of matrix rows into panels, as evenly as possible. A panel is the set of rows that a kernel
+// computes at once, and most is its maximum height. The first group holds the taller panels, and the second holds the
+// panels that have one row fewer.
 func groups(rows, most int) [2]group {
 	high, few := heights(rows, most)
 	return [2]group{{0, high, few}, {few * high, high - 1, blocksOf(rows, most) - few}}

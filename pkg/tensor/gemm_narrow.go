@@ -29,9 +29,12 @@ func (w *worker) setNarrow(p *product) {
 	}
 }
 
-// narrowRows computes the rows [i0, i1) and columns [j0, j1) of a narrow product. The arguments high and few are the
-// height and the number of the taller row panels, which come first. The remaining panels have one row fewer. If A is
-// probably not in the caches, each group of columns prefetches some of the following rows.
+// narrowRows computes the rows [i0, i1) and columns [j0, j1) of a product with few columns (see multiplyNarrow).
+//
+// The rows are processed in panels of two heights, the taller ones first. high is the height of the taller panels, and
+// few is their number. The remaining panels have one row fewer.
+//
+// If the left matrix is probably not in the caches, each group of columns prefetches some of its following rows.
 func (w *worker) narrowRows(p *product, rows []int64, i0, i1, high, few, j0, j1 int) {
 	n := &w.narrow
 	wide, some := heights(j1-j0, len(w.k.narrow[high-1]))

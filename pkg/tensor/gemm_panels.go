@@ -41,7 +41,8 @@ func (s source) from(k int) source {
 	return s
 }
 
-// setA points the kernel arguments at row r of the block s of A, for panels with the given number of rows.
+// setA points the kernel arguments at row r of a block of the left matrix A. s locates the block, and rows is the
+// number of rows that the kernel computes at once.
 func (w *worker) setA(s source, rows, r int) {
 	w.t.a = pointer(s.a, s.at+r*s.row)
 	w.t.aCol = uintptr(4 * s.col)
@@ -136,8 +137,9 @@ func (w *worker) packPanel(p *product, dst []float32, k0, k1, j0, j1 int) {
 	}
 }
 
-// turn transposes n rows of count floats, which are step elements apart in src, into the columns of dst. The rows of
-// dst have wide elements. It may write up to 7 extra columns, which repeat the last one, and up to 7 extra rows.
+// turn transposes a block of src into dst. The block has n rows of count floats each, and its rows are step elements
+// apart. wide is the row length of dst. turn may write up to 7 extra columns, which repeat the last one, and up to 7
+// extra rows.
 func (w *worker) turn(dst []float32, wide int, src []float32, step, n, count int) {
 	col := 0
 	if groups := n / 16; w.k.turn != nil && groups > 0 {

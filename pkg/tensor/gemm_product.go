@@ -52,18 +52,24 @@ type product struct {
 	load, relu bool
 	colBias    []float32
 	rowBias    []float32
-	act        Act       // act is applied at the end. A ReLU is expressed by relu instead, which the kernels apply.
-	to         []float32 // to is set if the operands were swapped. C is then transposed into it.
-	toRow      int
-	taps       *grid     // taps is set for a convolution. B is then the im2col matrix of the padded image in b.
-	image      []float32 // image is the unpadded input of a convolution, and channels is its number of channels.
-	channels   int
-	filters    []float32 // filters holds a convolution's weights A, packed by packFilters.
-	banded     bool      // banded means that a convolution may skip its zero padding.
-	packed     []float32 // packed is set if B was packed in advance. Each of its panels covers all of k.
-	bf16       []uint16  // bf16 is set if B is stored as bfloat16, and then replaces b.
-	narrow     bool      // narrow means that each element is summed in 16 strided partial sums.
-	far        bool      // far means that A is probably not in this core's caches, so a narrow product prefetches it.
+	// act is the activation that is applied after the product. For a ReLU, act is ActNone and the field relu is set
+	// instead, because the kernels apply a ReLU themselves.
+	act Act
+	// to is the caller's result matrix if the product is computed in transposed form, with its operands swapped. The
+	// result in c is then transposed into to.
+	to    []float32
+	toRow int
+	// taps is set only for a convolution. It describes how to read the padded image in b as an im2col matrix, which is
+	// the right operand.
+	taps     *grid
+	image    []float32 // image is the unpadded input of a convolution, and channels is its number of channels.
+	channels int
+	filters  []float32 // filters holds a convolution's weights A, packed by packFilters.
+	banded   bool      // banded means that a convolution may skip its zero padding.
+	packed   []float32 // packed is set if B was packed in advance. Each of its panels covers all of k.
+	bf16     []uint16  // bf16 is set if B is stored as bfloat16, and then replaces b.
+	narrow   bool      // narrow means that each element is summed in 16 strided partial sums.
+	far      bool      // far means that A is probably not in this core's caches, so a narrow product prefetches it.
 
 	split split
 }

@@ -129,9 +129,11 @@ func (w *worker) rowFactor(row []float32, sign float32) (factor, inverse float32
 	return factor, 1 / factor
 }
 
-// quantizeTile applies the Hadamard rotation to both axes of the 64 x 64 block in w.int8.block, quantizes it into the
-// tile dst, and returns the tile's scale. The scale also cancels the gain of 64 that the rotations add along each axis,
-// and the factor of 127 in the other operand.
+// quantizeTile quantizes the 64 x 64 block of weights in w.int8.block to int8, after applying the Hadamard rotation to
+// both of its axes. It stores the result in dst and returns the tile's scale.
+//
+// The returned scale includes two corrections. It cancels the gain of 64 that the rotations add along each axis, and
+// the factor of 127 by which the quantized inputs are scaled.
 func (w *worker) quantizeTile(dst []byte, colFactors []float32) float32 {
 	const n = Int8Block
 	s, k := &w.int8, w.k.int8

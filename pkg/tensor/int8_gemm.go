@@ -60,10 +60,11 @@ type int8Product struct {
 	form *int8Form
 	// records holds the quantized A in blocks of 64 columns: the first block of every row, then the second block of
 	// every row, and so on.
-	records       []byte
-	blockStep     int       // blockStep is the distance between consecutive blocks of a row, in bytes.
-	in, out       []float32 // in and out are the scale factors of b along K and along N.
-	depth, across int       // depth and across are the numbers of 64-element blocks along K and along N.
+	records   []byte
+	blockStep int // blockStep is the distance between consecutive blocks of a row, in bytes.
+	// in and out hold the scale factors of the weights b, one for each input channel and one for each output channel.
+	in, out       []float32
+	depth, across int // depth and across are the numbers of 64-element blocks along K and along N.
 	unitRows      int
 	parts         int
 	outliers      outlierPart
@@ -113,11 +114,13 @@ func (p *int8Product) panelsOf(part int) interval {
 	return interval{0, panels}.piece(part, p.parts)
 }
 
-// firstUnit returns the first piece of the panel range run that lies within a single unit of C. The piece starts at row
-// i, belongs to the j-th block of 64 columns, and has the given number of rows.
+// firstUnit returns the next block of the result that a thread should compute. run is the range of row panels that the
+// thread has left, and the block consists of those that lie in the same unit as the first (see int8Product). The
+// results are the block's first row, the index of its group of 64 columns, and its number of rows.
 func (p *int8Product) firstUnit(run interval) (i, j, rows int) {
 	panel := len(p.form.multiply)
-	band := p.unitRows / panel * p.across // band is the number of panels in one row of units.
+	// band is the number of row panels in all units that cover the same rows of the result.
+	band := p.unitRows / panel * p.across
 	top, at := run.from/band*p.unitRows, run.from%band
 	end := min(top+p.unitRows, p.M)
 	down := blocksOf(end-top, panel)
@@ -223,8 +226,9 @@ func (p *int8Product) multiplyRows(w *worker, i, k, rows int) {
 	}
 }
 
-// selectForGrouped reports whether the values in the first selected weight tile are small enough for the grouped
-// kernel, which sums in int16. It shortens the selection so that the answer is the same for all selected tiles.
+// selectForGrouped reports whether the weight tiles that are selected for the next kernel call can use the faster
+// kernel that sums in int16. That requires small enough values. The first tile decides, and the selection is cut off
+// before the first tile for which the answer would differ.
 func (s *int8Scratch) selectForGrouped(f *int8Form) (suits bool) {
 	for i := range s.tile.blocks {
 		s.rows.dst, s.rows.src = unsafe.Pointer(&s.excess), unsafe.Add(s.tile.b, i*int8TileSize)

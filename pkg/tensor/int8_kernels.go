@@ -7,12 +7,14 @@ const (
 	int8Least = 0x1p-100
 	// int8Depth is the number of weight tiles that stay in L1 while the kernel loops over the rows of A.
 	int8Depth = 4
-	// int8NormOfA is the maximum Euclidean norm of a group of 16 quantized inputs in GemmInt8Mixed. It lets kernels sum
-	// a group in int16, as explained at mixedNormOfA.
+	// int8NormOfA is the maximum Euclidean norm of a group of 16 quantized inputs in GemmInt8Mixed. The bound lets
+	// kernels sum the group's products in an int16 without overflow (see mixedNormOfA).
 	//
-	// It is a multiple of 4, so that a block of equal magnitudes is rounded without bias. The rotation turns an outlier
-	// into such a block. Weight tiles are not bounded in this way, but nearly all of them stay within the matching norm
-	// of 237. The assembly generator has its own copies of both numbers.
+	// The Hadamard rotation turns an outlier into a block of equal magnitudes. The bound is a multiple of 4, so that
+	// such a block is rounded without bias.
+	//
+	// The matching bound for the weights is 237. Quantization does not enforce it, but nearly all weight tiles satisfy
+	// it. The assembly generator has its own copies of both numbers.
 	int8NormOfA = 136
 )
 
@@ -21,9 +23,11 @@ type int8Kernels struct {
 	name string
 	dot  bool // dot means that the kernels use dot product instructions.
 
-	// plain holds the kernels for GemmInt8, and paired those for GemmInt8Mixed. paired chooses scales that bound the
-	// sums of pairs and the norms of groups, as mixedKernel describes for A. A group consists of the same two bytes of
-	// all even or of all odd 4-byte words.
+	// plain holds the kernels for GemmInt8, and paired holds the kernels for GemmInt8Mixed.
+	//
+	// The paired kernels choose quantization scales that keep sums of products within an int16. To do so, they bound
+	// the sum of each pair of inputs and the norm of each group of inputs (see mixedKernel). Here a group consists of
+	// the same two bytes of all even, or of all odd, 4-byte words.
 	plain, paired int8Form
 
 	// rotate applies the Hadamard rotation to n blocks and multiplies each of them by the same factors. It then adds
@@ -93,7 +97,9 @@ type int8Rows struct {
 	least      uint64         // least is the minimum scale, as float32 bits.
 	load       int            // If load is not 0, the result is added to dst.
 	bias       unsafe.Pointer // bias is nil, or points to 64 values to add.
-	ahead      uintptr        // If ahead is not 0, rotate prefetches the memory that far past each block of dst into L2.
+	// ahead is the prefetch distance of the rotate kernel, in bytes from each block of dst. The kernel prefetches into
+	// L2. 0 disables prefetching.
+	ahead uintptr
 }
 
 // int8Tile holds the arguments of the int8 multiplication kernel. For each row of A and each weight tile, the kernel
@@ -117,9 +123,11 @@ type int8Tile struct {
 
 // int8Scratch is the scratch memory of one thread for int8 operations.
 type int8Scratch struct {
-	tile         int8Tile
-	rows         int8Rows
-	block, other []float32 // Each buffer holds one float32 tile, or int8Depth int8 tiles.
+	tile int8Tile
+	rows int8Rows
+	// block and other are general-purpose buffers. Each can hold one 64 x 64 tile of float32 values, or int8Depth tiles
+	// of int8 values.
+	block, other []float32
 	sums         []float32
 	scales       [int8Depth]float32
 	ones         [Int8Block]float32

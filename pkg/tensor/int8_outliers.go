@@ -15,15 +15,21 @@ type Outliers struct {
 // separate pass. Each thread computes it for its own rows and tiles while they are in the cache, through an
 // outlierPart.
 type outlierJobs struct {
-	channels []int   // channels is nil if the product has no outliers.
-	product  product // product writes to C with TransB, and to values without.
-	wide     Strided // wide is the matrix that contains the outlier columns: A with TransB, and C without.
-	transB   bool
+	channels []int // channels is nil if the product has no outliers.
+	// product is the float32 product for the outlier channels. With TransB, it writes directly to the result C.
+	// Otherwise it writes to the field values.
+	product product
+	wide    Strided // wide is the matrix that contains the outlier columns: A with TransB, and C without.
+	transB  bool
 
-	gather     columnGather
-	values     []float32 // values (M, channels) holds the outlier columns of A or C.
-	weights    []float32 // (rows of B, channels)
-	transposed []float32 // transposed holds the outlier weights in the other layout.
+	gather columnGather
+	// values holds the outlier columns of the input A or of the result C. It has one row per row of A, and one column
+	// per outlier channel.
+	values []float32
+	// weights holds the outlier columns of the weight matrix B. It has one row per stored row of B, and one column per
+	// outlier channel.
+	weights    []float32
+	transposed []float32 // transposed is a transposed copy of the weights of the outlier channels.
 	factors    []float32 // factors is a copy of an Int8Matrix's column factors, with 0 for the outlier channels.
 }
 
@@ -47,7 +53,8 @@ func (g *Gemm) storedB() (rows, cols int) {
 	return g.K, g.N
 }
 
-// checkOutliers panics if the outlier channels are unsorted or out of range, or if g uses options that they rule out.
+// checkOutliers panics if the outlier channels are unsorted or out of range. Without TransB, it also panics if g uses
+// Accumulate, Bias or Act.
 func (g *Gemm) checkOutliers(op string) {
 	if !g.TransB && (g.Accumulate || g.Bias != nil || g.Act != ActNone) {
 		fail(op, "outliers among the columns of c rule out Accumulate, Bias and Act")
@@ -63,9 +70,11 @@ func (g *Gemm) checkOutliers(op string) {
 	}
 }
 
-// withOutliers sets up the float32 product for the outlier channels of g, and then calls quantized to run the quantized
-// product. It adjusts g for that call. weights has the shape (rows of B, channels), or the reverse if transposed is
-// set.
+// withOutliers runs a quantized matrix product whose outlier channels are computed in float32. It sets up the float32
+// product, adjusts g accordingly, and then calls the function quantized to run the quantized product.
+//
+// weights holds the outlier columns of the weight matrix, with the shape (rows of B, channels). If transposed is set,
+// the two axes are swapped.
 func (e *Engine) withOutliers(c, a, weights []float32, transposed bool, g *Gemm, quantized func()) {
 	s, n := &e.outliers, len(g.outliers())
 	s.values = grow(s.values, g.M*n)
@@ -100,8 +109,9 @@ type outlierPart struct {
 
 func (s *outlierJobs) from(row, col int) outlierPart { return outlierPart{s, row, col} }
 
-// read must be called after the given rows of A have been quantized. With TransB, it gathers the outlier columns of
-// these rows. Without TransB, it computes the outlier columns of C for them.
+// read handles the outlier channels for some rows of the input A, and must be called after these rows have been
+// quantized. With TransB, the outliers are columns of A, and read copies them out. Without TransB, they are columns of
+// the result, and read computes them in float32.
 func (o *outlierPart) read(w *worker, rows interval) {
 	switch from, to := o.row+rows.from, o.row+rows.to; {
 	// There are no outliers, or the first slab of columns has already stored the values for all rows.

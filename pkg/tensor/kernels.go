@@ -29,8 +29,9 @@ type tile struct {
 
 	colBiasNext, rowBiasNext uintptr
 
-	// While it computes, the kernel prefetches aheadLeft panel rows of B, one for every 4 steps of k. They start at
-	// aheadAddr and are aheadStep apart.
+	// These fields make the kernel prefetch rows of the right matrix B while it computes, one row for every 4 steps
+	// along the inner dimension. aheadAddr is the address of the first row, aheadStep is the distance between rows, and
+	// aheadLeft is their number.
 	aheadAddr unsafe.Pointer
 	aheadStep uintptr
 	aheadLeft int
@@ -39,9 +40,11 @@ type tile struct {
 	// then holds integers.
 	laneSize unsafe.Pointer // laneSize points to the number of steps of k in each lane.
 	lanes    int            // number of lanes
-	laneMax  unsafe.Pointer // laneMax points to 16 partial maxima per lane.
-	abs      uint64         // abs is the mask that clears the sign bit of a float32.
-	scale    uint64         // scale is the quantization scale, as float32 bits.
+	// laneMax points to 16 partial maxima per lane, in which the kernel tracks the largest magnitude in that lane's
+	// gradient.
+	laneMax unsafe.Pointer
+	abs     uint64 // abs is the mask that clears the sign bit of a float32.
+	scale   uint64 // scale is the quantization scale, as float32 bits.
 
 	// The following fields are used only by the convolution kernels that read the image in place. These kernels ignore
 	// bRow, colBias, panels and load. Their tiles cover a strip of consecutive output rows, and row k of B starts at b
@@ -60,8 +63,8 @@ type narrow struct {
 	aRow  uintptr
 	bRows unsafe.Pointer // bRows points to the int64 offset from b of each stored row of B.
 	whole int            // whole is the number of bytes in a row that form complete runs of 16 elements.
-	// mask and mask2 select the remaining elements of a row, in the first and second vector after the complete runs.
-	// They are nil if there are none.
+	// mask and mask2 select the last elements of a row, if its length is not a multiple of 16. mask applies to the
+	// first SIMD vector of that remainder, and mask2 to the second. They are nil if there is no remainder.
 	mask, mask2 unsafe.Pointer
 	c           unsafe.Pointer
 	cRow        uintptr
@@ -80,10 +83,11 @@ type across struct {
 	xLine uintptr        // xLine is the distance in the input between output rows.
 	// gap is the extra distance between the first and second half of a tile's pixels. The second half may lie in the
 	// next row.
-	gap         uintptr
-	next        uintptr        // next is the distance between input channels. It is used to prefetch the next channel.
-	offsets     unsafe.Pointer // offsets points to one int32 per filter tap.
-	w           unsafe.Pointer // w points to the packed weights: whole vectors of channels for each k.
+	gap     uintptr
+	next    uintptr        // next is the distance between input channels. It is used to prefetch the next channel.
+	offsets unsafe.Pointer // offsets points to one int32 per filter tap.
+	// w points to the packed weights. For each filter tap, they hold one or two whole SIMD vectors of output channels.
+	w           unsafe.Pointer
 	bias        unsafe.Pointer // bias is nil, or points to whole vectors of biases.
 	k           int
 	c           unsafe.Pointer
@@ -91,13 +95,15 @@ type across struct {
 	lines       int
 	channels    int // channels is the number of valid output channels in the vectors.
 	relu        int // If relu is not 0, max(0, x) is applied at the end.
-	edge        int // If edge is not 0, the kernel sets minus to a nonzero value when any sum ends as -0.
-	minus       int
+	// If edge is not 0, the kernel checks whether any sum ends as -0, and then sets minus to a nonzero value. Skipping
+	// the zero padding may have changed such a sum.
+	edge  int
+	minus int
 	// left and right skip the zero padding for filters of width 3. If left is not 0, the first pixel skips the first
 	// tap of every three. If right is not 0, the last pixel skips the last tap of every three.
 	left, right int
-	// If inner is not 0, a row ends in the middle of the tile. The pixels on both sides of that boundary then skip
-	// their padding taps, as with right and left.
+	// If inner is not 0, the tile's first half ends an image row, and its second half starts the next row. The two
+	// pixels at that boundary then skip the filter taps that would read the padding.
 	inner  int
 	threes int // If threes is not 0, the filter taps come in groups of three adjacent columns.
 	// prefetchX and prefetchY point to memory that will soon be read and written, which the kernel prefetches.
@@ -158,17 +164,21 @@ type stencil struct {
 type pack struct {
 	dst, src         unsafe.Pointer
 	dstStep, srcStep uintptr
-	// For the taps kernel, first and second are byte offsets from src. For the panels and turn kernels, first is the
-	// number of panels or groups.
-	first, second    int
-	mask, mask2      unsafe.Pointer // For the taps kernel, mask and mask2 each point to 8 words.
+	// The meaning of first and second depends on the kernel. For kernels.taps, both are byte offsets from src. For
+	// kernels.panels, first is the number of panels. For kernels.turn, first is the number of groups of 16 rows.
+	first, second int
+	// mask and mask2 select the columns that kernels.taps loads from the offsets first and second. Each points to 8
+	// int32 flags.
+	mask, mask2      unsafe.Pointer
 	rows             unsafe.Pointer // rows points to the 8 source pointers of the transpose kernel.
 	offsets          unsafe.Pointer // offsets points to one int32 byte offset per row, for the taps and gather kernels.
 	columns          unsafe.Pointer // columns points to 8 int32 byte offsets, for the gather kernel.
 	n                int
 	dstNext, srcNext uintptr // dstNext and srcNext are the distances between the turn kernel's groups of 16 columns.
-	ahead            uintptr // ahead is where the turn kernel prefetches, 4 cache lines for every 8 rows.
-	aheadStep        int     // aheadStep is the increment of the prefetch address.
+	// ahead is the address at which the transposing kernel, kernels.turn, prefetches. It prefetches 4 cache lines for
+	// every 8 rows.
+	ahead     uintptr
+	aheadStep int // aheadStep is the increment of the prefetch address.
 }
 
 // vector holds the arguments of an elementwise kernel over n elements. The inputs are x, y, z, u, a and b, and the
@@ -199,8 +209,8 @@ type vectorTile struct {
 
 	// These are the distances between rows, in bytes. A step of 0 makes all rows share the same input.
 	xStep, yStep, zStep, uStep, pStep uintptr
-	// These point to arrays with one value per row. ofRow0 and ofRow1 supply the scalars s0 and s1, and totals receives
-	// the result of the reduction.
+	// These fields point to arrays with one value per row. For each row, the kernel takes its scalar arguments s0 and
+	// s1 from ofRow0 and ofRow1, and stores the result of the row's reduction in totals.
 	ofRow0, ofRow1, totals unsafe.Pointer
 }
 
@@ -234,9 +244,12 @@ type kernels struct {
 	// transposedBF16 is the same for a bfloat16 B, and needs k to be a multiple of 2*width. Both may be nil.
 	transposed, transposedBF16 []func(*tile)
 
-	// held[t][n-1] keeps n rows of B in registers, and computes panels of C that are one vector wide. For these
-	// kernels, tile.k is the number of rows of A. They require aCol to be 4, and support neither rowBias nor a column
-	// mask. t is 1 for a transposed B, whose columns are bRow bytes apart. The slices may be nil.
+	// held lists the matrix product kernels that keep a strip of the right matrix B, one SIMD vector wide, in
+	// registers. held[0][n-1] keeps n rows of B. held[1][n-1] does the same for a transposed B, whose columns are bRow
+	// bytes apart. The slices may be nil.
+	//
+	// For these kernels, tile.k is the number of rows of the left matrix. They require aCol to be 4, and support
+	// neither rowBias nor a column mask.
 	held [2][]func(*tile)
 
 	// narrow[r-1][c-1] computes r rows and c columns of C at a time, with 16 strided partial sums along k for each
@@ -272,17 +285,20 @@ type kernels struct {
 	transpose func(*pack)
 	// turn transposes groups of 16 source rows, which are srcStep bytes apart, into columns of dst. It may be nil.
 	turn func(*pack)
-	// taps sets dst[k][j] = src[first+offsets[k]+4j] for the columns j that mask selects. For the columns that mask2
-	// selects, it uses second instead of first. All other columns become +0.
+	// taps copies 8 columns of a convolution's im2col matrix from the image. It sets dst[k][j] =
+	// src[first+offsets[k]+4j] for the columns j that pack.mask selects. For the columns that pack.mask2 selects, it
+	// uses second instead of first. All other columns become +0.
 	taps func(*pack)
-	// line[v-1] sets dst[k][j] = src[first+offsets[k]+4j] for v*8 columns.
+	// line[v-1] copies v*8 columns of a convolution's im2col matrix that are contiguous in the image. It sets dst[k][j]
+	// = src[first+offsets[k]+4j], where the indexes into src are in bytes.
 	line [2]func(*pack)
-	// gather sets dst[k][j] = src[offsets[k]+columns[j]].
+	// gather copies 8 columns of a convolution's im2col matrix from arbitrary positions in the image. It sets dst[k][j]
+	// = src[offsets[k]+columns[j]], where the indexes into src are in bytes.
 	gather func(*pack)
 
 	vectors
-	// sum64 adds n runs of 16 float32 values from x to the 16 float64 partial sums in p. squares64 adds their squares
-	// instead.
+	// sum64 accumulates a sum in float64. It adds 16*n float32 values from the input x to 16 partial sums in the output
+	// p. squares64 adds the squares of the values instead.
 	sum64, squares64 func(*vector)
 	// columns adds the rows of x to the n column sums in p. columnProducts adds the rounded products of the rows of x
 	// and y instead. s1 is the number of rows, at least 1, and s0 is the distance between rows in bytes.

@@ -21,8 +21,8 @@ import (
 type eights struct {
 	rows [eightsDeep][8]float64
 	n    int // number of rows in use
-	// low is the threshold for tiny inputs. A nonzero element of A whose magnitude bits are below low/2 may cause a
-	// wrongly rounded subnormal result.
+	// low is used to detect elements of the left matrix that are so tiny that a subnormal result might be rounded
+	// wrongly. That is possible if an element is nonzero and the bit pattern of its magnitude is below low/2.
 	low uint32
 }
 
@@ -30,7 +30,8 @@ type eights struct {
 // L1.
 const eightsDeep = 64
 
-// load converts n rows of B to float64. The first row is at byte offset at from b, and the rows are step bytes apart.
+// load converts n rows of the right matrix B to float64. The first row starts at the address b + at, and the rows are
+// step bytes apart.
 func (e *eights) load(b unsafe.Pointer, at, step uintptr, n int) {
 	// least tracks the smallest nonzero magnitude, as 2*bits - 1. Doubling drops the sign, and subtracting 1 wraps zero
 	// around to the maximum.
@@ -53,8 +54,9 @@ func (e *eights) load(b unsafe.Pointer, at, step uintptr, n int) {
 	}
 }
 
-// chains multiplies each loaded row of B by one element of A, and adds the products to the eight sums in s with fused
-// multiply-adds. The first element is at byte offset at from a, and the elements are step bytes apart.
+// chains multiplies each loaded row of the right matrix by one element of the left matrix, and adds the products to the
+// eight sums in s with fused multiply-adds. The first of these elements is at the address a + at, and they are step
+// bytes apart.
 func (e *eights) chains(s *[8]float32, a unsafe.Pointer, at, step uintptr) {
 	if !e.quick(s, a, at, step) {
 		e.exact(s, a, at, step)

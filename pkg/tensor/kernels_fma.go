@@ -22,8 +22,9 @@ func add32(p, z float64) float64 {
 }
 
 const (
-	halfMask  = 1<<29 - 1          // halfMask selects the mantissa bits that a float64 has and a float32 lacks.
-	halfBit   = 1 << 28            // halfBit is the value of these bits halfway between two float32 values.
+	halfMask = 1<<29 - 1 // halfMask selects the mantissa bits that a float64 has and a float32 lacks.
+	// halfBit is the value that the bits in halfMask have if a float64 lies exactly halfway between two float32 values.
+	halfBit   = 1 << 28
 	minNormal = (1023 - 126) << 53 // minNormal is the float64 bits of 2^-126, shifted left to drop the sign.
 )
 

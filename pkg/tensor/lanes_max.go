@@ -11,9 +11,11 @@ const laneWidth = 16
 // only one value per thread and lane.
 type topsJob struct {
 	job
-	lanes  int
-	maxima []uint32 // maxima has the shape (threads, stride). It is all zeros between jobs.
-	stride int      // stride is lanes, rounded up to whole cache lines.
+	lanes int
+	// maxima holds the largest gradient magnitude that each thread has seen in each lane, with one row per thread. It
+	// is all zeros between jobs.
+	maxima []uint32
+	stride int // stride is the row length of maxima: the number of lanes, rounded up to whole cache lines.
 }
 
 // runLanes runs the parts 0 to n-1 of j, a job that computes gradients. It raises top[i] to the largest magnitude in

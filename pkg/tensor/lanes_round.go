@@ -14,9 +14,11 @@ import (
 // r is a random integer with 0 <= r < 1<<RoundingBits. It depends only on the lane's stream, on Base and on the index
 // of the element, so the result does not depend on which worker computes the lane.
 type Rounding struct {
-	Limit   int             // at most 1<<18
+	Limit   int             // Limit is the largest magnitude that a lane's rounded integers may have. It must be at most 1<<18.
 	Streams []philox.Stream // Streams has one random stream per local lane.
-	Base    uint64          // Base is the first random block to use in each stream. Every 4096 elements use one block.
+	// Base is the index of the first block of random numbers to use in each stream. One block is used for every 4096
+	// gradient elements.
+	Base uint64
 	// Deferred, if set, has one buffer per local lane (slice of the batch). Operations then add round(g*Scale) to that
 	// lane's buffer and leave Int unchanged. This is for callers that choose the final scale after they have seen all
 	// lanes.
@@ -74,8 +76,10 @@ func (a laneAdder) add(w *worker, lane, origin, at int, g []float32, top uint32)
 // rounder applies stochastic rounding to the gradient of one lane (slice of the batch).
 type rounder struct {
 	laneAdder
-	lane   int
-	run    int // run is the index of the run of roundRun elements for which random was drawn, or -1.
+	lane int
+	// run records which gradient elements the field random was drawn for, as their index divided by roundRun. It is -1
+	// before the first draw.
+	run    int
 	random [4]uint32
 }
 

@@ -10,8 +10,10 @@ const maxLaneSums = 1 << 23
 // zeroBuffer is a scratch buffer that is all zeros between uses. Its users clear it again as they consume it, while it
 // is still in their caches.
 type zeroBuffer struct {
-	data  []float32
-	taken bool // taken is true while the buffer is in use. If take finds it set, a panic may have left the buffer dirty.
+	data []float32
+	// taken is true while the buffer is in use. If it is still true at the start of the next use, the previous user
+	// panicked and may not have cleared the buffer.
+	taken bool
 }
 
 func (z *zeroBuffer) take(n int) []float32 {
@@ -24,8 +26,9 @@ func (z *zeroBuffer) take(n int) []float32 {
 
 func (z *zeroBuffer) giveBack() { z.taken = false }
 
-// sumLanes quantizes the float32 gradients of consecutive lanes, starting with lane first, and adds them to dst.
-// gradients must come from e.zeros, to which it is returned cleared.
+// sumLanes quantizes the float32 gradients of several consecutive lanes (slices of the batch), and adds them to dst.
+// first is the index of the first lane. The buffer gradients must have been taken from e.zeros, and sumLanes clears it
+// and gives it back.
 func (e *Engine) sumLanes(dst *Grad, first, lanes int, gradients []float32) {
 	s := &e.laneSums
 	*s = laneSumJob{e.adder(dst), first, gradients, len(gradients) / lanes, threadsFor(len(gradients), e.k.eachPart, e.threads)}
@@ -58,7 +61,7 @@ func (s *laneSumJob) part(w *worker, i int) {
 // parallel part computes one block of one lane's product.
 type laneBlocks struct {
 	*laneProduct
-	c      []float32 // (lanes, m, n)
+	c      []float32 // c holds one float32 gradient matrix per lane, with the shape (lanes, m, n).
 	bounds []int     // bounds holds the row boundaries of the lanes.
 	split  split
 	blocks int // blocks is the number of parallel parts per lane.

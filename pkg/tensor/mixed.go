@@ -32,16 +32,18 @@ type mixedJobs struct {
 	product mixedProduct
 	rows    mixedOperands
 	tokens  mixedTokens
-	a, b    []float32 // a and b back the quantized operands of all terms.
+	a, b    []float32 // a and b are the memory in which the quantized left and right operands are allocated.
 }
 
 // mixedTerm is one quantized pair of operands A and B, in the layouts that mixedTile describes. Four int8 values form a
 // 32-bit word. The words are typed as float32, so that the float32 copy and transpose kernels can move them.
 type mixedTerm struct {
 	// words is the number of words along k, including padding. aRow is the distance between rows of a, in words.
-	words, aRow      int
-	used             int // used is the number of words along k without padding.
-	groups           int // groups is the number of sets of up to groupWords words that kernels may sum in int16; see mixedKernel.
+	words, aRow int
+	used        int // used is the number of words along k without padding.
+	// groups is the number of groups into which the inner dimension is divided. A group has at most groupWords words,
+	// and its products can be summed in an int16; see mixedKernel.
+	groups           int
 	a, b             []float32
 	aScales, bScales []float32
 	aOffsets         []int32 // aOffsets has one correction per row, which cancels int8Bias in that row's sums.
@@ -150,8 +152,8 @@ func (e *Engine) multiplyTerms() {
 func (p *mixedProduct) part(w *worker, part int) {
 	k, s, j := &w.k.int8.mixed, w.mixedScratch(), part/p.down*p.cols
 	rows, cols := interval{0, p.M}.alignedPiece(part%p.down, p.down, k.rows), interval{j, min(j+p.cols, p.N)}
-	// The float32 outlier product is computed for ahead rows at a time. begun is the first row that does not have it
-	// yet.
+	// If there are outlier channels, their float32 product is computed in advance, for several tiles at a time. ahead
+	// is the number of rows per step, and begun is the first row for which that product is still missing.
 	begun, ahead := rows.from, 0
 	if p.outliers.begins() {
 		ahead = pieces(outlierRows, 1, k.rows)
@@ -217,8 +219,9 @@ func (p *mixedProduct) write(w *worker, t *mixedTerm, rows, cols interval) {
 	}
 }
 
-// addToLane rescales the integer sums of one tile to the scale of the integer gradient, and adds them to that gradient,
-// whose memory c aliases. It also updates the maximum magnitude of the term's lane.
+// addToLane adds one tile of a lane's mixed-precision product to the integer gradient. It first rescales the tile's
+// integer sums to the gradient's scale. The gradient is accessed through p.c, which refers to the same memory.
+// addToLane also updates the largest magnitude that is recorded for the lane.
 func (p *mixedProduct) addToLane(w *worker, t *mixedTerm, rows, cols interval) {
 	v, maxima := p.sums(w, t, rows, cols), w.ofRows[0][:rows.len()]
 	v.s2, v.totals = bits(p.grad.Scale), start(maxima)
@@ -232,8 +235,9 @@ func (p *mixedProduct) addToLane(w *worker, t *mixedTerm, rows, cols interval) {
 
 // mixedScratch is the scratch memory of one thread for mixed-precision operations.
 type mixedScratch struct {
-	tile        mixedTile
-	sums, zeros []float32 // sums holds rows that are mixedRow apart, and zeros is one row of zeros.
+	tile mixedTile
+	// sums holds the integer sums of one tile, in rows that are mixedRow elements apart. zeros is one row of zeros.
+	sums, zeros []float32
 	signs       []float32 // signs[i] caches bentSign(i).
 	floats      []float32 // floats holds a copy of the panel that mixedKernel.arrange is reordering.
 	rotated     []float32 // rotated holds rows or columns after the Hadamard rotation.

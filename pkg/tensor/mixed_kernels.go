@@ -19,11 +19,13 @@ type mixedKernel struct {
 	// arrange is optional. It reorders the words of one panel of B into the layout that multiply reads, and may use
 	// mixedTile.c for a temporary copy.
 	arrange func(*mixedTile)
-	// offsets is set if multiply sums whole groups in int16. The number of words must then be a multiple of the number
-	// of groups. A panel of B is stored group by group, each from its last word to its first.
+	// offsets is set if the multiply kernel sums whole groups of products in int16 (see mixedKernel). The number of
+	// words along k must then be a multiple of the number of groups. A panel of B is stored group by group, each from
+	// its last word to its first.
 	//
 	// offsets appends one correction word per group to each row of A, and takes the number of rows from
-	// mixedTile.panels. These words cancel int8Bias, so the sums need no further correction.
+	// mixedTile.panels. These words cancel int8Bias, the constant that is added to B, so the sums need no further
+	// correction.
 	offsets func(*mixedTile)
 }
 
@@ -37,18 +39,22 @@ const (
 	groupWords   = 8
 )
 
-// boundNorm returns the magnitude that is quantized to 127. That is normally top. It is raised if necessary, so that
-// the Euclidean norm of a quantized group does not exceed the limit norm. squares is the group's sum of squares before
-// quantization. The bound holds even if that sum has overflowed or underflowed.
+// boundNorm returns the real magnitude that quantization maps to the integer 127. That is normally top, the largest
+// magnitude in the data. It is raised if necessary, so that the Euclidean norm of a group of quantized values does not
+// exceed the argument norm.
+//
+// squares is the group's sum of squares before quantization. The bound holds even if that sum has overflowed or
+// underflowed.
 func boundNorm(top, squares, norm float32) float32 {
 	return max(top, min(sqrt32(squares+0x1p-126)*(127/norm), 3*top))
 }
 
-// setUnits computes the quantization scales for several rows of A or columns of B. It sets units to the value of one
-// integer step times gain, and inverses to the inverse of that step.
+// setUnits computes the int8 quantization scales for several rows of A or columns of B. For each of them, it stores the
+// quantization step times gain in units, and the inverse of the step in inverses.
 //
-// tops holds the largest magnitude of each row or column, and squares its largest sum of squares in any group. poison
-// is 0 or NaN, and is added to tops. The scale is NaN if the input is not finite.
+// tops holds the largest magnitude of each row or column, and squares its largest sum of squares in any group. The
+// scale is NaN if the input is not finite. poison is added to tops, and is either 0 or NaN, so that the caller can
+// force all scales to NaN.
 func (w *worker) setUnits(units, inverses, tops, squares []float32, gain, poison float32, ofB bool) {
 	v := w.resetVec(len(units))
 	v.p, v.q, v.x, v.y = start(units), start(inverses), start(tops), start(squares)
@@ -93,14 +99,18 @@ func (w *worker) placePanel(t *mixedTerm, j int, words []float32, step, n int) {
 // mixedTile holds the arguments of mixedKernel.multiply. The kernel overwrites C with int32 sums, and may modify this
 // struct. All distances are in bytes. The assembly accesses the fields by position, so each must be 8 bytes long.
 type mixedTile struct {
-	a      unsafe.Pointer // (rows, words)
-	aRow   uintptr
-	b      unsafe.Pointer // (panels, words, cols)
+	// a points to the quantized left matrix, with the shape (rows, words). Each word holds four int8 values.
+	a    unsafe.Pointer
+	aRow uintptr
+	// b points to the quantized right matrix, stored as panels of columns with the shape (panels, words, columns per
+	// panel).
+	b      unsafe.Pointer
 	words  int
 	groups int
 	panels int
-	c      unsafe.Pointer // (rows, panels * cols)
-	cRow   uintptr
+	// c points to the int32 sums. It has one row per row of a, and one column per column of all panels of b.
+	c    unsafe.Pointer
+	cRow uintptr
 	// ahead and aheadRow locate the rows to which the caller will write its final results, so that the kernel can
 	// prefetch them. The addresses need not be valid.
 	ahead, aheadRow uintptr

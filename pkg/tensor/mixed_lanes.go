@@ -186,9 +186,11 @@ func (w *worker) scaleColumns(t *mixedTerm, src []float32, step int, factors, un
 	w.setUnits(units, inverses, units, greatest, 1, poison, ofB)
 }
 
-// setTokens sets the kernel inputs to the rows of the first four tokens in the range, and the scalars to their factors.
-// If the range is shorter, the last token is repeated with a factor of 0. It returns NaN if any factor is NaN, and 0
-// otherwise.
+// setTokens prepares a kernel call that processes four rows (tokens) of src at once. It points the kernel's inputs at
+// the first four rows in the range tokens, and sets its scalar arguments to the factors of these rows. If the range has
+// fewer rows, the last one is repeated with a factor of 0.
+//
+// It returns NaN if any factor is NaN, and 0 otherwise.
 func (v *vector) setTokens(src []float32, step int, factors []float32, tokens interval) float32 {
 	f := [4]float32(factors[tokens.from:])
 	for i := tokens.len(); i < len(f); i++ {

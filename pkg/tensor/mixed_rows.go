@@ -109,9 +109,12 @@ func (v *vector) setFour(x []float32, step int) {
 	v.x, v.y, v.z, v.u = start(x), start(x[step:]), start(x[2*step:]), start(x[3*step:])
 }
 
-// rowBounds returns the two statistics from which the quantization scale of each of n rotated rows is derived. tops is
-// the largest magnitude for B, and the largest sum of the magnitudes of a pair for A. squares is the largest sum of
-// squares of any group (see mixedKernel). A NaN in the input propagates to the result.
+// rowBounds computes the two statistics that determine the int8 quantization scale of each of n rows, after the
+// Hadamard rotation.
+//
+// For the right operand B, tops holds each row's largest magnitude. For the left operand A, it holds the largest sum of
+// the magnitudes of a pair of elements. squares holds each row's largest sum of squares in any group (see mixedKernel).
+// A NaN in the input propagates to the result.
 func (w *worker) rowBounds(rows []float32, n, depth int, ofB bool) (tops, squares []float32) {
 	tops, squares = w.ofRows[0][:n], w.ofRows[1][:n]
 	t := w.resetTile(n, depth, depth)

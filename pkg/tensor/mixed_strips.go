@@ -56,7 +56,7 @@ func (r *mixedRows) rotateBlock(w *worker, block []float32, first, j int) {
 	}
 }
 
-// quarters returns kernel arguments whose four inputs are the four quarters of row.
+// quarters splits row into four equal parts, and returns kernel arguments that have these parts as their four inputs.
 func (w *worker) quarters(row []float32) *vector {
 	v := w.resetVec(len(row) / 4)
 	v.setFour(row, v.n)
@@ -68,8 +68,8 @@ func (w *worker) quarters(row []float32) *vector {
 // rowBounds.
 func (w *worker) stripBounds(strip []float32, n int) (tops, squares []float32) {
 	s, half := &w.mixed, len(strip)/2
-	// Each half of the strip consists of 2*groupWords blocks of rows. A block has one row from each quantization group
-	// of that half, and size elements in total.
+	// Process the strip in blocks of rows, where size is the number of elements in one block. Each half of the strip
+	// consists of 2*groupWords blocks, and a block has one row from each quantization group of that half.
 	size := half / (2 * groupWords)
 	s.squares = grow(s.squares, 4*size)
 	clear(s.squares)

@@ -2,7 +2,7 @@ package tensor
 
 import "slices"
 
-// Gather sets row i of dst to row ids[i] of table (V, dim).
+// Gather looks up embeddings: it sets row i of dst to row ids[i] of table. Each row has dim elements.
 func (e *Engine) Gather(dst, table []float32, ids []int32, dim int) {
 	n := volume("Gather", len(ids), dim)
 	need("Gather", "dst", len(dst), n)
@@ -109,7 +109,8 @@ func (j *scatterJob) part(w *worker, part int) {
 	}
 }
 
-// term returns the row of dy for a key, which is id<<32 | row.
+// term returns the row of the output gradient dy whose index is stored in the low 32 bits of key. The high 32 bits hold
+// the embedding id.
 func (j *scatterJob) term(key uint64) []float32 { return j.dy[int(uint32(key))*j.dim:][:j.dim] }
 
 // addLane adds one lane's gradient to an integer gradient. It sums the rows of dy that have the same id, and quantizes

@@ -15,8 +15,8 @@ type rowJob struct {
 	causal bool
 	prefix int // If prefix is not 0, row i uses only its first prefix+i elements. The other outputs become 0.
 
-	// stages, if set, is called instead of do, and processes several rows at once. The tile t starts at row first, and
-	// its output already points into dst.
+	// stages, if set, is called instead of do, and processes a tile of several rows at once. first is the index of the
+	// tile's first row. t holds the kernel arguments for the tile, and its output pointer already points into dst.
 	stages func(j *rowJob, w *worker, t *vectorTile, first int)
 }
 
@@ -45,8 +45,9 @@ func (j *rowJob) part(w *worker, i int) {
 	}
 }
 
-// visible returns the kernel arguments for the unmasked elements of a tile that starts at row r. The tile has at most
-// the given number of rows. visible also sets the elements of dst that the causal or prefix mask hides to 0.
+// visible applies the causal or prefix mask to a tile of rows that starts at row r. It sets the masked elements of dst
+// to 0, and returns kernel arguments that cover only the unmasked elements. The returned tile may have fewer rows than
+// requested.
 func (j *rowJob) visible(w *worker, r, rows int) *vectorTile {
 	t := w.resetTile(rows, j.cols, j.cols)
 	t.p, t.pStep = start(j.row(j.dst, r)), t.xStep

@@ -13,9 +13,9 @@ type eachJob struct {
 	step int
 }
 
-// each runs the elementwise kernel op in parallel, with the arguments that args has set. Each thread sees only its own
-// range of elements. The kernel therefore must not compute a reduction, read elements in pairs, or use the index of an
-// element.
+// each runs the elementwise kernel op in parallel. The caller must first set its arguments by calling e.args. Each
+// thread sees only its own range of elements. The kernel therefore must not compute a reduction, read elements in
+// pairs, or use the index of an element.
 func (e *Engine) each(op func(*vector)) {
 	j := &e.eachJob
 	parts := threadsFor(j.v.n, e.k.eachPart, e.threads)
@@ -47,8 +47,8 @@ func (v *vector) pointers() [9]*unsafe.Pointer {
 	return [...]*unsafe.Pointer{&v.x, &v.y, &v.z, &v.u, &v.a, &v.b, &v.p, &v.q, &v.r}
 }
 
-// args sets the output p and the inputs x and more for the next call of each. It returns the kernel arguments, so that
-// the caller can set scalars.
+// args sets the operands for the next elementwise kernel that e.each runs. p is the output, x is the first input, and
+// more holds up to three further inputs. It returns the kernel arguments, so that the caller can also set scalars.
 func (e *Engine) args(p, x []float32, more ...[]float32) *vector {
 	v := &e.eachJob.v
 	v.n, v.p, v.x = len(p), start(p), start(x)

@@ -63,7 +63,7 @@ func fp16(x float32) uint16 {
 	switch {
 	case b > 0x7f800000:
 		return sign | 0x7e00
-	case b >= 0x47800000: // 2^16
+	case b >= 0x47800000: // Magnitudes of 2^16 and above overflow to Inf.
 		return sign | 0x7c00
 	// Below 2^-14 the result is subnormal. Adding 0.5 rounds the value to a multiple of 2^-24, the spacing of these
 	// subnormals.

@@ -59,7 +59,8 @@ func (e *Engine) Adam(w, m, v, g []float32, s AdamStep) {
 	e.each(e.k.opAdam)
 }
 
-// RMSPropStep holds the factors of an update of RMSprop, or of Adagrad if Rho and Rest are 1:
+// RMSPropStep holds the coefficients for one update of RMSprop. With Rho and Rest set to 1, it describes an update of
+// Adagrad. Below, w is the weight, g is its gradient, and v, mean and m are the optimizer's state:
 //
 //	g += Decay*w
 //	v    = Rho*v + Rest*g²
@@ -107,7 +108,8 @@ func optionalSlot(op, name string, slot []float32, n int, used bool) []float32 {
 	return slot[:n]
 }
 
-// AdadeltaStep holds the factors of an update of Adadelta:
+// AdadeltaStep holds the coefficients for one update of Adadelta. Below, w is the weight and g is its gradient. v and u
+// are the running averages of the squared gradient and of the squared update:
 //
 //	g += Decay*w
 //	v  = Rho*v + Rest*g²

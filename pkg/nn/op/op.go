@@ -35,7 +35,7 @@ import (
 type Value struct{ *node }
 
 type node struct {
-	kind   string // empty for an input
+	kind   string // kind is the type of layer, such as "dense". It is empty for a model input.
 	name   string
 	fields map[string]any
 	in     []Value

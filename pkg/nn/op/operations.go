@@ -163,12 +163,13 @@ func Slice(x Value, axis, start, end int) Value {
 // Concat joins values along an axis.
 func Concat(axis int, x ...Value) Value { return Layer("concat", x, Set("axis", axis)) }
 
-// Constant returns a constant vector with the given elements. like only determines whether there is one copy per record
-// or one per sequence position. Its values are not read.
+// Constant returns a constant vector with the given elements. The argument like determines only whether there is one
+// copy of the vector per record or one per sequence position. Its values are not read.
 func Constant(like Value, elements ...float64) Value {
 	return apply("values", like, Set("of", slices.Clone(elements)))
 }
 
-// Parameter returns a trained vector that is as long as the last axis of like. The values of like are not read. The
-// vector is initialized to 0. The options "shape", "initial" and "deviation" change its shape and its initialization.
+// Parameter returns a trained vector. Its length is that of the last axis of the argument like, whose values are not
+// read. The vector is initialized to 0. The options "shape", "initial" and "deviation" change its shape and its
+// initialization.
 func Parameter(like Value, options ...Option) Value { return apply("parameter", like, options...) }

@@ -62,7 +62,7 @@ func ActivationKinds() []LayerKind {
 	}
 }
 
-// Apply adds the layer to the graph of a composed loss.
+// Apply applies the activation to x[0] in an autodiff graph, so that the layer can be used inside a custom loss.
 func (a Activation) Apply(x []autodiff.Value) autodiff.Value { return x[0].Activate(a.Act, a.slope) }
 
 // ChannelsLast implements Follower.

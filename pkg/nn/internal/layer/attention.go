@@ -5,12 +5,12 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// Attention computes multi-head self-attention over a sequence:
+// Attention computes multi-head self-attention over B sequences of T positions with D features each:
 //
 //	x, y  (B, T, D)      qkv  (B, T, 3D)
 //
-// The input projection in_proj computes q, k and v from x. [SDPA] then applies attention in each head, and the output
-// projection out_proj combines the heads.
+// The input projection in_proj computes the queries, keys and values (qkv) from x. [SDPA] then applies attention in
+// each head, and the output projection out_proj combines the heads.
 type Attention struct {
 	steps, dim, heads int
 	causal            bool
@@ -47,8 +47,9 @@ func fitAttention(s *Site) Fitted {
 			{Name: "out_proj.weight", Shape: []int{l.dim, l.dim}, Init: Init{Kind: "uniform_fan_in", FanIn: l.dim, FanOut: l.dim}, bf16: true, rows: l.steps, matrices: 1},
 			{Name: "out_proj.bias", Shape: []int{l.dim}, Init: zeros},
 		},
-		Keep:    []int{3 * n, n}, // Keep holds qkv and the concatenated outputs of the heads.
-		Scratch: 3*n + n,         // Scratch holds the gradients of the two Keep buffers.
+		// Save the queries, keys and values, and the concatenated outputs of the heads, for the backward pass.
+		Keep:    []int{3 * n, n},
+		Scratch: 3*n + n, // The backward pass needs temporary memory for the gradients of both saved buffers.
 		MACs:    4*n*l.dim + 2*l.steps*n,
 	}
 }
@@ -64,8 +65,8 @@ func (l Attention) Forward(p *Pass) { l.forward(p, nil) }
 // skipped is the flag that marks a position as padding. No other position attends to a skipped position.
 const skipped = 1
 
-// forward computes the forward pass. flags has one entry per position, and marks padding with the value skipped. It is
-// nil if there is no padding.
+// forward computes the forward pass. flags has one entry per position, which equals the constant skipped if that
+// position is padding. flags is nil if there is no padding.
 func (l Attention) forward(p *Pass, flags []int32) {
 	d, positions := l.dim, p.positions()
 	qkv, heads := p.Keep(0), p.Keep(1)

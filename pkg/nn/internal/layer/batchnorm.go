@@ -65,7 +65,8 @@ func fitBatchNorm(s *Site) Fitted {
 	f := Fitted{Layer: l, Out: in,
 		Params:  s.normParams(l.channels),
 		Buffers: []Buffer{{Name: "running_mean", Shape: c}, {Name: "running_var", Shape: c, Value: 1}},
-		// Each lane keeps its means, its variances, and the number of elements that they were computed from.
+		// For each lane (slice of the batch), save the channel means, the channel variances, and the number of elements
+		// that they were computed from.
 		KeepLanes: []int{l.channels, l.channels, 1},
 		Work:      6 * l.channels,
 	}
@@ -73,7 +74,8 @@ func fitBatchNorm(s *Site) Fitted {
 	if l.perLane {
 		f.Words = l.words()
 	} else {
-		// This buffer holds each lane's two values per channel for the all-reduce. See batchNorm.terms.
+		// Add a buffer for the two values per channel that each lane contributes to the all-reduce. See
+		// batchNorm.terms.
 		f.KeepLanes = append(f.KeepLanes, 2*l.channels)
 		f.shared, f.summed, f.pooled = l.words(), 2*l.channels, l.words()
 	}
@@ -98,8 +100,11 @@ func (l batchNorm) Plus(a Activation) Layer {
 	return l
 }
 
-// Passes implements [Passer]. The gradient of the added second input equals the gradient before the activation, so it
-// can stay in DY. If there is no added input, the layer overwrites dy with dx, which saves a pass over memory.
+// Passes implements [Passer]: it reports whether the gradient of the given input may share memory with the output
+// gradient DY.
+//
+// If the layer adds a residual input, that input's gradient equals the gradient before the activation, so it can stay
+// in DY. Otherwise the layer overwrites DY with the gradient of its only input, which saves a pass over memory.
 func (l batchNorm) Passes(input int) bool { return input == 1 || !l.plusInput }
 func (l batchNorm) KeepsDY() bool         { return l.act.Act == tensor.ActNone }
 
@@ -110,8 +115,8 @@ func (l batchNorm) norm(p *Pass, i, from, to int) tensor.ChannelNorm {
 		Weight: l.weight(p), Bias: p.normBias(l.work(p, 5)),
 		Mean: p.KeepLane(0, i), Variance: p.KeepLane(1, i), X: l.rows(p.X(0), from, to)}
 	switch {
-	// The added input is not saved for Backward. The backward kernels only check that Plus is set, so Y can stand in
-	// for it.
+	// The residual input is not saved for the backward pass. The backward kernels only check that Plus is set and never
+	// read it, so the output Y can stand in for it.
 	case l.plusInput && p.X(1) == nil:
 		n.Plus = l.rows(p.Y(), from, to)
 	case l.plusInput:
@@ -179,8 +184,8 @@ func poolMoments[L interface {
 // Word32 interprets the bits of w as a float32 and returns its value.
 func Word32(w int32) float64 { return float64(math.Float32frombits(uint32(w))) }
 
-// apply normalizes with the running statistics, as in inference. It folds those statistics into the weight and the
-// bias.
+// apply normalizes the input with the running statistics, as in inference. It folds those statistics into the weight
+// and the bias.
 func (l batchNorm) apply(p *Pass) {
 	n := l.norm(p, 0, 0, p.Rows())
 	weight, bias, mean, variance := n.Weight, n.Bias, p.Buffer(0), p.Buffer(1)

@@ -34,8 +34,8 @@ func (l batchNorm) terms(p *Pass, i int) (first, second []float32) {
 	return both[:l.channels], both[l.channels:]
 }
 
-// gather sends the per-channel values of the local lanes (see terms) to all workers, and returns the values of all
-// lanes in the encoding of encodeLane.
+// gather all-gathers the two per-channel vectors of every lane: the means and variances in the forward pass, or the
+// weight and bias gradients in the backward pass. It returns the values of all lanes, encoded by encodeLane.
 func (l batchNorm) gather(p *Pass) sharedWords {
 	shared := p.sharedWords()
 	for i := range p.LaneCount() {
@@ -116,8 +116,8 @@ func (l batchNorm) backwardBatch(p *Pass) {
 	if p.DX(0) == nil {
 		return
 	}
-	// Other layers share this buffer, and their postponed weight gradients may overwrite it during an all-reduce. Fill
-	// it only afterwards.
+	// Fill the work buffer only after an all-reduce has finished. All layers share this buffer, and another layer may
+	// overwrite it by computing its postponed weight gradient while this layer waits.
 	both := p.Work()[:2*l.channels]
 	if !l.sumGradients(p, both) {
 		shared := l.gather(p)
@@ -130,8 +130,9 @@ func (l batchNorm) backwardBatch(p *Pass) {
 	p.Engine().ChannelNormInput(p.DX(0), both[:l.channels], both[l.channels:], p.DY(), p.Y(), n)
 }
 
-// sumGradients all-reduces the weight and bias gradients of all lanes in fixed point, and stores the sums in both. It
-// reports whether the rounding error is small enough relative to the largest sum.
+// sumGradients all-reduces the weight and bias gradients of all lanes in fixed point. It stores the weight gradients,
+// followed by the bias gradients, in the slice both. It reports whether the rounding error is small enough relative to
+// the largest sum.
 func (l batchNorm) sumGradients(p *Pass, both []float32) bool {
 	sums, ok := p.fixedSums(gradientLimit)
 	if !ok {
@@ -147,7 +148,8 @@ func (l batchNorm) sumGradients(p *Pass, both []float32) bool {
 	return sums.valid() && float64(p.v.Room.Lanes)*sums.rounding() <= sumTolerance*largest
 }
 
-// laneSum returns the sum over all lanes of the float32 that is stored in word i, in lane order.
+// laneSum sums one of the values that were gathered from every lane (slice of the batch), in lane order. i is the index
+// of that float32 value within each lane's data.
 func laneSum(s sharedWords, i int) (sum float64) {
 	for lane := range s.Lanes() {
 		sum += Word32(s.Words(lane)[i])

@@ -15,8 +15,9 @@ const (
 	// normWork is the cost of processing one element, expressed in multiply-adds. It is used to decide whether to use
 	// threads.
 	normWork = 16
-	// minWholeLanes is the number of lanes from which each thread takes whole lanes of channels-last images, even if
-	// some threads stay idle. Splitting one such image among threads is very inefficient.
+	// minWholeLanes applies to channels-last images. With at least this many lanes (slices of the batch), each thread
+	// processes whole lanes, even if some threads stay idle. Splitting one channels-last image among threads is very
+	// inefficient.
 	minWholeLanes = 8
 )
 

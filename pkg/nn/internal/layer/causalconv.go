@@ -5,8 +5,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// causalConv is a depthwise causal convolution. It filters each feature of a sequence separately, over the last K
-// positions:
+// causalConv is a depthwise causal convolution. It filters each of the C features of a sequence of length L separately,
+// over the last K positions:
 //
 //	x, y  (L, C)      weight  (C, 1, K)      y[t] = Σ weight[K-1-d] * x[t-d], for d ascending
 //
@@ -65,7 +65,7 @@ type causalConvBatch struct {
 	p        *Pass
 	from, to int
 	back     bool
-	dw       []float32 // nil unless the weight is trained
+	dw       []float32 // dw receives the weight gradient. It is nil unless the weight is being trained.
 }
 
 func (l causalConv) run(b causalConvBatch) {
@@ -107,8 +107,9 @@ func (b *causalConvBatch) Run(eng *tensor.Engine, i int) {
 type causalFilters struct {
 	eng               *tensor.Engine
 	stride, n, kernel int
-	w, dw             []float32 // (K, n)
-	product           []float32
+	// w holds the filter weights and dw their gradient. Both have the shape (kernel, n), with one column per feature.
+	w, dw   []float32
+	product []float32
 }
 
 func (f *causalFilters) row(x []float32, t int) []float32 { return x[t*f.stride:][:f.n] }

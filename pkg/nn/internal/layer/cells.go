@@ -2,7 +2,7 @@ package layer
 
 import "github.com/lockstep-ml/lockstep/pkg/tensor"
 
-// rnnCell computes h = tanh(a).
+// rnnCell computes one step of a plain RNN. Its output is the tanh of the pre-activation.
 type rnnCell struct{}
 
 func (rnnCell) shape() cellShape { return cellShape{gates: 1} }

@@ -7,11 +7,11 @@ type CommitPass struct{ v *CommitView }
 // CommitView holds the data behind a [CommitPass]. The trainer fills it in before each call of Commit.
 type CommitView struct {
 	Records []int // Records is the number of records in each lane.
-	// Words holds the statistics of all lanes, starting at this layer's words in lane 0. Stride is the distance between
-	// lanes.
+	// Words holds the statistics that the layers reported for every lane (slice of the batch), encoded as int32 values.
+	// It starts at this layer's values for lane 0. Stride is the distance from one lane's values to the next.
 	Words   []int32
 	Stride  int
-	Size    int       // Size is the number of words that the layer has in each lane.
+	Size    int       // Size is the number of entries in Words that belong to this layer in each lane.
 	Pooled  []float64 // Pooled holds the statistics of the global batch that the layer stored in View.Pooled.
 	Buffers [][]float32
 	Own     []int // Own lists the indices of the layer's own buffers in Buffers.

@@ -105,8 +105,8 @@ func (l composition) Backward(p *Pass) {
 func (l composition) Saves(bool) Saved { return l.saved }
 func (composition) KeepsDY() bool      { return true }
 
-// Adds implements [Adder]. A composition cannot accumulate into DX, so it qualifies only if it passes no gradient to
-// its inputs.
+// Adds implements [Adder]. A composition cannot add to an existing input gradient, so Adds returns true only if the
+// layer passes no gradient to its inputs at all.
 func (l composition) Adds() bool { return l.detached }
 
 // Recomputes implements [Recomputer]. The output is recomputed only if the layer is a single cheap operation whose
@@ -157,7 +157,8 @@ func axisField(def int, purpose string) schema.Field {
 	return schema.Integer("axis", def, "axis of a record "+purpose+"; -1 is the last").AtLeast(-1).AtMost(7)
 }
 
-// onAxis returns a shape with rank axes. The given axis has the given length, and all other axes have length 1.
+// onAxis returns a shape in which one axis has the given length, and all other axes have length 1. rank is the number
+// of axes.
 func onAxis(rank, axis, length int) []int {
 	shape := slices.Repeat([]int{1}, rank)
 	shape[axis] = length

@@ -22,17 +22,17 @@ type tiles struct {
 
 // piece is a range of consecutive outputs that belong to one record and lie in one tile.
 type piece struct {
-	start, n     int // start and n are the first position and the length of the record in x.
-	first, count int // first and count select the range of the record's outputs.
+	start, n     int // start is the record's first position in the packed input, and n is the record's length.
+	first, count int // first is the index of the piece's first output within the record, and count is its number of outputs.
 	column       int // column is the tile column of the first output.
 }
 
-// fitTiles adapts the convolution c to sequences of variable length by running it on tiles. f is the result of fitting
-// c to a fixed length.
+// fitTiles adapts the convolution c to sequences of variable length, by cutting them into tiles of fixed width. f
+// describes the same layer as it was set up for sequences of fixed length.
 func fitTiles(w window, c tensor.Conv, bias bool, f Fitted) Fitted {
 	t, steps := tiles{w, c.InC, c.OutC}, f.Out[1]
-	// A tile is normally an image of one row, with a channel for each kernel tap. The depthwise kernels need a row for
-	// each tap instead.
+	// The convolution kernels normally see a tile as an image of one row, with a separate channel for each filter
+	// position. The depthwise kernels need a separate row for each filter position instead.
 	rows := 1
 	if c.Groups > 1 && c.Groups == c.InC {
 		rows = w.kernel
@@ -68,8 +68,8 @@ func (t tiles) updatePass(p *Pass) {
 	p.v.Bounds, p.v.Rows = bounds, bounds[len(bounds)-1]
 }
 
-// moveX fills the tiles in inner from x. If back is set, x is the input gradient, and moveX accumulates the gradients
-// of the tiles into it in the order of the outputs.
+// moveX copies the layer's input x into the tile buffer inner (im2col). If back is set, it does the reverse: x is then
+// the input gradient, and moveX adds the gradients of the tiles to it, in the order of the outputs.
 func (t tiles) moveX(p *Pass, inner, x []float32, back bool) {
 	eng, size := p.Engine(), t.kernel*tileWidth*t.in
 	taps := p.Work()[:size] // taps holds one tile in transposed form, (kernel, tileWidth, In).

@@ -77,11 +77,12 @@ func fitDeltaRule(s *Site) Fitted {
 	// These initial values make the decay α about 0.95.
 	params := []Param{{Name: "A_log", Shape: gate[1:], Init: Init{Kind: "zeros"}}, {Name: "dt_bias", Shape: gate[1:], Init: Init{Kind: "constant", Value: -3}}}
 	return Fitted{Layer: l, Out: []int{steps, l.heads * l.valueWidth}, Params: params, Sequence: KeepsLength,
-		// Scratch holds each position's contribution to the gradients of the two parameters.
+		// The scratch memory holds each position's contribution to the gradients of the parameters A_log and dt_bias.
 		Scratch: 2 * steps * l.heads, MACs: steps * l.macs()}
 }
 
-// stride returns the number of features of the first input.
+// stride returns the number of features per position in the first input, which holds the queries, keys and values side
+// by side.
 func (l DeltaRule) stride() int { return 2*l.keyHeads*l.keyWidth + l.heads*l.valueWidth }
 
 // macs returns the number of multiply-adds per position.
@@ -117,9 +118,11 @@ func (l DeltaRule) Backward(p *Pass) {
 // for all of its layers.
 type deltaBatch struct {
 	DeltaRule
-	p            *Pass
-	back         bool
-	dRate, dBias []float32 // (positions, heads)
+	p    *Pass
+	back bool
+	// dRate and dBias hold each position's contribution to the gradients of the parameters A_log and dt_bias. Both have
+	// the shape (positions, heads).
+	dRate, dBias []float32
 }
 
 func (l DeltaRule) run(b deltaBatch) {

@@ -5,12 +5,19 @@ import "github.com/lockstep-ml/lockstep/pkg/tensor"
 // deltaGradients holds the gradients for one chunk of positions. Each field is the gradient of the deltaHead field of
 // the same name.
 type deltaGradients struct {
-	s       []float32 // s starts as the gradient of the state after the chunk, and ends as the gradient of the state before it.
-	q, k    []float32 // (C, K)
-	e       []float32 // e has the shape (C, V). It initially holds the gradient of u.
-	a, b    []float32 // (C, C)
-	g, beta []float32 // g initially holds the gradient of log γ.
-	ones    []float32 // (K)
+	s []float32 // s starts as the gradient of the state after the chunk, and ends as the gradient of the state before it.
+	// q and k are the gradients of the normalized queries and keys. Both have the shape (chunk size, key width).
+	q, k []float32
+	// e is the gradient of the errors that the delta rule corrects, with the shape (chunk size, value width). It
+	// initially holds the gradient of the state updates, deltaHead.u.
+	e []float32
+	// a and b are the gradients of the key-key scores and of the query-key scores. Both have the shape (chunk size,
+	// chunk size).
+	a, b []float32
+	// g and beta are the gradients of each position's log decay and update strength. g initially holds the gradient of
+	// the logarithm of the cumulative decay γ.
+	g, beta []float32
+	ones    []float32 // ones is a row of ones, as long as a key. It serves as the weight of the L2 normalization.
 }
 
 // backward computes the gradients of one head. It first recomputes the state at the start of each chunk, and then
@@ -50,7 +57,8 @@ func (h *deltaHead) backward() {
 	}
 }
 
-// backValues loads the output gradient into h.y, and computes the gradients of e, v and β.
+// backValues starts the backward pass of one chunk. It loads the output gradient into h.y, and computes the gradients
+// of the errors e, the values v and the update strengths β (see deltaHead).
 func (h *deltaHead) backValues(d *deltaGradients) {
 	const c = deltaChunk
 	m, w := h.hi, h.valueWidth
@@ -73,8 +81,8 @@ func (h *deltaHead) backValues(d *deltaGradients) {
 	}
 }
 
-// backNextState initializes the gradients of k and log γ with the contributions that flow back from the state after the
-// chunk.
+// backNextState initializes the gradients of the keys and of the log cumulative decay, log γ. It sets them to the
+// contributions that flow back from the recurrent state after the chunk.
 func (h *deltaHead) backNextState(d *deltaGradients) {
 	m, w := h.hi, h.keyWidth
 	h.eng.Gemm(d.k, h.u, d.s, tensor.Gemm{M: m, N: w, K: h.valueWidth, TransB: true})
@@ -87,7 +95,8 @@ func (h *deltaHead) backNextState(d *deltaGradients) {
 	}
 }
 
-// backScores backpropagates through the score matrices A and B (see deltaHead) to the gradients of q, k and log γ.
+// backScores backpropagates through the key-key scores A and the query-key scores B (see deltaHead). It computes their
+// contributions to the gradients of the queries, the keys and the log cumulative decay, log γ.
 func (h *deltaHead) backScores(d *deltaGradients) {
 	const c = deltaChunk
 	m := h.hi

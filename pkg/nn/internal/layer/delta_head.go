@@ -30,27 +30,39 @@ type deltaHead struct {
 	eng           *tensor.Engine
 	head, keyHead int
 	first, n      int // first and n are the record's first position in the batch and its length.
-	// The rows in [lo, hi) of the current chunk are being computed. at is the position of row lo in the batch.
+	// lo and hi delimit the rows of the current chunk that are being computed, [lo, hi). at is the position in the
+	// batch that corresponds to row lo.
 	at, lo, hi int
 
-	// These buffers hold what later positions depend on, so during incremental decoding they live in the cache. latest
-	// holds γ of the most recent row, followed by that row of D.
+	// Later positions depend on these buffers, so during incremental decoding they live in the cache. s is the
+	// recurrent state, and k and u are the keys and the state updates of the current chunk. latest holds the decays up
+	// to the most recent position: first from the start of the chunk (γ), and then from each position in it (one row of
+	// D).
 	s, k, u, latest []float32
 
-	q, wk, raw               []float32 // (C, K); wk is D[C-1]∘k
-	kS, qS, e, y             []float32 // (C, V)
-	d, a, b                  []float32 // (C, C)
-	qRoot, kRoot             []float32 // qRoot and kRoot hold the inverse L2 norm of each query and key.
-	z, g, alpha, beta, gamma []float32 // z = a + dt_bias, g = log α
-	rate                     float32   // exp(A_log)
+	// These buffers have the shape (chunk size, key width). q holds the normalized queries. wk holds the keys, each
+	// multiplied by its decay up to the end of the chunk. raw holds queries or keys before normalization, or their
+	// gradient.
+	q, wk, raw []float32
+	// These buffers have the shape (chunk size, value width). kS and qS are the products of the keys and of the queries
+	// with the state. e holds the errors that the delta rule corrects, and y holds the output or its gradient.
+	kS, qS, e, y []float32
+	// These are the matrices D, A and B of the formulas above: the decays between pairs of positions, the key-key
+	// scores and the query-key scores. Each has the shape (chunk size, chunk size).
+	d, a, b      []float32
+	qRoot, kRoot []float32 // qRoot and kRoot hold the inverse L2 norm of each query and key.
+	// These buffers have one value per position of the chunk. z is the decay gate's input plus dt_bias. alpha is the
+	// decay, g is its logarithm, and gamma is the cumulative decay. beta is the update strength.
+	z, g, alpha, beta, gamma []float32
+	rate                     float32   // rate is the head's decay rate, the exponential of its parameter A_log.
 	free                     []float32 // free is the part of the engine's scratch memory that has not been assigned yet.
 }
 
 // roundToCacheLine rounds n up to a multiple of 16 float32s, which is one cache line.
 func roundToCacheLine(n int) int { return (n + 15) / 16 * 16 }
 
-// memorySize returns the number of elements that one head carries over to later positions: the buffers s, k, u and
-// latest of deltaHead.
+// memorySize returns the number of elements that one head must remember for later positions: its recurrent state, and
+// the keys, state updates and decays of the current chunk.
 func (l DeltaRule) memorySize() int {
 	return roundToCacheLine(l.keyWidth*l.valueWidth) + deltaChunk*(l.keyWidth+l.valueWidth+2)
 }
@@ -98,7 +110,8 @@ func (h *deltaHead) allocate() {
 // rowOf returns row t of the row-major matrix x, which has width columns.
 func rowOf(x []float32, t, width int) []float32 { return x[t*width:][:width] }
 
-// dense returns the rows of the contiguous matrix x from row h.lo on, as a tensor.Strided.
+// dense returns a strided view of the contiguous matrix x, which has width columns. The view starts at h.lo, the first
+// row of the chunk that is being computed.
 func (h *deltaHead) dense(x []float32, width int) tensor.Strided {
 	return tensor.Strided{X: x[h.lo*width:], Step: width}
 }
@@ -118,7 +131,8 @@ func (h *deltaHead) output(y []float32) tensor.Strided {
 	return tensor.Strided{X: y[(h.at*h.heads+h.head)*h.valueWidth:], Step: h.heads * h.valueWidth}
 }
 
-// gate returns the index of this head's element for chunk row t in the two gate inputs, a and b.
+// gate returns the index at which the layer's two gate inputs store the value for this head and for row t of the
+// current chunk.
 func (h *deltaHead) gate(t int) int { return (h.at+t-h.lo)*h.heads + h.head }
 
 func (h *deltaHead) scale() float32 { return float32(1 / math.Sqrt(float64(h.keyWidth))) }
@@ -179,9 +193,12 @@ func (h *deltaHead) gates() {
 	}
 }
 
-// project loads the normalized queries or keys into x. It then computes their product with the state, x S, and their
-// decayed scores, (x kᵀ)∘D. The score product always has C columns, even in a partial chunk, because a different column
-// count could change the order of summation.
+// project loads the normalized queries or keys into x, and computes two products from them. xS receives their product
+// with the recurrent state. scores receives their dot products with the keys, multiplied by the decays between the
+// positions.
+//
+// The scores always have a column for every position of a full chunk, even in a partial chunk, because a different
+// column count could change the order of summation.
 func (h *deltaHead) project(which int, x, root, xS, scores []float32) {
 	const c = deltaChunk
 	lo, m, w := h.lo, h.hi-h.lo, h.keyWidth
@@ -193,8 +210,8 @@ func (h *deltaHead) project(which int, x, root, xS, scores []float32) {
 	h.eng.Mul(scores, scores, h.d[lo*c:h.hi*c])
 }
 
-// write computes u, the values that the current rows write to the state. It first computes the gates, the keys and the
-// matrix A, on which u depends.
+// write computes the updates h.u that the current rows add to the recurrent state. It first computes the gates, the
+// keys and the key-key scores, on which the updates depend.
 func (h *deltaHead) write() {
 	w := h.valueWidth
 	h.gates()
@@ -212,7 +229,8 @@ func (h *deltaHead) write() {
 	}
 }
 
-// read computes the query terms of the output: the product q S with the state, and the score matrix B.
+// read computes the two parts of the output that depend on the queries: their product with the recurrent state, and
+// their scores against the keys of the chunk.
 func (h *deltaHead) read() { h.project(operandQ, h.q, h.qRoot, h.qS, h.b) }
 
 // scaleRows multiplies row t of x by factors[t], for the first h.hi rows.

@@ -13,7 +13,9 @@ import (
 type dropout struct {
 	keep float32
 	size int // elements per record
-	each int // each is the number of elements that are dropped together: 1, or a whole channel in spatial dropout.
+	// each is the number of elements that are dropped together. It is 1, or the size of a whole channel in spatial
+	// dropout.
+	each int
 }
 
 func dropoutKind() LayerKind {

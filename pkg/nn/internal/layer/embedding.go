@@ -8,11 +8,11 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// Embedding computes y = table[token]:
+// Embedding looks up a trained vector for each token, y = table[token]. For B records of T tokens each, the shapes are:
 //
 //	x  (B, T) tokens      y, dy  (B, T, Dim)      table, dtable  (Tokens, Dim)
 //
-// If it reads a single column of x, y is (B, Dim).
+// If the layer looks up only one token of each record (see Column), y has the shape (B, Dim).
 type Embedding struct {
 	// dim is the length of a vector, Each the number of tokens looked up per record, and size the number of elements in
 	// the table.

@@ -40,9 +40,10 @@ type EnsembleHead struct {
 
 // These constants are the indices of an EnsembleHead's buffers in [Pass.Keep].
 const (
-	MemberOutputs   = iota // (K, B, Out)
-	MemberGradients        // (K, B, Out)
-	// MemberLosses holds the sum of the members' losses for each row of the loss. A record has at most Out such rows.
+	MemberOutputs   = iota // MemberOutputs holds the output of each member, with the shape (members, records, outputs).
+	MemberGradients        // MemberGradients holds the gradient of MemberOutputs, and has the same shape.
+	// MemberLosses holds the loss summed over the members, for each position that has a target. A record has at most as
+	// many such positions as it has outputs.
 	MemberLosses
 )
 

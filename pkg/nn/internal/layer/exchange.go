@@ -22,7 +22,7 @@ type sharedWords struct {
 // Lanes returns the number of lanes.
 func (s sharedWords) Lanes() int { return len(s.words) / s.each }
 
-// Words returns the words of a lane.
+// Words returns the part of the buffer that belongs to the given lane (slice of the batch).
 func (s sharedWords) Words(lane int) []int32 { return s.words[lane*s.each:][:s.each] }
 
 // sharedWords returns a zeroed buffer for gathering data from all workers. The layer fills in the words of its local
@@ -33,7 +33,7 @@ func (p *Pass) sharedWords() sharedWords {
 	return s
 }
 
-// local returns the words of the i-th lane that this worker computes.
+// local returns the part of the buffer that belongs to the i-th of the lanes that this worker computes.
 func (s sharedWords) local(p *Pass, i int) []int32 { return s.Words(p.v.Batch.Lanes[i]) }
 
 // Exchange sums words over all workers, in place. Words that only one worker has filled in are thereby copied to all

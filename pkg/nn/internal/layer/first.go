@@ -26,9 +26,10 @@ func ReadsOnlyFirst(l Layer, input int, firstOut bool) bool {
 
 // firstRows is a compact copy of the first position of every non-empty record in a batch.
 type firstRows struct {
-	rows    []int     // rows lists the batch row at which each non-empty record starts.
-	lanes   []int     // lanes holds the lane boundaries in rows: lane i has rows[lanes[i]:lanes[i+1]].
-	in, out []float32 // (rows, In) and (rows, Out)
+	rows  []int // rows lists the batch row at which each non-empty record starts.
+	lanes []int // lanes holds the lane boundaries in rows: lane i has rows[lanes[i]:lanes[i+1]].
+	// in and out hold the dense layer's inputs and outputs at these first positions, with one row per non-empty record.
+	in, out []float32
 }
 
 // firstRows finds the first row of every non-empty record in the pass, and sizes the buffers for those rows.

@@ -41,9 +41,10 @@ type Fitted struct {
 	// Words is the number of int32 values that the layer reports for every lane in a training step, through
 	// [Pass.Words]. All workers receive them. A layer that sets Words must implement [Committer].
 	Words int
-	// These fields size the all-reduces inside the layer. summed is the count of values that the workers first try to
-	// add up in fixed point (see Pass.fixedSums). If that fails, the workers gather int32 words from every lane, and
-	// shared is the number of words per lane (see Pass.sharedWords).
+	// These fields give the sizes of the all-reduces inside the layer, as in batch normalization. The workers first try
+	// to add up their values in fixed point, and summed is the number of these values (see Pass.fixedSums). If that
+	// fails, they gather the values of every lane instead, and shared is the number of int32 words per lane (see
+	// Pass.sharedWords).
 	shared, summed int
 	// pooled is the number of global batch statistics that the layer computes from its all-reduces and keeps for
 	// Commit. They are identical on all workers.
@@ -143,20 +144,21 @@ type Place struct {
 	// Input describes the input of the whole network. It is the zero Value unless that input is a single feature of
 	// fixed size.
 	Input record.Value
-	// Transposed is the number of the layer's inputs that are variable-length sequences marked as transposed. See
-	// [FitMarked].
+	// Transposed counts the layer's inputs that are variable-length sequences and have passed through a transpose
+	// layer. Such a sequence is only marked as transposed, and its data is not moved. See [FitMarked].
 	Transposed int
 	// Unpooled is the number of leading positions of the first input that pooling skips, such as a prompt. It comes
 	// from record.Feature.Unpooled.
 	Unpooled int
 	// OutputSize returns the output size that this layer must have to predict the target, or 0 if the target does not
-	// determine it. byRow means that n is the length of the last axis, not the size of the whole record.
+	// determine it. If byRow is true, n is the length of the output's last axis. Otherwise n is the size of a record's
+	// whole output.
 	OutputSize func() (n int, byRow bool)
 	InTurns    bool // InTurns means that a worker may compute its lanes one after another instead of in one batch.
 	Local      bool // Local means that the job uses local steps, so the workers do not synchronize at every step.
 	Path       string
 	Errs       *schema.Errors
-	Warnings   *schema.Errors // may be nil
+	Warnings   *schema.Errors // Warnings collects the warnings about the layer. If it is nil, they are discarded.
 }
 
 // NewSite returns the Site for a layer with the fields a and the inputs in.

@@ -16,7 +16,7 @@ type LoRA struct {
 	base  Dense
 	rank  int
 	scale float32
-	a     int     // a is the parameter index of the matrix A. The matrix B has the index a+1.
+	a     int     // a is the index of the low-rank matrix A among the layer's parameters. The matrix B has the index a+1.
 	drop  dropout // drop is the dropout on the adapter's input. Its size is 0 if there is no dropout.
 }
 

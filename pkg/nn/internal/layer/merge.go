@@ -44,7 +44,7 @@ func (l Add) Fuse(a Activation) Layer { l.Act = a; return l }
 // ChannelsLast implements Follower.
 func (l Add) ChannelsLast() Layer { return l }
 
-// Apply adds the layer to the graph of a composed loss.
+// Apply sums the inputs x in an autodiff graph, so that the layer can be used inside a custom loss.
 func (Add) Apply(x []autodiff.Value) autodiff.Value {
 	sum := x[0]
 	for _, v := range x[1:] {

@@ -41,9 +41,10 @@ func fitLayerNorm(s *Site) Fitted {
 		params = params[:min(len(params), 1)]
 	}
 	return Fitted{Layer: l, Out: in, Params: params,
-		// Keep holds the normalized input and the inverse standard deviation of each row.
+		// Save the normalized input and the inverse standard deviation of each row for the backward pass.
 		Keep: []int{shapes.Size(in), l.each},
-		Work: 2 * cols, // Work holds stand-ins for the bias and the weight, in case the layer lacks them.
+		// The work buffer holds a default bias and a default weight, in case the layer lacks these parameters.
+		Work: 2 * cols,
 	}
 }
 
@@ -158,7 +159,7 @@ func fitGroupNorm(s *Site) Fitted {
 	}
 	l := groupNorm{channels: in[0], groups: groups, plane: shapes.Size(in[1:]), epsilon: float32(s.Float("epsilon"))}
 	return Fitted{Layer: l, Out: in, Params: s.normParams(l.channels), Work: l.channels,
-		Keep: []int{groups, groups}, // Keep holds the mean and the variance of each group.
+		Keep: []int{groups, groups}, // Save the mean and the variance of each group for the backward pass.
 		// For each record, Scratch holds the weight and bias gradients of every channel, and the two sums per group
 		// that ChannelNormBackward returns besides dx. It also holds one shift per channel, which is -bias or 0.
 		Scratch: 2*l.channels + 2*groups + l.channels,

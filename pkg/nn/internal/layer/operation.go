@@ -222,7 +222,8 @@ func constantValueKind() LayerKind {
 	}
 }
 
-// expandRuns decodes a run-length encoded constant. Run i starts at starts[i] and increases by the field step. The
+// expandRuns decodes the run-length encoded values of a constant. Each run is an arithmetic sequence. starts holds the
+// first value of each run, the layer's "runs" field holds their lengths, and its "step" field holds the increment. The
 // encoding keeps masks and index tables short in a job file.
 func (s *Site) expandRuns(starts []float64) (values []float64) {
 	runs, step := s.Ints("runs"), s.Float("step")

@@ -25,8 +25,8 @@ func paddingField() schema.Field {
 type mask struct {
 	axis       int // axis is the input axis along which the positions run.
 	steps, dim int
-	// lengths maps a record's token count to its number of real positions (see record.Padding). It is nil if token
-	// identifies the padding.
+	// lengths maps a record's token count to its number of real positions (see record.Padding). It is nil if the
+	// padding is recognized by its token id instead.
 	lengths []int
 	token   int // token is the padding token from the layer's "padding" field, or -1 if that is not set.
 }
@@ -35,9 +35,10 @@ type mask struct {
 // by m.
 type paddingStrategy func(s *Site, k LayerKind, m mask, f Fitted) Fitted
 
-// skipsPadding wraps the layer kind k so that it skips the padding along the given axis of its input. adapt modifies
-// the layer if the input is padded. If axis is 0 and the layer has a "padding" field, that field can select a token to
-// treat as padding instead.
+// skipsPadding wraps the layer kind k so that it skips the padding along the given axis of its input. If the input is
+// padded, the wrapper calls adapt to modify the layer.
+//
+// If axis is 0 and the layer has a "padding" field, a job can use that field to choose which token counts as padding.
 func skipsPadding(axis int, adapt paddingStrategy, k LayerKind) LayerKind {
 	return LayerKind{Entry: k.Entry, Fit: func(s *Site) Fitted {
 		f := k.Fit(s)

@@ -100,7 +100,8 @@ func (p *Pass) quantized(j int) *tensor.Int8Matrix { return p.v.Int8[p.v.Node.Pa
 // gemm multiplies a by the weight matrix in parameter j, and stores the product in c. It selects the kernel that
 // matches how the weights are stored (int8, bfloat16, prepacked or float32) and whether training uses mixed precision.
 func (p *Pass) gemm(c, a []float32, j int, g tensor.Gemm) {
-	// Skip the callback after an error, because the contents of a are then undefined.
+	// Do not call the WatchInput hook once the step has failed, because the input matrix may then hold undefined
+	// values.
 	if watch := p.v.Room.WatchInput; watch != nil && *p.v.Err == nil {
 		watch(p.v.Node.Params[j], a[:g.M*g.K])
 	}
@@ -121,8 +122,8 @@ func (p *Pass) gemm(c, a []float32, j int, g tensor.Gemm) {
 	}
 }
 
-// gemmLanes accumulates dyᵀ x into the gradient of the weight matrix in parameter j, lane by lane. It uses mixed
-// precision if gemm does, unless the lanes have too few rows.
+// gemmLanes adds dyᵀ x to the gradient of the weight matrix in parameter j, separately for each lane (slice of the
+// batch). If the layer's other products use mixed precision, this one does too, unless the lanes have too few rows.
 func (p *Pass) gemmLanes(j int, dy, x []float32, out, in int, rows []int) {
 	if p.v.MixedLanes {
 		p.Engine().GemmLanesMixed(p.Grad(j), dy, x, out, in, rows)
@@ -221,9 +222,9 @@ func (p *Pass) Stream(i int) philox.Stream {
 // past returns the number of earlier positions that are held in the KV cache and precede the positions of this pass.
 func (p *Pass) past() int { return p.v.Past }
 
-// postpone reports whether the trainer will call the layer's BackwardWeights method later (see Postponer). If it
-// returns false, the layer must call BackwardWeights itself. That is the case, for example, for a frozen layer that
-// runs while another layer's weight gradient is still pending.
+// postpone reports whether the layer may leave its weight gradient for later, because the trainer will call its
+// BackwardWeights method (see Postponer). If postpone returns false, the layer must call BackwardWeights itself. For
+// example, it returns false for a frozen layer that runs while another layer's weight gradient is still pending.
 func (p *Pass) postpone() bool {
 	p.v.Postponed = p.v.MayPostpone
 	return p.v.Postponed

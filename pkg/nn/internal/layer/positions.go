@@ -9,8 +9,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// positions adds a positional encoding to every position of a sequence: y = x + table. The first position uses row
-// offset of the table.
+// positions adds a positional encoding to every position of a sequence: y = x + table. The field offset selects the
+// table row for the first position.
 //
 //	x, y  (B, T, Dim), or packed      table  (Size, Dim)
 type positions struct {
@@ -61,7 +61,7 @@ func fitCountedPositions(s *Site) Fitted {
 	return f
 }
 
-// sequence checks that the layer has one input of shape (T, F).
+// sequence checks that the layer has a single input with the shape (positions, features).
 func (s *Site) sequence(kind string) ([]int, bool) {
 	in, ok := s.one(kind)
 	if !ok {

@@ -30,9 +30,11 @@ type cell interface {
 	// forward computes the output s.h and the state s.state from the pre-activations s.a and s.b. It overwrites s.a and
 	// s.b with the values that backward needs.
 	forward(eng *tensor.Engine, s cellStep)
-	// backward backpropagates through one time step, in place. It replaces s.a and s.b with their gradients, and
-	// s.dstate with the gradient of the previous state. It replaces s.dh with the part of the previous output's
-	// gradient that does not flow through s.a and s.b.
+	// backward backpropagates through one time step, in place. It replaces the pre-activations s.a and s.b with their
+	// gradients, and s.dstate with the gradient of the previous state.
+	//
+	// On entry, s.dh is the gradient of this step's output. On return, it is the gradient that reaches the previous
+	// step's output directly, without passing through the pre-activations.
 	backward(eng *tensor.Engine, s cellStep)
 }
 
@@ -40,21 +42,23 @@ type cell interface {
 type cellShape struct {
 	gates  int // gates is the number of gates, G.
 	states int // states is the number of hidden-size vectors that the cell keeps in addition to its output.
-	// apart means that the cell needs the product of weight_hh and the previous output in a separate buffer, b.
-	// Otherwise that product is added to the input projection in a.
+	// apart means that the cell needs two separate pre-activations: the input projection in cellStep.a, and the product
+	// of weight_hh and the previous output in cellStep.b. Otherwise both are summed in cellStep.a.
 	apart bool
-	// direct means that the output depends directly on the previous output, as in a GRU, so s.dh may be nonzero after
-	// backward.
+	// direct means that the output depends directly on the previous output, as in a GRU. The cell's backward method may
+	// then leave a nonzero gradient in cellStep.dh.
 	direct bool
 }
 
 // cellStep holds the buffers for one time step of a group of records. Each buffer has one row per record. A row has
 // hidden elements, except in the pre-activations a and b, where it has gates*hidden elements.
 type cellStep struct {
-	rows, hidden       int
-	a, b               tensor.Strided
-	h, before          tensor.Strided // h is the output of this step, and before is the output of the previous step.
-	state, stateBefore tensor.Strided // cellShape.states vectors per record
+	rows, hidden int
+	a, b         tensor.Strided
+	h, before    tensor.Strided // h is the output of this step, and before is the output of the previous step.
+	// state and stateBefore hold the cell's internal state, such as the memory of an LSTM, after and before this step.
+	// Each has cellShape.states vectors per record.
+	state, stateBefore tensor.Strided
 	dh, dstate         tensor.Strided
 }
 
@@ -113,7 +117,7 @@ func fitRecurrent(s *Site, name string, c cell) Fitted {
 			Param{Name: "bias_hh" + suffix, Shape: []int{n}, Init: biasInit(ofState)})
 		f.Keep = append(f.Keep, steps*n, apart, steps*h*l.states, last)
 	}
-	// recurrentScratch describes how this buffer is divided.
+	// Reserve the layer's temporary buffers, which are listed in the type recurrentScratch.
 	f.Scratch = h * (steps + l.states + max(l.states, 1) + 1 + l.gates)
 	f.MACs = l.dirs * steps * n * (l.in + h)
 	return f

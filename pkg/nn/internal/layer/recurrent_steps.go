@@ -11,8 +11,8 @@ type track struct {
 // at returns the first n elements of the vector at the given position.
 func (t track) at(position, n int) []float32 { return t.x[position*t.width:][:n] }
 
-// of returns a strided view with one row per record of the run r. The first row is the vector at position, and the
-// other rows are the vectors at the same time step of the following records.
+// of returns a strided view of the vectors at one time step, for a run r of consecutive records of equal length. The
+// view has one row per record. position is the index of the first record's vector.
 func (t track) of(r stepRun, position int) tensor.Strided {
 	return tensor.Strided{X: t.x[position*t.width:], Step: r.length * t.width}
 }
@@ -28,13 +28,15 @@ func copyRows(dst, src tensor.Strided, rows, n int) {
 type direction struct {
 	recurrent
 	recurrentScratch
-	p                  *Pass
-	eng                *tensor.Engine
-	from, to           int // The records in [from, to) are computed.
-	longest            int
-	even               bool  // even means that all of these records have the same length.
-	dh                 track // dh is where Backward accumulates the gradients of the outputs.
-	a, b, state, h     track // b aliases a, unless the cell needs separate pre-activations for the input and the state.
+	p        *Pass
+	eng      *tensor.Engine
+	from, to int // The records in [from, to) are computed.
+	longest  int
+	even     bool  // even means that all of these records have the same length.
+	dh       track // dh is where Backward accumulates the gradients of the outputs.
+	// a and b hold the pre-activations that come from the input and from the previous output. They share one buffer
+	// unless the cell needs them separately. state holds the cell's internal state, and h holds its output.
+	a, b, state, h     track
 	weightIH, weightHH []float32
 	biasIH, biasHH     []float32
 	reverse            bool
@@ -42,10 +44,15 @@ type direction struct {
 
 // recurrentScratch holds the temporary buffers of a recurrent layer, which are slices of Pass.Scratch.
 type recurrentScratch struct {
-	vectors track     // (positions, H)
-	dstate  []float32 // dstate, of shape (B, states*H), is the state gradient that flows back from the next time step.
-	zeros   []float32 // zeros serves as the output and the state before the first time step.
-	// gathered holds contiguous copies of the operand and the result of direction.multiply, (B, H) and (B, G*H).
+	// vectors holds one vector of the hidden size per position. The backward pass uses it for output gradients and for
+	// the outputs of the preceding time steps.
+	vectors track
+	// dstate is the gradient of the cell's state that flows back from the next time step. It has the shape (records,
+	// states*hidden).
+	dstate []float32
+	zeros  []float32 // zeros serves as the output and the state before the first time step.
+	// gathered holds contiguous copies of the operand and the result of direction.multiply. Their shapes are (records,
+	// hidden) and (records, gates*hidden).
 	gathered []float32
 }
 
@@ -158,9 +165,12 @@ func (d *direction) step(r stepRun) cellStep {
 	return s
 }
 
-// multiply computes the product g with the prepacked weight_hh for all records at time step i. operands returns the
-// result c and the left operand a for a run of equally long records. If there are several runs, their rows are first
-// gathered so that a single matrix product covers them all.
+// multiply computes the recurrent matrix product of time step i for all records, using the prepacked weight_hh. g
+// describes the product.
+//
+// The records are grouped into runs of equal length, and the callback operands returns the result and the left operand
+// for one run. If there are several runs, their rows are first gathered so that a single matrix product covers them
+// all.
 func (d *direction) multiply(i int, g tensor.Gemm, operands func(stepRun) (c, a tensor.Strided)) {
 	eng, rows, scratch := d.eng, d.to-d.from, d.gathered[d.from*(g.K+g.N):]
 	allA, allC := tensor.Strided{X: scratch[:rows*g.K], Step: g.K}, tensor.Strided{X: scratch[rows*g.K:], Step: g.N}

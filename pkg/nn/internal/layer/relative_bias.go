@@ -12,8 +12,10 @@ import (
 // Row d of a record's output holds each head's bias for a key that lies d positions before the query, followed by each
 // head's bias for a key that lies d positions after it.
 type relativeBias struct {
-	heads   int
-	buckets []int32 // (T, 2)
+	heads int
+	// buckets maps each distance between query and key to a row of the weight table. It has two entries per distance:
+	// one for a key before the query, and one for a key after it.
+	buckets []int32
 }
 
 func relativeBiasKind() LayerKind {

@@ -30,9 +30,9 @@ func rmsNormKind() LayerKind {
 			if l.centered {
 				params[0].Init = params[1].Init // A zero-centered weight starts at zero, like a bias.
 			}
-			// Keep holds the normalized input and the inverse root mean square of each row.
+			// Save the normalized input and the inverse root mean square of each row for the backward pass.
 			return Fitted{Layer: l, Out: in, Params: params[:min(len(params), 1)], Keep: []int{each * cols, each},
-				Work: 2 * cols} // Work holds a row of zeros and the scale.
+				Work: 2 * cols} // The work buffer holds a row of zeros and the per-column scale factors.
 		},
 	}
 }
@@ -94,7 +94,7 @@ func l2NormKind() LayerKind {
 			}
 			x := s.operand()
 			formula := s.compose(x.Div(x.Mul(x).Sum(len(x.Shape) - 1).Plus(l2Epsilon).Sqrt())).Layer.(composition)
-			// Keep holds the inverse length of each row.
+			// Save the inverse L2 norm of each row for the backward pass.
 			return Fitted{Layer: l2Norm{formula, each, cols}, Out: in, Keep: []int{each}, Work: cols}
 		},
 	}

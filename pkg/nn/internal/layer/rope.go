@@ -13,8 +13,10 @@ import (
 // That point is rotated by the angle position*frequencies[i] and multiplied by scale. Elements from index 2n on are
 // left unchanged.
 type rope struct {
-	frequencies []float32 // nil without RoPE
-	width       int       // width is the number of elements in a head.
+	// frequencies holds the angle per position for each rotated pair of elements. It is nil if the layer has no rotary
+	// embeddings.
+	frequencies []float32
+	width       int // width is the number of elements in a head.
 	scale       float64
 }
 

@@ -41,8 +41,8 @@ type Recomputer interface {
 	Recompute(p *Pass)
 }
 
-// fused returns the activations that a layer must save in order to backpropagate through a, when a is fused into that
-// layer.
+// fused returns the tensors that a layer must save for its backward pass if this activation function is fused into it.
+// That is the layer's output, or nothing if there is no activation function.
 func (a Activation) fused() Saved {
 	if a.Act == tensor.ActNone {
 		return SavesNothing

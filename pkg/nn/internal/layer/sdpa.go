@@ -32,8 +32,8 @@ type SDPA struct {
 	factor float32 // factor scales the scores before the softmax. 0 means 1/sqrt(width).
 	fused  bool    // fused means that a single input holds q, k and v side by side.
 	biased bool    // biased means that a fourth input holds a relative position bias, which is added to the scores.
-	// masks and maskRows are the lengths of the head axis and the query axis of the mask, which is the last input. Both
-	// are 0 if there is no mask.
+	// masks and maskRows describe the shape of the attention mask, which is the layer's last input. masks is the length
+	// of its head axis, and maskRows is the length of its query axis. Both are 0 if there is no mask.
 	masks, maskRows int
 	keep            float32 // keep is 1 minus the dropout rate.
 	rope            rope
@@ -146,8 +146,8 @@ const (
 	operandV
 )
 
-// operand locates the queries, keys or values, depending on i. It returns the index of the layer input that holds them,
-// the row length of that input, and their first column.
+// operand locates the queries, the keys or the values among the layer's inputs, and i selects which of the three. It
+// returns the index of the input that holds them, the row length of that input, and their first column.
 func (l SDPA) operand(i int) (input, stride, column int) {
 	switch {
 	case l.fused:
@@ -181,7 +181,8 @@ func (l SDPA) Backward(p *Pass) {
 type sdpaTensors struct {
 	x, dx [4][]float32
 	y, dy []float32
-	// flags has one entry per position, and marks padding with the value skipped. It is empty if there is no padding.
+	// flags has one entry per position, which equals the constant skipped if that position is padding. It is empty if
+	// there is no padding.
 	flags []int32
 }
 
@@ -193,7 +194,7 @@ type sdpaBatch struct {
 	p       *Pass
 	offsets []int      // offsets holds the record boundaries. It is nil if all records have a fixed length.
 	past    int        // past is the number of earlier positions in the KV cache.
-	table   *ropeTable // nil without RoPE
+	table   *ropeTable // table holds the cosines and sines of the rotary embeddings. It is nil if the layer has none.
 	tables  ropeTables
 	each    int  // each is the number of key/value heads per task.
 	joins   bool // joins means that a task may compute several heads in the same kernel calls.

@@ -25,33 +25,42 @@ type sdpaHead struct {
 	row      int // row is the index of the record in the batch.
 	first, n int // first and n are the record's first position in the batch and its length.
 
-	k, v, dk, dv []float32 // (keys, W); k has RoPE applied
+	// k and v hold the keys and the values, and dk and dv their gradients. Each has the shape (keys, head width). The
+	// keys already have rotary embeddings applied.
+	k, v, dk, dv []float32
 	spare        []float32 // spare is a temporary buffer for RoPE, as large as k.
-	// kT and vT are the transposed keys and values, (W, ld). They are transposed once and reused for all query blocks.
-	// In this layout each score is one sequential sum, so its rounding does not depend on the number of keys.
+	// kT and vT are the transposed keys and values, with the shape (head width, ld), where ld is the padded number of
+	// keys. They are transposed once and reused for all query blocks. In this layout each score is one sequential sum,
+	// so its rounding does not depend on the number of keys.
 	kT, vT []float32
 	ld     int
 	base   int // base is the sequence position of the first key in kT and of the first value in v.
 
-	q, dq               []float32 // (QueryBlock, W); q is scaled and has RoPE applied
-	probs, mask, dprobs []float32 // (QueryBlock, keys)
+	// q holds one block of queries, and dq their gradient. Both have the shape (QueryBlock, head width). The queries
+	// are already scaled and have rotary embeddings applied.
+	q, dq []float32
+	// These buffers hold the attention probabilities of one block of queries, their dropout mask and their gradient.
+	// Each has the shape (QueryBlock, keys).
+	probs, mask, dprobs []float32
 }
 
 // paddedKeys returns the row length of a transposed matrix of n keys. It rounds n up to an odd number of cache lines,
 // so that the rows do not compete for the same cache sets.
 func paddedKeys(n int) int { return ((n+15)/16 | 1) * 16 }
 
-// Scratch returns the sizes of the scratch buffers of one head, in elements, for a record of n positions that follows
-// past cached positions. keys, block and scores are the sizes of one buffer of keys, of queries and of scores. all is
-// the total over all buffers.
+// Scratch returns the sizes of the scratch buffers of one attention head, in elements. n is the length of the record,
+// and past is the number of earlier positions in the KV cache.
+//
+// The result keys is the size of one buffer of keys, block is the size of one block of queries, and scores is the size
+// of one score matrix. The result all is the total size of all buffers.
 func (l SDPA) Scratch(n, past int) (keys, block, scores, all int) {
 	queries, s := min(QueryBlock, n), l.keysFor(n)
 	keys, block, scores = paddedKeys(s)*l.width, (queries*l.width+15)/16*16, queries*paddedKeys(min(past+s, l.blockKeys()))
 	return keys, block, scores, 7*keys + 2*block + 3*scores
 }
 
-// joinedElements limits how many heads are computed at once. Their keys together, and their scores together, may have
-// at most this many elements.
+// joinedElements limits how many attention heads are computed in the same kernel calls. The keys of all these heads may
+// have at most this many elements in total. The same limit applies to their scores.
 const joinedElements = 6 << 10
 
 // joinable returns the largest number of heads that can be computed at once for this record.
@@ -129,7 +138,8 @@ func (h *sdpaHead) loadKeys() {
 	h.appendToCache()
 }
 
-// transpose writes the transpose of x, (keys, W), to dst, (W, ld). The columns after the last key are zeros.
+// transpose writes the transpose of x, a matrix of keys or values, to dst. The rows of dst are padded with zeros to the
+// length h.ld.
 func (h *sdpaHead) transpose(dst, x []float32) {
 	clear(x[h.keysFor(h.n)*h.columns():])
 	h.eng.Transpose(dst, x, h.ld, h.columns())
@@ -196,8 +206,9 @@ func (h *sdpaHead) hide(scores []float32, first, query int) {
 	}
 }
 
-// queryBlock is a block of m consecutive queries of one query head, starting at position from. seen is the number of
-// consecutive keys that the block attends to. The first of these keys is at position sdpaHead.base + key.
+// queryBlock is a block of consecutive queries of one query head. from is the position of its first query, and m is the
+// number of queries. The block attends to a range of consecutive keys, which starts at position sdpaHead.base + key and
+// has the length seen.
 type queryBlock struct{ head, from, m, key, seen int }
 
 // blocks returns the total number of query blocks in the query heads that share this key/value head.

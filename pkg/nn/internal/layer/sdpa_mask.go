@@ -37,8 +37,9 @@ func (h *sdpaHead) maskAt(head, query int) int {
 	return ((h.row*h.masks+min(head, h.masks-1))*h.maskRows + min(query, h.maskRows-1)) * h.keys
 }
 
-// maskRun returns how many elements of an (m, seen) score matrix can be combined with the mask in one contiguous
-// operation. That is the whole matrix if the mask has the same layout, and one row otherwise.
+// maskRun returns the number of attention scores that can be combined with the mask in one contiguous operation. The
+// score matrix has m rows, and seen is its number of columns. The result is the size of the whole matrix if the mask
+// has the same layout, and the size of one row otherwise.
 func (h *sdpaHead) maskRun(m, seen int) int {
 	if h.maskRows > 1 && seen == h.keys {
 		return m * seen

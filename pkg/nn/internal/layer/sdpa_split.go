@@ -22,7 +22,9 @@ type sdpaSplit struct {
 	stage   sdpaStage
 	first   int  // first is the first query block of the current round.
 	last    bool // last means that the current round is the final one.
-	// shared holds, for each head, dK and dV followed by P, dS and Q of each query block in the current round.
+	// shared is the memory through which the tasks of the backward pass exchange results. For each head, it holds the
+	// gradients of the keys and values. They are followed by the queries, the score gradients and the probabilities of
+	// each query block in the current round.
 	shared []float32
 }
 
@@ -80,8 +82,8 @@ func (s *sdpaSplit) headSize() int {
 	return 2*keys + s.cuts*(block+2*scores)
 }
 
-// share points the buffers of h at the shared memory. i is the index of the head in the batch, and present is the index
-// of the query block within the current round.
+// share makes h keep its buffers in s.shared, so that other tasks can read its results. i is the index of the head in
+// the batch, and present is the index of the query block within the current round.
 func (s *sdpaSplit) share(h *sdpaHead, i, present int) {
 	keys, block, scores, _ := s.b.Scratch(s.longest, 0)
 	head := s.shared[i*s.headSize():]

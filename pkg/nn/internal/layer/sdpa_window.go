@@ -36,8 +36,9 @@ func (l SDPA) endKey(query int) int {
 	return query + l.reach() + 1
 }
 
-// Seen estimates the fraction of Fitted.MACs that applies to an average query, if records have fill times the maximum
-// length. It is the average number of keys that a query attends to, divided by the largest possible number.
+// Seen estimates which fraction of the layer's maximum work (Fitted.MACs) is really performed. fill is the length of a
+// typical record divided by the maximum length. The result is the average number of keys that a query attends to,
+// divided by the largest possible number.
 func (l SDPA) Seen(fill float64) float64 {
 	length, most := float64(fill*float64(l.keys)), float64(l.span(1))
 	keys := min(length, most)
@@ -47,8 +48,9 @@ func (l SDPA) Seen(fill float64) float64 {
 	return keys / most
 }
 
-// The KV cache of a head holds the transposed keys (W, ld), followed by the values (ld, W). It starts at position
-// firstKey(past), and has enough spare capacity for one more block of positions.
+// The KV cache of a head holds its transposed keys, with the shape (head width, capacity), followed by its values, with
+// the shape (capacity, head width). It starts at the first position that the next query needs (see firstKey), and has
+// enough spare capacity for one more block of positions.
 
 // Resized implements Resizer.
 func (l SDPA) Resized(cache []float32, positions int) []float32 {

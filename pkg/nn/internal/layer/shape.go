@@ -35,7 +35,7 @@ func fitReshape(s *Site) Fitted {
 		return Fitted{}
 	}
 	out := append([]int(nil), s.Ints("shape")...)
-	free, product := -1, 1.0 // product is a float, because an int could overflow to 0.
+	free, product := -1, 1.0 // Multiply the axis lengths as floats, because an int product could overflow to 0.
 	for i, d := range out {
 		switch {
 		case d == -1 && free < 0:

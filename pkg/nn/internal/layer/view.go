@@ -38,14 +38,18 @@ type View struct {
 	Packed          []*tensor.Packed
 	Grads           []tensor.Grad
 
-	Words  []int32   // Words holds the per-lane statistics of the step, starting at this layer's words in lane 0.
+	// Words holds the statistics that layers report for each lane (slice of the batch), encoded as int32 values. It
+	// starts at this layer's values for lane 0.
+	Words  []int32
 	Stride int       // Stride is the distance in Words from one lane to the next.
 	Pooled []float64 // Pooled holds the global batch statistics that the layer keeps for Commit. It is set only in training.
 
 	Past  int       // Past is the number of earlier positions in the KV cache.
 	Cache []float32 // Cache is the layer's part of the KV cache, or nil if there is no cache.
 
-	Shared []int32                   // Shared is the buffer for all-reduces inside the layer, with the shape (lanes, words).
+	// Shared is the buffer for all-reduces inside the layer, as in batch normalization. It has the same number of
+	// entries for each lane.
+	Shared []int32
 	Share  func(words []int32) error // Share sums words over all workers, in place. It is nil if there is only one worker.
 	Err    *error                    // Err points to the first error of the step.
 }
@@ -60,7 +64,7 @@ type Node struct {
 	Steps           int   // Steps is the length of the first axis of the first input.
 	Params, Buffers []int // Params and Buffers hold the indices of the layer's tensors in View.Values and View.Buffers.
 
-	X, DX           [][]float32 // per input
+	X, DX           [][]float32 // X holds the layer's inputs, and DX holds their gradients.
 	Adds            []bool      // Adds[i] means that DX[i] already holds a gradient, to which the layer must add.
 	Keep, KeepLanes [][]float32
 	KeepInts        [][]int32

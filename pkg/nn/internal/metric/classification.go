@@ -74,7 +74,7 @@ func (c Counts) F1() float64 { return 2 * c.Correct / (c.Actual + c.Predicted) }
 // [Counts] of every class.
 type ClassScore struct {
 	Classes int
-	Class   int // -1 for the macro average
+	Class   int // Class is the index of the class to score, or -1 for the macro average.
 	Of      func(Counts) float64
 }
 

@@ -13,20 +13,20 @@ type Metric interface {
 // Batch holds rows of outputs and their targets.
 type Batch struct {
 	Cols    int
-	Logits  []float32 // (rows, Cols), the values that the loss reads
-	Output  []float32 // (rows, Cols), the output of the network
-	Classes []int32   // (rows), the targets of classification
-	Y       []float32 // (rows, Cols), the targets of regression
-	Weight  []float32 // (rows), 0 for rows that are masked
-	Loss    []float32 // (rows), not weighted
+	Logits  []float32 // Logits holds the network's outputs in the form that the loss reads, with the shape (rows, Cols).
+	Output  []float32 // Output holds the network's final outputs, with the shape (rows, Cols).
+	Classes []int32   // Classes holds the target class of each row, for classification.
+	Y       []float32 // Y holds the regression targets, with the shape (rows, Cols).
+	Weight  []float32 // Weight holds the weight of each row. It is 0 for masked rows.
+	Loss    []float32 // Loss holds the unweighted loss of each row.
 	// Ranks is set only for retrieval. For each row, it holds the number of candidates that rank ahead of the correct
 	// one.
 	Ranks []float32
 	// Offsets is set if records have variable lengths. It holds the first row of each record, followed by the total
 	// number of rows.
 	Offsets []int
-	// Scaling undoes the per-record normalization of regression targets. It has the shape (rows, Scaled, 2), and entry
-	// c % Scaled of a row holds the scale and the shift for column c. Scaled is 0 if there is no such normalization.
+	// Scaling undoes the per-record normalization of regression targets. Each row has Scaled pairs of a scale and a
+	// shift, and column c uses pair c % Scaled. Scaled is 0 if there is no such normalization.
 	Scaling []float32
 	Scaled  int
 }

@@ -5,7 +5,8 @@ import (
 	"slices"
 )
 
-// MAE is the mean absolute error over all columns, times Unit.
+// MAE is the mean absolute error over all columns. The result is multiplied by Unit, which converts it to the units of
+// the data.
 type MAE struct {
 	mean
 	Unit float64
@@ -27,7 +28,8 @@ func (MAE) Add(stats []float64, b *Batch, from, to int) {
 // Value implements Metric.
 func (m MAE) Value(stats []float64) float64 { return m.Unit * m.mean.Value(stats) }
 
-// RMSE is the root of the mean squared error over all columns, times Unit.
+// RMSE is the root mean squared error over all columns. The result is multiplied by Unit, which converts it to the
+// units of the data.
 type RMSE struct {
 	mean
 	Unit float64

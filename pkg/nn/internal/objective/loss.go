@@ -10,8 +10,9 @@ import (
 // Loss is the function that training minimizes. It is computed per row. A record has one row for each position that has
 // a target.
 type Loss interface {
-	// Rows returns the number of rows per record, and Count returns the number of terms in the loss of one row. The
-	// loss of a batch is the weighted sum over its rows, divided by the weighted sum of Count.
+	// Rows returns the number of predictions (rows) per record for which the loss is computed. Count returns the number
+	// of terms that are summed in the loss of one row. The loss of a batch is the weighted sum of its rows' losses,
+	// divided by the weighted sum of Count.
 	Rows() int
 	Count() int
 	// Compute writes the loss of each row to p.Loss. If p.DX is not nil, it also writes the gradient of the summed
@@ -24,13 +25,13 @@ type Loss interface {
 // of records times Loss.Rows().
 type LossPass struct {
 	*layer.Pass
-	X      []float32 // (n, columns), output of the network
+	X      []float32 // X is the output of the network, with the shape (rows, columns).
 	DX     []float32 // DX receives the gradient of X. It is nil if only the loss is needed.
-	Loss   []float32 // (n), not weighted
-	Weight []float32 // (n), the weights of the records; 1 without weights
+	Loss   []float32 // Loss receives the unweighted loss of each row.
+	Weight []float32 // Weight holds each row's weight, which comes from its record. It is 1 if the data has no weights.
 	Counts []float32 // Counts holds the weight of each row in the metrics. It starts as a copy of Weight.
-	// Classes holds the targets of classification, and Y holds the targets of regression. Shares and Others describe
-	// mixup, as in Batch.
+	// Classes holds the targets of classification, and Y holds the targets of regression. With mixup, Others holds the
+	// second class of each target, and Shares holds the fraction of the mixture that belongs to the first class.
 	Classes []int32
 	Y       []float32
 	Shares  []float32
@@ -40,8 +41,8 @@ type LossPass struct {
 	Scratch []float32
 	Work    []float64
 
-	// divisors holds a factor per row by which Loss.Count is multiplied in the denominator of the batch loss. It is nil
-	// unless the loss is Raw.
+	// divisors is set only for a [Raw] loss, which defines its own denominator. The batch loss is then divided by the
+	// weighted sum of Loss.Count times each row's divisor.
 	divisors []float32
 }
 
@@ -51,10 +52,10 @@ type ClassWeigher interface {
 	Weigh(class int32) float32
 }
 
-// Estimator is a loss that reads several outputs for each number of the target.
+// Estimator is a loss that reads several outputs for each regression target, such as a set of quantiles.
 type Estimator interface {
-	// Estimates selects one point estimate for each target number from the outputs, and stores those in b for the
-	// metrics. scratch is as large as the outputs.
+	// Estimates selects one point estimate for each regression target from the network's outputs. It stores the
+	// estimates in b, where the metrics read them. scratch is as large as the outputs.
 	Estimates(b *metric.Batch, scratch []float32)
 }
 

@@ -120,12 +120,16 @@ func (l OfBatch) Values(lanes int) float64 {
 
 // gathered holds the buffers of an OfBatch loss, including the features gathered from all workers.
 type gathered struct {
-	words   []int32 // (lanes, laneWords)
-	first   []int   // first holds the index of each lane's first record in the global batch.
+	// words is the all-reduce buffer. For each lane (slice of the batch), it holds the record count and the features of
+	// the records.
+	words   []int32
+	first   []int // first holds the index of each lane's first record in the global batch.
 	records int
 
-	own, dOwn  []float32 // (local records, F)
-	all, dAll  []float32 // (B, F)
+	// own holds the features of this worker's records, and dOwn their gradient. Both have one row per local record.
+	own, dOwn []float32
+	// all holds the features of all records in the global batch, and dAll their gradient. Both have one row per record.
+	all, dAll  []float32
 	size, loss [1]float32
 }
 

@@ -15,8 +15,8 @@ type composedLoss struct {
 	rows, count int
 	x, Y        int  // x and Y are the numbers of elements per row in the output and in the target.
 	class       bool // class means that the target is a class index, which the program reads as a float32.
-	// partial means that the formula may be undefined for the placeholder targets of rows with weight 0, so their
-	// results must be cleared.
+	// partial means that the loss formula may be undefined for some targets. Rows with weight 0 hold only placeholder
+	// targets, so their losses and gradients must be cleared.
 	partial bool
 	labels  bool // labels means that the target is multi-label: each element is an independent probability.
 }

@@ -95,16 +95,20 @@ func (l Contrastive) Values(lanes int) float64 {
 // grouped by input: all anchors come first, then all positives, then the hard negatives. Candidate i is therefore the
 // positive of anchor i.
 type globalBatch struct {
-	words   []int32 // (lanes, laneWords)
-	first   []int   // first holds the index of each lane's first record in the global batch.
+	// words is the all-reduce buffer. For each lane (slice of the batch), it holds the record count and the encoded
+	// records; see recordWords.
+	words   []int32
+	first   []int // first holds the index of each lane's first record in the global batch.
 	records int
 
-	weights, loss   []float32 // (B)
-	positives       []int32   // positives holds the correct candidate of each anchor, which is simply 0, 1, 2, and so on.
-	hashes          []uint64  // (towers*B)
-	inverses        []float32 // inverses holds the inverse L2 norm of each embedding, (towers*B).
-	units, dunits   []float32 // (towers*B, dim)
-	scores, dscores []float32 // (B, C)
+	weights, loss []float32 // weights and loss hold the weight and the loss of each record in the global batch.
+	positives     []int32   // positives holds the correct candidate of each anchor, which is simply 0, 1, 2, and so on.
+	hashes        []uint64  // hashes holds a hash of the input behind each embedding, which is used to detect duplicates.
+	inverses      []float32 // inverses holds the inverse L2 norm of each embedding.
+	// units holds the embeddings scaled to unit length, and dunits their gradient. Both have one row per embedding.
+	units, dunits []float32
+	// scores holds the scaled similarities, and dscores their gradient. Both have the shape (anchors, candidates).
+	scores, dscores []float32
 }
 
 func (l Contrastive) newGlobalBatch(lanes int, mem *tensor.Arena) *globalBatch {

@@ -80,8 +80,8 @@ func (s *LossSite) classWeights(field string) (weights []float32) {
 	return weights
 }
 
-// classes checks that the target is a class and that the network's output has width
-// numbers for each target.
+// classes checks that the target is a class. It also checks that the network outputs the right number of values for
+// each target, which is given by width.
 func (s *LossSite) classes(kind string, width int) bool {
 	if s.Target.Kind != record.TargetClass {
 		s.Fail("%s needs a class as target, but the dataset has %s; if the numbers are classes, give the target the type category in data.columns, "+
@@ -93,7 +93,8 @@ func (s *LossSite) classes(kind string, width int) bool {
 		return false
 	}
 	want := append(slices.Clone(s.Target.Shape), width)
-	column := s.Target.Size() == 1 && slices.Equal(s.Out, []int{width}) // classes of shape (N, 1)
+	// Also accept a dataset that stores one class per record as a column, with the shape (records, 1).
+	column := s.Target.Size() == 1 && slices.Equal(s.Out, []int{width})
 	if !column && !slices.Equal(s.Out, want) {
 		s.FailModel("the network's output is %s, but %s with %d classes needs %s", shapes.String(s.Out), kind, s.Target.Classes, shapes.String(want))
 		return false

@@ -81,8 +81,8 @@ func (s *LossSite) composeLayers(x, y []int) (l composedLoss, ok bool) {
 	return l, true
 }
 
-// shapesLike checks the output and the target in the same way as the built-in loss named like. It returns the shapes of
-// one row's output and target.
+// shapesLike checks the output and the target of a custom loss. The argument like is the name of a built-in loss, whose
+// checks it applies. It returns the shapes of one row's output and target.
 func (s *LossSite) shapesLike(like, name string) (x, y []int, ok bool) {
 	if like == "cross_entropy" {
 		return []int{s.Target.Classes}, []int{1}, s.classes(name, s.Target.Classes)

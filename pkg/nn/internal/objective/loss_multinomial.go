@@ -65,9 +65,9 @@ func (Multinomial) Rows() int { return 1 }
 // Count implements Loss.
 func (Multinomial) Count() int { return 1 }
 
-// Compute implements [Loss]. It computes the cross-entropy for the first target class, and then corrects the loss and
-// the gradient so that the target probability is spread equally over all target classes. CrossEntropy.mix uses the same
-// technique.
+// Compute implements [Loss]. It first computes the cross-entropy as if the first class in the target list were the only
+// one. It then corrects the loss and the gradient, so that the target probability is spread equally over all classes in
+// the list. CrossEntropy.mix uses the same technique.
 func (l Multinomial) Compute(p *LossPass) {
 	copy(p.Scratch, p.X)
 	for r := range p.Loss {

@@ -79,7 +79,7 @@ func PredictsMean(loss schema.Node) bool {
 	return loss.Kind == quantileLoss && loss.Fields["mean"] == true
 }
 
-// OutputsPerNumber returns how many outputs a loss reads for each number of the target.
+// OutputsPerNumber returns how many network outputs a loss reads for each regression target, such as one per quantile.
 func OutputsPerNumber(loss schema.Node) int {
 	if PredictsMean(loss) {
 		return len(Quantiles(loss)) + 1
@@ -96,7 +96,7 @@ func Quantiles(loss schema.Node) []float64 {
 	return a.Floats("quantiles")
 }
 
-// Estimates implements [Estimator]. It sorts the predicted quantiles of each target number, as prediction does, and
+// Estimates implements [Estimator]. It sorts the predicted quantiles of each regression target, as prediction does, and
 // selects the quantile whose level is closest to the median.
 func (l Pinball) Estimates(b *metric.Batch, scratch []float32) {
 	middle, n := 0, l.width

@@ -12,13 +12,13 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// Raw is a custom loss that reads the output and the target of a whole record, which may have unrelated shapes. The
-// loss of a batch is
+// Raw is a custom loss that reads the output and the target of a whole record, which may have unrelated shapes. It
+// computes a loss and a divisor for each record. The loss of a batch is
 //
 //	sum(weight * loss) / sum(weight * divisor)
 //
-// Both sums are known only after the all-reduce, so the optimizer does the division. It does the same for every job
-// with a single loss.
+// Both sums are known only after the all-reduce, so the gradient is divided later, by the optimizer. Every job with a
+// single loss normalizes its gradient in this way.
 type Raw struct {
 	program *autodiff.Program // program computes the loss and the divisor of one record.
 	x, y    int               // x and y are the numbers of elements per record in the output and in the target.

@@ -9,10 +9,12 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// Wide is a custom loss that reads K outputs for each of the T numbers of its target, such as a mean and a standard
-// deviation. If T is 1, the output of a record has the shape (K).
+// Wide is a custom loss that reads several outputs for each regression target, such as a mean and a standard deviation.
+// For B records with T targets each, and K outputs per target, the shapes are:
 //
 //	x, dx  (B, K, T)      y  (B, T)
+//
+// If T is 1, the output of a record has the shape (K).
 type Wide struct {
 	composedLoss
 	// Predicts gives the meaning of each of the K outputs, such as "estimate" or "log_scale". It comes from the loss's
@@ -41,8 +43,8 @@ func declaredOutputs(loss schema.Node) []string {
 	return schema.CheckArgs(schema.Entry{Fields: []schema.Field{predictsSchema()}}, only, new(schema.Errors)).Texts(predictsField)
 }
 
-// isWide reports whether a custom loss reads several outputs per target number or declares what its outputs predict,
-// and so must be set up as a Wide.
+// isWide reports whether a custom loss must be set up as a [Wide]. That is the case if it reads several outputs per
+// regression target, or if it declares what its outputs predict.
 func (s *LossSite) isWide() bool {
 	return len(s.Texts(predictsField)) > 0 || s.Text("like") == "mse" && s.Target.Kind == record.TargetValue && shapes.Size(s.Out) > s.Target.Size()
 }
@@ -72,8 +74,9 @@ func fitWide(s *LossSite) Loss {
 	return nil
 }
 
-// Estimates implements [Estimator]. It selects the output that is declared as "estimate". If there is none, it selects
-// the first output, but then no metric of the job reads the result.
+// Estimates implements [Estimator]. It selects the output that the loss's "predicts" field declares as "estimate". If
+// there is no such output, it selects the first one. That choice is harmless, because none of the job's metrics then
+// reads the result.
 func (l Wide) Estimates(b *metric.Batch, scratch []float32) {
 	rows, at := len(b.Logits)/l.x, max(slices.Index(l.Predicts, estimate), 0)*l.Y
 	for r := range rows {
@@ -82,7 +85,8 @@ func (l Wide) Estimates(b *metric.Batch, scratch []float32) {
 	b.Output, b.Cols = scratch[:rows*l.Y], l.Y
 }
 
-// needEstimate checks that a regression metric has exactly one output to compare with each number of the target.
+// needEstimate checks that the loss provides exactly one output per regression target, which a regression metric can
+// compare with that target.
 func (s *LossSite) needEstimate(name string, loss Loss) {
 	s.needNumbers(name)
 	if l, ok := loss.(Raw); ok && l.x != l.y {

@@ -2,7 +2,8 @@ package optim
 
 import "github.com/lockstep-ml/lockstep/pkg/tensor"
 
-// Adadelta updates parameters as follows:
+// Adadelta updates each weight w from its gradient g as follows. v and u are the running averages of the squared
+// gradient and of the squared update.
 //
 //	g += decay*w
 //	v  = rho*v + (1-rho)*g²

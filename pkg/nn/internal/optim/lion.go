@@ -1,12 +1,13 @@
 package optim
 
-// Lion moves every parameter by the same amount, in a direction given by the sign of c:
+// Lion is the optimizer that moves every weight by the same amount, in the direction of a sign. With the weight w, its
+// gradient g and the momentum m, one update is:
 //
 //	c  = beta1*m + (1-beta1)*g
 //	w -= lr*(sign(c) + decay*w)
 //	m  = beta2*m + (1-beta2)*g
 //
-// Rest1 and Rest2 are 1-beta1 and 1-beta2.
+// The fields Rest1 and Rest2 hold 1-beta1 and 1-beta2.
 type Lion struct {
 	Beta1, Rest1, Beta2, Rest2, Decay float32
 }

@@ -28,7 +28,7 @@ type Rester interface {
 type Update struct {
 	Engine *tensor.Engine
 	W, G   []float32   // W holds the parameters, and G holds their mean gradient. The rule may overwrite G.
-	Slots  [][]float32 // in the order of Rule.Slots
+	Slots  [][]float32 // Slots holds the optimizer's state arrays for W, in the order in which Rule.Slots lists them.
 	T      int         // T is the number of this update, starting at 1.
 	LR     float32
 	Decay  float64 // Decay multiplies the rule's weight decay for this tensor.

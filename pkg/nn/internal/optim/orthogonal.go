@@ -39,8 +39,9 @@ func (m Matrix) Gain() float64 { return 0.2 * math.Sqrt(float64(max(m.Rows, m.Co
 // side returns the shorter dimension of the matrix, which is the size of the square Gram matrix R.
 func (m Matrix) side() int { return min(m.Rows, m.Columns) }
 
-// runs splits the five Newton-Schulz iterations into runs, and returns the length of each. The Gram matrix R is
-// recomputed from X at the start of each run. Unused entries are 0.
+// runs returns a schedule for the five Newton-Schulz iterations. A run is a series of iterations that work on the Gram
+// matrix alone, which is recomputed from the input at the start of each run. Each entry of the result is the number of
+// iterations in one run, and unused entries are 0.
 func (m Matrix) runs() [5]int {
 	if 2*max(m.Rows, m.Columns) > 3*m.side() {
 		return [5]int{2, 3}

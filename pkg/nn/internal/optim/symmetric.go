@@ -37,13 +37,13 @@ func (s *Symmetric) divide(n, stripe, threads int) {
 	}
 }
 
-// tile returns the i-th tile, counting from the longest stripe. If i is out of range, it returns the total number of
-// tiles as its second result.
+// tile returns the i-th tile of the result matrix. The tiles are numbered stripe by stripe, starting with the bottom
+// stripe, which is the longest. If i is out of range, the second result is the total number of tiles.
 func (s *Symmetric) tile(i int) (t tile, tiles int) {
 	for t.top = (s.n - 1) / s.stripe * s.stripe; t.top >= 0; t.top -= s.stripe {
 		end := min(t.top+s.stripe, s.n)
-		// Merge a narrow remainder of columns into the last tile. As a tile of its own, it would be summed in a
-		// different order.
+		// If only a few columns are left over, merge them into the last tile. In a tile of their own, they would be
+		// computed by the kernel for narrow products, which sums in a different order.
 		across := max((end+s.cols-tileUnit/2)/s.cols, 1)
 		for t.row = t.top; t.row < end; t.row += s.rows {
 			t.rows = min(s.rows, end-t.row)

@@ -31,9 +31,9 @@ const BucketSize = 1 << 18
 // needed for the fractional part before rounding.
 const Limit = 1 << (30 - tensor.RoundingBits)
 
-// Shift returns the base-2 logarithm of the largest magnitude that each quantized term may have, so that a sum of all
-// the terms stays within 2^30. For widths below 32 bits, the result also leaves space for the fractional bits of
-// stochastic rounding.
+// Shift returns how many bits of magnitude each quantized term of a sum may use, so that the sum of all terms stays
+// within 2^30. A term may be as large as 2^Shift. If width is below 32 bits, the result also leaves space for the
+// fractional bits of stochastic rounding.
 func Shift(width, terms int) int {
 	spare := bits.Len(uint(terms - 1))
 	if width < 32 {
@@ -52,9 +52,11 @@ func Unit(top float64, width, terms int) float64 {
 	return math.Ldexp(top, -Shift(width, terms))
 }
 
-// Range returns the real value that the largest allowed integer should represent when x is quantized as one of several
-// terms of a sum. It is at least the largest magnitude in x. It is larger if a typical block of x would otherwise need
-// more than width bits per element.
+// Range returns the quantization range for the vector x, which is the real value that the largest allowed integer
+// represents. terms is the number of vectors that will be summed.
+//
+// The range is at least the largest magnitude in x. It is larger if a typical block of x would otherwise need more than
+// width bits per element.
 func Range(eng *tensor.Engine, x []float32, width, terms int) float32 {
 	top := eng.MaxAbs(x)
 	if width == 32 {
@@ -73,14 +75,16 @@ func Range(eng *tensor.Engine, x []float32, width, terms int) float32 {
 	return max(top, float32(math.Ldexp(float64(math.Float32frombits(uint32(typical))), Shift(width, terms)-(width-2))))
 }
 
-// Excess returns how many more bits per element a typical block of sum needs than was intended. sum is the total over
-// the given number of lanes, before its final rounding to width bits.
+// Excess measures how far a quantized all-reduce result exceeds its expected size. It returns the number of extra bits
+// per element in a typical block. sum is the total over the given number of lanes, before its final rounding to width
+// bits.
 func Excess(sum []int32, width, lanes int) float64 {
 	var s sample
 	return meanAbove(s.take(len(sum), func(from, to int) int { return bitpack.Width(sum[from:to]) }), 0) - sumWidth(width, lanes)
 }
 
-// sumWidth returns the expected bits per element of a typical block of a sum over the lanes, before the final rounding.
+// sumWidth returns how many bits per element a typical block is expected to need after the quantized vectors of all
+// lanes have been added. That sum is rounded back to width bits only afterwards.
 func sumWidth(width, lanes int) float64 {
 	return float64(width) - 0.5 + float64(detmath.Log(float64(lanes))*(0.5/math.Ln2))
 }

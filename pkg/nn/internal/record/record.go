@@ -48,8 +48,9 @@ type Column struct {
 	// Offsets holds the record boundaries of an input of variable length. Record r has the positions from Offsets[r] up
 	// to, but not including, Offsets[r+1]. Offsets[0] is 0.
 	Offsets []int
-	// Mask holds the weights of a target in the loss and the metrics. There is normally one weight per record. With
-	// Target.Along there is one per position, and an Incomplete class target has one per class label.
+	// Mask holds the weights of a target in the loss and the metrics. There is normally one weight per record. If
+	// Target.Along is set, there is one per sequence position. For a class target with Target.Incomplete set, there is
+	// one per class label.
 	//
 	// A weight of 0 excludes the target, but the target must still be a finite number or a valid class. If Mask is nil,
 	// all weights are 1.
@@ -130,7 +131,8 @@ type Batch struct {
 	//
 	// Deprecated: use Inputs[0].F32.
 	X []float32
-	// Tokens is like X, for tokens.
+	// Tokens holds a second reference to the token ids of an unnamed input. If it is set, networks read it instead of
+	// Inputs[0].
 	//
 	// Deprecated: use Inputs[0].I32.
 	Tokens []int32
@@ -139,7 +141,8 @@ type Batch struct {
 	//
 	// Deprecated: use Targets[0].I32.
 	Classes []int32
-	// Y is like Classes, for numbers.
+	// Y holds a second reference to the values of an unnamed regression target. If it is set, losses read it instead of
+	// Targets[0].
 	//
 	// Deprecated: use Targets[0].F32.
 	Y []float32
@@ -153,8 +156,8 @@ type Batch struct {
 	// Scaling holds a scale and a shift for each column of each record's target, with the shape (rows, Target.Scaled,
 	// 2). Metrics are computed on y*scale + shift. The loss does not use Scaling.
 	Scaling []float32
-	// Records holds the record ids, for audits and for KeepFeatures. The network does not
-	// read them.
+	// Records holds the id of each record. The network does not read the ids. They are used for audits and by
+	// Trainer.KeepFeatures.
 	Records []int64
 
 	// Inputs holds one column per feature in Input.AllFeatures. Targets holds one column per target in

@@ -35,9 +35,9 @@ func (b *Batch) Input(i int) Column { return column(b.Inputs, i, b.X, b.Tokens) 
 // Target returns the column of target i.
 func (b *Batch) Target(i int) Column { return column(b.Targets, i, b.Y, b.Classes) }
 
-// column returns named[i], with its data replaced by the deprecated fields f32 and i32 if those are set and the batch
-// has at most one column, of fixed size. The deprecated fields take precedence because older programs modify them in
-// batches that have both forms.
+// column returns the i-th input or target column of a batch. f32 and i32 are the batch's deprecated fields for an
+// unnamed input or target. If they are set, and the batch has at most one column, of fixed size, they replace the
+// column's data. They take precedence because older programs modify them in batches that have both forms.
 func column(named []Column, i int, f32 []float32, i32 []int32) (c Column) {
 	if i < len(named) {
 		c = named[i]
