@@ -14,16 +14,20 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
 
-// A call that is repeated attaches to the job of the earlier call, if that job's lease has lapsed. Two calls
-// that run side by side get a job each, because either may stop or cancel its own.
+// A call is a user's request to train a job. When the user repeats a call, the new client takes over ("attaches to")
+// the job of the earlier call, provided that the earlier client is gone. Two calls that run at the same time get a job
+// each, because either client may stop or cancel its own job.
 //
-// A call is identified by its user, its attach key, its data and its resolved settings, except the number of workers.
+// Two requests are the same call if they have the same user, attach key, data and resolved settings. The number of
+// workers may differ.
 //
-// fresh=True ends the earlier jobs that the call could attach to, but not those that have a client, another
-// value of Supervised or another plan. The state does not record that a job was fresh, so any later job of a call
-// may supersede an earlier one. A call that still attaches to an earlier job gets a warning.
+// With the Python option fresh=True, a client ends the earlier jobs that its call could attach to. It does not end jobs
+// that still have a client, or that have another value of Supervised or another plan. The replicated state does not
+// record that a job was started with fresh=True, so any later job of a call may supersede an earlier one. A call that
+// still attaches to an earlier job gets a warning.
 
-// Key returns an attach key or a call's digest as the state keeps it, with a fixed length.
+// Key hashes a string by which clients identify a repeated request (an attach key or a digest) to the fixed-length form
+// that the replicated state stores. An empty string stays empty.
 func Key(given string) string {
 	if given == "" {
 		return ""
@@ -32,29 +36,32 @@ func Key(given string) string {
 	return hex.EncodeToString(sum[:16])
 }
 
-// isOpen reports whether a job is unfinished, or its result waits.
+// isOpen reports whether a job is unfinished, or has a result that its client has not saved yet.
 func isOpen(j *cluster.Job) bool { return !j.Phase.Ended() || j.AwaitsCollection() }
 
-// mayContinue reports whether a call could attach to a job, or resume it.
+// mayContinue reports whether a repeated request could take the job over, or resume it after it was cancelled.
 func mayContinue(j *cluster.Job) bool {
 	return isOpen(j) || j.Phase == cluster.Cancelled && !j.Followed
 }
 
-// supersedes reports whether no call gets a job any more, because of a later job of the same call.
+// supersedes reports whether a repeated request must no longer take over j, because the same request has since started
+// the job later.
 func supersedes(later, j *cluster.Job) bool {
 	return later.Call.Leased && (later.Call.Collected || j.LacksModel() || later.Supervised != j.Supervised || later.Call.Scale != j.Call.Scale)
 }
 
-// isSuperseded reports whether a later job supersedes j. all are the jobs of its caller, oldest first, and twins are
-// those that are known to be of the same call.
+// isSuperseded reports whether a later job of the same request rules out taking over j. The slice all holds the jobs
+// with j's owner and attach key, oldest first. The slice twins holds the jobs that are known to come from the same
+// request.
 func isSuperseded(j *cluster.Job, all, twins []*cluster.Job) bool {
 	return slices.ContainsFunc(all[slices.Index(all, j)+1:], func(later *cluster.Job) bool {
 		return supersedes(later, j) && (slices.Contains(twins, later) || sameDigest(later, j))
 	})
 }
 
-// sameDigest reports whether two jobs are of one call with "machines: all", whatever their plans are. The digest alone
-// does not tell folds apart, nor data that only the cluster has.
+// sameDigest reports whether two jobs come from the same request with "machines: all", even if they were planned for
+// different numbers of workers. It also compares the data manifests, because the request's digest does not distinguish
+// cross-validation folds, or data that only the cluster has.
 func sameDigest(a, b *cluster.Job) bool {
 	return a.Call.Digest != "" && a.Call.Digest == b.Call.Digest &&
 		slices.EqualFunc(a.TextFields(), b.TextFields(), func(x, y cluster.TextField) bool {
@@ -62,7 +69,8 @@ func sameDigest(a, b *cluster.Job) bool {
 		})
 }
 
-// MayAttach reports whether a request may turn out to need no new job.
+// MayAttach reports whether a request might take over existing work instead of needing a new job. That is possible if
+// the user has an open job, or a submission in preparation, with the same attach key.
 func MayAttach(s *cluster.State, user, attachKey string) bool {
 	prepares := func(u *cluster.Submission) bool {
 		return attachKey != "" && u.AttachKey == Key(attachKey) && u.Owner == user && u.Phase == cluster.Preparing
@@ -70,8 +78,11 @@ func MayAttach(s *cluster.State, user, attachKey string) bool {
 	return slices.ContainsFunc(s.OfCaller(user, Key(attachKey)), isOpen) || slices.ContainsFunc(s.Submissions(), prepares)
 }
 
-// MayRepeat reports whether a submission may repeat the call of an open job or of another submission, although its input differs
-// or is not known yet. Only its check can tell, so each job gets one such check at a time beyond the limits of its owner.
+// MayRepeat reports whether the submission u might be a repetition of an open job or of another submission, even though
+// its input differs or is not known yet.
+//
+// Only a full validation of u can settle that. The validation is therefore allowed even if the owner has reached a
+// quota, but only for one such submission per job at a time.
 func MayRepeat(s *cluster.State, u *cluster.Submission) bool {
 	isAlike := func(name string, settings []string) bool {
 		return name == u.Name && !contradict(settings, u.Settings)
@@ -90,7 +101,8 @@ func MayRepeat(s *cluster.State, u *cluster.Submission) bool {
 	return repeats
 }
 
-// contradict reports whether two lists of settings give a field different values. Fields that choose workers do not count.
+// contradict reports whether two lists of "field=value" settings give the same field different values. It ignores the
+// fields that only select workers.
 func contradict(a, b []string) bool {
 	first := lastValues(a)
 	for field, value := range lastValues(b) {
@@ -102,9 +114,10 @@ func contradict(a, b []string) bool {
 	return false
 }
 
-// lastValues returns the beginning of the value that each field of some settings ends with.
+// lastValues maps each field in a list of "field=value" settings to the last value that it is given. Long values are
+// truncated.
 func lastValues(settings []string) map[string]string {
-	const compared = 100 // a submission shortens long ones
+	const compared = 100 // Compare only this many bytes, because a submission stores long settings in truncated form.
 	values := map[string]string{}
 	for _, s := range settings {
 		field, value, _ := strings.Cut(s[:min(len(s), compared)], "=")
@@ -113,7 +126,8 @@ func lastValues(settings []string) map[string]string {
 	return values
 }
 
-// ByInput returns the newest open job of a caller whose Call.Input is input, or nil. attachKey is a result of Key.
+// ByInput returns the newest open job with the given user, attach key and input digest (Call.Input), or nil if there is
+// none. attachKey must already be hashed with [Key].
 func ByInput(s *cluster.State, user, attachKey, input string) *cluster.Job {
 	for _, j := range slices.Backward(s.OfCaller(user, attachKey)) {
 		if input != "" && j.Call.Input == input && isOpen(j) {
@@ -130,8 +144,9 @@ type Request interface {
 	GetResumeCancelled() bool
 }
 
-// Planned returns the job whose Call.Scale a request with "machines: all" needs in order to continue it, or nil.
-// It skips the scales that were tried.
+// Planned supports repeating a request with "machines: all". Such a request can only continue an earlier job if it
+// reuses that job's scaling plan (Call.Scale). Planned returns the earlier job, or nil if there is none. It skips jobs
+// whose plan is listed in tried.
 func Planned(s *cluster.State, user string, r Request, tried ...string) *cluster.Job {
 	digest, newest := Key(r.GetCallDigest()), true
 	all := s.OfCaller(user, Key(r.GetAttachKey()))
@@ -148,8 +163,11 @@ func Planned(s *cluster.State, user string, r Request, tried ...string) *cluster
 	return nil
 }
 
-// Attach returns the id of the existing job that a request gets, and whether the request is a retry. If the id is
-// empty, the caller proposes op, which Attach may have told to resume a cancelled job.
+// Attach looks for an existing job that the submission op repeats, and hands that job over to the new client. It
+// returns the job's id. retry is true if this very request (by request id) has already been given the job.
+//
+// If id is empty, there is no such job, and the caller must propose op. In that case Attach may have set op.Resumes, so
+// that op resumes a cancelled job.
 func (c *Clients) Attach(ctx context.Context, op *cluster.Submit, resumeCancelled bool) (id string, retry bool, err error) {
 	compared, lost := map[string]bool{}, map[string]bool{}
 	for {
@@ -161,6 +179,7 @@ func (c *Clients) Attach(ctx context.Context, op *cluster.Submit, resumeCancelle
 			return twins[i].ID, true, nil
 		}
 
+		// Keep only the jobs that the new client could take over.
 		open := slices.DeleteFunc(slices.Clone(twins), func(j *cluster.Job) bool {
 			return !canServe(op, j) || isSuperseded(j, all, twins) || c.isLost(ctx, op, j, lost)
 		})
@@ -168,6 +187,7 @@ func (c *Clients) Attach(ctx context.Context, op *cluster.Submit, resumeCancelle
 			return "", false, ctx.Err()
 		}
 
+		// Take the newest job whose client is gone.
 		claimed, inDoubt := c.claim(open, time.Now())
 		if claimed != nil {
 			warnOfLater(op, claimed, twins[0])
@@ -180,13 +200,15 @@ func (c *Clients) Attach(ctx context.Context, op *cluster.Submit, resumeCancelle
 			return "", false, nil
 		}
 
+		// A job's client has disconnected only just now, and may still return. Wait to see whether it does.
 		if err := ctxtime.Sleep(ctx, Grace/10); err != nil {
 			return "", false, err
 		}
 	}
 }
 
-// warnOfLater notes in op that the call attaches to another job than its newest.
+// warnOfLater adds a warning to op if the request takes over an older job although the same request has also started a
+// newer one.
 func warnOfLater(op *cluster.Submit, claimed, newest *cluster.Job) {
 	if claimed != newest && newest.Call.Leased {
 		op.Notes = append(op.Notes, fmt.Sprintf("warning: the same call has started %s after %s; if that was to start over with fresh=True, "+
@@ -194,8 +216,8 @@ func warnOfLater(op *cluster.Submit, claimed, newest *cluster.Job) {
 	}
 }
 
-// isLost reports whether no machine has the model of a job that has succeeded, and notes that in op. known caches
-// the answers by the ids of jobs.
+// isLost reports whether j has succeeded but no machine has its model any more. If so, it adds a warning to op. The map
+// known caches the answers by job id.
 func (c *Clients) isLost(ctx context.Context, op *cluster.Submit, j *cluster.Job, known map[string]bool) bool {
 	if _, asked := known[j.ID]; !asked && j.LacksModel() {
 		known[j.ID] = !c.FindModel(ctx, j)
@@ -206,21 +228,25 @@ func (c *Clients) isLost(ctx context.Context, op *cluster.Submit, j *cluster.Job
 	return known[j.ID]
 }
 
-// canServe reports whether the client of op can take a job of the same call as it is.
+// canServe reports whether the client that sent op can take over j, a job that an identical request has started. In
+// general, either both or neither of them must use callbacks.
 func canServe(op *cluster.Submit, j *cluster.Job) bool {
 	if !isOpen(j) || j.Phase.Ended() && !op.Call.Leased {
 		return false
 	}
-	upgraded := op.Call.Leased && !j.Call.Leased // release 0.8 also supervised scripts that need no callback, and none for its steps
+	// Clients of release 0.8 also marked jobs as supervised that had no callbacks, and did not do so for step
+	// callbacks. An upgraded client may take over these jobs despite the mismatch.
+	upgraded := op.Call.Leased && !j.Call.Leased
 	return j.Supervised == op.Supervised || upgraded && (j.Supervised || len(op.Callbacks.Every) > 0)
 }
 
-// maxRespelled bounds the jobs with the same data and workers but another text that a request is compared with. Each
-// takes a child process, and most have other settings.
+// maxRespelled limits how many jobs a request is compared with when they have the same data and workers, but a
+// differently written job file. Each comparison starts a child process, and most of these jobs turn out to have other
+// settings.
 const maxRespelled = 8
 
-// twins returns all jobs of the caller, oldest first, and those of the same call, newest first. compared caches
-// sameSettings by the ids of jobs.
+// twins finds the earlier jobs that op repeats, and returns them newest first. It also returns all jobs with op's owner
+// and attach key, oldest first. The map compared caches the results of sameSettings by job id.
 func (c *Clients) twins(ctx context.Context, op *cluster.Submit, compared map[string]bool) (all, twins []*cluster.Job) {
 	var exact []*cluster.Job
 	c.Read(func(s *cluster.State) { all, exact = s.OfCaller(op.Owner, op.AttachKey), s.Twins(op) })
@@ -234,6 +260,7 @@ func (c *Clients) twins(ctx context.Context, op *cluster.Submit, compared map[st
 		return compared[j.ID]
 	}
 
+	// Find the oldest matching job that the request could continue.
 	oldest := len(all)
 	for i, j := range slices.Backward(all) {
 		if mayContinue(j) && isTwin(j) {
@@ -241,7 +268,9 @@ func (c *Clients) twins(ctx context.Context, op *cluster.Submit, compared map[st
 		}
 	}
 
-	for i, j := range slices.Backward(all) { // a closed job is worth a comparison only if it may hide an earlier one
+	// Comparisons are expensive. A job that cannot be continued is compared only if it is newer than a job that can,
+	// because only then could it supersede that job.
+	for i, j := range slices.Backward(all) {
 		if slices.Contains(exact, j) || i >= oldest && isTwin(j) {
 			twins = append(twins, j)
 		}
@@ -249,7 +278,7 @@ func (c *Clients) twins(ctx context.Context, op *cluster.Submit, compared map[st
 	return all, twins
 }
 
-// sameData reports whether a job has the name, the lanes and the manifests of op.
+// sameData reports whether j has the same name, dataset, number of lanes and data manifests as op.
 func sameData(op *cluster.Submit, j *cluster.Job) bool {
 	return j.Name == op.Name && j.Data == op.Data && j.Lanes == op.Lanes &&
 		slices.EqualFunc(op.TextFields(), j.TextFields(), func(a, b cluster.TextField) bool {
@@ -257,8 +286,9 @@ func sameData(op *cluster.Submit, j *cluster.Job) bool {
 		})
 }
 
-// sameSettings reports whether the text of a job differs from that of op only by an earlier version, the number of
-// workers or, if anySpelling is set, its spelling. A job that cannot be compared counts as another.
+// sameSettings reports whether j and op train the same model although their job files differ. j's file may have an
+// earlier version, or another number of workers. If anySpelling is set, the files may also express the same settings
+// differently. If the files cannot be read or compared, the result is false.
 func (c *Clients) sameSettings(ctx context.Context, op *cluster.Submit, j *cluster.Job, anySpelling bool) bool {
 	now, err := c.Text(ctx, op.Spec, op.Texts.Spec)
 	if err != nil {
@@ -270,6 +300,7 @@ func (c *Clients) sameSettings(ctx context.Context, op *cluster.Submit, j *clust
 	}
 
 	version, earlier := defaults.MarkOf(now).Version, defaults.MarkOf(then).Version
-	resized := j.MinWorkers != op.MinWorkers || j.MaxWorkers != op.MaxWorkers || j.Call.Attached // which may have replaced the bounds of its text
+	// A takeover may have changed the job's worker limits, so that they no longer match its job file.
+	resized := j.MinWorkers != op.MinWorkers || j.MaxWorkers != op.MaxWorkers || j.Call.Attached
 	return (earlier < version || earlier == version && (resized || anySpelling)) && c.SameSettings(ctx, now, then)
 }

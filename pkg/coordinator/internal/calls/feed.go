@@ -19,22 +19,25 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// feedPoll is the longest time for which Poll and Await wait.
+// feedPoll is the longest time for which the long-polling RPCs Poll and Await block.
 const feedPoll = time.Second
 
-// turnTimeout is the longest time for which a stored shard waits for the earlier ones, which were sent before it.
+// turnTimeout limits how long an uploaded file of batches waits to be committed. The files are committed in step order,
+// so each must wait for the files that were sent before it.
 const turnTimeout = time.Minute
 
-// packedLogVersion is the log version from which every possible leader can serve packed batches.
+// packedLogVersion is the first version of the Raft log format at which every coordinator, and so every possible
+// leader, can serve batches in the packed format.
 const packedLogVersion = 6
 
-// feed implements the service Feed on the leader; pkg/cluster/feed.go has its rules.
+// feed implements the Feed service, through which a client streams training batches to the workers of its job. It runs
+// on the leader. The flow control rules are in pkg/cluster/feed.go.
 type feed struct {
 	pb.UnimplementedFeedServer
 	gate Gate
 }
 
-// ofOwner returns a fed job of the caller.
+// ofOwner returns the caller's job with the given id. It fails if the job does not get its batches from a client.
 func (s *feed) ofOwner(ctx context.Context, id string) (*Clients, *cluster.Job, error) {
 	c, j, err := s.gate.OfOwner(ctx, id)
 	if err == nil && !j.Fed {
@@ -47,7 +50,8 @@ func (c *Clients) planFeed(j *cluster.Job) cluster.FeedPlan {
 	return j.PlanFeed(c.ringStep(j), int64(c.Room()))
 }
 
-// awaitFeed returns the newest state of a job and its plan, once ready accepts them or feedPoll has passed.
+// awaitFeed waits until ready returns true for the job and its flow control plan, or until feedPoll has passed. It
+// returns the latest state of the job and the plan.
 func (c *Clients) awaitFeed(ctx context.Context, j *cluster.Job, ready func(*cluster.Job, cluster.FeedPlan) bool) (*cluster.Job, cluster.FeedPlan) {
 	ctx, cancel := context.WithTimeout(ctx, feedPoll)
 	defer cancel()
@@ -68,7 +72,8 @@ func (c *Clients) awaitFeed(ctx context.Context, j *cluster.Job, ready func(*clu
 	}
 }
 
-// Poll says which batches the job takes.
+// Poll returns the range of steps whose batches the client may send now. If that range is empty, it first waits up to
+// feedPoll for a change.
 func (s *feed) Poll(ctx context.Context, r *pb.PollFeedRequest) (*pb.PollFeedResponse, error) {
 	c, j, err := s.ofOwner(ctx, r.JobId)
 	if err != nil {
@@ -92,7 +97,8 @@ func (s *feed) Poll(ctx context.Context, r *pb.PollFeedRequest) (*pb.PollFeedRes
 	return answer, nil
 }
 
-// Append adds a shard to the window. It may arrive beside the earlier ones.
+// Append receives a file of batches (a shard) from the client, replicates it, and adds it to the job's buffer. The
+// client may upload several shards concurrently.
 func (s *feed) Append(stream pb.Feed_AppendServer) error {
 	ctx := stream.Context()
 	r, err := stream.Recv()
@@ -104,6 +110,7 @@ func (s *feed) Append(stream pb.Feed_AppendServer) error {
 		return err
 	}
 
+	// Validate the request before reading any data.
 	if r.Steps < 1 || r.Steps > batchfile.MaxSteps || r.File.GetSize() < 1 || r.File.GetSize() > 2*batchfile.MaxBytes || len(r.LastSha256) != 2*sha256.Size || len(r.BatchesSha256) > 2*sha256.Size {
 		return status.Errorf(codes.InvalidArgument, "a shard needs 1 to %d batches, at most %s, and the digest of its last batch", batchfile.MaxSteps, blobstore.Bytes(2*batchfile.MaxBytes))
 	}
@@ -115,6 +122,7 @@ func (s *feed) Append(stream pb.Feed_AppendServer) error {
 		return unwanted
 	}
 
+	// Store and replicate the shard, and then commit it. Each chunk that arrives shows that the client is alive.
 	began := time.Now()
 	content := blobstore.Receive(func() ([]byte, error) {
 		c.uploading(j, time.Now())
@@ -128,16 +136,20 @@ func (s *feed) Append(stream pb.Feed_AppendServer) error {
 	}
 
 	full := status.Code(c.Status(err)) == codes.ResourceExhausted
-	if full || err == nil { // an upload that was cancelled beside another shows nothing
+	// Other errors do not show whether the store is full: the upload may have been cancelled because a concurrent one
+	// failed.
+	if full || err == nil {
 		c.with(j, time.Now(), func(l *lease) { l.storeFull = full })
 	}
 	c.withFeed(j, func(f *liveFeed) { f.countUpload(began, time.Now()) })
 
 	switch {
-	case full: // the job waits, and says why
-		_ = ctxtime.Sleep(ctx, feedPoll) // the answer is the same
+	case full: // A full store does not fail the job. The job waits, and reports the full store as the reason.
+		// Slow down the client's retries. The response is the same even if the sleep is interrupted.
+		_ = ctxtime.Sleep(ctx, feedPoll)
 		return status.Errorf(codes.Aborted, "%s; poll again", status.Convert(err).Message())
-	case errors.Is(err, cluster.ErrStale), errors.Is(err, cluster.ErrReplaced): // the next poll tells which
+	// The client's next poll will reveal which of the two has happened.
+	case errors.Is(err, cluster.ErrStale), errors.Is(err, cluster.ErrReplaced):
 		return unwanted
 	case err != nil:
 		return c.Status(err)
@@ -146,22 +158,26 @@ func (s *feed) Append(stream pb.Feed_AppendServer) error {
 	return stream.SendAndClose(&pb.AppendBatchesResponse{})
 }
 
-// commitInTurn proposes a shard once the earlier ones are committed. If one of those fails, the client cancels the call.
-// After turnTimeout the error is cluster.ErrStale, so a client that is still there sends the shard again.
+// commitInTurn commits an uploaded file of batches once the files for all earlier steps are committed. If one of the
+// earlier uploads fails, the client cancels this RPC. After turnTimeout, commitInTurn returns cluster.ErrStale, so that
+// a client that is still connected sends the file again.
 func (s *feed) commitInTurn(ctx context.Context, c *Clients, j *cluster.Job, op *cluster.AppendFeed) error {
 	due := func(j *cluster.Job, _ cluster.FeedPlan) bool {
 		return !j.Feed.Open || j.Feed.Next >= op.Shard.First || j.Call.Replaced(op.Lease)
 	}
 
 	for began := time.Now(); !due(c.awaitFeed(ctx, j, due)) && ctx.Err() == nil; {
-		if _, _, err := s.ofOwner(ctx, j.ID); err != nil { // the leadership may have ended
+		// Check again on every round, because this node may no longer be the leader.
+		if _, _, err := s.ofOwner(ctx, j.ID); err != nil {
 			return err
 		}
 		if time.Since(began) >= turnTimeout {
 			return cluster.ErrStale
 		}
 	}
-	if ctx.Err() != nil { // the window may have gone back, and come here again with other batches
+	// Do not commit a cancelled upload. The buffer may have been rewound and refilled up to the same step with
+	// different batches.
+	if ctx.Err() != nil {
 		return ctx.Err()
 	}
 
@@ -170,7 +186,8 @@ func (s *feed) commitInTurn(ctx context.Context, c *Clients, j *cluster.Job, op 
 	return err
 }
 
-// Await says how far the ring may train.
+// Await returns the step up to which the workers may train. If the batch that they need next has not arrived, it waits
+// up to feedPoll for it.
 func (s *feed) Await(ctx context.Context, r *pb.AwaitBatchesRequest) (*pb.AwaitBatchesResponse, error) {
 	c, j, err := s.gate.OfWorker(ctx, r.JobKey)
 	if err != nil {
@@ -180,6 +197,8 @@ func (s *feed) Await(ctx context.Context, r *pb.AwaitBatchesRequest) (*pb.AwaitB
 		return nil, c.Status(cluster.ErrStale)
 	}
 
+	// Move the buffer if the workers need a step outside of it. If they have used up a full buffer and no checkpoint
+	// has freed it in time, discard the used batches, so that the job can continue.
 	wasFull := c.planFeed(j).Full
 	discard := wasFull && r.Step == j.Feed.Next && c.checkpointOverdue(j)
 	if discard || !j.Feed.Reaches(r.Step) {
@@ -190,7 +209,7 @@ func (s *feed) Await(ctx context.Context, r *pb.AwaitBatchesRequest) (*pb.AwaitB
 	}
 
 	c.withFeed(j, func(f *liveFeed) { f.step = &r.Step })
-	c.Notify() // the client may send more now
+	c.Notify() // Wake up the client's poll: the workers have advanced, so it may send more batches.
 
 	began := time.Now()
 	j, plan := c.awaitFeed(ctx, j, func(_ *cluster.Job, plan cluster.FeedPlan) bool {
@@ -200,6 +219,7 @@ func (s *feed) Await(ctx context.Context, r *pb.AwaitBatchesRequest) (*pb.AwaitB
 		return nil, c.Status(cluster.ErrStale)
 	}
 
+	// Record whether the client is holding the job up. With a full buffer it is not, because it cannot send anything.
 	if plan.TrainUntil > r.Step || plan.Full {
 		c.supplied(j, time.Now())
 	} else {
@@ -209,7 +229,7 @@ func (s *feed) Await(ctx context.Context, r *pb.AwaitBatchesRequest) (*pb.AwaitB
 	return &pb.AwaitBatchesResponse{Stored: j.Feed.Next, Until: plan.TrainUntil, Checkpoint: plan.Checkpoint}, nil
 }
 
-// Read sends some lanes of a batch.
+// Read streams part of one batch to a worker: only the lanes (fixed slices of the batch) that the worker requests.
 func (s *feed) Read(r *pb.ReadBatchRequest, stream pb.Feed_ReadServer) error {
 	c, j, err := s.gate.OfWorker(stream.Context(), r.JobKey)
 	if err != nil {
@@ -224,7 +244,8 @@ func (s *feed) Read(r *pb.ReadBatchRequest, stream pb.Feed_ReadServer) error {
 	return to.Flush()
 }
 
-// batchWriter sends bytes without a copy: the server has no stats handler that could read a message after Send.
+// batchWriter is an io.Writer that sends to a gRPC stream without copying the bytes. That is safe because the server
+// has no stats handler, which could read a message after Send has returned.
 type batchWriter struct{ stream pb.Feed_ReadServer }
 
 func (w batchWriter) Write(p []byte) (int, error) {

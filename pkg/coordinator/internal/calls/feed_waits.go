@@ -9,36 +9,42 @@ import (
 )
 
 const (
-	// feedPeriod is the least time over which the waits of a fed job are summed.
+	// feedPeriod is the minimum interval over which the leader measures how long a job waits for its client's batches.
 	feedPeriod = 5 * time.Second
-	// notableWait is the fraction of the time from which users are told of them.
+	// notableWait is the fraction of its time that a job must spend waiting for batches before that is reported to
+	// users.
 	notableWait = 0.2
-	// checkpointPatience is how long a ring waits for a durable checkpoint, besides the time that its size needs.
+	// checkpointPatience is how long workers with a full batch buffer wait for a durable checkpoint to free it. The
+	// time to read a checkpoint of the job's size is added to this.
 	checkpointPatience = 2 * time.Minute
 )
 
-// liveFeed holds what only the leader knows about the generation of a fed job.
+// liveFeed is the leader's in-memory state for a job whose client sends the batches. It is reset for each new
+// generation, that is, whenever the job's set of workers changes.
 type liveFeed struct {
 	generation uint64
 
-	step  *int64    // that the ring has asked for last; nil before
-	since time.Time // when the period began; zero before the first batch
-	spent feedTimes // since then
-	limit string    // of the last period
+	step  *int64    // step is the step that the workers requested last. It is nil before their first request.
+	since time.Time // since is the start of the current measuring period. It is zero before the first batch.
+	spent feedTimes // spent sums the waiting times of the current period.
+	limit string    // limit describes the bottleneck of the previous period, if there was one.
 
 	uploaded time.Time // when the last upload ended
 
-	blocked time.Time // when the ring began to wait for a durable checkpoint; zero before the first time
-	first   int64     // that wait is over once the window begins after this step
+	// blocked is when the workers began to wait for a durable checkpoint. It is zero if they have never waited.
+	blocked time.Time
+	first   int64 // first marks the end of the wait for a checkpoint: the wait is over once the buffer begins after this step.
 }
 
-// feedTimes sums how long a ring has waited for each cause, and how long its client has uploaded.
+// feedTimes sums how long a job's workers have waited for the client, for a checkpoint and for reading batches. It also
+// sums how long the client has spent uploading.
 type feedTimes struct {
 	client, checkpoint, read time.Duration
 	uploading                time.Duration
 }
 
-// countUpload adds the time of an upload, as far as the one before has not covered it.
+// countUpload adds the duration of an upload to the total. Time that overlaps with the previous upload is not counted
+// twice.
 func (f *liveFeed) countUpload(began, now time.Time) {
 	if began.Before(f.uploaded) {
 		began = f.uploaded
@@ -47,7 +53,8 @@ func (f *liveFeed) countUpload(began, now time.Time) {
 	f.uploaded = now
 }
 
-// limit says what has slowed the job in a period, or returns "".
+// limit describes for users what the job has mostly waited for during the period. It returns "" if the waits were
+// negligible.
 func (t feedTimes) limit(period time.Duration) string {
 	longest := max(t.client, t.checkpoint, t.read)
 	fraction := min(longest.Seconds()/period.Seconds(), 1)
@@ -66,7 +73,8 @@ func (t feedTimes) limit(period time.Duration) string {
 	return fmt.Sprintf("waits %.0f%% of the time for %s", 100*fraction, cause)
 }
 
-// withFeed calls f with the lock and the feed of j's generation, unless a later one has replaced that.
+// withFeed calls f with the job's in-memory feed state, while holding the lock. It does nothing if j is outdated,
+// because the job has since moved on to a newer set of workers (generation).
 func (c *Clients) withFeed(j *cluster.Job, f func(*liveFeed)) {
 	c.with(j, time.Now(), func(l *lease) {
 		if l.feed.generation < j.Generation {
@@ -78,7 +86,8 @@ func (c *Clients) withFeed(j *cluster.Job, f func(*liveFeed)) {
 	})
 }
 
-// FeedLimit says what slows a running fed job, or returns "".
+// FeedLimit describes the bottleneck of a running job whose client sends the batches. It returns "" if there is no
+// bottleneck.
 func (c *Clients) FeedLimit(j *cluster.Job) (limit string) {
 	if j.Fed && j.Phase == cluster.Running {
 		c.withFeed(j, func(f *liveFeed) { limit = f.limit })
@@ -86,7 +95,7 @@ func (c *Clients) FeedLimit(j *cluster.Job) (limit string) {
 	return limit
 }
 
-// ringStep returns the step that the ring of a fed job has asked for last, or -1.
+// ringStep returns the step whose batch the job's workers requested last, or -1 if they have not requested any.
 func (c *Clients) ringStep(j *cluster.Job) int64 {
 	step := int64(-1)
 	c.withFeed(j, func(f *liveFeed) {
@@ -97,8 +106,9 @@ func (c *Clients) ringStep(j *cluster.Job) int64 {
 	return step
 }
 
-// checkpointOverdue reports whether a ring that has used up its full window should discard it. After the deadline it
-// discards each further window at once, until a checkpoint frees one.
+// checkpointOverdue reports whether the workers have waited too long for a durable checkpoint to free their full batch
+// buffer. If so, the caller should discard the used batches. Once the deadline has passed, every further full buffer is
+// overdue immediately, until a checkpoint frees one.
 func (c *Clients) checkpointOverdue(j *cluster.Job) (overdue bool) {
 	c.withFeed(j, func(f *liveFeed) {
 		if f.blocked.IsZero() || j.Feed.First() > f.first {
@@ -113,7 +123,9 @@ func (c *Clients) checkpointOverdue(j *cluster.Job) (overdue bool) {
 	return overdue
 }
 
-// countFeedWait records that a ring has waited for a batch since began, and before that for some reads.
+// countFeedWait records that the workers have waited for a batch since began. If the buffer was full, the wait is
+// attributed to a checkpoint, and otherwise to the client. read is the time that the workers spent before that waiting
+// for batches to download.
 func (c *Clients) countFeedWait(j *cluster.Job, began time.Time, full bool, read time.Duration) {
 	now := time.Now()
 	waited := now.Sub(began)
@@ -128,7 +140,8 @@ func (c *Clients) countFeedWait(j *cluster.Job, began time.Time, full bool, read
 		}
 
 		switch period := now.Sub(f.since); {
-		case f.since.IsZero() && len(j.Feed.Shards) == 0: // a loader may take long to start
+		// Do not measure before the first batch, because a data loader may take long to start.
+		case f.since.IsZero() && len(j.Feed.Shards) == 0:
 		case f.since.IsZero():
 			f.since, f.spent = now, feedTimes{}
 		case period >= feedPeriod:

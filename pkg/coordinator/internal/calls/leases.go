@@ -7,42 +7,50 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
 
-// A client holds its lease while it watches its job. One that polls must also go on with that: if its machine sleeps,
-// the stream takes many minutes to time out. Others give their streams a deadline, and renew them.
-// Every release's Watch, Poll, Append and Weights count. Once the job has succeeded, a busy Poll counts as a stream.
+// The leader uses a lease to track whether a job's client is still connected. A client holds its lease while it has a
+// Watch stream open on the job.
+//
+// An open stream alone is weak evidence: if the client's machine goes to sleep, the stream takes many minutes to time
+// out. A client that polls must therefore also keep polling. Other clients give their streams a deadline, and reopen
+// them. The Watch, Poll, Append and Weights requests of every release count as signs of life. After the job has
+// succeeded, a Poll with the busy flag counts as a stream.
 //
 //	        its last stream ends                Grace
 //	held ---------------------------> in doubt -------> lapsed
 //	  '---------------------------------------------------^
 //	                    no poll for TTL
 //
-// A lease that has lapsed is held again when its client returns, unless a repeated call has claimed it.
+// A client that returns gets its lapsed lease back, unless another client has taken the job over in the meantime.
 
 const (
-	// Grace is how long a client may take to watch its job after submitting it, after a broken connection or after an election.
+	// Grace is how long a client has to open a Watch stream on its job before it is considered gone. The time starts
+	// when the job is submitted, when a connection breaks, or when a new leader is elected.
 	Grace = 5 * time.Second
-	// TTL is the time without a poll after which a client counts as not connected.
+	// TTL is how long a polling client may stay silent before it is considered disconnected.
 	TTL = 30 * time.Second
 )
 
-// leases has a lease for the client of each job. The zero value is ready.
+// leases tracks, for each job, whether its client is still connected. The zero value is ready to use.
 type leases struct {
 	mu   sync.Mutex        // guards jobs and its values
-	jobs map[string]*lease // by the job's id
+	jobs map[string]*lease // keyed by job id
 }
 
-// lease tracks the client of one job on the leader. Its times begin when the leader first sees the job.
+// lease is the leader's in-memory record of one job's client. Its timestamps start at the time when this leader first
+// sees the job.
 type lease struct {
-	streams map[uint64]int // of Watch, by the number of the lease; those of replaced clients hold nothing
-	changed time.Time      // when a stream last began or ended
-	heard   time.Time      // the owner's last poll or transfer
-	polls   bool           // it has polled, perhaps although its job does not need that
+	// streams counts the open Watch streams by the client's fencing token. Only the streams of the job's current owner
+	// keep the lease alive.
+	streams map[uint64]int
+	changed time.Time // changed is when the owner last opened or closed a stream.
+	heard   time.Time // heard is when the owner last polled or transferred data.
+	polls   bool      // polls is set once the client has polled, even if its job does not require polling.
 
 	wait
 	feed liveFeed
 }
 
-// with calls f with the lock and the lease of j.
+// with calls f with the lease of j, while holding the lock. It creates the lease if necessary.
 func (w *leases) with(j *cluster.Job, now time.Time, f func(*lease)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -58,7 +66,8 @@ func (w *leases) with(j *cluster.Job, now time.Time, f func(*lease)) {
 	f(c)
 }
 
-// watching adds to the number of a client's streams.
+// watching records that a client has opened (streams is 1) or closed (streams is -1) a Watch stream. number is the
+// client's fencing token.
 func (w *leases) watching(j *cluster.Job, number uint64, streams int, now time.Time) {
 	w.with(j, now, func(c *lease) {
 		c.streams[number] += streams
@@ -71,12 +80,13 @@ func (w *leases) watching(j *cluster.Job, number uint64, streams int, now time.T
 	})
 }
 
-// heardFrom records a request of the client that feeds a job.
+// heardFrom records that the client that sends the job's batches has made a request, and so is still alive.
 func (w *leases) heardFrom(j *cluster.Job, now time.Time) {
 	w.with(j, now, func(c *lease) { c.heard = now })
 }
 
-// silence returns for how long a client that should poll has not, or 0 if that is less than TTL.
+// silence returns how long the client has not polled. It returns 0 if that is less than TTL, or if the client is not
+// expected to poll.
 func (c *lease) silence(j *cluster.Job, now time.Time) time.Duration {
 	if silent := now.Sub(c.heard); silent >= TTL && (c.polls || needsClient(j)) {
 		return silent
@@ -84,7 +94,8 @@ func (c *lease) silence(j *cluster.Job, now time.Time) time.Duration {
 	return 0
 }
 
-// claim renews for the caller the first lease of some jobs that has lapsed. If there is none, it reports whether one is in doubt.
+// claim finds the first of the jobs whose client is gone, and renews that job's lease for the caller. If there is no
+// such job, inDoubt reports whether some job's client has disconnected so recently that it may still return.
 func (w *leases) claim(jobs []*cluster.Job, now time.Time) (claimed *cluster.Job, inDoubt bool) {
 	for _, j := range jobs {
 		w.with(j, now, func(c *lease) {
@@ -105,7 +116,8 @@ func (w *leases) claim(jobs []*cluster.Job, now time.Time) (claimed *cluster.Job
 	return nil, inDoubt
 }
 
-// track keeps a lease for those of the recent jobs that have a client, and forgets the others.
+// track makes sure that there is a lease for each of the given jobs that depends on a client or could be taken over by
+// one. It forgets the leases of all other jobs.
 func (w *leases) track(jobs []*cluster.Job, now time.Time) {
 	open := map[string]bool{}
 	for _, j := range jobs {
@@ -122,7 +134,7 @@ func (w *leases) track(jobs []*cluster.Job, now time.Time) {
 		case open[id]:
 		case len(c.streams) == 0:
 			delete(w.jobs, id)
-		default: // the job may be resumed before its streams end
+		default: // Reset the lease but keep counting its streams, because the job may be resumed before they end.
 			*c = lease{streams: c.streams, changed: now, heard: now}
 		}
 	}

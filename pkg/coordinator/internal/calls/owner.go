@@ -11,7 +11,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// recognize makes a client the owner again if the cluster has forgotten its lease.
+// recognize makes a client the job's owner again if its lease (fencing token) is higher than the recorded one. That
+// happens when the cluster has lost recent state, for example through a restore from a backup.
 func (c *Clients) recognize(j *cluster.Job, lease uint64) error {
 	if lease <= j.Call.Lease {
 		return nil
@@ -19,8 +20,11 @@ func (c *Clients) recognize(j *cluster.Job, lease uint64) error {
 	return c.Status(c.propose(&cluster.RestoreLease{Job: j.ID, Lease: lease}))
 }
 
-// owns reports whether a client owns a job. If it was replaced, the error tells it so, unless it has no lease:
-// release 0.8 answers an error by cancelling the job. Such a client must be kept idle.
+// owns reports whether the client with the given lease (fencing token) still owns the job. If another client has taken
+// the job over, owns also returns an error for the old client.
+//
+// Clients of release 0.8, which send lease 0, get no error, because they would react by cancelling the job. The caller
+// must keep such a client idle instead.
 func (c *Clients) owns(j *cluster.Job, lease uint64) (bool, error) {
 	switch {
 	case !j.Call.Replaced(lease):
@@ -32,7 +36,8 @@ func (c *Clients) owns(j *cluster.Job, lease uint64) (bool, error) {
 	return false, c.Status(fmt.Errorf("job %s: %w", j.ID, cluster.ErrReplaced))
 }
 
-// Attend holds the lease of a client that watches its job, until end is called.
+// Attend marks a client as connected to its job until end is called. While the job's owner is connected, no other
+// client can take the job over.
 func (c *Clients) Attend(id string, lease uint64) (end func(), err error) {
 	j, err := c.job(id)
 	if err == nil {
@@ -46,7 +51,8 @@ func (c *Clients) Attend(id string, lease uint64) (end func(), err error) {
 	return func() { c.watching(j, lease, -1, time.Now()) }, nil
 }
 
-// hold stands in for Watch, which ends with the job, while a client saves the result.
+// hold marks a client as connected for the duration Grace. The client's Watch stream ends when the job does, so hold
+// keeps other clients from taking the job over while this client saves the result.
 func (c *Clients) hold(ctx context.Context, j *cluster.Job, lease uint64) error {
 	end, err := c.Attend(j.ID, lease)
 	if err != nil {
@@ -56,7 +62,8 @@ func (c *Clients) hold(ctx context.Context, j *cluster.Job, lease uint64) error 
 	return ctxtime.Sleep(ctx, Grace)
 }
 
-// Cancel ends a job, for a user's command or for its client.
+// Cancel cancels a job. The request comes either from a user's command, or from the client program that is running the
+// job.
 func (c *Clients) Cancel(r *pb.CancelRequest) error {
 	op := &cluster.Cancel{Job: r.JobId}
 	if r.Cause != pb.CancelRequest_CAUSE_UNSPECIFIED || r.Lease != 0 {
@@ -68,13 +75,13 @@ func (c *Clients) Cancel(r *pb.CancelRequest) error {
 	return c.Status(c.propose(op))
 }
 
-// collection implements the service Calls.
+// collection implements the Calls service.
 type collection struct {
 	pb.UnimplementedCallsServer
 	gate Gate
 }
 
-// Collect ends a call.
+// Collect records that the client has saved the result of its job, so that the job no longer waits for a client.
 func (s *collection) Collect(ctx context.Context, r *pb.CollectRequest) (*pb.CollectResponse, error) {
 	c, j, err := s.gate.OfOwner(ctx, r.JobId)
 	if err != nil {

@@ -13,10 +13,11 @@ import (
 
 const (
 	maxIntervals = 8
-	maxOffset    = 1 << 50 // so that adding a step cannot overflow
+	maxOffset    = 1 << 50 // The limit ensures that adding a step number to the offset cannot overflow.
 )
 
-// CheckStepCallbacks returns a gRPC status if a request has invalid callbacks. c may be nil.
+// CheckStepCallbacks validates the step callbacks of a request, and returns a gRPC status if they are invalid. c may be
+// nil.
 func CheckStepCallbacks(c *pb.StepCallbacks) error {
 	every := slices.Concat(c.GetEvery(), c.GetScaled())
 	if len(every) > maxIntervals || slices.ContainsFunc(every, func(n int64) bool { return n < 1 }) {
@@ -31,7 +32,8 @@ func CheckStepCallbacks(c *pb.StepCallbacks) error {
 	return nil
 }
 
-// FromStepCallbacks converts the callbacks of a request for a job of some steps. c may be nil.
+// FromStepCallbacks converts the step callbacks of a request to their stored form. The intervals in c.Scaled are
+// rescaled from c.ScaledFrom steps to the job's actual number of steps, rounding up. c may be nil.
 func FromStepCallbacks(c *pb.StepCallbacks, steps int) cluster.Callbacks {
 	every := slices.Clone(c.GetEvery())
 	for _, n := range c.GetScaled() {
@@ -40,7 +42,8 @@ func FromStepCallbacks(c *pb.StepCallbacks, steps int) cluster.Callbacks {
 	return cluster.Callbacks{Every: every, Offset: c.GetOffset(), WithLosses: c.GetWithLosses(), WithOrder: c.GetWithOrder()}
 }
 
-// StepCallbacks returns the callbacks that the workers of a job serve, or nil.
+// StepCallbacks returns the steps at which a job's workers must pause for the client's callbacks. It returns nil if the
+// job has no callbacks.
 func StepCallbacks(j *cluster.Job) *pb.StepCallbacks {
 	if !j.Supervised {
 		return nil

@@ -19,13 +19,16 @@ import (
 )
 
 const (
-	// supervisionTimeout is how long rank 0 may take to answer a poll, or to send the next chunk of its weights.
+	// supervisionTimeout is how long a job's first worker (rank 0) may take to answer a poll, or to send the next chunk
+	// of its weights.
 	supervisionTimeout = time.Minute
-	// supervisionRetry is how long a poll takes that reaches no worker.
+	// supervisionRetry delays the response to a poll that cannot reach a worker, so that the client does not retry in a
+	// tight loop.
 	supervisionRetry = 200 * time.Millisecond
 )
 
-// supervision implements the service Supervision. It passes calls on to rank 0.
+// supervision implements the Supervision service, through which a client runs callbacks while its job pauses after an
+// epoch or a step. It relays the client's requests to the job's first worker (rank 0).
 type supervision struct {
 	pb.UnimplementedSupervisionServer
 	gate Gate
@@ -35,7 +38,8 @@ type supervision struct {
 	logged time.Time
 }
 
-// job returns a supervised job of the caller.
+// job returns the caller's job with the given id. It fails if the job has nothing for a polling client to do, such as
+// running callbacks or collecting a result.
 func (s *supervision) job(ctx context.Context, id string, lease uint64) (*Clients, *cluster.Job, error) {
 	c, j, err := s.gate.OfOwner(ctx, id)
 	if err == nil && !j.Supervised && !j.WithOptimizer && !j.Call.Replaced(lease) && !j.AwaitsCollection() {
@@ -44,7 +48,8 @@ func (s *supervision) job(ctx context.Context, id string, lease uint64) (*Client
 	return c, j, err
 }
 
-// connect is like Config.FirstRank, but logs the error.
+// connect returns a connection to the job's first worker, or nil if there is none. It logs the error instead of
+// returning it.
 func (s *supervision) connect(c *Clients, j *cluster.Job) grpc.ClientConnInterface {
 	conn, err := c.FirstRank(j)
 	if err != nil {
@@ -54,7 +59,7 @@ func (s *supervision) connect(c *Clients, j *cluster.Job) grpc.ClientConnInterfa
 	return conn
 }
 
-// logFailure logs why rank 0 cannot be reached, at most once in supervisionTimeout.
+// logFailure logs why a job's first worker cannot be reached. It logs at most once per supervisionTimeout.
 func (s *supervision) logFailure(id string, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -64,7 +69,8 @@ func (s *supervision) logFailure(id string, err error) {
 	}
 }
 
-// Poll passes a decision on, and returns the epoch that waits for the next one.
+// Poll forwards the client's decision (continue or stop) to the job's first worker. It returns the result of the next
+// epoch that needs a decision, if there is one.
 func (s *supervision) Poll(ctx context.Context, r *pb.PollEpochRequest) (*pb.PollEpochResponse, error) {
 	c, j, err := s.job(ctx, r.JobId, r.Lease)
 	if err != nil {
@@ -92,7 +98,8 @@ func (s *supervision) Poll(ctx context.Context, r *pb.PollEpochRequest) (*pb.Pol
 	return answer, err
 }
 
-// pollWorker passes a poll on to rank 0. The loss of that worker is not an error, because another will take its place.
+// pollWorker forwards a client's poll to the job's first worker. If that worker cannot be reached, the client gets an
+// empty response rather than an error, because another worker will take its place.
 func (s *supervision) pollWorker(ctx context.Context, conn grpc.ClientConnInterface, key string, r *pb.PollEpochRequest) (*pb.PollEpochResponse, error) {
 	call, cancel := context.WithTimeout(ctx, supervisionTimeout)
 	defer cancel()
@@ -109,7 +116,8 @@ func (s *supervision) pollWorker(ctx context.Context, conn grpc.ClientConnInterf
 	return &pb.PollEpochResponse{}, ctxtime.Sleep(ctx, supervisionRetry)
 }
 
-// Weights relays the weights of the epoch that waits.
+// Weights streams the current weights from the job's first worker to the client, while the job is paused for a
+// callback.
 func (s *supervision) Weights(r *pb.EpochWeightsRequest, to pb.Supervision_WeightsServer) error {
 	ctx, cancel := context.WithCancel(to.Context())
 	defer cancel()
@@ -125,6 +133,8 @@ func (s *supervision) Weights(r *pb.EpochWeightsRequest, to pb.Supervision_Weigh
 	if conn == nil {
 		return status.Errorf(codes.Aborted, "%s has no workers now", r.JobId)
 	}
+	// Give up if the worker stalls. The timer is stopped while a chunk is sent on, so that a slow client does not
+	// trigger it.
 	idle := time.AfterFunc(supervisionTimeout, cancel)
 	defer idle.Stop()
 	from, err := pb.NewPeerClient(conn).FetchState(ctx, &pb.FetchStateRequest{JobId: j.Key, Cursor: &pb.Cursor{Epoch: r.Epoch, Step: r.Step}})

@@ -10,11 +10,12 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// epochProbeEvery is the time between two questions to rank 0 of a supervised job.
+// epochProbeEvery is how often the leader asks a job's first worker whether the job is paused for a client's callback.
 const epochProbeEvery = time.Second
 
-// Run finds out which running jobs wait for their clients, until ctx ends. It polls as a client
-// that has decided nothing. That also keeps workers from failing a job whose client is away.
+// Run periodically checks which running jobs are paused for a client's callback, until ctx ends. It polls each job's
+// first worker as a client would, but without sending a decision. These polls also keep the workers from failing a job
+// while its client is away.
 func (c *Clients) Run(ctx context.Context) {
 	type generationOf struct {
 		key    string
@@ -24,7 +25,7 @@ func (c *Clients) Run(ctx context.Context) {
 	var probes sync.WaitGroup
 	defer probes.Wait()
 
-	var busy sync.Map // has the generations with an unanswered probe
+	var busy sync.Map // busy holds the jobs, with their generation, whose last probe has not been answered yet.
 	for ctxtime.Sleep(ctx, epochProbeEvery) == nil {
 		var jobs []*cluster.Job
 		c.Read(func(s *cluster.State) { jobs = s.Recent() })
@@ -43,7 +44,8 @@ func (c *Clients) Run(ctx context.Context) {
 	}
 }
 
-// probeEpoch asks rank 0 whether it waits. The polls of the client report failures to reach that worker.
+// probeEpoch asks a job's first worker whether the job is paused for a callback, and records the answer. It ignores
+// errors, because the client's own polls already report an unreachable worker.
 func (c *Clients) probeEpoch(ctx context.Context, j *cluster.Job) {
 	conn, err := c.FirstRank(j)
 	if conn == nil || err != nil {

@@ -8,32 +8,36 @@ import (
 )
 
 const (
-	// quickCallback is the time up to which a job that waits for its client still counts as running.
+	// quickCallback is how long a job may wait for its client and still be considered running.
 	quickCallback = 3 * time.Second
-	// repollWithin tells the polls of release 0.7 apart, which lack the field busy. A client that wants an epoch repeats a poll
-	// that had none at once. One that is busy in its callback polls every ten seconds.
+	// repollWithin is used to classify the polls of release 0.7, which lack the busy field. A client that is ready for
+	// the next epoch polls again immediately after an empty response. A client that is busy in its callback polls only
+	// every ten seconds.
 	repollWithin = 3 * time.Second
 )
 
-// wait says whether a supervised or fed job waits for its client; pkg/cluster/clients.go has the consequences.
+// wait records whether a job is waiting for its client, either for a callback's decision or for a batch.
+// pkg/cluster/clients.go decides what happens to a job that waits.
 //
-// A wait begins when rank 0 offers an epoch, or lacks a batch. It outlasts generations and suspensions, and ends when the client
-// does something that needs workers, or rank 0 has gone on. Both sides repeat themselves, which corrects the effect of
-// messages that overtake each other. A new leader learns of suspended jobs from their cluster.Cause.
+// A wait begins when the job's first worker pauses for a callback or runs out of batches. It continues even if the job
+// changes workers or is suspended. It ends when the client does something that needs workers, or when the first worker
+// has resumed training. The client and the worker both report their state repeatedly, so reordered messages have only a
+// temporary effect. A new leader reconstructs the wait of a suspended job from the job's cluster.Cause.
 type wait struct {
-	emptyAnswer time.Time // when the client last polled in vain
+	emptyAnswer time.Time // emptyAnswer is when a poll of the client last returned no epoch.
 
 	since      time.Time // when the wait began; zero if the job does not wait
-	forBatch   bool      // and not for a decision
-	at         callback  // that needs a decision
-	generation uint64    // that offered it last
-	storeFull  bool      // the last shard has not fitted
+	forBatch   bool      // forBatch is true if the job waits for a batch, and false if it waits for a callback's decision.
+	at         callback  // at is the point in training whose callback the job waits for.
+	generation uint64    // generation identifies the set of workers that last reported this callback.
+	storeFull  bool      // storeFull is true if the last upload of batches did not fit into the blob store.
 }
 
-// callback is a place at which a job waits for a decision: the end of an epoch, or a step within it.
+// callback identifies a point in training at which a job pauses until its client decides whether to continue. It is the
+// end of an epoch, or a step within an epoch.
 type callback struct {
 	epoch int32
-	step  int64 // 0 for the end
+	step  int64 // step is 0 for the end of the epoch.
 }
 
 func callbackOf(e *pb.EpochResult) callback {
@@ -43,15 +47,16 @@ func callbackOf(e *pb.EpochResult) callback {
 	return callback{epoch: e.Epoch}
 }
 
-// decidedBy reports whether a poll has the decision on c, or on a later callback.
+// decidedBy reports whether the client's poll r carries the decision for callback c, or for a later callback.
 func (c callback) decidedBy(r *pb.PollEpochRequest) bool {
 	return r.Decided > c.epoch || c.step > 0 && r.DecidedStep >= c.step
 }
 
-// needsClient reports whether a job depends on a client now.
+// needsClient reports whether a job is unfinished and depends on its client for callbacks or for batches.
 func needsClient(j *cluster.Job) bool { return (j.Supervised || j.Fed) && !j.Phase.Ended() }
 
-// storedWait returns the wait of a job that an earlier leader has suspended, or zero.
+// storedWait reconstructs what a job is waiting for, if an earlier leader has suspended the job because of its client.
+// For any other job it returns the zero value.
 func storedWait(j *cluster.Job, now time.Time) wait {
 	if !j.SuspendedForClient() {
 		return wait{}
@@ -60,7 +65,7 @@ func storedWait(j *cluster.Job, now time.Time) wait {
 	return wait{since: now.Add(-quickCallback), at: callback{why.Epoch, why.Step}, forBatch: j.SuspendedForBatch(), storeFull: why.Kind == cluster.AwaitsStore}
 }
 
-// offered records that rank 0 waits for a decision.
+// offered records that the job's first worker has paused at a callback, and is waiting for the client's decision.
 func (w *leases) offered(j *cluster.Job, at callback, now time.Time) {
 	w.with(j, now, func(c *lease) {
 		if c.since.IsZero() || c.at != at || c.forBatch {
@@ -70,7 +75,8 @@ func (w *leases) offered(j *cluster.Job, at callback, now time.Time) {
 	})
 }
 
-// notOffered records that rank 0 does not wait. In a new generation, it may not have reached the end of the epoch yet.
+// notOffered records that the job's first worker is not paused at a callback. This ends the wait only if the job still
+// has the same set of workers (generation). New workers may simply not have reached the callback again yet.
 func (w *leases) notOffered(j *cluster.Job, now time.Time) {
 	w.with(j, now, func(c *lease) {
 		if c.generation == j.Generation && !c.forBatch {
@@ -79,7 +85,8 @@ func (w *leases) notOffered(j *cluster.Job, now time.Time) {
 	})
 }
 
-// polled records a poll of a client.
+// polled records that the client has polled for callbacks. The job stops waiting if the poll carries the pending
+// decision, or shows that the client is ready for the next epoch.
 func (w *leases) polled(j *cluster.Job, r *pb.PollEpochRequest, now time.Time) {
 	w.with(j, now, func(c *lease) {
 		returns := j.Phase != cluster.Running && now.Sub(c.heard) >= TTL
@@ -95,13 +102,13 @@ func (w *leases) polled(j *cluster.Job, r *pb.PollEpochRequest, now time.Time) {
 	})
 }
 
-// polledInVain records that the answer to a poll had no epoch.
+// polledInVain records that a poll of the client has returned no epoch to run a callback on.
 func (w *leases) polledInVain(j *cluster.Job, now time.Time) {
 	w.with(j, now, func(c *lease) { c.emptyAnswer = now })
 }
 
-// fetched records that the client has taken a chunk of an epoch's weights. The wait begins anew, because a transfer
-// that advances is work.
+// fetched records that the client has downloaded a chunk of the weights for a callback. It restarts the job's waiting
+// time, because a transfer that makes progress does not count as idle.
 func (w *leases) fetched(j *cluster.Job, at callback, now time.Time) {
 	w.with(j, now, func(c *lease) {
 		c.heard, c.since = now, now
@@ -110,7 +117,7 @@ func (w *leases) fetched(j *cluster.Job, at callback, now time.Time) {
 	})
 }
 
-// starved records that rank 0 waits for a batch.
+// starved records that the job's workers are waiting for the client to send a batch.
 func (w *leases) starved(j *cluster.Job, now time.Time) {
 	w.with(j, now, func(c *lease) {
 		if c.since.IsZero() || !c.forBatch {
@@ -119,7 +126,7 @@ func (w *leases) starved(j *cluster.Job, now time.Time) {
 	})
 }
 
-// supplied records that the client owes the job no batch.
+// supplied records that the job is not waiting for the client to send a batch.
 func (w *leases) supplied(j *cluster.Job, now time.Time) {
 	w.with(j, now, func(c *lease) {
 		if c.forBatch {
@@ -128,7 +135,8 @@ func (w *leases) supplied(j *cluster.Job, now time.Time) {
 	})
 }
 
-// uploading records a part of a shard. A transfer that advances is work, unless the last one was in vain.
+// uploading records that the client has sent a chunk of batch data. An upload that makes progress ends the job's wait,
+// unless the previous upload was rejected because the store was full.
 func (w *leases) uploading(j *cluster.Job, now time.Time) {
 	w.with(j, now, func(c *lease) {
 		c.heard = now
@@ -138,7 +146,8 @@ func (w *leases) uploading(j *cluster.Job, now time.Time) {
 	})
 }
 
-// Wait returns the wait of a job, if it has lasted longer than a quick callback.
+// Wait returns what a job is waiting for from its client. waits is false unless the job has been waiting for at least
+// quickCallback.
 func (w *leases) Wait(j *cluster.Job, now time.Time) (wait cluster.ClientWait, waits bool) {
 	if !needsClient(j) {
 		return wait, false
@@ -160,7 +169,8 @@ func (w *leases) Wait(j *cluster.Job, now time.Time) (wait cluster.ClientWait, w
 	return wait, waits
 }
 
-// Waits takes all recent jobs, and returns their waits by their ids.
+// Waits returns the result of Wait, by job id, for each job that is waiting for its client. jobs must contain all
+// recent jobs, because Waits forgets the leases of any others.
 func (w *leases) Waits(jobs []*cluster.Job, now time.Time) map[string]cluster.ClientWait {
 	w.track(jobs, now)
 
