@@ -1,12 +1,29 @@
-// Package hpsearch runs the hyperparameter searches of a cluster. Each is a tune.Study whose trials are jobs. The
-// replicated state has its request, and each trial as the JSON of a tune.Trial.
+// Package hpsearch runs hyperparameter searches on a cluster. Each search is a tune.Study whose trials are ordinary
+// jobs. The same driver runs local searches in `lockstep tune`. The replicated state holds the search's request, and
+// each trial as the JSON encoding of a tune.Trial.
 //
-// Invariants:
-//   - Every decision is committed before it takes effect. A new leader continues from the state alone: it finds the
-//     jobs of the trials that are not done, and reads their epochs again.
-//   - Trials are queued in order, each once, with the rights of the search's owner.
-//   - Only its settings or its job fail a trial. For quotas, room and missing data it waits, and Reason says why.
-//   - The end of a leadership cancels no job, and fails no trial or search.
+// # The life of a search
+//
+//  1. The leader validates the baseline job, which the trials vary, like any submitted job. It then commits the search
+//     with its request (see [Start]). All trials use the baseline's version of the defaults. The coordinators keep the
+//     uploaded data until the search ends.
+//  2. The leader chooses each trial, commits its settings, and queues it as a job of the search's owner. It reads the
+//     results of the epochs from the job's replicated history, cancels the job if successive halving stops the trial,
+//     and commits the trial's result.
+//  3. After a failover, the new leader continues from these records, and finds the jobs that were running. Followers
+//     compute nothing, because Raft replicates every decision.
+//
+// A trial depends only on the seed and on a fixed set of earlier results, never on timing or on the number of workers.
+// Package tune explains how.
+//
+// # Invariants
+//
+//   - Every decision is committed before it takes effect. A new leader therefore needs only the replicated state: it
+//     finds the jobs of the unfinished trials, and reads their epochs again.
+//   - Trials are queued in order, exactly once, with the permissions of the search's owner.
+//   - A trial fails only if its settings are invalid or its job fails. If a quota is reached, the disk is full or data
+//     are missing, the trial waits, and [Driver.Reason] reports why.
+//   - A change of leader never cancels a job, and never fails a trial or a search.
 package hpsearch
 
 import (
@@ -26,42 +43,46 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// retryEvery is the time before the leader tries again to submit a trial, or to run a search.
+// retryEvery is how long the leader waits before it tries again to submit a trial or to run a search.
 const retryEvery = time.Second
 
-// Jobs makes jobs of trials.
+// Jobs validates and queues the jobs that run the trials of a search.
 type Jobs interface {
-	// Load returns a search with those of its texts that are in the file store.
+	// Load returns a copy of the search in which the large fields, which are kept in the file store, are filled in.
 	Load(ctx context.Context, h *cluster.Search) (*cluster.Search, error)
-	// Fetch copies the uploads of a search from the other coordinators, unless this one has them.
+	// Fetch copies the uploaded data of a search from the other coordinators, unless this coordinator already has them.
 	Fetch(ctx context.Context, h *cluster.Search, timeout time.Duration) error
-	// Check checks a job as if the owner of a search submitted it. It refuses one with codes.InvalidArgument.
+	// Check validates a job as if the search's owner had submitted it. For an invalid job, the error has the code
+	// codes.InvalidArgument.
 	Check(ctx context.Context, h *cluster.Search, r *pb.SubmitRequest) (*cluster.Submit, error)
-	// Queue stores the shards of a job, and proposes it. It may add warnings to its copy of op.
+	// Queue stores the job's prepared data (its shards), and commits the job. It may add warnings to its copy of op.
 	Queue(ctx context.Context, op cluster.Submit) (job string, err error)
 }
 
-// Driver runs the searches during one leadership. All its fields must be set.
+// Driver runs the cluster's hyperparameter searches for as long as this node is the leader. All of its exported fields
+// must be set.
 type Driver struct {
 	State
 	Propose    func(cluster.Op) (job string, err error)
-	NotLeading error                                        // Propose wraps it if the command may or may not have been committed
-	Changed    func() <-chan struct{}                       // returns a channel that the next change of the state closes
-	Await      func(context.Context, <-chan struct{}) error // waits for such a channel
-	Notify     func()                                       // tells watchers that a Reason has changed
-	Workers    func() int                                   // counts those that are alive
-	Settled    time.Time                                    // when all workers have had the time to connect
+	NotLeading error                                        // NotLeading is the error that Propose wraps when it is unknown whether the command was committed.
+	Changed    func() <-chan struct{}                       // Changed returns a channel that is closed when the replicated state next changes.
+	Await      func(context.Context, <-chan struct{}) error // Await blocks until a channel from Changed is closed.
+	Notify     func()                                       // Notify wakes up watching clients when the result of Reason has changed.
+	Workers    func() int                                   // Workers returns the number of live workers.
+	Settled    time.Time                                    // Settled is the time by which all workers should have reconnected to this leader.
 	ToJob      func(*cluster.Job) *pb.Job
 	Jobs       Jobs
 	Intake     *intake.Intake
 	Log        *zap.Logger
-	// HoldShards returns a context in which the shards of Jobs.Check stay until release is called.
+	// HoldShards returns a context to pass to Jobs.Check. The data shards that the check prepares are then protected
+	// from eviction until release is called.
 	HoldShards func(context.Context) (_ context.Context, release func())
 
-	blocked sync.Map // id of a search -> why its next trial cannot be submitted
+	blocked sync.Map // blocked maps the id of a search to the reason why its next trial cannot be submitted.
 }
 
-// Run drives all running searches until the leadership ends.
+// Run runs each unfinished search in its own goroutine. It returns when the context leading ends, which happens when
+// this node stops being the leader.
 func (d *Driver) Run(leading context.Context) {
 	var driving sync.WaitGroup
 	defer driving.Wait()
@@ -87,7 +108,7 @@ func (d *Driver) Run(leading context.Context) {
 	}
 }
 
-// driveSearch runs a search to its end, unless ctx ends first.
+// driveSearch runs a search until it has finished or ctx ends.
 func (d *Driver) driveSearch(leading, ctx context.Context, id string) {
 	defer d.blocked.Delete(id)
 	for {
@@ -103,6 +124,8 @@ func (d *Driver) driveSearch(leading, ctx context.Context, id string) {
 		if err = d.runStudy(leading, ctx, h); err != nil {
 			end.Error = err.Error()
 		}
+		// Commit the end of the search, unless the error has nothing to do with the search itself. After a change of
+		// leader, or a failure to start a child process, the search is tried again.
 		if ctx.Err() == nil && !errors.Is(err, d.NotLeading) && !errors.Is(err, child.ErrStart) {
 			if _, err := d.Propose(end); err == nil {
 				d.Log.Info("search ended", zap.String("search", id), zap.String("owner", h.Owner), zap.String("error", end.Error))
@@ -115,7 +138,8 @@ func (d *Driver) driveSearch(leading, ctx context.Context, id string) {
 	}
 }
 
-// load waits until the texts of a search can be read. It returns nil if ctx ends first.
+// load returns the search with its large fields read from the file store. It retries until they can be read, and
+// returns nil if ctx ends first.
 func (d *Driver) load(ctx context.Context, h *cluster.Search) *cluster.Search {
 	defer d.blocked.Delete(h.ID)
 	for {
@@ -131,8 +155,8 @@ func (d *Driver) load(ctx context.Context, h *cluster.Search) *cluster.Search {
 	}
 }
 
-// Reason says why a search has failed, why its next trial cannot be submitted, or why none of
-// its jobs is running.
+// Reason explains to users why a search has failed, why its next trial cannot be submitted, or why none of its jobs is
+// running. It returns "" if there is nothing to explain.
 func (d *Driver) Reason(h *cluster.Search) (reason string) {
 	if h.Phase.Ended() {
 		return h.Error

@@ -8,18 +8,19 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
 
-// Labeler writes the results of trials to this node's runs, for the web UI.
+// Labeler annotates this node's recorded training runs with the results of their search trials, so that the web UI can
+// show them.
 type Labeler struct {
 	State
 	Runs runs.Store
 	Log  *zap.Logger
 
-	trials map[string]*trialLabels // by search; only Update uses it
+	trials map[string]*trialLabels // trials is keyed by search id. Only Update uses it.
 }
 
 type trialLabels struct {
-	search *cluster.Search  // the state that labels are of
-	labels map[string]label // by job
+	search *cluster.Search  // search is the state of the search from which the labels were computed.
+	labels map[string]label // keyed by job id
 }
 
 type label struct {
@@ -28,7 +29,8 @@ type label struct {
 	written  bool
 }
 
-// Join makes the run of a job a trial of its search, if it has one.
+// Join marks the recorded run of a job as a trial of the job's search. It does nothing if the job is not part of a
+// search.
 func (r *Labeler) Join(run *runs.Recorder, j *cluster.Job) {
 	h, err := r.Search(j.Search)
 	if err != nil {
@@ -41,7 +43,8 @@ func (r *Labeler) Join(run *runs.Recorder, j *cluster.Job) {
 	}
 }
 
-// Update brings the runs of all trials up to date, once they are recorded to their end.
+// Update writes the latest result of each trial to the trial's recorded run. It skips the jobs for which recording
+// returns true, because their runs are still being written.
 func (r *Labeler) Update(recording func(job string) bool) {
 	all := map[string]*trialLabels{}
 	for _, h := range r.Searches() {
@@ -59,7 +62,7 @@ func (r *Labeler) Update(recording func(job string) bool) {
 					r.Log.Warn("could not keep the result of a trial", zap.String("job", job), zap.Error(err))
 				}
 			} else if _, err := r.Job(job); err == nil {
-				continue // it will be recorded
+				continue // The job exists but has no recorded run yet. A later call will label it.
 			}
 			label.written = true
 			l.labels[job] = label
@@ -68,11 +71,11 @@ func (r *Labeler) Update(recording func(job string) bool) {
 	r.trials = all
 }
 
-// labelsOf returns the labels of a search's jobs. Those that equal the ones before, which may be
-// nil, stay written.
+// labelsOf computes the labels for the jobs of a search. before holds the previous labels, or is nil. A label that was
+// already written and has not changed stays marked as written.
 func labelsOf(h *cluster.Search, before *trialLabels) *trialLabels {
 	l := &trialLabels{search: h, labels: map[string]label{}}
-	report, _ := reportOf(h) // the leader reports an error
+	report, _ := reportOf(h) // Ignore the error here: the leader reports it when it runs the search.
 	best := report.Best()
 	for _, t := range report.All() {
 		if t.Job == "" {

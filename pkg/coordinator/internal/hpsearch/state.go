@@ -17,15 +17,15 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// State reads the replicated state. What it returns never changes.
+// State provides read access to the replicated state. The values that it returns are immutable.
 type State struct {
 	Job      func(id string) (*cluster.Job, error)
 	Search   func(id string) (*cluster.Search, error)
 	Searches func() []*cluster.Search
 }
 
-// baselineOf returns the request that the trials of a search vary. If the job uses a named dataset,
-// data is the version that all trials use.
+// baselineOf returns the request for a search's baseline job, which the trials vary. If the job uses a named dataset,
+// data pins the version of the dataset that all trials use.
 func baselineOf(r *pb.SubmitSearchRequest, data string) *pb.SubmitRequest {
 	baseline := proto.CloneOf(r.Job)
 	baseline.RequestId = ""
@@ -39,13 +39,13 @@ func objectiveOf(h *cluster.Search) tune.Objective {
 	return tune.Objective{Metric: h.Metric, Split: h.Split, Maximize: h.Maximize}
 }
 
-// recordOf returns the command that records a trial.
+// recordOf returns the Raft command that records a trial in the replicated state.
 func recordOf(search string, t tune.Trial) (*cluster.RecordTrial, error) {
 	record, err := json.Marshal(t)
 	return &cluster.RecordTrial{Search: search, Trial: t.Number + 1, Record: record, Done: t.Done}, err
 }
 
-// reportOf returns the recorded trials of a search.
+// reportOf decodes the recorded trials of a search.
 func reportOf(h *cluster.Search) (report tune.Report, err error) {
 	for i, recorded := range h.Trials {
 		var t tune.Trial
@@ -58,10 +58,11 @@ func reportOf(h *cluster.Search) (report tune.Report, err error) {
 	return report, nil
 }
 
-// maxSearchEpochs bounds trials × epochs, because Raft keeps the result of each.
+// maxSearchEpochs limits a search's number of trials times its number of epochs, because the replicated state keeps the
+// result of every epoch.
 const maxSearchEpochs = 500_000
 
-// checkSearchEpochs returns an error if this many trials of this length exceed maxSearchEpochs.
+// checkSearchEpochs returns an error if trials times epochs exceeds maxSearchEpochs.
 func checkSearchEpochs(trials, epochs int) error {
 	if epochs <= maxSearchEpochs/trials {
 		return nil
@@ -69,7 +70,8 @@ func checkSearchEpochs(trials, epochs int) error {
 	return fmt.Errorf("%d trials of %d epochs are more than the %d epochs that a search on a cluster may have: lower search.trials or epochs", trials, epochs, maxSearchEpochs)
 }
 
-// Start returns the command that starts a search, without its owner, given the checked job of its baseline.
+// Start validates a search, and returns the Raft command that starts it. baseline is the already validated job that the
+// trials vary. The caller must fill in the command's owner.
 func Start(ctx context.Context, in *intake.Intake, r *pb.SubmitSearchRequest, baseline *cluster.Submit) (_ *cluster.StartSearch, warnings []string, _ error) {
 	read, err := in.Search(ctx, intake.Request{Job: baselineOf(r, baseline.Data), Search: r, Resolved: baseline.Spec})
 	plan, o := read.Plan, read.Objective
@@ -89,14 +91,15 @@ func Start(ctx context.Context, in *intake.Intake, r *pb.SubmitSearchRequest, ba
 		Planned: plan.Trials, Metric: o.Metric, Split: o.Split, Maximize: o.Maximize, DefaultPrecision: true}, read.Warnings, err
 }
 
-// Describe fills in the request and the trials of a search, as users see them.
+// Describe fills in the request and the trials of the API message m from the stored search h.
 func Describe(m *pb.Search, h *cluster.Search) error {
 	m.Request = &pb.SubmitSearchRequest{}
 	report, err := reportOf(h)
 	if err := cmp.Or(err, proto.Unmarshal(h.Request, m.Request)); err != nil {
 		return err
 	}
-	m.Request.Job = cmp.Or(m.Request.Job, &pb.SubmitRequest{}) // the request may be in the file store
+	// Job is nil if the request is so large that it is kept in the file store.
+	m.Request.Job = cmp.Or(m.Request.Job, &pb.SubmitRequest{})
 	m.Request.Job.Overrides = pathscope.RedactAll(m.Request.Job.Overrides)
 	for _, t := range report.All() {
 		m.Trials = append(m.Trials, objectiveOf(h).Proto(t))
@@ -110,7 +113,7 @@ func Describe(m *pb.Search, h *cluster.Search) error {
 	return nil
 }
 
-// ModelJob returns the job with this id or, for the id of a search, that of its winner.
+// ModelJob returns the job with the given id. If id refers to a search, it returns the job of the search's best trial.
 func (s State) ModelJob(id string) (*cluster.Job, error) {
 	h, err := s.Search(id)
 	if err != nil {

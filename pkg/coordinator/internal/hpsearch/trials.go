@@ -24,16 +24,16 @@ import (
 // trials runs the trials of one search.
 type trials struct {
 	*Driver
-	leading  context.Context // ends with the leadership
-	search   *cluster.Search // as it was when the driver began
+	leading  context.Context // leading is cancelled when this node stops being the leader.
+	search   *cluster.Search // search is the state of the search when this leader began to run it.
 	baseline *pb.SubmitRequest
 	study    *tune.Study
 	report   tune.Report // the recorded trials
 }
 
-// runStudy runs the trials that are not done. It returns nil if the search then has a winner.
+// runStudy runs the unfinished trials of a search. It returns nil if the search has a best trial afterwards.
 func (d *Driver) runStudy(leading, ctx context.Context, h *cluster.Search) (err error) {
-	defer panics.Catch(&err) // it would end each leader in turn
+	defer panics.Catch(&err) // Turn a panic into an error. Otherwise the same search would crash each new leader in turn.
 	request := &pb.SubmitSearchRequest{}
 	if err := proto.Unmarshal(h.Request, request); err != nil {
 		return err
@@ -49,7 +49,8 @@ func (d *Driver) runStudy(leading, ctx context.Context, h *cluster.Search) (err 
 	}
 	s.study = &tune.Study{Search: read.Plan, Parallel: int(request.Parallel), Job: h.Spec, Epochs: read.Epochs, EarlyStop: read.EarlyStop}
 	s.study.IsBaseline = func(settings []string) bool {
-		same, _ := d.Intake.IsBaseline(ctx, intake.Request{Job: s.baseline, Settings: settings}) // otherwise the trial is checked and trained
+		// Ignore the error: the trial is then validated and trained like any other.
+		same, _ := d.Intake.IsBaseline(ctx, intake.Request{Job: s.baseline, Settings: settings})
 		return same
 	}
 	s.study.Run, s.study.Record, s.study.Workers = s.train, s.record, d.Workers
@@ -74,8 +75,9 @@ func (s *trials) record(t tune.Trial) error {
 	return err
 }
 
-// train implements tune.Study.Run. Only successive halving cancels the job: when the leadership
-// ends, it goes on.
+// train implements [tune.Study.Run]. It submits the trial's job, and reports each finished epoch until the job ends.
+// The job is cancelled only if successive halving stops the trial. If this node stops being the leader, the job keeps
+// running.
 func (s *trials) train(ctx context.Context, t tune.Trial, epoch func(float64)) (o tune.Outcome, err error) {
 	if o.Job, err = s.submit(ctx, t); err != nil {
 		return o, err
@@ -96,7 +98,9 @@ func (s *trials) train(ctx context.Context, t tune.Trial, epoch func(float64)) (
 		switch {
 		case j.Phase == cluster.Succeeded:
 			return objective.Outcome(s.ToJob(j)), nil
-		case j.Phase == cluster.Failed && s.Jobs.Fetch(ctx, s.search, 0) != nil: // as after a restore
+		// The search's data are missing, for example after a restore from a backup. That is not the trial's fault, so
+		// resume the job once the data are back.
+		case j.Phase == cluster.Failed && s.Jobs.Fetch(ctx, s.search, 0) != nil:
 			if err := s.resume(ctx, t, j.ID); err != nil {
 				return o, err
 			}
@@ -108,14 +112,16 @@ func (s *trials) train(ctx context.Context, t tune.Trial, epoch func(float64)) (
 			if cause := context.Cause(ctx); errors.Is(cause, tune.ErrStopped) {
 				s.cancel(o.Job, cause)
 			}
-			<-ctx.Done() // it ends with the leadership; an error before that would fail the trial
+			// Wait for ctx, which ends when this node stops being the leader. Returning an error before that would mark
+			// the trial as failed.
+			<-ctx.Done()
 			return o, err
 		}
 	}
 }
 
-// resume queues a failed job again once the data of the search are back. It returns an error only
-// if ctx has ended.
+// resume queues a failed job again as soon as the search's data are available again. It returns an error only if ctx
+// has ended.
 func (s *trials) resume(ctx context.Context, t tune.Trial, job string) error {
 	defer s.blocked.Delete(s.search.ID)
 	for {
@@ -131,14 +137,15 @@ func (s *trials) resume(ctx context.Context, t tune.Trial, job string) error {
 	}
 }
 
-// backOff publishes why a trial waits, and pauses before the next attempt.
+// backOff reports to users why a trial is waiting, and then sleeps until the next attempt.
 func (s *trials) backOff(ctx context.Context, t tune.Trial, why error) error {
 	s.blocked.Store(s.search.ID, fmt.Sprintf("%s waits: %v", t.Name(), status.Convert(why).Message()))
 	s.Notify()
 	return ctxtime.Sleep(ctx, retryEvery)
 }
 
-// cancel ends the job of a trial that was stopped.
+// cancel cancels the job of a trial that was stopped early. It retries as long as it is unknown whether the command was
+// committed.
 func (s *trials) cancel(job string, why error) {
 	for {
 		_, err := s.Propose(&cluster.Cancel{Job: job, Reason: why.Error()})
@@ -148,9 +155,9 @@ func (s *trials) cancel(job string, why error) {
 	}
 }
 
-// submit returns the job of a trial, and queues it if there is none. It returns an error only if
-// the trial's job is invalid, or ctx has ended. For anything else it waits, such as the owner's
-// limits or missing data, because the result of a search must not depend on that.
+// submit returns the id of a trial's job, and queues the job if it does not exist yet. It returns an error only if the
+// job is invalid or ctx has ended. It waits out all other problems, such as the owner's quota or missing data, because
+// they must not affect the result of the search.
 func (s *trials) submit(ctx context.Context, t tune.Trial) (string, error) {
 	if job, err := s.awaitTurn(ctx, t.Number+1); job != "" || err != nil {
 		return job, err
@@ -159,7 +166,9 @@ func (s *trials) submit(ctx context.Context, t tune.Trial) (string, error) {
 
 	var op *cluster.Submit
 	attempt := func() (job string, final bool, err error) {
-		ctx, release := s.HoldShards(ctx) // not during the backoff, which may wait for their room
+		// Protect the job's data shards from eviction only during one attempt. During the backoff, the trial may be
+		// waiting for the very disk space that they occupy.
+		ctx, release := s.HoldShards(ctx)
 		defer release()
 		if op == nil {
 			if op, err = s.check(ctx, t); s.invalid(ctx, t, err) {
@@ -184,8 +193,9 @@ func (s *trials) submit(ctx context.Context, t tune.Trial) (string, error) {
 	}
 }
 
-// invalid reports whether check refused a trial because of its settings. The baseline passed when
-// the search was submitted. If it is refused too, the cause is a disk, a server or the data.
+// invalid reports whether a trial's own settings are the reason why check returned the error refusal. To find out, it
+// validates the baseline job again, which was valid when the search was submitted. If the baseline is now refused too,
+// the cause must be a disk, a server or the data.
 func (s *trials) invalid(ctx context.Context, t tune.Trial, refusal error) bool {
 	if status.Code(refusal) != codes.InvalidArgument || t.Baseline {
 		return false
@@ -193,18 +203,19 @@ func (s *trials) invalid(ctx context.Context, t tune.Trial, refusal error) bool 
 	if _, err := s.Intake.Read(ctx, intake.Request{Job: s.request(t)}); err != nil {
 		return ctx.Err() == nil && !errors.Is(err, child.ErrStart)
 	}
-	if time.Now().Before(s.Settled) { // workers with more memory may still connect
+	if time.Now().Before(s.Settled) { // This leader is new, so workers with enough memory for the trial may still connect.
 		return false
 	}
 	if _, err := s.check(ctx, tune.Trial{Number: tune.BaselineNumber, Baseline: true}); err != nil {
 		return false
 	}
-	_, err := s.check(ctx, t) // the fault may have ended in between
+	// Check the trial once more, because a temporary fault may have ended before the baseline was checked.
+	_, err := s.check(ctx, t)
 	return status.Code(err) == codes.InvalidArgument
 }
 
-// awaitTurn waits until all earlier trials are queued, so that workers take trials in order. It
-// returns the job of the trial with this index if it has one already.
+// awaitTurn waits until all trials before the given index are queued, so that workers run the trials in order. If the
+// trial already has a job, awaitTurn returns the job's id immediately.
 func (s *trials) awaitTurn(ctx context.Context, index int) (string, error) {
 	for {
 		changed := s.Changed()
@@ -219,20 +230,20 @@ func (s *trials) awaitTurn(ctx context.Context, index int) (string, error) {
 			return "", nil
 		}
 		if err := s.Await(ctx, changed); err != nil {
-			<-ctx.Done() // as in train
+			<-ctx.Done() // Wait for ctx to end. Returning an error before that would mark the trial as failed.
 			return "", err
 		}
 	}
 }
 
-// request returns the job of a trial.
+// request returns the request for a trial's job: the baseline, with the trial's settings as overrides.
 func (s *trials) request(t tune.Trial) *pb.SubmitRequest {
 	r := proto.CloneOf(s.baseline)
 	r.Overrides = append(r.Overrides, t.Settings...)
 	return r
 }
 
-// check returns the command that queues the job of a trial.
+// check validates the job of a trial, and returns the Raft command that queues it.
 func (s *trials) check(ctx context.Context, t tune.Trial) (*cluster.Submit, error) {
 	h := s.search
 	op, err := s.Jobs.Check(ctx, h, s.request(t))
@@ -245,7 +256,9 @@ func (s *trials) check(ctx context.Context, t tune.Trial) (*cluster.Submit, erro
 	op.Search, op.Trial, op.Owner, op.Settings = h.ID, t.Number+1, h.Owner, pathscope.RedactAll(op.Settings)
 	op.Notes = append(slices.Clip(op.Notes), t.Name()+" of search "+h.ID)
 	workers := s.Workers()
-	if n := s.study.WorkersFor(t, workers); n < workers { // otherwise it may also use those that join
+	// Cap the job's workers only if the trial gets part of the cluster. A trial that gets all workers may also use
+	// workers that join later.
+	if n := s.study.WorkersFor(t, workers); n < workers {
 		op.MaxWorkers = max(op.MinWorkers, min(op.MaxWorkers, n))
 	}
 	return op, nil
