@@ -1,7 +1,7 @@
-// Package throttle bounds how much work of one kind runs at once, such as TLS handshakes.
+// Package throttle limits how much work of one kind, such as TLS handshakes, runs concurrently.
 //
-// Go's scheduler has no priorities. If thousands of handshakes are runnable, a heartbeat of Raft waits
-// for all of them, and the leader loses its lease. Behind a Throttle it waits for a few.
+// Go's scheduler has no priorities. If thousands of handshakes are runnable, a Raft heartbeat has to wait for all of
+// them, and the leader steps down. With a [Throttle], the heartbeat waits for only a few.
 package throttle
 
 import (
@@ -11,14 +11,14 @@ import (
 	"time"
 )
 
-// Lease is the longest time for which work holds a slot. Work that takes longer waits for the network, not for
-// a CPU. It goes on without its slot, so that slow or dead peers do not block the others.
+// Lease is the longest time for which a task may hold a slot. A task that takes longer is assumed to be waiting for the
+// network rather than for a CPU. It continues without its slot, so that slow or dead peers do not block the others.
 const Lease = 250 * time.Millisecond
 
 // ErrBusy means that no slot became free in time: the caller should refuse the work.
 var ErrBusy = errors.New("too many others wait")
 
-// Throttle hands out a fixed number of slots, in the order of arrival.
+// Throttle is a semaphore with a fixed number of slots, which it grants in order of arrival.
 type Throttle struct {
 	slots chan struct{}
 
@@ -27,15 +27,17 @@ type Throttle struct {
 	refused time.Time // when TryAcquire last returned ErrBusy
 }
 
-// New returns a Throttle with a number of slots.
+// New returns a Throttle with the given number of slots.
 func New(slots int) *Throttle { return &Throttle{slots: make(chan struct{}, slots)} }
 
-// Acquire waits for a slot until ctx ends. release frees the slot, and may be called more than once.
+// Acquire blocks until a slot is free or ctx ends. Calling release frees the slot; it is safe to call it more than
+// once.
 func (t *Throttle) Acquire(ctx context.Context) (release func(), err error) {
 	return t.acquire(ctx, nil)
 }
 
-// TryAcquire is Acquire for a peer that does not wait for ever. It returns ErrBusy after the time patience.
+// TryAcquire is like Acquire, but returns ErrBusy if no slot becomes free within the duration patience. Use it for
+// peers that would time out anyway.
 func (t *Throttle) TryAcquire(ctx context.Context, patience time.Duration) (release func(), err error) {
 	late := time.NewTimer(patience)
 	defer late.Stop()
@@ -58,7 +60,7 @@ func (t *Throttle) acquire(ctx context.Context, late <-chan time.Time) (release 
 	}, nil
 }
 
-// wait queues for a slot.
+// wait blocks until it gets a slot, the timer channel late fires, or ctx ends.
 func (t *Throttle) wait(ctx context.Context, late <-chan time.Time) (err error) {
 	t.mu.Lock()
 	t.waiting++
@@ -79,7 +81,7 @@ func (t *Throttle) wait(ctx context.Context, late <-chan time.Time) (err error) 
 	return err
 }
 
-// Congested reports whether work waits for a slot, or was refused after the given time.
+// Congested reports whether any task is waiting for a slot, or a task was refused with ErrBusy after the given time.
 func (t *Throttle) Congested(after time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
