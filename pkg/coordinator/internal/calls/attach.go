@@ -44,8 +44,9 @@ func mayContinue(j *cluster.Job) bool {
 	return isOpen(j) || j.Phase == cluster.Cancelled && !j.Followed
 }
 
-// supersedes reports whether a repeated request must no longer take over j, because the same request has since started
-// the job later.
+// supersedes takes two jobs that identical requests have started, and reports whether the newer job, later, rules out
+// taking over the older job j. It does if its result was collected, if j's model is lost, or if the jobs differ in their
+// use of callbacks or in their scaling plan. A job whose client does not support leases supersedes nothing.
 func supersedes(later, j *cluster.Job) bool {
 	return later.Call.Leased && (later.Call.Collected || j.LacksModel() || later.Supervised != j.Supervised || later.Call.Scale != j.Call.Scale)
 }
