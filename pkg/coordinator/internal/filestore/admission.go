@@ -11,26 +11,36 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
 
-// Every node admits the uploads of the submissions in the state, so their room outlasts a leader. Other uploads, such as those of
-// datasets and of released clients, are admitted only where they were checked, until blobstore.UploadGrace after their last byte.
+// To admit an upload means to reserve disk space for its files before they arrive. Every node admits the uploads of the
+// submissions in the replicated state, so these reservations survive a change of leader. Other uploads, such as those
+// for datasets and those from clients of earlier releases, are admitted only on the node that checked them. Their
+// reservations expire blobstore.UploadGrace after the last byte has arrived.
 
-// retryFitAfter is far below blobstore.UploadGrace, so that an upload that AdmitUpload has admitted is renewed in time.
+// retryFitAfter is how long to wait before checking again whether an upload fits on this node. It is far below
+// blobstore.UploadGrace, so that a reservation made by AdmitUpload is renewed before it expires.
 const retryFitAfter = 10 * time.Second
 
 type admission struct {
-	checking chan struct{} // has a token while an upload is checked, so that each counts those before it
+	// checking is a semaphore that serializes the space checks of uploads, so that each check counts the uploads
+	// admitted before it.
+	checking chan struct{}
 
 	mu        sync.Mutex              // guards submitted
-	submitted map[string]submittedUse // by the id of the list
+	submitted map[string]submittedUse // submitted is keyed by the id of the upload's file list.
 }
 
 type submittedUse struct {
-	fits      bool      // a node that is smaller than the others must not become overfull
-	tried     time.Time // when it last did not fit
-	checkOnly bool      // its client will need the files again
+	// fits is set once the upload is known to fit on this node. Each node checks that itself, so that a node with a
+	// smaller disk is not overfilled.
+	fits  bool
+	tried time.Time // tried is when this node last checked whether the upload fits.
+	// checkOnly means that the job is only being validated. Its space stays reserved afterwards, because the client
+	// will need the files again.
+	checkOnly bool
 }
 
-// AdmitUpload reserves the room of a list if check, which calls CheckUploadRoom, agrees.
+// AdmitUpload reserves disk space for the upload with the given id, unless check returns an error. check is expected to
+// call CheckUploadRoom.
 func (s *Store) AdmitUpload(ctx context.Context, id string, check func() error) error {
 	select {
 	case s.admission.checking <- struct{}{}:
@@ -47,7 +57,8 @@ func (s *Store) AdmitUpload(ctx context.Context, id string, check func() error) 
 	return err
 }
 
-// AdmitSubmitted admits the uploads of the submissions whose lists are here, and dismisses those of the submissions that have ended.
+// AdmitSubmitted updates this node's disk space reservations to match the pending job submissions. It reserves space
+// for each upload whose file list has arrived, and releases the space of submissions that have ended.
 func (s *Store) AdmitSubmitted(ctx context.Context) {
 	s.admission.mu.Lock()
 	defer s.admission.mu.Unlock()
@@ -80,7 +91,8 @@ func (s *Store) AdmitSubmitted(ctx context.Context) {
 	s.admission.submitted = now
 }
 
-// hasRoomFor reports whether the files of a list fit, if the list is here.
+// hasRoomFor reports whether the files of an upload fit on this node. known is false if this node does not have the
+// upload's file list yet.
 func (s *Store) hasRoomFor(ctx context.Context, id string) (fits, known bool) {
 	file, err := blobstore.ListFile(id)
 	if err != nil || !s.Blobs.HasFile(file) {
@@ -106,21 +118,23 @@ func (s *Store) uploading() (all []*cluster.Submission) {
 	return all
 }
 
-// followSubmissions fetches the lists of the submissions and admits them, until ctx ends.
+// followSubmissions periodically fetches the file lists of pending job submissions, and reserves disk space for their
+// uploads. It returns when ctx ends.
 func (s *Store) followSubmissions(ctx context.Context) {
 	for ctxtime.Sleep(ctx, copyEvery) == nil {
 		for _, u := range s.uploading() {
 			if file, err := blobstore.ListFile(u.Upload); err == nil && !s.Blobs.HasFile(file) {
-				_, _ = s.Blobs.FetchList(ctx, u.Upload, s.sources(nil), 0) // or in the next round
+				_, _ = s.Blobs.FetchList(ctx, u.Upload, s.sources(nil), 0) // Ignore the error: the next round tries again.
 			}
 		}
 		s.AdmitSubmitted(ctx)
 	}
 }
 
-// otherUploads returns a sentence for an ErrFull if uploads take a considerable part of the room, and otherwise "".
+// otherUploads returns a sentence for a "store is full" error that states how much space is reserved for uploads in
+// progress. It returns "" if that space is negligible.
 func (s *Store) otherUploads() string {
-	const minNamed = 1 << 20 // more than most lists
+	const minNamed = 1 << 20 // The threshold is larger than most file lists, so that a list alone is not reported.
 	if _, bytes := s.Blobs.Admitted(nil); bytes >= minNamed {
 		return fmt.Sprintf("Uploads in progress keep %s, at most until %.0f minutes after their clients have gone. ", blobstore.Bytes(bytes), blobstore.UploadGrace.Minutes())
 	}

@@ -21,17 +21,21 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Models that the coordinators lack come from the disks of workers, or through a worker from S3.
+// If no coordinator has the model of a succeeded job, the leader "adopts" the model. It copies the model from a
+// worker's disk, or has a worker fetch it from S3.
 
-// fetchTimeout bounds the wait for each chunk of a model from a worker, besides its time on a slow link.
+// fetchTimeout is how long to wait for each chunk of a model from a worker, in addition to the chunk's transfer time on
+// a slow link.
 const fetchTimeout = 10 * time.Second
 
-// Adopt makes the models of succeeded jobs durable that are not, until ctx ends.
+// Adopt periodically looks for succeeded jobs whose model the coordinators lack. It fetches these models, if necessary
+// from workers, and replicates them. It returns when ctx ends.
 func (s Models) Adopt(ctx context.Context) {
 	retries := map[string]backoffState{}
 	var arrived time.Time
 	for ctxtime.Sleep(ctx, copyEvery) == nil {
-		if last := s.Workers.LastArrival(); last != arrived { // the new worker may have some
+		// A worker has connected, and may have a missing model. Reset all backoffs.
+		if last := s.Workers.LastArrival(); last != arrived {
 			arrived, retries = last, map[string]backoffState{}
 		}
 		for _, j := range s.recentJobs() {
@@ -39,7 +43,8 @@ func (s Models) Adopt(ctx context.Context) {
 				continue
 			}
 			model, parts, err := s.fetchModel(ctx, j)
-			if now, gone := s.job(j.ID); gone != nil || !now.LacksModel() { // a restore was faster
+			// Skip the job if it was deleted during the fetch, or if a restore from a backup has supplied its model.
+			if now, gone := s.job(j.ID); gone != nil || !now.LacksModel() {
 				continue
 			}
 			if err == nil {
@@ -53,13 +58,16 @@ func (s Models) Adopt(ctx context.Context) {
 	}
 }
 
-// Find reports whether a machine has the model of a succeeded job, and fetches it if there is room.
+// Find reports whether any machine has the model of a succeeded job. It also copies the model to this node if there is
+// enough disk space.
 func (s Models) Find(ctx context.Context, j *cluster.Job) bool {
 	_, _, err := s.fetchModel(ctx, j)
-	return err == nil || errors.Is(err, blobstore.ErrFull) // Download then relays it
+	// If the model does not fit here, Download can still relay it from the other machine.
+	return err == nil || errors.Is(err, blobstore.ErrFull)
 }
 
-// fetchModel makes sure that this node has an intact copy of the model of a succeeded job, or else of the parts that it returns.
+// fetchModel makes sure that this node has an intact copy of a succeeded job's model. If the model is stored in parts
+// (a delta and its base files), it fetches and returns the parts instead.
 func (s Models) fetchModel(ctx context.Context, j *cluster.Job) (blobstore.File, []cluster.Blob, error) {
 	if model := blobstore.File(j.Model); model.SHA256 != "" {
 		if err := s.outputs.fetch(ctx, j.ID, model, blobstore.FilesOf(toParts(j.ModelParts))...); !errors.Is(err, blobstore.ErrAbsent) {
@@ -69,7 +77,7 @@ func (s Models) fetchModel(ctx context.Context, j *cluster.Job) (blobstore.File,
 	return s.adoptModel(ctx, j)
 }
 
-// adoptModel is fetchModel from the workers, and through them from S3.
+// adoptModel is like fetchModel, but gets the model from the workers, which may in turn get it from S3.
 func (s Models) adoptModel(ctx context.Context, j *cluster.Job) (model blobstore.File, parts []cluster.Blob, err error) {
 	if len(j.ModelParts) > 0 && s.adoptParts(ctx, j) == nil {
 		return blobstore.File(j.Model), j.ModelParts, nil
@@ -81,7 +89,7 @@ func (s Models) adoptModel(ctx context.Context, j *cluster.Job) (model blobstore
 	return model, nil, err
 }
 
-// adoptParts takes the parts of a model that this node lacks from workers.
+// adoptParts copies the parts of a job's model that this node lacks from the workers.
 func (s Models) adoptParts(ctx context.Context, j *cluster.Job) error {
 	store := s.Blobs
 	for _, part := range store.Missing(blobstore.FilesOf(toParts(j.ModelParts))) {
@@ -92,14 +100,15 @@ func (s Models) adoptParts(ctx context.Context, j *cluster.Job) error {
 	return nil
 }
 
-// fromWorkers calls use with one copy of a job's model, or of a part of it, after the other, until it returns nil.
-// Reading a damaged copy ends with an error.
+// fromWorkers reads a job's model, or the given part of it, from one worker after another. It passes each copy to use,
+// and stops as soon as use returns nil. If a copy is damaged, its reader returns an error at the end.
 func (s Models) fromWorkers(ctx context.Context, j *cluster.Job, part *pb.FilePart, use func(blobstore.File, io.Reader) error) error {
 	holders, err := s.Workers.Holders(ctx, j)
 	if err != nil {
 		return err
 	}
 	var errs []error
+	// Try the workers that may have the file. As a last resort, ask an arbitrary worker to fetch it from S3.
 	for i, m := range slices.Concat(holders, s.Workers.Sample(1, j.Labels)) {
 		err, inS3 := errors.New("not alive"), i >= len(holders)
 		if m.Address != "" {
@@ -124,7 +133,8 @@ func (s Models) readModel(ctx context.Context, worker, address string, j *cluste
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	late := time.AfterFunc(fetchTimeout+slowlink.Time(slowlink.MaxChunk)+4*blobstore.ReadTime(j.Model.Size), cancel) // the worker first copies it from S3
+	// Allow extra time for the first chunk, because the worker may have to copy the model from S3 first.
+	late := time.AfterFunc(fetchTimeout+slowlink.Time(slowlink.MaxChunk)+4*blobstore.ReadTime(j.Model.Size), cancel)
 	defer late.Stop()
 	from, err := pb.NewPeerClient(conn).FetchModel(ctx, r)
 	if err != nil {

@@ -16,24 +16,26 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// copies records how copying from other machines goes.
+// copies tracks the progress and the results of this node's attempts to copy files from other machines.
 type copies struct {
-	advances atomic.Int64 // chunks received or verified
+	advances atomic.Int64 // advances counts the chunks that were received or verified.
 
 	mu   sync.Mutex
-	last map[string]error // the result of the last attempt, by the hash of a file or the id of an upload
+	last map[string]error // last holds the result of the latest attempt, keyed by the hash of a file or the id of an upload.
 }
 
 func (c *copies) counting(ctx context.Context) context.Context {
 	return progress.With(ctx, func(string, int64, int64) { c.advances.Add(1) })
 }
 
-// attempt runs one attempt to copy, and notes its result. The last failure no longer counts once this one advances.
+// attempt calls fetch once, and records the result under key. The previous failure is cleared as soon as the new
+// attempt makes steady progress.
 func (c *copies) attempt(ctx context.Context, key string, fetch func(context.Context) error) error {
 	var once sync.Once
 	began := time.Now()
 	err := fetch(progress.With(ctx, func(string, int64, int64) {
-		if time.Since(began) > copyEvery { // and does not just fail again
+		// Progress in the first moments does not count, because the attempt may be about to fail again.
+		if time.Since(began) > copyEvery {
 			once.Do(func() { c.forget(func(other string) bool { return other == key }) })
 		}
 	}))
@@ -63,18 +65,20 @@ func (c *copies) forget(unneeded func(key string) bool) {
 	maps.DeleteFunc(c.last, func(key string, _ error) bool { return unneeded(key) })
 }
 
-// wanted is a checkpoint, a file of a model, a text, or a list with its files, that every coordinator should have.
+// wanted describes something that every coordinator should store: a checkpoint, a model file, a large job file or
+// manifest, or a file list with all of its files.
 type wanted struct {
-	key          string // as in copies
-	name         string // of the job or dataset that needs it
+	key          string // key is the hash of the file, or the id of the file list.
+	name         string // name identifies the job or dataset that needs the files.
 	files, bytes int64
 	request      *pb.ReplicateRequest
-	// renewable is set for shards and the checkpoints of running jobs, and precious for datasets and for models
-	// that are not known to be lost.
+	// renewable is set if losing the files costs only time, as for shards and for the checkpoints of running jobs.
+	// precious is set for datasets, and for models that are not already known to be lost.
 	renewable, precious bool
 }
 
-// wanted lists what the state names. What several need is listed for each.
+// wanted lists all files that the replicated state refers to. A file that several jobs or datasets need is listed once
+// for each of them.
 func (s *Store) wanted() (all []wanted) {
 	for _, j := range s.allJobs() {
 		for i, b := range j.Blobs() {
@@ -87,17 +91,19 @@ func (s *Store) wanted() (all []wanted) {
 		all = append(all, wanted{key: t.SHA256, name: t.id, files: 1, bytes: t.Size,
 			request: &pb.ReplicateRequest{JobId: textLease + t.id, File: blobstore.File(t.Blob).Part()}})
 	}
-	for _, n := range slices.Backward(s.data.needs()) { // datasets first, whose sizes are known
+	// Iterate backwards to list the named datasets first, because only their sizes are known.
+	for _, n := range slices.Backward(s.data.needs()) {
 		all = append(all, wanted{key: n.root, name: cmp.Or(n.job, n.ref), files: max(n.files, 1), bytes: n.bytes, renewable: n.shards,
 			precious: n.job == "", request: &pb.ReplicateRequest{DataRoot: n.root}})
 	}
 	return all
 }
 
-// Backlog returns what this node has yet to copy from the other coordinators, or nil. It lists the files on the disk, unless
-// they are too many, but does not read them.
+// Backlog returns what this node still has to copy from the other coordinators, or nil if it has everything. To notice
+// deleted files, it lists the files on disk unless there are too many. It does not read their content.
 func (s *Store) Backlog() *pb.Backlog {
-	const maxInspected = 100_000 // more would delay the answer; Run inspects them
+	// Listing more files would delay the response. Run inspects larger stores in the background.
+	const maxInspected = 100_000
 
 	if s.Blobs.Count() <= maxInspected {
 		s.data.inspect()

@@ -12,15 +12,19 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
 
-// Backup returns a state, with its texts and the lists of files of its datasets; see backupfile.State.Pack.
+// Backup encodes a backup of the given state. The backup includes the large job files and manifests that the state
+// refers to, and the file lists of the named datasets. See backupfile.State.Pack for forStrictReader.
 func (s *Store) Backup(ctx context.Context, state *cluster.State, forStrictReader bool) (_ []byte, err error) {
 	var saved backupfile.State
 	if saved.Snapshot, err = state.Snapshot(); err != nil {
 		return nil, err
 	}
-	for _, d := range state.DataSets() { // any may get labels later
+	// CopiedLabels needs the file lists of datasets with labels. Save all lists, because any dataset may get labels
+	// later.
+	for _, d := range state.DataSets() {
 		for _, v := range d.Versions {
-			if list, err := s.Blobs.FetchList(ctx, v.Root, s.sources(nil), 0); err == nil { // CopiedLabels allows for a lost one
+			// Skip a list that cannot be fetched. CopiedLabels can cope with a lost list.
+			if list, err := s.Blobs.FetchList(ctx, v.Root, s.sources(nil), 0); err == nil {
 				saved.Lists = append(saved.Lists, list)
 			}
 		}
@@ -31,7 +35,8 @@ func (s *Store) Backup(ctx context.Context, state *cluster.State, forStrictReade
 	return saved.Pack(forStrictReader)
 }
 
-// backUpTexts adds the texts that a state names, as far as they can be read.
+// backUpTexts adds the large job files and manifests that the state refers to. If one cannot be read, its job is marked
+// as incomplete in the backup.
 func (s *Store) backUpTexts(ctx context.Context, state *cluster.State, to *backupfile.State) error {
 	added := map[cluster.Blob]bool{}
 	for _, t := range textsOf(state.Jobs(), state.Searches()) {
@@ -53,8 +58,11 @@ func (s *Store) backUpTexts(ctx context.Context, state *cluster.State, to *backu
 	return nil
 }
 
-// Unpack returns the state of a backup, and stores its lists of files. They may be evicted until the state names them.
-// If accept then agrees, it makes the large texts durable, also those in the state of an earlier release. They are kept for leaseTime.
+// Unpack decodes a backup, stores the file lists in it, and returns its state. The lists may be evicted until the
+// replicated state refers to them.
+//
+// If accept returns nil for the state, Unpack also replicates the backup's large job files and manifests, including
+// those that an earlier release kept inside the state. These files are protected from deletion for leaseTime.
 func (s *Store) Unpack(ctx context.Context, file []byte, accept func(*cluster.State) error) (*cluster.State, error) {
 	saved, err := backupfile.Unpack(file)
 	if err != nil {

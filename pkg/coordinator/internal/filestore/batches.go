@@ -13,11 +13,12 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// batchLease precedes the id of a job in the leases of its batches, so that they do not displace those of its checkpoints.
+// batchLease is prefixed to a job's id in the leases that protect its uploaded batches from deletion. The number of
+// leases per id is limited, so without the prefix the batches would displace the leases of the job's checkpoints.
 const batchLease = "batches:"
 
-// StoreBatches stores a shard of a fed job, and replicates it. The caller then records it in Raft.
-// If f has no hash, crc is the CRC-32C of the content.
+// StoreBatches stores a file of training batches that a job's client has sent, and replicates it to a quorum. The
+// caller must then record the file in Raft. If f has no hash, the content is verified against crc, its CRC-32C.
 func (s *Store) StoreBatches(ctx context.Context, job string, f blobstore.File, crc uint32, content io.Reader) (_ cluster.Blob, err error) {
 	if s.conf.Limit < 0 {
 		return cluster.Blob{}, fmt.Errorf("%w: coordinator %s accepts no uploads (flag --sent-data)", cluster.ErrPhase, s.conf.ID)
@@ -37,7 +38,7 @@ func (s *Store) StoreBatches(ctx context.Context, job string, f blobstore.File, 
 	return cluster.Blob(f), s.replicateToVoters(ctx, &pb.ReplicateRequest{JobId: batchLease + job, File: f.Part()})
 }
 
-// putUnnamed stores a file whose hash is not known yet, and pins it.
+// putUnnamed stores a file whose hash is not known in advance, and protects it from eviction.
 func (s *Store) putUnnamed(ctx context.Context, lease string, size int64, crc uint32, content io.Reader) (blobstore.File, error) {
 	f, release, err := s.Blobs.PutUnnamed(ctx, size, crc, content)
 	defer release()
@@ -47,7 +48,8 @@ func (s *Store) putUnnamed(ctx context.Context, lease string, size int64, crc ui
 	return f, s.outputs.pin(lease, f, []blobstore.File{f})
 }
 
-// putSent stores a file. It reads the content even if the file is here, because knowing a hash gives no right to a file.
+// putSent stores a file that a user has sent. It reads and verifies the content even if the store already has the file,
+// because knowing a file's hash must not be enough to gain access to the file.
 func (s *Store) putSent(ctx context.Context, f blobstore.File, content io.Reader) error {
 	rest := &io.LimitedReader{R: content, N: f.Size}
 	err := s.Blobs.Put(ctx, f, rest)
@@ -62,8 +64,10 @@ func (s *Store) putSent(ctx context.Context, f blobstore.File, content io.Reader
 	return err
 }
 
-// ReadBatch writes some lanes of a step, as batchfile.CopyLanes does. The error is cluster.ErrPhase if the job lacks the
-// batch, and cluster.ErrInvalid if its client has sent something else. Any other error is worth another attempt.
+// ReadBatch writes the given lanes (fixed slices) of one step's batch, in the format of batchfile.CopyLanes.
+//
+// It returns cluster.ErrPhase if the batch is no longer buffered, and cluster.ErrInvalid if the client has sent a
+// malformed file. After any other error, the caller should retry.
 func (s *Store) ReadBatch(ctx context.Context, to io.Writer, j *cluster.Job, step int64, lanes batchfile.Lanes) error {
 	shard := j.Feed.Shard(step)
 	if shard == nil {
@@ -88,7 +92,9 @@ func (s *Store) ReadBatch(ctx context.Context, to io.Writer, j *cluster.Job, ste
 		return damage
 	}
 
-	intact, err := s.Blobs.OpenFile(context.WithoutCancel(ctx), f) // drops a damaged copy, also if the worker has hung up
+	// The batch is damaged. Verify the whole file to find out whether the disk or the client is at fault. OpenFile
+	// deletes a damaged copy, which must happen even if the worker has disconnected.
+	intact, err := s.Blobs.OpenFile(context.WithoutCancel(ctx), f)
 	if err != nil {
 		return damage
 	}

@@ -11,12 +11,14 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
 
-// datasetMarkers says of which versions of datasets this node may have files. It is a folder with a
-// file for each, which is named as cluster.DataRef does and has the data root. So a node that was
-// down while a version was removed knows what to delete. Only one goroutine uses it.
+// datasetMarkers records on disk which dataset versions this node may have files of. A node that was down while a
+// version was removed uses these markers to find the files to delete.
+//
+// Each marker is a file in dir. Its name is the version's cluster.DataRef, and its content is the id of the version's
+// file list. The type is not safe for concurrent use.
 type datasetMarkers struct {
 	dir   string
-	roots map[string]string // by DataRef
+	roots map[string]string // roots maps a version's cluster.DataRef to the id of its file list.
 }
 
 func openDatasetMarkers(dir string) (*datasetMarkers, error) {
@@ -33,14 +35,15 @@ func openDatasetMarkers(dir string) (*datasetMarkers, error) {
 		if err != nil {
 			return nil, fmt.Errorf("notes of datasets: %w", err)
 		}
-		if blobstore.IsID(string(root)) { // otherwise the disk was full, and add writes it again
+		// Skip a marker that is incomplete because the disk was full. add will write it again.
+		if blobstore.IsID(string(root)) {
 			n.roots[e.Name()] = string(root)
 		}
 	}
 	return n, nil
 }
 
-// add notes a version before its files are copied.
+// add writes the marker for a dataset version. Call it before copying the version's files.
 func (n *datasetMarkers) add(ref, root string) error {
 	if n.roots[ref] == root {
 		return nil
@@ -49,8 +52,9 @@ func (n *datasetMarkers) add(ref, root string) error {
 	return os.WriteFile(filepath.Join(n.dir, ref), []byte(root), 0o600)
 }
 
-// removed returns the versions that the register no longer has, unless another one that it has, or
-// does not know yet, has the same files.
+// removed returns the marked dataset versions that have been removed from the cluster, and whose files can be deleted.
+// It leaves out a version whose files are shared with another version, if that other version still exists or is not in
+// this node's state yet.
 func (n *datasetMarkers) removed(state *cluster.State) (refs []string) {
 	needed := map[string]bool{}
 	for ref, root := range n.roots {
@@ -66,7 +70,7 @@ func (n *datasetMarkers) removed(state *cluster.State) (refs []string) {
 	return refs
 }
 
-// forget ends a note after the files were deleted.
+// forget deletes the marker of a dataset version. Call it after the version's files have been deleted.
 func (n *datasetMarkers) forget(ref string) error {
 	delete(n.roots, ref)
 	if err := os.Remove(filepath.Join(n.dir, ref)); !errors.Is(err, fs.ErrNotExist) {

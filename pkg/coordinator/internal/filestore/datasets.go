@@ -21,10 +21,12 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// ErrUnsent answers requests with the data root blobstore.Unsent.
+// ErrUnsent asks the client to upload its data. It is the response to an otherwise acceptable request whose data root
+// is the placeholder blobstore.Unsent.
 var ErrUnsent = intake.Missing(errors.New("the data must be sent first"))
 
-// AddData registers files that have arrived at any coordinator, once this one has them too.
+// AddData registers an upload as a version of a named dataset. The files may have been sent to any coordinator. AddData
+// copies them to this node and to a quorum before it commits the version.
 func (s *Store) AddData(ctx context.Context, r *pb.AddDataRequest) (*pb.AddDataResponse, error) {
 	name, err := pathscope.ParseName(r.Name)
 	if err != nil {
@@ -38,7 +40,8 @@ func (s *Store) AddData(ctx context.Context, r *pb.AddDataRequest) (*pb.AddDataR
 		if err != nil {
 			return nil, err
 		}
-		r = &pb.AddDataRequest{Name: r.Name, DataRoot: root, Labels: r.Labels} // forwardUnary may repeat the original
+		// Make a new request instead of modifying r, because the coordinator may retry the original request.
+		r = &pb.AddDataRequest{Name: r.Name, DataRoot: root, Labels: r.Labels}
 	}
 	who := s.conf.User(ctx)
 	op := &cluster.AddData{Name: name, Root: r.DataRoot, By: who.Name, Own: who.Role <= secure.Submit}
@@ -49,6 +52,7 @@ func (s *Store) AddData(ctx context.Context, r *pb.AddDataRequest) (*pb.AddDataR
 			return nil, status.Error(codes.InvalidArgument, err.Error())
 		}
 	}
+	// The client is only asking, before it uploads anything, whether it may add this dataset.
 	if r.DataRoot == blobstore.Unsent {
 		if err := op.Allowed(s.state()); err != nil {
 			return nil, err
@@ -66,6 +70,7 @@ func (s *Store) AddData(ctx context.Context, r *pb.AddDataRequest) (*pb.AddDataR
 	if err := s.ReplicateUpload(ctx, r.DataRoot); err != nil {
 		return nil, err
 	}
+	// A new version must leave enough disk space for the models of unfinished jobs.
 	if added {
 		release, err := s.reserve(ctx, &cluster.Submit{}, r.DataRoot)
 		if err != nil {
@@ -85,10 +90,13 @@ func (s *Store) AddData(ctx context.Context, r *pb.AddDataRequest) (*pb.AddDataR
 	return nil, status.Errorf(codes.Aborted, "%s was removed just now", ref)
 }
 
-// fetchContents gets the caller's upload for a dataset, and returns what it has.
+// fetchContents copies the caller's upload for a dataset to this node, verifies it, and returns a summary of its
+// contents.
 func (s *Store) fetchContents(ctx context.Context, name, root string) (*blobstore.Contents, error) {
 	err := s.FetchOwn(ctx, root)
-	if err == nil && s.Blobs.VerifyList(ctx, root) { // the caller may delete its files after this
+	// Verify the stored files now, because the user may delete the originals afterwards. If a damaged file was dropped,
+	// fetch it again.
+	if err == nil && s.Blobs.VerifyList(ctx, root) {
 		err = s.FetchOwn(ctx, root)
 	}
 	if err != nil {
@@ -122,7 +130,7 @@ func (s *Store) DataVersions() (all []*pb.DataVersion) {
 	return all
 }
 
-// RemoveData forgets versions of a dataset. Their files are deleted soon.
+// RemoveData removes one or all versions of a named dataset. Their files are deleted in the background.
 func (s *Store) RemoveData(ctx context.Context, r *pb.RemoveDataRequest) (*pb.RemoveDataResponse, error) {
 	if err := s.checkOwner(ctx, r); err != nil {
 		return nil, err
@@ -134,7 +142,8 @@ func (s *Store) RemoveData(ctx context.Context, r *pb.RemoveDataRequest) (*pb.Re
 	return &pb.RemoveDataResponse{}, err
 }
 
-// checkOwner returns an error if the user may remove only versions of their own, and one is another's.
+// checkOwner returns an error if the request would remove a dataset version that another user has added, unless the
+// caller's role allows that.
 func (s *Store) checkOwner(ctx context.Context, r *pb.RemoveDataRequest) error {
 	who := s.conf.User(ctx)
 	for _, v := range s.DataVersions() {
@@ -145,7 +154,8 @@ func (s *Store) checkOwner(ctx context.Context, r *pb.RemoveDataRequest) error {
 	return nil
 }
 
-// unknownData says that there is no such dataset or version, and why if the cluster may have forgotten it.
+// unknownData returns the error message for a dataset or version that does not exist. If the cluster may have lost it,
+// for example through a restore from an older backup, the message explains that.
 func unknownData(state *cluster.State, name string, version int) string {
 	ref := cluster.DataRef(name, version)
 	if slices.ContainsFunc(state.Recovery().Lost, func(t cluster.JobTrace) bool { return t.ID == ref }) {
@@ -159,7 +169,7 @@ func unknownData(state *cluster.State, name string, version int) string {
 	return text
 }
 
-// absentData says what the cluster has instead of a dataset or version.
+// absentData returns a message that a dataset or version does not exist, and suggests existing ones.
 func absentData(state *cluster.State, name string, version int) string {
 	var names []string
 	for _, d := range state.DataSets() {
@@ -178,7 +188,8 @@ func absentData(state *cluster.State, name string, version int) string {
 	return fmt.Sprintf("the cluster has no dataset %q; it has %s", name, suggest.Shortened(names))
 }
 
-// LookUp fetches the dataset that data.name refers to, and returns its data root.
+// LookUp resolves the job field data.name to a dataset version, and copies its files to this node. root is the id of
+// the version's file list. If there is no such dataset, the result's Unknown field holds the error message.
 func (s *Store) LookUp(ctx context.Context, dataName string) (_ *intake.Dataset, root string, _ error) {
 	name, version, err := pathscope.ParseData(dataName)
 	if err != nil {

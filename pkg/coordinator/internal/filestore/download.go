@@ -23,17 +23,18 @@ import (
 )
 
 const (
-	// downloadPart is the number of bytes in a message. Clients give up if one takes 30 s. It is a multiple of 3,
-	// so that its base64 text has no padding.
+	// downloadPart is the number of bytes in each message of a download. It is small because clients give up if a
+	// message takes 30 s. It is a multiple of 3, so that its base64 encoding has no padding.
 	downloadPart = 63 << 10
-	// downloadKeepalive is the time between the empty messages that keep a download alive while the model is
-	// verified or repaired.
+	// downloadKeepalive is the interval between the empty messages that keep a download from timing out while the model
+	// is being verified or repaired.
 	downloadKeepalive = 5 * time.Second
-	// relayTimeout is how long the leader waits for a message that it relays. It is less than clients wait.
+	// relayTimeout is how long the leader waits for the next message of a download that it relays from another
+	// coordinator. It is shorter than the clients' timeout.
 	relayTimeout = 4 * downloadKeepalive
 )
 
-// Models serves the models of succeeded jobs on the leader, which can also get them from workers.
+// Models serves the models of succeeded jobs. It runs on the leader, and can also fetch a model from the workers.
 type Models struct {
 	*Store
 	Workers Workers
@@ -63,7 +64,8 @@ type storedModels struct {
 	*Store
 }
 
-// Download sends a model from this node's store, for the leader, which has checked the user.
+// Download sends a model from this node's store to the leader, which relays it to a user. The leader has already
+// checked the user's permissions.
 func (s *storedModels) Download(r *pb.DownloadRequest, stream pb.StoredModels_DownloadServer) error {
 	j, err := s.job(r.JobId)
 	if err != nil {
@@ -79,7 +81,7 @@ func (s *storedModels) Download(r *pb.DownloadRequest, stream pb.StoredModels_Do
 	return s.conf.Status(sendModel(j, f, content, stream))
 }
 
-// openModel is openStored, except that it asks the workers for what no coordinator has.
+// openModel is like openStored, but falls back to the workers if no coordinator has the model.
 func (s Models) openModel(ctx context.Context, j *cluster.Job, r *pb.DownloadRequest) (blobstore.File, io.ReadCloser, error) {
 	f, content, err := s.openStored(ctx, j, r)
 	if !errors.Is(err, blobstore.ErrAbsent) || r.Optimizer {
@@ -90,13 +92,15 @@ func (s Models) openModel(ctx context.Context, j *cluster.Job, r *pb.DownloadReq
 		content, err = s.Blobs.Read(model)
 		return model, content, err
 	}
-	if f, content, err = s.openStored(ctx, j, r); err != nil { // the part that is asked for may have arrived
+	// Try again even if adoptModel failed, because it may have fetched the requested part before failing.
+	if f, content, err = s.openStored(ctx, j, r); err != nil {
 		err = errors.Join(err, failed)
 	}
 	return f, content, err
 }
 
-// openStored returns the file that a download asks for. It verifies and repairs only the stored files that it needs.
+// openStored opens the file that a download requests: the whole model, its delta, one of its base files, or the
+// optimizer's state. It verifies and repairs only the stored files that this download needs.
 func (s *Store) openStored(ctx context.Context, j *cluster.Job, r *pb.DownloadRequest) (blobstore.File, io.ReadCloser, error) {
 	files, whole := j.ModelBlobs(), false
 	switch {
@@ -126,7 +130,8 @@ func (s *Store) openStored(ctx context.Context, j *cluster.Job, r *pb.DownloadRe
 	return f, content, err
 }
 
-// joinModel returns the self-contained model of a job whose parts are here. Reading a wrong one ends with an error.
+// joinModel reassembles a complete model from its delta and its base files, which must be on this node. If the result
+// does not have the recorded hash, the reader returns an error at the end.
 func (s *Store) joinModel(j *cluster.Job) (io.ReadCloser, error) {
 	file, err := s.Blobs.OpenUnverified(blobstore.File(j.ModelParts[0]))
 	if err != nil {
@@ -162,7 +167,7 @@ func noOptimizer(j *cluster.Job, err error) error {
 	return status.Errorf(codes.FailedPrecondition, "no coordinator has the optimizer's state of %s now (%v): start those that are down, restore a backup with models, or train the job again", j.ID, err)
 }
 
-// keepAlive sends empty messages while work runs.
+// keepAlive calls work, and meanwhile sends empty messages on the stream so that the client does not time out.
 func keepAlive(stream pb.Jobs_DownloadServer, work func()) {
 	var sending sync.WaitGroup
 	defer sending.Wait()
@@ -170,18 +175,19 @@ func keepAlive(stream pb.Jobs_DownloadServer, work func()) {
 	defer cancel()
 	sending.Go(func() {
 		for ctxtime.Sleep(ctx, downloadKeepalive) == nil {
-			_ = stream.Send(&pb.DownloadResponse{}) // a broken stream ends ctx
+			_ = stream.Send(&pb.DownloadResponse{}) // Ignore the error: a broken stream cancels ctx, which ends the loop.
 		}
 	})
 	work()
 }
 
-// relayModel sends the model from another machine, because this one has no room for it.
+// relayModel streams a model to the client from another coordinator or from a worker. It is used when this node has no
+// disk space for a copy of the model.
 func (s Models) relayModel(j *cluster.Job, r *pb.DownloadRequest, stream pb.Jobs_DownloadServer) error {
 	var errs []error
 	for _, from := range s.sources(nil) {
 		began, err := relayFrom(from, &pb.DownloadRequest{JobId: j.ID, WithoutBase: r.WithoutBase, BaseSha256: r.BaseSha256, Optimizer: r.Optimizer}, stream)
-		if err == nil || began { // no other machine can take over
+		if err == nil || began { // Once the client has received data, the download cannot switch to another source.
 			return err
 		}
 		errs = append(errs, fmt.Errorf("%s: %s", from.Address, status.Convert(err).Message()))
@@ -203,7 +209,7 @@ func (s Models) relayModel(j *cluster.Job, r *pb.DownloadRequest, stream pb.Jobs
 	return sent
 }
 
-// relayFrom passes on a download from another coordinator, and reports whether that has sent any data.
+// relayFrom forwards a download from another coordinator to stream. began reports whether any data were forwarded.
 func relayFrom(from blobstore.Source, r *pb.DownloadRequest, stream pb.Jobs_DownloadServer) (began bool, err error) {
 	ctx, cancel := context.WithCancelCause(stream.Context())
 	defer cancel(nil)
@@ -224,10 +230,11 @@ func relayFrom(from blobstore.Source, r *pb.DownloadRequest, stream pb.Jobs_Down
 	return began, cmp.Or(context.Cause(ctx), err)
 }
 
-// sendModel sends the model of a job, or a part of it.
+// sendModel streams the file f, which is a job's model or a part of it, from r to the client.
 func sendModel(j *cluster.Job, f blobstore.File, r io.Reader, stream pb.Jobs_DownloadServer) error {
 	for sent := int64(0); sent < f.Size; sent += downloadPart {
-		m := &pb.DownloadResponse{Data: make([]byte, min(downloadPart, f.Size-sent))} // gRPC may use it after Send
+		// Allocate a new buffer for each message, because gRPC may still use it after Send returns.
+		m := &pb.DownloadResponse{Data: make([]byte, min(downloadPart, f.Size-sent))}
 		if sent == 0 {
 			m.TotalBytes = f.Size
 		}

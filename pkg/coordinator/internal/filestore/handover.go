@@ -20,19 +20,21 @@ func (s *Store) HasModel(j *cluster.Job) bool {
 		!slices.ContainsFunc(j.ModelBlobs(), func(b cluster.Blob) bool { return !s.Blobs.HasFile(blobstore.File(b)) })
 }
 
-// SendModel makes the model of a job durable in another group, where the job has this id, and then the optimizer's state.
+// SendModel copies a job's model, and then its optimizer state, to another group of coordinators, and commits them
+// there. id is the job's id in that group.
 func (s *Store) SendModel(ctx context.Context, to *grpc.ClientConn, id string, j *cluster.Job) error {
 	err := s.commitAt(ctx, to, &pb.CommitRequest{JobId: id, File: blobstore.File(j.Model).Part(), Parts: toParts(j.ModelParts)}, j.ModelBlobs()...)
 	if state := blobstore.File(j.Optimizer); err == nil && j.HasOptimizer() && s.Blobs.HasFile(state) {
 		err = s.commitAt(ctx, to, &pb.CommitRequest{JobId: id, File: state.Part(), Optimizer: true}, j.Optimizer)
-		if status.Code(err) == codes.FailedPrecondition { // that group's record of the job names no such state
+		// The other group's record of the job has no optimizer state, so the state is not needed there.
+		if status.Code(err) == codes.FailedPrecondition {
 			return nil
 		}
 	}
 	return err
 }
 
-// commitAt sends files to another group, and then the request that names them.
+// commitAt uploads files to another group of coordinators, and then sends the request r that commits them.
 func (s *Store) commitAt(ctx context.Context, to *grpc.ClientConn, r *pb.CommitRequest, files ...cluster.Blob) error {
 	for _, b := range files {
 		f := blobstore.File(b)

@@ -10,8 +10,11 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
 
-// CopiedLabels returns the labels of the named datasets that have a file of an upload, and a note for each. A user
-// who has a copy of a private file may send it without knowing, as `lockstep verify` does. The job's own dataset is left out.
+// CopiedLabels returns the worker labels that a job must require because its upload contains a file from a restricted
+// dataset. A user who has a copy of a private file may upload it without noticing, as `lockstep verify` does.
+//
+// The result includes a note for the user about each such dataset. The job's own named dataset, given as dataset, is
+// not checked.
 func (s *Store) CopiedLabels(ctx context.Context, upload, dataset string) (required string, notes []string, err error) {
 	var sent map[blobstore.File]bool
 	for _, d := range s.state().DataSets() {
@@ -31,8 +34,11 @@ func (s *Store) CopiedLabels(ctx context.Context, upload, dataset string) (requi
 	return required, notes, nil
 }
 
-// copiedFrom returns a note if one of some files is in a dataset. If the list of a version is lost, as after restoring
-// a backup of an earlier release, any file counts whose size allows it.
+// copiedFrom returns a note for the user if one of the uploaded files in sent belongs to the dataset d, and ""
+// otherwise.
+//
+// The file list of a version may be lost, for example after restoring a backup of an earlier release. In that case, any
+// file whose size would fit that version is assumed to belong to it.
 func (s *Store) copiedFrom(ctx context.Context, d *cluster.DataSet, sent map[blobstore.File]bool) (note string) {
 	for _, v := range d.Versions {
 		list, err := s.Blobs.FetchList(ctx, v.Root, s.sources(nil), 0)
@@ -53,7 +59,7 @@ func (s *Store) copiedFrom(ctx context.Context, d *cluster.DataSet, sent map[blo
 	return note
 }
 
-// filesOf returns the set of the files in a list that are not empty.
+// filesOf returns the files in the given file list as a set. Empty files map to false.
 func (s *Store) filesOf(list string) (map[blobstore.File]bool, error) {
 	files, err := s.Blobs.Files(list)
 	set := make(map[blobstore.File]bool, len(files))

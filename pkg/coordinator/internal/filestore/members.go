@@ -13,8 +13,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Supply returns once a new member has all files that a voter can send, including those that were committed
-// meanwhile. The error is a gRPC status.
+// Supply has a new coordinator copy the cluster's files, including files that are committed while it copies. It skips
+// shards, the checkpoints of running jobs, and files that no voter can provide. The error is a gRPC status.
 func (s *Store) Supply(ctx context.Context, id, address string) error {
 	done := map[string]bool{}
 	for before := -1; len(done) > before; {
@@ -33,7 +33,7 @@ func (s *Store) Supply(ctx context.Context, id, address string) error {
 	return nil
 }
 
-// obtainable reports whether a voter that answers has some files.
+// obtainable reports whether any reachable voter has the requested files.
 func (s *Store) obtainable(ctx context.Context, r *pb.ReplicateRequest) bool {
 	for id, address := range s.conf.Group.Voters() {
 		if s.replicateAt(ctx, id, address, r) == nil {
@@ -43,12 +43,13 @@ func (s *Store) obtainable(ctx context.Context, r *pb.ReplicateRequest) bool {
 	return false
 }
 
-// Evacuate returns once a quorum of the coordinators that remain without one of them has all files, except
-// those that are lost anyway. It fails if that one does not answer and may have the only copy of a model or dataset.
+// Evacuate prepares for the removal of the coordinator leaving. It returns once a quorum of the remaining coordinators
+// has all files, except files that are already lost. It fails if the leaving coordinator is unreachable and may have
+// the only copy of a model or dataset.
 func (s *Store) Evacuate(ctx context.Context, leaving string) error {
 	rest := maps.Clone(s.conf.Group.Voters())
 	delete(rest, leaving)
-	var models, datasets []string // that are in danger
+	var models, datasets []string // These lists collect the models and datasets whose only copy may be on the leaving node.
 	done := map[string]bool{}
 	for _, w := range s.wanted() {
 		if done[w.key] {
@@ -59,6 +60,7 @@ func (s *Store) Evacuate(ctx context.Context, leaving string) error {
 		if err == nil {
 			continue
 		}
+		// If the remaining coordinators cannot find the files anywhere, ask the leaving one whether it has them.
 		var there error
 		if status.Code(err) == codes.DataLoss {
 			there = s.replicateAt(ctx, leaving, s.conf.Group.Members()[leaving], w.request)

@@ -13,20 +13,24 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// maxMirrored bounds the files that a mirror awaits, and those that it has yet to pass on.
+// maxMirrored limits the mirror's memory use. It bounds both the number of expected files and the number of received
+// files that have not been passed on yet.
 const maxMirrored = 1 << 20
 
-// mirror has the other coordinators copy each file of an upload once it is complete, so that the upload continues
-// with the rest if this one is lost. Nothing relies on it: ReplicateUpload copies what it has missed.
+// mirror replicates an upload while it is still in progress. As soon as a file has arrived, it asks the other
+// coordinators to copy that file. If this coordinator fails, the client then needs to send only the remaining files.
+//
+// Mirroring is only an optimization: ReplicateUpload later copies whatever the mirror has missed.
 type mirror struct {
 	pb.UnimplementedMirrorServer
 	*node
-	wake chan struct{} // has a token if files have arrived
+	wake chan struct{} // wake signals to run that files have arrived.
 
-	mu      sync.Mutex                  // guards what follows
-	awaited map[blobstore.File]bool     // of uploads, unlike checkpoints and models
-	arrived map[string][]blobstore.File // by sender
-	queued  int                         // files in arrived
+	mu sync.Mutex // guards what follows
+	// awaited holds the files that users are about to upload. Checkpoints and models are not mirrored.
+	awaited map[blobstore.File]bool
+	arrived map[string][]blobstore.File // arrived holds the files to pass on, keyed by the user who sent them.
+	queued  int                         // queued is the total number of files in arrived.
 	pauses  int
 	running map[*pb.MirrorRequest]context.CancelFunc
 }
@@ -35,7 +39,7 @@ func newMirror(n *node) *mirror {
 	return &mirror{node: n, wake: make(chan struct{}, 1), arrived: map[string][]blobstore.File{}, running: map[*pb.MirrorRequest]context.CancelFunc{}}
 }
 
-// await notes the files that a user is about to send.
+// await registers the files that a user is about to upload, so that they are mirrored when they arrive.
 func (m *mirror) await(files []*pb.FilePart) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -47,7 +51,8 @@ func (m *mirror) await(files []*pb.FilePart) {
 	}
 }
 
-// received is blobstore.Server.Received.
+// received implements the callback blobstore.Server.Received. If f is part of a user's upload, it queues f for
+// mirroring.
 func (m *mirror) received(user string, f blobstore.File) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -62,14 +67,15 @@ func (m *mirror) received(user string, f blobstore.File) {
 	delete(m.awaited, f)
 }
 
-// run passes on the files that arrive, until ctx ends.
+// run asks the other coordinators to copy newly arrived files, until ctx ends.
 func (m *mirror) run(ctx context.Context) {
 	for {
 		select {
 		case <-m.wake:
 		case <-ctx.Done():
 		}
-		if ctxtime.Sleep(ctx, copyEvery) != nil { // more files follow
+		// Wait a moment, so that the files that follow are passed on in the same request.
+		if ctxtime.Sleep(ctx, copyEvery) != nil {
 			return
 		}
 
@@ -115,7 +121,8 @@ func (m *mirror) Copy(ctx context.Context, r *pb.MirrorRequest) (*pb.MirrorRespo
 	return &pb.MirrorResponse{}, m.conf.Status(err)
 }
 
-// fetch is one attempt of Copy. A pause ends it with context.Canceled.
+// fetch makes one attempt to copy the requested files. It returns context.Canceled if mirroring is paused before or
+// during the attempt.
 func (m *mirror) fetch(ctx context.Context, r *pb.MirrorRequest) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -135,7 +142,8 @@ func (m *mirror) fetch(ctx context.Context, r *pb.MirrorRequest) error {
 	return m.Blobs.FetchFiles(ctx, slices.DeleteFunc(blobstore.FilesOf(r.Files), m.Blobs.HasFile), m.sources(nil))
 }
 
-// pause interrupts the calls of Copy while this node fetches a whole upload, so that no file travels twice.
+// pause suspends mirroring to this node until resume is called. It is used while this node fetches a whole upload, so
+// that no file is transferred twice.
 func (m *mirror) pause() (resume func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -10,14 +10,15 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
 
-// node is what the parts of a Store share: the local blob store, and the way to the state and to other machines.
+// node holds what all parts of a Store share: the local blob store, access to the replicated state, and connections to
+// other machines.
 type node struct {
 	conf   Config
 	log    *zap.Logger
 	copies copies
-	// Blobs is the local blob store. Other packages use it only for the lists and files of uploads.
+	// Blobs is the local blob store. Other packages use it only to access uploads and their file lists.
 	Blobs *blobstore.Store
-	// CopyEvery is copyEvery, and CopyTimeout is copyTimeout. Tests wait less.
+	// CopyEvery and CopyTimeout default to copyEvery and copyTimeout. Tests shorten them.
 	CopyEvery, CopyTimeout time.Duration
 }
 
@@ -39,14 +40,16 @@ func (n *node) job(id string) (j *cluster.Job, err error) {
 
 func (n *node) leads() bool { return n.conf.Workers() != nil }
 
-// current reports whether this node has a leader and has applied what it knows to be committed.
+// current reports whether this node's replicated state appears to be up to date. That requires a known leader, a
+// writable log, and that all entries known to be committed have been applied.
 func (n *node) current() bool {
 	g := n.conf.Group
 	committed := g.CommitIndex()
 	return g.LeaderAddress() != "" && committed > 0 && g.AppliedIndex() >= committed && g.WriteError() == nil
 }
 
-// sources returns the other coordinators, the leader first, and some workers.
+// sources returns the machines to copy files from, in order of preference: the leader, the other coordinators, and then
+// the given workers.
 func (n *node) sources(workers []cluster.Member) (all []blobstore.Source) {
 	add := func(address string) {
 		if address == "" || address == n.conf.Address || slices.ContainsFunc(all, func(s blobstore.Source) bool { return s.Address == address }) {

@@ -19,35 +19,43 @@ import (
 )
 
 const (
-	// leaseTime is how long a file that no job refers to is kept, because its commit may be under way.
+	// leaseTime is how long a new file is kept although no job refers to it, because the commit that adds the reference
+	// may still be in progress.
 	leaseTime = time.Hour
-	// maxLeases is the number of such files per job, so that failing commits cannot fill the store.
+	// maxLeases limits the number of stored but uncommitted files per job, so that failing commits cannot fill the
+	// store.
 	maxLeases = 4
-	// inspectEvery is the time between two looks at the files of all jobs on the disk. In between, only those of
-	// recent jobs are repaired, and only if the store knows that it lacks them.
+	// inspectEvery is how often the files of all jobs are checked for presence on disk. Between these checks, a node
+	// repairs only the files of recent jobs, and only those that the store already knows to be missing.
 	inspectEvery = time.Minute
-	// collectPerJob stretches the pause between two collections, which look at every job, to many times their cost.
+	// collectPerJob is the pause between two garbage collections, per archived job. A collection visits every job, so
+	// this keeps the pause many times longer than the collection itself.
 	collectPerJob = 250 * time.Microsecond
-	// scrubEvery is the time between two verifications of the whole store; scrubFirst precedes the first.
+	// scrubEvery is how often the checksums of all stored files are verified. scrubFirst is the delay before the first
+	// verification.
 	scrubEvery, scrubFirst = 24 * time.Hour, 10 * time.Minute
 )
 
-// outputs keeps the checkpoints, models and texts of jobs in this node's blob store. It fetches those that
-// the replicated state names, and deletes the others. A file is pinned from before its commit
-// until no job and no lease refers to it.
+// outputs manages the checkpoints, models, large job files and manifests in this node's blob store. It fetches the
+// files that the replicated state refers to, and deletes the others.
+//
+// A file is pinned (protected from eviction) before it is committed. It stays pinned as long as a job refers to it or a
+// lease protects it.
 type outputs struct {
 	*node
 
-	mu     sync.Mutex // guards the leases, and orders pins and deletions
+	mu     sync.Mutex // mu guards the leases. It also keeps a file from being deleted while it is being pinned.
 	leases map[lease]leased
-	// textLeases end only with time: a job that refers to a text may be deleted while another with the same is committed.
+	// textLeases protect large job files and manifests. Unlike other leases, they end only by expiring. Jobs share
+	// identical files, so one job that refers to a file may be deleted while another is still being committed.
 	textLeases map[string]leased
 }
 
-// lease protects a file until its job refers to it. The job is "" for files from before the start.
+// lease identifies a file that is protected from deletion until its job refers to it in the replicated state. job is ""
+// for files that were already pinned when this process started.
 type lease struct{ job, hash string }
 
-// leased is when a lease began, and the files in which its file is stored.
+// leased holds the start time of a lease, and the stored files that the lease protects from deletion.
 type leased struct {
 	since time.Time
 	parts []blobstore.File
@@ -85,6 +93,9 @@ func (o *outputs) fetch(ctx context.Context, job string, f blobstore.File, parts
 	return o.Blobs.FetchFiles(ctx, parts, o.sources(nil))
 }
 
+// pin protects the given parts of a job's file from eviction. Unless the job already refers to them, it also takes a
+// lease, which protects them from garbage collection. If the job then has more than maxLeases leases, the oldest is
+// dropped.
 func (o *outputs) pin(job string, f blobstore.File, parts []blobstore.File) (err error) {
 	if strings.HasPrefix(job, textLease) {
 		return o.pinTexts(job, parts)
@@ -104,7 +115,7 @@ func (o *outputs) pin(job string, f blobstore.File, parts []blobstore.File) (err
 	return err
 }
 
-// pinTexts adds files to a lease, and renews it.
+// pinTexts pins files and adds them to the named lease, which protects them from deletion for another leaseTime.
 func (o *outputs) pinTexts(name string, files []blobstore.File) (err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -115,13 +126,13 @@ func (o *outputs) pinTexts(name string, files []blobstore.File) (err error) {
 	return err
 }
 
-// refersTo reports whether a job needs all of some files.
+// refersTo reports whether j refers to every one of the given files.
 func refersTo(j *cluster.Job, files []blobstore.File) bool {
 	needed := j.Blobs()
 	return !slices.ContainsFunc(files, func(f blobstore.File) bool { return !slices.Contains(needed, cluster.Blob(f)) })
 }
 
-// run repairs, collects and scrubs until ctx ends.
+// run fetches missing files, deletes unneeded ones, and verifies checksums in the background, until ctx ends.
 func (o *outputs) run(ctx context.Context) {
 	var loops sync.WaitGroup
 	defer loops.Wait()
@@ -153,14 +164,15 @@ func (o *outputs) keepRepaired(ctx context.Context, every time.Duration, jobs fu
 	}
 }
 
-// repair fetches the files of some jobs that this node lacks. It takes and returns the backoffs of those that fail.
+// repair fetches the files of the given jobs that this node lacks. before holds the backoffs of the files that failed
+// in the previous call, and the result holds the backoffs for the next call.
 func (o *outputs) repair(ctx context.Context, jobs []*cluster.Job, has func(blobstore.File) bool, before map[cluster.Blob]backoffState) map[cluster.Blob]backoffState {
 	retries := map[cluster.Blob]backoffState{}
 	ensure := func(id string, b cluster.Blob, of *cluster.Job) {
 		last := before[b]
 		switch {
 		case has(blobstore.File(b)):
-		case of != nil && o.dropped(id, b): // while the earlier files were copied
+		case of != nil && o.dropped(id, b): // The job may have dropped this file while the earlier files were being copied.
 		case !last.due():
 			retries[b] = last
 		default:
@@ -189,7 +201,8 @@ func (o *outputs) dropped(job string, b cluster.Blob) bool {
 	return err != nil || !slices.Contains(j.Blobs(), b)
 }
 
-// copy fetches a file that a job refers to, or a text if j is nil. The leader records it if no coordinator has the job's file.
+// copy fetches and pins a file of the job j. For a large job file or manifest, j is nil. If no coordinator has the
+// job's file and this node is the leader, copy records the loss in Raft.
 func (o *outputs) copy(ctx context.Context, j *cluster.Job, b cluster.Blob) error {
 	if err := o.Blobs.Pin(blobstore.File(b)); err != nil {
 		return err
@@ -202,7 +215,8 @@ func (o *outputs) copy(ctx context.Context, j *cluster.Job, b cluster.Blob) erro
 	return err
 }
 
-// neededTextsLocked returns the hashes of the texts that a job, a search or a lease refers to.
+// neededTextsLocked returns the hashes of the large job files and manifests that must be kept, because the replicated
+// state refers to them or a lease protects them. It also drops their expired leases.
 func (o *outputs) neededTextsLocked(jobs []*cluster.Job) map[string]bool {
 	needed := map[string]bool{}
 	for _, t := range o.texts(jobs) {
@@ -217,12 +231,13 @@ func (o *outputs) neededTextsLocked(jobs []*cluster.Job) map[string]bool {
 	return needed
 }
 
-// deleted reports whether a job was deleted lately. One that this node merely does not know may still arrive in its log.
+// deleted reports whether a job is known to have been deleted recently. A job that is merely absent from this node's
+// state does not count, because its log entry may still arrive.
 func (o *outputs) deleted(id string) bool {
 	return slices.ContainsFunc(read(o.node, (*cluster.State).Deleted), func(key string) bool { return strings.TrimSuffix(key, path.Ext(key)) == id })
 }
 
-// collect deletes the files that neither a job nor a lease refers to.
+// collect deletes the pinned files that no job refers to and no lease protects.
 func (o *outputs) collect() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -234,11 +249,14 @@ func (o *outputs) collect() {
 			delete(o.leases, lease{hash: b.SHA256})
 		}
 	}
+	// End the leases that are no longer needed, and keep the files of the others.
 	for l, files := range o.leases {
 		id := strings.TrimPrefix(l.job, batchLease)
 		j, err := o.job(id)
 		switch {
-		case err == nil && refersTo(j, files.parts): // perhaps only since jobs was read, so the lease counts once more
+		// The job now refers to the files, so the lease can end. The reference may be newer than the list of jobs
+		// above, so keep the files in this round anyway.
+		case err == nil && refersTo(j, files.parts):
 			delete(o.leases, l)
 		case time.Since(files.since) > leaseTime, err == nil && j.Phase == cluster.Succeeded && j.WeightsSHA != l.hash && j.Optimizer.SHA256 != l.hash, err != nil && o.deleted(id):
 			delete(o.leases, l)

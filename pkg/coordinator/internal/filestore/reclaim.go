@@ -14,10 +14,12 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
 )
 
-// minEstimated is the size in bytes below which the shards of an upload are not worth an estimate.
+// minEstimated is the upload size, in bytes, below which MakeRoomForShards does not bother to estimate the size of the
+// prepared data.
 const minEstimated = 1 << 20
 
-// Preparing notes that the cache of prepared datasets is in use until done is called.
+// Preparing marks the cache of prepared datasets as in use until done is called. In the meantime, clearing the cache
+// spares the files that the caller may be using.
 func (s *Store) Preparing() (done func()) {
 	s.clearing.Lock()
 	defer s.clearing.Unlock()
@@ -29,8 +31,12 @@ func (s *Store) Preparing() (done func()) {
 
 type holdKey struct{}
 
-// HoldShards returns the context of one preparation, for one goroutine. What its check keeps, the upload and the shards in the cache, stays
-// until release is called, because no job names that yet. Before the check, the cache can still be emptied to make room for the job.
+// HoldShards returns a context to use while validating one job. The job's upload and its shards (prepared data) in the
+// cache are then protected from eviction until release is called. They need this protection because no committed job
+// refers to them yet.
+//
+// The protection begins only with the validation, so the cache can still be emptied before that to free space for the
+// job. Only one goroutine may use the context.
 func (s *Store) HoldShards(ctx context.Context) (_ context.Context, release func()) {
 	var releases []func()
 	return context.WithValue(ctx, holdKey{}, &releases), func() {
@@ -40,7 +46,8 @@ func (s *Store) HoldShards(ctx context.Context) (_ context.Context, release func
 	}
 }
 
-// releaseWithHold leaves a release to HoldShards, if ctx is from there. Otherwise it returns it.
+// releaseWithHold postpones a cleanup. If ctx comes from HoldShards, release will run when that hold is released, and
+// the returned function does nothing. Otherwise releaseWithHold returns release itself.
 func releaseWithHold(ctx context.Context, release func()) func() {
 	releases, ok := ctx.Value(holdKey{}).(*[]func())
 	if !ok {
@@ -50,16 +57,21 @@ func releaseWithHold(ctx context.Context, release func()) func() {
 	return func() {}
 }
 
-// PreparingIn is Preparing, but lasts as long as a context from HoldShards.
+// PreparingIn is like Preparing. However, if ctx comes from HoldShards, the cache stays marked as in use until that
+// hold is released.
 func (s *Store) PreparingIn(ctx context.Context) (done func()) {
 	return releaseWithHold(ctx, s.Preparing())
 }
 
-// MakeRoomForShards frees the disk space that CheckUploadRoom has counted for the shards of an upload. They are written
-// outside the blob store, where nothing evicts its files. The upload is held until release is called, or as long as a context from HoldShards.
+// MakeRoomForShards frees disk space for the shards (prepared data) that will be built from an upload. CheckUploadRoom
+// has assumed that this space can be freed. The shards are written outside the blob store, so writing them does not
+// trigger the store's own eviction.
+//
+// The upload is protected from eviction until release is called or, if ctx comes from HoldShards, until that hold is
+// released.
 func (s *Store) MakeRoomForShards(ctx context.Context, id string, shardBytes func(some, whole *blobstore.List) int64) (release func()) {
 	list, err := s.Blobs.FetchList(ctx, id, nil, 0)
-	if err != nil { // opening the upload reports it
+	if err != nil { // Ignore the error: it is reported when the caller opens the upload.
 		return func() {}
 	}
 	fresh, files := s.Blobs.Unreserved(list)
@@ -72,7 +84,8 @@ func (s *Store) MakeRoomForShards(ctx context.Context, id string, shardBytes fun
 	if need <= 0 || need > s.Blobs.Room()+s.reclaimable() {
 		return release
 	}
-	s.freeRoom(need - s.preparedRoom()) // that cache evicts its own files
+	// The cache of prepared datasets evicts its own old files, so their space need not be freed here.
+	s.freeRoom(need - s.preparedRoom())
 	if err := s.Blobs.FreeDisk(need); err != nil {
 		s.log.Warn("cannot evict unused files", zap.Error(err))
 	}
@@ -82,7 +95,8 @@ func (s *Store) MakeRoomForShards(ctx context.Context, id string, shardBytes fun
 // reclaimable returns the bytes that reclaim can add to the room of the blob store.
 func (s *Store) reclaimable() int64 { return s.preparedRoom() + s.losingBytes() }
 
-// reclaim empties the cache of prepared datasets, and then deletes losing trials, as far as a number of bytes need it.
+// reclaim tries to make need bytes available in the blob store. It first empties the cache of prepared datasets. If
+// that is not enough, it deletes trials that have lost their hyperparameter search.
 func (s *Store) reclaim(need int64) {
 	if s.Blobs.Room() < need && s.preparedRoom() > 0 {
 		s.clearPrepared()
@@ -90,7 +104,8 @@ func (s *Store) reclaim(need int64) {
 	s.freeRoomIfEnough(need)
 }
 
-// freeRoomIfEnough is freeRoom, but deletes no trial unless the bytes then fit.
+// freeRoomIfEnough is like freeRoom, but deletes search trials only if that frees enough space for need bytes. It
+// returns the number of bytes that are still lacking.
 func (s *Store) freeRoomIfEnough(need int64) (short int64) {
 	short = need - s.Blobs.Room()
 	if short <= 0 || !s.leads() {
@@ -112,7 +127,8 @@ func (s *Store) losingBytes() (bytes int64) {
 	return bytes
 }
 
-// preparedRoom returns the room that clearPrepared would add to the blob store.
+// preparedRoom returns how many bytes the blob store would gain if clearPrepared emptied the cache of prepared
+// datasets.
 func (s *Store) preparedRoom() int64 {
 	if s.conf.KeepPrepared {
 		return 0
@@ -122,7 +138,8 @@ func (s *Store) preparedRoom() int64 {
 	for _, e := range s.clearablePrepared() {
 		hash, _, _ := strings.Cut(e.Name(), ".")
 		info, err := e.Info()
-		if err == nil && !s.Blobs.HasFile(blobstore.File{SHA256: hash, Size: info.Size()}) { // a stored shard is a hard link
+		// Do not count a file that is also in the blob store. The two are hard links, so deleting one frees nothing.
+		if err == nil && !s.Blobs.HasFile(blobstore.File{SHA256: hash, Size: info.Size()}) {
 			bytes += info.Size()
 		}
 	}
@@ -132,7 +149,7 @@ func (s *Store) preparedRoom() int64 {
 // clearablePrepared returns the files that clearPrepared would remove.
 func (s *Store) clearablePrepared() (entries []fs.DirEntry) {
 	if s.preparing.Load() == 0 {
-		entries, _ = os.ReadDir(s.conf.Prepared) // it may not exist yet
+		entries, _ = os.ReadDir(s.conf.Prepared) // Ignore the error: the directory may not exist yet.
 		return entries
 	}
 
@@ -142,8 +159,9 @@ func (s *Store) clearablePrepared() (entries []fs.DirEntry) {
 	return entries
 }
 
-// estimates has the bytes of shards that CheckUploadRoom has counted for recent uploads. Only its
-// request says how many images their archives hold.
+// estimates remembers, for recent uploads, the size of the prepared data that CheckUploadRoom has estimated. The
+// estimate cannot be recomputed later, because only the request for that check states how many images the uploaded
+// archives contain.
 type estimates struct {
 	mu    sync.Mutex // guards bytes
 	bytes map[string]int64

@@ -20,8 +20,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// replicateTimeout bounds one attempt to replicate files. Transfers also end when they stall, and
-// the next attempt continues them.
+// replicateTimeout limits one attempt to replicate files. A transfer that stalls is aborted earlier. The next attempt
+// resumes where the previous one stopped.
 const replicateTimeout = 6 * time.Hour
 
 // storage implements the Storage service. Commit and MakeRoom run only on the leader.
@@ -30,7 +30,7 @@ type storage struct {
 	*Store
 }
 
-// Commit makes a checkpoint or model durable.
+// Commit makes a checkpoint or model durable: it replicates the file to a quorum, and then records it in Raft.
 func (s *storage) Commit(ctx context.Context, r *pb.CommitRequest) (*pb.CommitResponse, error) {
 	j, err := s.job(r.JobId)
 	if err != nil || j.Phase != cluster.Succeeded {
@@ -55,8 +55,9 @@ func (s *storage) Commit(ctx context.Context, r *pb.CommitRequest) (*pb.CommitRe
 	return &pb.CommitResponse{}, s.conf.Status(err)
 }
 
-// verifyParts returns an error unless some parts give their model. Those of a backup replace a self-contained
-// copy, which the leader may have adopted during the restore.
+// verifyParts checks that joining the parts in op (a delta and its base files) yields the model with the expected hash.
+// The check matters because parts restored from a backup replace any complete copy of the model, which the leader may
+// have fetched from a worker during the restore.
 func (s *Store) verifyParts(ctx context.Context, op *cluster.Stored) error {
 	if err := s.outputs.fetch(ctx, op.Job, blobstore.File(op.Blob), blobstore.FilesOf(toParts(*op.Parts))...); err != nil {
 		return err
@@ -72,7 +73,8 @@ func (s *Store) verifyParts(ctx context.Context, op *cluster.Stored) error {
 	return nil
 }
 
-// MakeRoom deletes losing trials, and gives up checkpoints of a job if that is enough for a newer file.
+// MakeRoom frees disk space for a job's new checkpoint or model. It first deletes trials that have lost their
+// hyperparameter search. It then evicts the job's own older checkpoints, but only if that makes the new file fit.
 func (s *storage) MakeRoom(_ context.Context, r *pb.CommitRequest) (*pb.CommitResponse, error) {
 	j, err := s.state().ByKey(r.JobId)
 	if err != nil {
@@ -94,7 +96,8 @@ func (s *storage) MakeRoom(_ context.Context, r *pb.CommitRequest) (*pb.CommitRe
 	return &pb.CommitResponse{}, s.conf.Status(err)
 }
 
-// Replicate fetches files from the other coordinators.
+// Replicate copies the requested files from the other coordinators to this node. If r.RoomBytes is set, it only checks
+// that this node has that much free space.
 func (s *storage) Replicate(ctx context.Context, r *pb.ReplicateRequest) (_ *pb.ReplicateResponse, err error) {
 	ctx = s.copies.counting(ctx)
 	switch {
@@ -113,7 +116,8 @@ func (s *storage) Replicate(ctx context.Context, r *pb.ReplicateRequest) (_ *pb.
 	return &pb.ReplicateResponse{}, s.conf.Status(err)
 }
 
-// stored returns the operation that records a file of a job, which may be stored in parts.
+// stored returns the Raft operation that records f as a file of the job j. parts is empty unless f is stored as several
+// files.
 func stored(j *cluster.Job, f blobstore.File, parts []cluster.Blob) *cluster.Stored {
 	op := &cluster.Stored{Job: j.ID, Key: j.Key, Blob: cluster.Blob(f)}
 	if len(parts) > 0 {
@@ -135,19 +139,22 @@ func (s *Store) commitBlob(ctx context.Context, op *cluster.Stored) error {
 	return err
 }
 
-// replicateToVoters is replicate for the voters, which may change meanwhile.
+// replicateToVoters replicates files to a quorum of the current voters. It starts over if the set of voters changes in
+// the meantime.
 func (s *Store) replicateToVoters(ctx context.Context, r *pb.ReplicateRequest) error {
 	for group := s.conf.Group.Voters(); ; group = s.conf.Group.Voters() {
 		if err := s.replicate(ctx, group, r); err != nil {
 			return err
 		}
-		if maps.Equal(group, s.conf.Group.Voters()) { // otherwise that was a quorum of a former group
+		// If the voters have changed, the nodes that have the files may no longer be a quorum.
+		if maps.Equal(group, s.conf.Group.Voters()) {
 			return nil
 		}
 	}
 }
 
-// ReplicateUpload returns once a quorum has the files with this data root, if it is an upload.
+// ReplicateUpload returns once a quorum of the coordinators has all files of an upload. It does nothing if root is not
+// the id of an upload.
 func (s *Store) ReplicateUpload(ctx context.Context, root string) error {
 	if !blobstore.IsID(root) {
 		return nil
@@ -155,7 +162,8 @@ func (s *Store) ReplicateUpload(ctx context.Context, root string) error {
 	return s.replicateList(ctx, root)
 }
 
-// replicateList returns once a quorum has the files of a list that is here.
+// replicateList returns once a quorum has all files in the file list with the given id. This node must already have
+// them.
 func (s *Store) replicateList(ctx context.Context, id string) error {
 	group := s.conf.Group.Voters()
 	if len(group) == 1 {
@@ -164,8 +172,9 @@ func (s *Store) replicateList(ctx context.Context, id string) error {
 	return s.replicate(ctx, group, &pb.ReplicateRequest{DataRoot: id})
 }
 
-// replicate returns once a quorum of the group has the files, verified on arrival and synced. The others copy
-// them later. The code of the error is DataLoss if a quorum found them nowhere.
+// replicate returns once a quorum of the group has received, verified and synced the requested files. The remaining
+// members copy them later in the background. The error has the code DataLoss if no member has the files and a quorum
+// could not find them anywhere.
 func (s *Store) replicate(ctx context.Context, group raftnode.Peers, r *pb.ReplicateRequest) error {
 	var calls sync.WaitGroup
 	defer calls.Wait()
@@ -201,7 +210,8 @@ func (s *Store) replicate(ctx context.Context, group raftnode.Peers, r *pb.Repli
 		code = codes.DataLoss
 	}
 	slices.Sort(problems)
-	if code == codes.ResourceExhausted { // this node may have had just enough room
+	// Add advice on freeing space. The errors may lack it, because this node itself may have had just enough space.
+	if code == codes.ResourceExhausted {
 		problems[len(problems)-1] += ". " + s.whatToDelete()
 	}
 	what := "stored the files"
@@ -213,7 +223,8 @@ func (s *Store) replicate(ctx context.Context, group raftnode.Peers, r *pb.Repli
 
 func (s *Store) replicateAt(ctx context.Context, id, address string, r *pb.ReplicateRequest) error {
 	if id == s.conf.ID {
-		if r.DataRoot != "" && !blobstore.IsID(r.DataRoot) && s.Blobs.Has(r.DataRoot) { // shards, which StoreShards has just stored
+		// This is a list of shards that StoreShards has just stored here, so there is nothing to fetch.
+		if r.DataRoot != "" && !blobstore.IsID(r.DataRoot) && s.Blobs.Has(r.DataRoot) {
 			return nil
 		}
 		_, err := (&storage{Store: s}).Replicate(ctx, r)

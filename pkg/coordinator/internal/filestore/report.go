@@ -10,8 +10,10 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// ReportMissing adds to a report the files that a state needs, and this node lacks. Shards can be made again, so they are
-// no loss. Nor do they replace an upload, which may also have weights and tokenizers.
+// ReportMissing adds to r the models, uploads, checkpoints and datasets that the state refers to but this node lacks.
+//
+// It ignores shards (prepared data), because they can be rebuilt. A missing upload is reported even if its shards
+// exist, because the upload may also contain weights and tokenizers.
 func (s *Store) ReportMissing(state *cluster.State, r *pb.ReportResponse) {
 	r.MissingModels = map[string]string{}
 	for _, j := range state.Jobs() {
@@ -41,7 +43,8 @@ func (s *Store) ReportMissing(state *cluster.State, r *pb.ReportResponse) {
 	}
 }
 
-// DataWarning says that this node has looked in vain for the upload of an unfinished job, or returns "". It reads no disk.
+// DataWarning returns a warning for users if this node has failed to find the data of an unfinished job on any machine.
+// Otherwise it returns "". It does not access the disk.
 func (s *Store) DataWarning(j *cluster.Job) string {
 	_, err := s.copies.result(j.DataRoot)
 	switch {
@@ -53,7 +56,8 @@ func (s *Store) DataWarning(j *cluster.Job) string {
 	return "its uploaded files are missing: submit a job with the same files"
 }
 
-// wasInterrupted reports whether a job was unfinished when the cluster went back in time, and still is, or has failed.
+// wasInterrupted reports whether a job was unfinished when the cluster fell back to an older state, for example through
+// a restore from a backup. It returns false if the job has since succeeded or been cancelled.
 func wasInterrupted(state *cluster.State, j *cluster.Job) bool {
 	if j.Phase.Ended() && j.Phase != cluster.Failed {
 		return false

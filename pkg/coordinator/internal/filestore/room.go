@@ -19,26 +19,32 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// When the blob store is full, the trials that have lost their searches are deleted. If that is not enough, new work is
-// refused, and the error names what users could delete.
+// When the blob store is full, the leader deletes the trials that have lost their hyperparameter search. If that is not
+// enough, new work is refused with an error that lists what users could delete.
 
-// maxSuggested is the number of jobs and datasets that such an error names.
+// maxSuggested is the maximum number of jobs or datasets that a message lists, for example as candidates for deletion.
 const maxSuggested = 5
 
-// modelBytes returns the least size of the model of a job that an earlier release has queued: 4 bytes for each parameter, or 2 if it is frozen.
+// modelBytes returns a lower bound on the size of a job's model: 4 bytes per trained parameter, and 2 per frozen
+// parameter. It is used for jobs queued by an earlier release, which did not record the size.
 func modelBytes(parameters int64, c cost.Job) int64 {
 	return 2*parameters + min(2*parameters, int64(c.StateBytes/2))
 }
 
-// unstoredBytes returns the room that the model of a job needs besides that of its checkpoints, whose place it may take.
+// unstoredBytes returns how much more disk space a job needs for its final model. The space of the job's stored
+// checkpoints is subtracted, because the model may replace them.
 func unstoredBytes(j *cluster.Job) int64 {
 	return max(cmp.Or(j.ModelBytes, modelBytes(j.Parameters, j.Cost))-j.StoredBytes(), 0)
 }
 
-// reserved returns the bytes that the model and the texts of a new job need, and the models of the jobs that have not ended. A base counts
-// once, and not at all if the store keeps it already. A request that has its job already needs nothing.
+// reserved returns the disk space, in bytes, that must be kept free for models. own is the space for the model and the
+// large job files of the new job op. promised is the space for the models of all unfinished jobs other than exceptJob.
+//
+// Pretrained base weights that several jobs share are counted once, and not at all if the store already has them. Both
+// results are 0 if op is a retry of a request that already has its job.
 func (s *Store) reserved(op *cluster.Submit, exceptJob string) (own, promised int64) {
-	counted := map[string]bool{op.Base.ID: blobstore.IsID(op.DataRoot)} // by Base.ID
+	// counted holds the base weights, by Base.ID, that need no further space.
+	counted := map[string]bool{op.Base.ID: blobstore.IsID(op.DataRoot)}
 	for _, j := range s.allJobs() {
 		if len(j.BaseBlobs()) > 0 && !j.ModelLost || !j.Phase.Ended() && blobstore.IsID(j.DataRoot) {
 			counted[j.Base.ID] = true
@@ -62,8 +68,8 @@ func (s *Store) reserved(op *cluster.Submit, exceptJob string) (own, promised in
 	return need(cmp.Or(op.ModelBytes, modelBytes(op.Parameters, op.Cost)), op.Base) + inlineBytes(large(op.TextFields())), promised
 }
 
-// EnsureRoom returns blobstore.ErrFull unless this node has room for the model of a job, besides
-// the models of the jobs that have not ended.
+// EnsureRoom checks that this node has disk space for the model of a new job, in addition to the models of all
+// unfinished jobs. If not, it returns blobstore.ErrFull.
 func (s *Store) EnsureRoom(op *cluster.Submit) error {
 	own, promised := s.reserved(op, "")
 	if own+promised == 0 {
@@ -77,8 +83,11 @@ func (s *Store) EnsureRoom(op *cluster.Submit) error {
 		blobstore.ErrFull, blobstore.Bytes(own), s.conf.ID, blobstore.Bytes(max(own+promised-short, 0)), blobstore.Bytes(promised), s.whatToDelete())
 }
 
-// CheckUploadRoom returns blobstore.ErrFull unless a quorum has room for the files of a list and for their shards, besides
-// the models of the jobs that have not ended. Only the list must have been sent. A refusal deletes nothing.
+// CheckUploadRoom checks that a quorum has disk space for an upload and for the shards (prepared data) that will be
+// built from it, in addition to the models of all unfinished jobs. If not, it returns blobstore.ErrFull, and does not
+// evict anything.
+//
+// Only the upload's file list, identified by id, needs to have been sent.
 func (s *Store) CheckUploadRoom(ctx context.Context, id string, shardBytes func(some, whole *blobstore.List) int64) error {
 	list, err := s.Blobs.FetchList(ctx, id, s.sources(nil), 0)
 	if err != nil {
@@ -102,9 +111,11 @@ func (s *Store) CheckUploadRoom(ctx context.Context, id string, shardBytes func(
 		what = fmt.Sprintf("the job needs %s (%s for its files, and about %s for their shards)", blobstore.Bytes(need), blobstore.Bytes(files), blobstore.Bytes(shards))
 	}
 
-	admitted, _ := s.Blobs.Admitted(fresh) // by an earlier check, so Room counts them already
+	// An earlier check may already have reserved space for these files. Room excludes that space, so it is added back
+	// below.
+	admitted, _ := s.Blobs.Admitted(fresh)
 	if s.Blobs.Room()+admitted < need+promised && s.leads() {
-		s.outputs.collect() // the files of deleted jobs
+		s.outputs.collect() // Free the files of deleted jobs before deciding that the upload does not fit.
 	}
 	reclaimable := s.reclaimable()
 	room := s.Blobs.Room() + admitted + reclaimable - promised
@@ -115,13 +126,17 @@ func (s *Store) CheckUploadRoom(ctx context.Context, id string, shardBytes func(
 		return fmt.Errorf("%w: %s; %s", blobstore.ErrFull, what, status.Convert(err).Message())
 	}
 
-	if err == nil && inChunks { // a later chunk would evict the earlier ones first
+	// A large upload is announced in several chunks. Free the space for all of it now, because a later chunk would
+	// otherwise evict the files of the earlier chunks.
+	if err == nil && inChunks {
 		s.reclaim(files - admitted + promised)
 	}
 	return err
 }
 
-// HasAmpleRoom reports whether the shards of a table in a list are unlikely to change the result of CheckUploadRoom, or to need an eviction.
+// HasAmpleRoom reports whether there is so much free disk space that the shards (prepared data) for the tables in an
+// upload need no exact estimate. If it returns true, the shards are unlikely to change the result of CheckUploadRoom or
+// to require an eviction.
 func (s *Store) HasAmpleRoom(ctx context.Context, id string) bool {
 	list, err := s.Blobs.FetchList(ctx, id, nil, 0)
 	if err != nil {
@@ -141,22 +156,28 @@ func (s *Store) HasAmpleRoom(ctx context.Context, id string) bool {
 	return need <= float64(s.Blobs.Unused()) && s.ensureQuorumRoom(ctx, int64(need)) == nil
 }
 
-// ReserveToResume reserves room for a job that gave it up when it failed or was cancelled; see reserve.
+// ReserveToResume reserves disk space for the model of a job that is about to be resumed. The job lost its reservation
+// when it failed or was cancelled. Call release after proposing the resumption.
 func (s *Store) ReserveToResume(ctx context.Context, j *cluster.Job) (release func(), err error) {
 	op := &cluster.Submit{DataRoot: j.DataRoot, ModelBytes: unstoredBytes(j), Base: j.Base}
 	if !j.Phase.Ended() || j.Phase == cluster.Succeeded || op.ModelBytes == 0 {
 		return func() {}, nil
 	}
 
-	defer s.Blobs.HoldList(j.DataRoot)() // the state keeps no files of a job that has ended
+	// Protect the job's upload during the check. The job has ended, so nothing else keeps the upload from being
+	// evicted.
+	defer s.Blobs.HoldList(j.DataRoot)()
 	if err := s.EnsureRoom(op); err != nil {
 		return nil, s.conf.Status(err)
 	}
 	return s.reserve(ctx, op, j.Shards)
 }
 
-// reserve is EnsureRoom for a quorum, which must also keep the files of another list. Call release after proposing
-// what needs the room: other calls wait until then, so that they count it. The error is a gRPC status.
+// reserve checks that a quorum has disk space for the model of op, in addition to the models of all unfinished jobs.
+// The job's upload and the files in list do not count as evictable. The error is a gRPC status.
+//
+// Call release after proposing the operation that needs the space. Other calls of reserve block until then, so that
+// they take this operation into account.
 func (s *Store) reserve(ctx context.Context, op *cluster.Submit, list string) (release func(), err error) {
 	select {
 	case s.reserving <- struct{}{}:
@@ -172,11 +193,13 @@ func (s *Store) reserve(ctx context.Context, op *cluster.Submit, list string) (r
 	return release, nil
 }
 
-// commitCheckpoint is commitBlob, except that it leaves room for the models of other jobs. If necessary the job
-// gives up its rollback checkpoints; if that is not enough, the new checkpoint is refused.
+// commitCheckpoint replicates and commits a checkpoint, but keeps enough disk space free for the models of other jobs.
+// If space is short, the job gives up the older checkpoints that it keeps for rollbacks. If that is not enough, the new
+// checkpoint is refused.
 func (s *Store) commitCheckpoint(ctx context.Context, j *cluster.Job, op *cluster.Stored) error {
 	_, need := s.reserved(&cluster.Submit{}, j.ID)
-	if need == 0 || s.Blobs.Keeps(blobstore.File(op.Blob)) { // an earlier attempt has taken the room
+	// Skip the check if no other job needs space, or if an earlier attempt has already stored this checkpoint.
+	if need == 0 || s.Blobs.Keeps(blobstore.File(op.Blob)) {
 		return s.commitBlob(ctx, op)
 	}
 	need += op.Blob.Size
@@ -184,6 +207,7 @@ func (s *Store) commitCheckpoint(ctx context.Context, j *cluster.Job, op *cluste
 	if status.Code(s.ensureQuorumRoom(ctx, need)) != codes.ResourceExhausted {
 		return s.commitBlob(ctx, op)
 	}
+	// Space is short. Accept the checkpoint only if it fits in place of the job's older checkpoints.
 	if op.Blob.Size > j.StoredBytes() {
 		if err := s.ensureQuorumRoom(ctx, need-j.StoredBytes()); err != nil {
 			return status.Errorf(status.Code(err), "the checkpoint would take the room of another job's model: %s", status.Convert(err).Message())
@@ -193,12 +217,14 @@ func (s *Store) commitCheckpoint(ctx context.Context, j *cluster.Job, op *cluste
 		return err
 	}
 	for _, f := range j.Provenance.Fallbacks {
-		_, _ = s.conf.Propose(&cluster.Lost{Job: j.ID, Blob: cluster.Blob{SHA256: f.Checkpoint.SHA256, Size: f.Checkpoint.Bytes}, Evicted: true}) // or with the next checkpoint
+		// Ignore the error: the next checkpoint tries the eviction again.
+		_, _ = s.conf.Propose(&cluster.Lost{Job: j.ID, Blob: cluster.Blob{SHA256: f.Checkpoint.SHA256, Size: f.Checkpoint.Bytes}, Evicted: true})
 	}
 	return nil
 }
 
-// ensureQuorumRoom returns a gRPC status unless a number of bytes fit on a quorum, besides the files of some lists.
+// ensureQuorumRoom checks that a quorum of the coordinators has space for the given number of bytes, without evicting
+// the files in the given file lists. The error is a gRPC status.
 func (s *Store) ensureQuorumRoom(ctx context.Context, bytes int64, lists ...string) error {
 	if bytes <= 0 {
 		return nil
@@ -206,13 +232,16 @@ func (s *Store) ensureQuorumRoom(ctx context.Context, bytes int64, lists ...stri
 	return s.replicate(ctx, s.conf.Group.Voters(), &pb.ReplicateRequest{RoomBytes: bytes, HeldLists: lists})
 }
 
-// checkRoom answers ensureQuorumRoom.
+// checkRoom checks that this node has space for r.RoomBytes. It handles the requests that ensureQuorumRoom sends to
+// each voter.
 func (s *Store) checkRoom(ctx context.Context, r *pb.ReplicateRequest) error {
 	for _, id := range r.HeldLists {
 		defer s.Blobs.HoldList(id)()
 	}
 	room := s.Blobs.Room()
-	if room < r.RoomBytes && (s.leads() || ctxtime.Sleep(ctx, copyEvery) == nil && s.current()) { // a follower may not have heard of a deletion yet
+	// Collect garbage before refusing. A follower waits a moment first, because it may not have applied a recent
+	// deletion yet.
+	if room < r.RoomBytes && (s.leads() || ctxtime.Sleep(ctx, copyEvery) == nil && s.current()) {
 		s.outputs.collect()
 		room = s.Blobs.Room()
 	}
@@ -222,7 +251,8 @@ func (s *Store) checkRoom(ctx context.Context, r *pb.ReplicateRequest) error {
 	return nil
 }
 
-// freeRoom deletes losing trials until a number of bytes fit into the store, and returns how many still do not.
+// freeRoom deletes trials that have lost their hyperparameter search, until need bytes fit into the store. It returns
+// the number of bytes that are still lacking. Only the leader deletes anything.
 func (s *Store) freeRoom(need int64) (short int64) {
 	short = need - s.Blobs.Room()
 	if short <= 0 || !s.leads() {
@@ -241,7 +271,8 @@ func (s *Store) freeRoom(need int64) (short int64) {
 	return need - s.Blobs.Room()
 }
 
-// whatToDelete names the jobs and datasets that take the most space.
+// whatToDelete returns advice for a "store is full" error. The advice lists the finished jobs and the datasets that
+// take the most space.
 func (s *Store) whatToDelete() string {
 	type item struct {
 		name, about string
@@ -280,13 +311,14 @@ func (s *Store) whatToDelete() string {
 	return advice + "the operator can raise --sent-data, free disk space, or set --keep-for"
 }
 
-// files is the Files service of a coordinator.
+// files implements a coordinator's Files service, which receives uploads.
 type files struct {
 	blobstore.Server
 	s *Store
 }
 
-// Missing makes room for an upload, or says how users can.
+// Missing returns the files of an upload that the client still has to send. If they do not fit, it tries to free space.
+// If that fails, the error explains what users can delete.
 func (f *files) Missing(ctx context.Context, r *pb.MissingRequest) (*pb.MissingResponse, error) {
 	answer, err := f.missing(ctx, r)
 	if !r.Output {

@@ -13,10 +13,12 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// sender returns the caller as the Files service needs to know them. Uploads are for their sender and for administrators.
+// sender returns the calling user's name, and the uploads and datasets whose files the user may use without sending
+// them again. Only a file's sender and administrators may use an uploaded file. For administrators and workers, sender
+// returns the zero value, which means no restriction.
 func (s *Store) sender(ctx context.Context) blobstore.Sender {
 	who := s.conf.User(ctx)
-	if who.Role >= secure.Admin || who.Role == secure.Worker { // in plain mode, everybody
+	if who.Role >= secure.Admin || who.Role == secure.Worker { // Without TLS, this is true for every caller.
 		return blobstore.Sender{}
 	}
 	state := s.state()
@@ -40,14 +42,16 @@ func (s *Store) sender(ctx context.Context) blobstore.Sender {
 	return blobstore.Sender{Name: who.Name, Lists: slices.Compact(lists)}
 }
 
-// errNotSent makes clients send the files, as if nobody had.
+// errNotSent is returned if a user refers to stored files that only other users have uploaded. It makes the client
+// upload the files, as if the cluster did not have them.
 var errNotSent = intake.Missing(errors.New("the upload has files that you have not sent; send them, or use a named dataset"))
 
-// ErrDamaged makes clients send the files of an upload that the store has dropped.
+// ErrDamaged is returned if the store has dropped damaged files of an upload. It makes the client upload the files
+// again.
 var ErrDamaged = intake.Missing(errors.New("files of the upload were damaged on the coordinator's disk; send them again"))
 
-// Evicted turns the error of an upload that a full store has evicted since its arrival into one that makes clients
-// send the files again. It returns other errors as they are.
+// Evicted converts a "file does not exist" error, which means that a full store has evicted part of an upload, into an
+// error that makes the client upload the files again. It returns other errors unchanged.
 func Evicted(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return intake.Missing(errors.New("the cluster has dropped files of the upload to make room for others; send them again, or raise --sent-data"))
@@ -55,10 +59,10 @@ func Evicted(err error) error {
 	return err
 }
 
-// sendersTimeout is how long another coordinator may take to look up who has sent files.
+// sendersTimeout is how long to wait for another coordinator to report whether a user has uploaded certain files to it.
 const sendersTimeout = 10 * time.Second
 
-// FetchOwn gets the files of an upload that the caller names, and checks that they are the caller's.
+// FetchOwn copies the upload with the id root to this node, and checks that the calling user may use all of its files.
 func (s *Store) FetchOwn(ctx context.Context, root string) error {
 	if err := s.Fetch(ctx, root, s.CopyTimeout); errors.Is(err, blobstore.ErrAbsent) {
 		return intake.Missing(err)
@@ -76,7 +80,8 @@ func (s *Store) FetchOwn(ctx context.Context, root string) error {
 	return s.checkSent(ctx, who, files...)
 }
 
-// CheckOwnList returns an error unless the caller has sent the list with this id, or may use it anyway.
+// CheckOwnList returns an error unless the calling user has uploaded the file list with the given id, or may use it
+// without uploading it.
 func (s *Store) CheckOwnList(ctx context.Context, id string) error {
 	list, err := blobstore.ListFile(id)
 	if err != nil {
@@ -85,7 +90,8 @@ func (s *Store) CheckOwnList(ctx context.Context, id string) error {
 	return s.checkSent(ctx, s.sender(ctx), list)
 }
 
-// checkSent returns errNotSent unless a user may use some files.
+// checkSent returns errNotSent unless the user has uploaded each of the files to some coordinator, or may use it
+// without uploading it.
 func (s *Store) checkSent(ctx context.Context, who blobstore.Sender, files ...blobstore.File) error {
 	if who.Name == "" {
 		return nil
@@ -98,7 +104,7 @@ func (s *Store) checkSent(ctx context.Context, who blobstore.Sender, files ...bl
 	return nil
 }
 
-// sentElsewhere reports whether a user has sent each of some files to another coordinator.
+// sentElsewhere reports whether the user has uploaded each of the given files to one of the other coordinators.
 func (s *Store) sentElsewhere(ctx context.Context, user string, files []blobstore.File) bool {
 	unsent, sources := blobstore.Parts(files), s.sources(nil)
 	for i := 0; i < len(sources) && len(unsent) > 0; i++ {
@@ -111,7 +117,8 @@ func (s *Store) sentElsewhere(ctx context.Context, user string, files []blobstor
 	return len(unsent) == 0
 }
 
-// Expand returns an upload with its files in the message. It may be nil.
+// Expand returns u with its files listed inline. If u refers to a separately uploaded file list, Expand checks that the
+// caller may use that list, and reads it. u may be nil.
 func (s *Store) Expand(ctx context.Context, u *pb.Upload) (*pb.Upload, error) {
 	if u.GetList() == nil {
 		return u, nil
@@ -127,7 +134,8 @@ func (s *Store) Expand(ctx context.Context, u *pb.Upload) (*pb.Upload, error) {
 	return u, Evicted(err)
 }
 
-// PutList stores the list of an upload whose relative paths start at root, and returns its id.
+// PutList stores the file list of an upload, and returns the list's id. Relative paths in the list are relative to
+// root.
 func (s *Store) PutList(ctx context.Context, root string, u *pb.Upload) (string, error) {
 	u, err := s.Expand(ctx, u)
 	if err != nil {
@@ -142,7 +150,7 @@ type senders struct {
 	*node
 }
 
-// NotSentBy returns the files that a user has not sent to this coordinator.
+// NotSentBy returns those of the requested files that the user has not uploaded to this coordinator.
 func (s *senders) NotSentBy(_ context.Context, r *pb.NotSentByRequest) (*pb.NotSentByResponse, error) {
 	return &pb.NotSentByResponse{Files: blobstore.Parts(s.Blobs.NotSentBy(r.User, blobstore.FilesOf(r.Files), nil))}, nil
 }

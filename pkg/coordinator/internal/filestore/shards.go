@@ -21,11 +21,15 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
 
-// Checking a job leaves its shards in the leader's cache of prepared datasets. From there they go into the
-// blob stores of a quorum, and then Raft names their list. They stay until no job names them, or until no
-// unfinished job does and the space is needed. Shards can be made again from the data files, so a job runs without them too.
+// Shards are the files of prepared training records that workers read. Validating a job leaves its shards in the
+// leader's cache of prepared datasets. From there they are copied into the blob stores of a quorum, and then the job is
+// committed with the id of their file list.
+//
+// Shards are deleted when no job refers to them. If only finished jobs refer to them, they may be evicted when space is
+// needed. A job can also run without stored shards, because workers can rebuild them from the data files.
 
-// clearPrepared empties the cache of prepared datasets, whose disk the blob store needs. It spares what a running preparation may use.
+// clearPrepared empties the cache of prepared datasets, to free disk space for the blob store. It keeps the files that
+// a dataset preparation in progress may be using.
 func (s *Store) clearPrepared() {
 	s.clearing.Lock()
 	defer s.clearing.Unlock()
@@ -44,9 +48,12 @@ func (s *Store) clearPrepared() {
 	}
 }
 
-// StoreShards makes the shards of a checked job durable, and names them in its command. If the stores have
-// no room for them, two checkpoints and the model, it adds a warning to the command instead. It fails unless a quorum has room for the model.
-// Call release after proposing it. The error is a gRPC status.
+// StoreShards replicates the shards (prepared data) of a validated job to a quorum, and records their file list in
+// op.Shards. It also reserves disk space for the job's model, and fails with a gRPC status if a quorum lacks that
+// space. Call release after proposing op.
+//
+// Storing the shards is optional. If they do not fit together with two checkpoints and the model, StoreShards adds a
+// warning to op instead.
 func (s *Store) StoreShards(ctx context.Context, op *cluster.Submit) (release func(), err error) {
 	names := shardNames(op)
 	if s.conf.SharedCache || len(names) == 0 {
@@ -72,6 +79,7 @@ func (s *Store) StoreShards(ctx context.Context, op *cluster.Submit) (release fu
 	if ctx.Err() != nil {
 		return nil, s.conf.Status(ctx.Err())
 	}
+	// Continue without stored shards. The workers then build them from the data files.
 	s.log.Warn("cannot store the shards of a job", zap.String("name", op.Name), zap.Error(err))
 	why := status.Convert(err).Message()
 	if errors.Is(err, fs.ErrNotExist) {
@@ -81,9 +89,13 @@ func (s *Store) StoreShards(ctx context.Context, op *cluster.Submit) (release fu
 	return s.reserve(ctx, op, "")
 }
 
-// DropDamagedShards verifies the cached shards that StoreShards would add, and reports whether the job must be checked again
-// to replace one. Stored shards are verified when they are served, and workers make damaged ones again from the upload.
-// Without an upload they may lack the files, so those shards are verified now.
+// DropDamagedShards verifies the cached shards (prepared data) that StoreShards would add to the blob store, and
+// deletes damaged ones. It reports whether it has deleted any, in which case the job must be validated again to rebuild
+// them.
+//
+// Shards that are already in the blob store are normally not read here. They are verified when they are served, and
+// workers rebuild a damaged shard from the upload. If the job has no upload, the workers may lack the data files, so
+// the stored shards are verified now too.
 func (s *Store) DropDamagedShards(ctx context.Context, op *cluster.Submit) bool {
 	if s.conf.SharedCache {
 		return false
@@ -105,7 +117,8 @@ func (s *Store) DropDamagedShards(ctx context.Context, op *cluster.Submit) bool 
 	return cache.DropDamaged(ctx, slices.DeleteFunc(shardNames(op), isStored))
 }
 
-// withCheckpoints returns a copy of a command that also needs room for a checkpoint and for the one that replaces it.
+// withCheckpoints returns a copy of op whose required disk space also covers two checkpoints: the current one, and the
+// one that is about to replace it.
 func withCheckpoints(op *cluster.Submit) *cluster.Submit {
 	larger := *op
 	larger.ModelBytes = cmp.Or(op.ModelBytes, modelBytes(op.Parameters, op.Cost)) + 2*int64(op.Cost.StateBytes)
@@ -122,12 +135,13 @@ func shardNames(op *cluster.Submit) (names []string) {
 	return names
 }
 
-// listedShards returns the shards of a manifest and of its refit, or none if text is empty. It stops before the fit, which may take megabytes.
+// listedShards parses a JSON data manifest and returns its shards, including the shards under "refit". It returns nil
+// if text is empty. Parsing stops at the key "fit", whose value may take megabytes.
 func listedShards(text []byte) (shards []struct{ SHA256 string }) {
 	var refit struct{ Shards []struct{ SHA256 string } }
 	d, into := json.NewDecoder(bytes.NewReader(text)), map[json.Token]any{"shards": &shards, "refit": &refit}
 	for _, err := d.Token(); err == nil && d.More(); {
-		key, _ := d.Token() // checking the job has made the text
+		key, _ := d.Token() // Ignore the error: the job's validation has generated this JSON, so it is well formed.
 		if key == "fit" {
 			break
 		}
@@ -136,8 +150,8 @@ func listedShards(text []byte) (shards []struct{ SHA256 string }) {
 	return append(shards, refit.Shards...)
 }
 
-// dropUnnamedShards deletes the shards of the jobs that were deleted since its last call. Those that an
-// unfinished job shares stay.
+// dropUnnamedShards deletes the shards (prepared data) of the jobs that have been deleted since the previous call. It
+// keeps shards that an unfinished job also uses.
 func (d *data) dropUnnamedShards() {
 	named := map[string]bool{}
 	for _, j := range d.recentJobs() {

@@ -1,20 +1,49 @@
-// Package filestore owns the files that a coordinator stores: uploads, named datasets, shards, fed batches, large job files, checkpoints and models.
-// It reserves room for them, commits, replicates, opens and collects them, and knows what a backup needs.
+// Package filestore manages the files that a coordinator stores: uploads, named datasets, shards, batches sent by
+// clients, large job files, checkpoints and models. It reserves disk space for them, replicates them, serves them,
+// deletes them when they are no longer needed, and adds them to backups.
+//
+// # Terms
+//
+// The files are kept in a content-addressed blob store (package blobstore) in the coordinator's --data-dir. The
+// replicated state holds only their hashes.
+//
+//   - An upload is a set of files that a user sends with a job or for a named dataset. It is described by a file list,
+//     which is itself a stored file. The id of that list is called the data root.
+//   - A shard is a file of prepared training records. Shards can be rebuilt from the data files (shards.go).
+//   - A text is a job file, a manifest or a similar document. Texts above 32 KiB are stored like models (texts.go).
+//   - A pinned file is protected from eviction. A lease keeps a file pinned while its commit is in progress (outputs.go).
+//
+// # The life of a file
+//
+// A file reaches one coordinator through Files.Send. The leader has a quorum fetch it through Storage.Replicate, and
+// only then records it in Raft. While an upload is still arriving, the other coordinators already copy its complete
+// files (mirror.go). In the background, every coordinator fetches the files that the replicated state refers to, and
+// deletes the checkpoints and models that the state no longer refers to. Uploads and shards are verified when they are
+// used, not when they are looked up.
+//
+// A model whose weights are mostly frozen is stored in parts (package delta). Its base is the set of weight files that
+// the job started from. Its delta holds only the tensors that are not in the base, and a manifest. The state refers to
+// the model, the delta and the base files, so ordinary garbage collection keeps a base as long as any job needs it. The
+// leader joins the parts while it sends a download (download.go). The temporary cluster of `lockstep train` reads the
+// base in place instead of storing a copy.
 //
 // # Invariants
 //
-//   - The replicated state names a file only after a quorum has verified and synced it (replication.go).
-//   - Every node copies all files that the state names, and again if its copy is damaged or deleted (outputs.go, uploads.go).
-//   - A checkpoint, model or text (texts.go) is pinned from before its commit until no job and no lease refers to it. A node deletes
-//     none while it knows its state to be behind.
-//   - A coordinator that is added gets its vote only once it has the files, and one leaves only once the others have them
+//   - The replicated state refers to a file only after a quorum has verified and synced it (replication.go).
+//   - Every node copies all files that the state refers to. It copies a file again if its own copy is damaged or deleted
+//     (outputs.go, uploads.go).
+//   - A checkpoint, model or text is pinned from before its commit until no job and no lease refers to it. A node deletes
+//     none of these files while it knows that its state is behind.
+//   - A new coordinator gets its vote only once it has the files, and a coordinator leaves only once the others have them
 //     (members.go). A member that returns with an empty disk votes once it has the log, and copies the files afterwards.
-//   - Backlog says what a node still lacks. It and Supply leave out shards and the checkpoints of running jobs, whose
-//     loss costs only time.
-//   - A job is queued only if a quorum has room for its model, besides its data and the models of earlier jobs.
-//     Shards, datasets and the checkpoints of other jobs leave that room free.
-//   - An admitted upload keeps its room until a job or a dataset has taken it, or its client is gone (admission.go).
-//   - A full store refuses new work. The only models that it deletes are those of losing trials (room.go).
+//   - [Store.Backlog] reports what a node still lacks. Backlog and [Store.Supply] ignore shards and the checkpoints of
+//     running jobs, because losing these costs only time.
+//   - A job is queued only if a quorum has space for its model, in addition to its data and the models of earlier jobs.
+//     Shards, datasets and the checkpoints of other jobs must leave that space free.
+//   - The space for an accepted upload stays reserved until a job or a dataset refers to the upload, or until its client
+//     is gone (admission.go).
+//   - A full store refuses new work. The only models that it deletes are those of trials that have lost their
+//     hyperparameter search (room.go).
 //   - A download that ends without an error has the recorded hash (download.go).
 package filestore
 
@@ -41,24 +70,30 @@ import (
 
 // Config connects a Store to its coordinator.
 type Config struct {
-	ID, Address  string // of this node
-	Dir          string // its data directory
-	Limit        int64  // bytes; see blobstore.NewStore
-	Prepared     string // the cache of prepared datasets
-	KeepPrepared bool   // never empty that cache to make room
-	SharedCache  bool   // workers read that cache, so shards are not stored
-	BaseInPlace  bool   // see cluster.Base.InPlace
-	Faults       machine.Faults
-	Log          *zap.Logger
+	ID, Address string // this coordinator's id and address
+	Dir         string // this coordinator's data directory
+	// Limit is the capacity of the blob store in bytes. With 0 or less, the store may use the whole disk. A negative
+	// value also refuses uploads.
+	Limit        int64
+	Prepared     string // Prepared is the directory of the cache of prepared datasets.
+	KeepPrepared bool   // KeepPrepared forbids emptying the cache of prepared datasets to free disk space.
+	// SharedCache means that the workers read the same cache of prepared datasets, so shards need not be copied into
+	// the blob store.
+	SharedCache bool
+	// BaseInPlace lets this node read pretrained base weights from their original location instead of from a stored
+	// copy.
+	BaseInPlace bool
+	Faults      machine.Faults
+	Log         *zap.Logger
 
-	Read       func(func(*cluster.State)) // lends the replicated state for the time of the call
+	Read       func(func(*cluster.State)) // Read calls a function with the replicated state, which is valid only during that call.
 	Propose    func(cluster.Op) (string, error)
 	Group      Group
-	Workers    func() Workers // returns nil unless this node leads
+	Workers    func() Workers // Workers returns nil unless this node is the leader.
 	Dial       func(address string) (*grpc.ClientConn, error)
 	DialWorker func(worker, address string) (*grpc.ClientConn, error)
-	User       func(context.Context) User // who makes a call
-	Status     func(error) error          // turns an error into a gRPC status
+	User       func(context.Context) User // User returns the user who is making an RPC.
+	Status     func(error) error          // Status converts an error to a gRPC status.
 }
 
 // Group is the read-only part of a raftnode.Node.
@@ -72,17 +107,17 @@ type Group interface {
 	WriteError() error
 }
 
-// Workers is what the leader knows of the workers.
+// Workers gives access to the leader's view of the workers.
 type Workers interface {
-	// Sample returns up to n workers that are alive and have some labels, others each time.
+	// Sample returns up to n live workers that have the given labels. Successive calls return different workers.
 	Sample(n int, labels string) []cluster.Member
-	// Holders returns the workers that may have files of a job. Only those that are alive have an address.
+	// Holders returns the workers that may have files of a job. The Address field is set only for live workers.
 	Holders(context.Context, *cluster.Job) ([]cluster.Member, error)
-	// LastArrival returns when the last worker connected.
+	// LastArrival returns the time at which a worker most recently connected.
 	LastArrival() time.Time
 }
 
-// User is the user behind a call. Name is empty without TLS.
+// User identifies the user who is making an RPC. Name is empty if the cluster does not use TLS.
 type User struct {
 	Name string
 	Role secure.Role
@@ -91,15 +126,18 @@ type User struct {
 // Store holds the files of one coordinator.
 type Store struct {
 	*node
-	Room    func() float64 // the bytes that still fitted at most a minute ago
+	Room    func() float64 // Room returns the available space in bytes. The value may be up to a minute old.
 	data    *data
 	outputs *outputs
 	mirror  *mirror
 
-	reserving chan struct{} // holds a token from reserve until its release
-	preparing atomic.Int64  // the users of the cache of prepared datasets
-	busySince atomic.Int64  // since when it has had users, in Unix seconds
-	clearing  sync.Mutex    // no preparation begins while the cache of prepared datasets is emptied
+	// reserving is a semaphore that serializes disk space reservations. It is held from reserve until the caller's
+	// release.
+	reserving chan struct{}
+	preparing atomic.Int64 // preparing counts the current users of the cache of prepared datasets.
+	busySince atomic.Int64 // busySince is when preparing last rose from zero, in Unix seconds.
+	// clearing is held while the cache of prepared datasets is emptied, so that no new preparation can begin.
+	clearing  sync.Mutex
 	admission admission
 	estimates estimates
 }
@@ -134,7 +172,7 @@ func Open(conf Config) (_ *Store, err error) {
 	return s, nil
 }
 
-// Register adds the services through which files reach and leave this node.
+// Register adds the gRPC services that transfer files to and from this node.
 func (s *Store) Register(server *grpc.Server) {
 	pb.RegisterFilesServer(server, &files{blobstore.Server{Store: s.Blobs, Accepts: true, Sender: s.sender, Received: s.mirror.received}, s})
 	pb.RegisterMirrorServer(server, s.mirror)
@@ -143,7 +181,7 @@ func (s *Store) Register(server *grpc.Server) {
 	pb.RegisterSendersServer(server, &senders{node: s.node})
 }
 
-// Run copies, verifies and collects files until ctx ends.
+// Run copies missing files, verifies stored files and deletes unneeded files in the background, until ctx ends.
 func (s *Store) Run(ctx context.Context) {
 	ctx = s.copies.counting(ctx)
 	var loops sync.WaitGroup
@@ -160,7 +198,8 @@ func (s *Store) Run(ctx context.Context) {
 	loops.Wait()
 }
 
-// Fetch copies what this node lacks of an upload from the other coordinators; see blobstore.Store.Fetch.
+// Fetch copies the missing files of the upload with the id root from the other coordinators. It gives up when none of
+// them has sent anything for the duration timeout.
 func (s *Store) Fetch(ctx context.Context, root string, timeout time.Duration) error {
 	defer s.mirror.pause()()
 	return s.Blobs.Fetch(ctx, root, s.sources(nil), timeout)

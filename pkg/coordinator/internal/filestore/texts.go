@@ -16,30 +16,33 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Texts are job files, descriptions of networks, manifests, and requests of searches. The large ones are stored like
-// models, and the state only names them (cluster.Texts). Jobs with equal texts share them.
+// A "text" is a job file, the description of a network, a data manifest, or the request of a search. Small texts are
+// kept in the replicated state. Large texts are stored as files, like models, and the state holds only their hashes
+// (cluster.Texts). Jobs with identical texts share the files.
 
 const (
-	// maxInline is the size of the largest text that stays in the state.
+	// maxInline is the size in bytes up to which a job file or manifest is kept in the replicated state itself.
 	maxInline = 32 << 10
-	// textBatch is the number of texts in one request to replicate.
+	// textBatch is the maximum number of job files and manifests in one replication request.
 	textBatch = 64
-	// textLease begins the JobId of such a request, which names a lease: the jobs may not exist yet.
+	// textLease is the prefix of the JobId in a request to replicate job files and manifests. The jobs may not exist
+	// yet, so the field holds the name of a lease that protects the files from deletion.
 	textLease = "texts/"
 )
 
-// textWriter makes texts durable. They are kept for leaseTime after the last one, and then only if the state names them.
+// textWriter stores large job files and manifests, and replicates them in batches. The files are protected for
+// leaseTime after the last one was added. After that, they are kept only if the replicated state refers to them.
 type textWriter struct {
 	*Store
 	lease   string
-	pending []cluster.Blob // only this node has them
+	pending []cluster.Blob // pending lists the files that are stored on this node but not replicated yet.
 }
 
 func (s *Store) newTextWriter() *textWriter {
 	return &textWriter{Store: s, lease: textLease + rand.Text()}
 }
 
-// add stores a text. It is durable after flush.
+// add stores text on this node. The file is only guaranteed to be replicated after flush has returned.
 func (w *textWriter) add(ctx context.Context, text []byte) (cluster.Blob, error) {
 	b := cluster.TextField{Inline: &text, Stored: &cluster.Blob{}}.Blob()
 	err := w.outputs.pinTexts(w.lease, []blobstore.File{blobstore.File(b)})
@@ -67,7 +70,8 @@ func (w *textWriter) flush(ctx context.Context) error {
 	return w.replicateToVoters(ctx, r)
 }
 
-// large returns those of some fields that belong into the store, but are not there.
+// large filters fields in place, and returns those whose inline content exceeds maxInline and should move to the blob
+// store.
 func large(fields []cluster.TextField) []cluster.TextField {
 	return slices.DeleteFunc(fields, func(f cluster.TextField) bool { return len(*f.Inline) <= maxInline })
 }
@@ -79,7 +83,8 @@ func inlineBytes(fields []cluster.TextField) (n int64) {
 	return n
 }
 
-// Propose makes the large texts of a job or a search durable, replaces them by their hashes, and proposes it.
+// Propose commits an operation that carries job files or manifests, such as a new job or search. To keep the Raft log
+// small, it first replicates the large ones as files, and replaces them in op with their hashes.
 func (s *Store) Propose(ctx context.Context, op interface {
 	cluster.Op
 	TextFields() []cluster.TextField
@@ -100,7 +105,8 @@ func (s *Store) Propose(ctx context.Context, op interface {
 	return s.conf.Propose(op)
 }
 
-// keepMovingTexts lets the leader store the large texts that an earlier release has left in the state, until ctx ends.
+// keepMovingTexts periodically moves large job files and manifests, which an earlier release kept in the replicated
+// state, into the blob store. It acts only on the leader, and returns when ctx ends.
 func (s *Store) keepMovingTexts(ctx context.Context) {
 	for wait := inspectEvery; ctxtime.Sleep(ctx, wait) == nil; {
 		wait = inspectEvery
@@ -114,7 +120,8 @@ func (s *Store) keepMovingTexts(ctx context.Context) {
 	}
 }
 
-// moveTexts makes the large texts in a state durable, and applies the operations that drop them there.
+// moveTexts replicates the large job files and manifests that are inline in state. It then calls apply with the
+// operations that replace them with their hashes.
 func (s *Store) moveTexts(ctx context.Context, state *cluster.State, apply func(cluster.Op) (string, error)) error {
 	inline, size := largeIn(state)
 	if size == 0 {
@@ -144,7 +151,8 @@ func (s *Store) moveTexts(ctx context.Context, state *cluster.State, apply func(
 	return nil
 }
 
-// largeIn returns the large texts in a state, by the id of their job or search, and their size.
+// largeIn returns the large job files and manifests that are still inline in state, keyed by the id of their job or
+// search. It also returns their total size in bytes.
 func largeIn(state *cluster.State) (inline map[string][]cluster.TextField, size int64) {
 	inline = map[string][]cluster.TextField{}
 	add := func(id string, fields []cluster.TextField) {
@@ -162,13 +170,14 @@ func largeIn(state *cluster.State) (inline map[string][]cluster.TextField, size 
 	return inline, size
 }
 
-// namedText is a stored text, with the id of a job or search that needs it.
+// namedText is a stored job file or manifest, together with the id of a job or search that needs it.
 type namedText struct {
 	cluster.Blob
 	id string
 }
 
-// texts is textsOf for all searches, with the requests of the submissions.
+// texts lists the stored job files and manifests of the given jobs and of all searches, and the stored requests of all
+// submissions.
 func (n *node) texts(jobs []*cluster.Job) []namedText {
 	all := textsOf(jobs, n.searches())
 	for _, u := range read(n, (*cluster.State).Submissions) {
@@ -179,7 +188,8 @@ func (n *node) texts(jobs []*cluster.Job) []namedText {
 	return all
 }
 
-// textsOf lists the stored texts of some jobs and searches. What several need is listed for each.
+// textsOf lists the stored job files and manifests of the given jobs and searches. A shared file is listed once for
+// each job or search that needs it.
 func textsOf(jobs []*cluster.Job, searches []*cluster.Search) (all []namedText) {
 	for _, j := range jobs {
 		for _, b := range j.Texts.Blobs() {

@@ -11,11 +11,13 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
 
-// ErrTextLost means that every coordinator has answered, and none has a text: asking again will not help.
+// ErrTextLost means that every coordinator has responded, and none of them has an intact copy of a job file or
+// manifest. Retrying will not help.
 var ErrTextLost = errors.New("no coordinator has an intact copy; `lockstep cluster restore` or submitting the same job again brings it back")
 
-// Text returns a field of a job or a search, given its value in the state and its entry in cluster.Texts. If this
-// node lacks the file, Text reads that of another, so it needs no room.
+// Text returns the content of a job file, manifest or similar field. If stored is zero, the content is inline.
+// Otherwise it is read from the blob store. If this node lacks the file, Text reads it directly from another
+// coordinator, which needs no local disk space.
 func (s *Store) Text(ctx context.Context, inline []byte, stored cluster.Blob) ([]byte, error) {
 	if stored == (cluster.Blob{}) {
 		return inline, nil
@@ -48,14 +50,15 @@ func (s *Store) Text(ctx context.Context, inline []byte, stored cluster.Blob) ([
 	return nil, fmt.Errorf("cannot read the job file or manifest with sha256 %.12s: %w", stored.SHA256, problem)
 }
 
-// LoadJob returns a copy of a job with the texts that workers need: all but About.
+// LoadJob returns a copy of a job in which the large fields are filled in from the blob store. It does not load About,
+// which workers do not need.
 func (s *Store) LoadJob(ctx context.Context, j *cluster.Job) (*cluster.Job, error) {
 	whole := *j
 	whole.Texts.About = cluster.Blob{}
 	return &whole, s.load(ctx, whole.TextFields())
 }
 
-// LoadSearch returns a copy of a search with its texts.
+// LoadSearch returns a copy of a search in which the large fields are filled in from the blob store.
 func (s *Store) LoadSearch(ctx context.Context, h *cluster.Search) (*cluster.Search, error) {
 	whole := *h
 	return &whole, s.load(ctx, whole.TextFields())

@@ -15,56 +15,60 @@ import (
 )
 
 const (
-	// copyEvery is the time between two looks for data that this node lacks.
+	// copyEvery is how often a node checks for data that it should have but lacks.
 	copyEvery = time.Second
-	// copyTimeout is how long to look for data that no other machine has.
+	// copyTimeout is how long a node keeps asking other machines for data before it gives up.
 	copyTimeout = 3 * time.Second
-	// maxCopyBackoff is the longest pause after attempts that failed for lack of room, or because no
-	// machine has a dataset. The first is copyEvery, and each is twice as long as the one before.
+	// maxCopyBackoff caps the pause between attempts to copy data, which may fail because the disk is full or because
+	// no machine has a dataset. The pause starts at copyEvery, and doubles after each failure.
 	maxCopyBackoff = time.Minute
-	// trimEvery is the time between two calls of blobstore.Store.Trim.
+	// trimEvery is how often a store without a size limit evicts old, unused files.
 	trimEvery = time.Hour
-	// maxWorkerSources is the number of workers to ask for a dataset at a time.
+	// maxWorkerSources is the maximum number of workers that are asked for a dataset in one attempt.
 	maxWorkerSources = 16
 )
 
-// data keeps the shards of jobs, and the files that users send with jobs and for named datasets. Every node keeps
-// those of the datasets, and of the jobs that have not ended, so that workers find them although
-// one of the nodes is lost.
+// data manages the training data on this node: the files that users upload for jobs and for named datasets, and the
+// shards prepared from them. Every node keeps the data of all named datasets and all unfinished jobs, so that workers
+// can still get them if a coordinator fails.
 type data struct {
 	*node
 	mirror  *mirror
-	damaged atomic.Bool // the store has lost a file since run last looked
+	damaged atomic.Bool // damaged is set when the store loses a file. It makes run check all data again.
 
 	inspecting sync.Mutex // guards deletions
-	deletions  int        // the last result of blobstore.Store.Inspect
+	// deletions is the last result of blobstore.Store.Inspect. A change means that files were deleted from the disk.
+	deletions int
 
-	// Only run uses these.
-	tried      map[string]attempt // by data root
+	// Only the goroutine that executes run uses the following fields.
+	tried      map[string]attempt // tried is keyed by the id of the data's file list.
 	trimmed    time.Time
 	notes      *datasetMarkers
-	shardLists map[string]bool // the ids that jobs named last
+	shardLists map[string]bool // shardLists holds the ids of the shard lists that jobs referred to in the previous round.
 }
 
-// attempt says how copying data ended last.
+// attempt is the outcome of the latest attempt to copy a set of data to this node.
 type attempt struct {
 	of           need
 	done         bool
-	backoffState // unless it is done
+	backoffState // The backoff applies only while done is false.
 }
 
-// need is data that every node keeps.
+// need describes a set of data files that every coordinator must keep.
 type need struct {
-	root    string           // the id of a list
-	shards  bool             // they can be made again
-	ref     string           // of the named dataset, or "" for other data
-	job     string           // that needs them, or "" if the name alone does
-	workers []cluster.Member // who may have them
+	root   string // root is the id of the file list.
+	shards bool   // shards is true for prepared data, which can be rebuilt.
+	ref    string // ref identifies the named dataset and its version. It is "" for other data.
+	// job is the job or search that needs the data. It is "" if the data are kept only because they are a named
+	// dataset.
+	job     string
+	workers []cluster.Member // workers lists the workers that may have a copy.
 
-	files, bytes int64 // known if the name alone needs them
+	files, bytes int64 // files and bytes are set only if job is "".
 }
 
-// needs lists the data of jobs and searches that have not ended, and then the named datasets.
+// needs lists the data that every coordinator must keep: first the data of unfinished jobs and searches, and then the
+// named datasets.
 func (d *data) needs() (all []need) {
 	state := d.state()
 	for _, j := range state.Recent() {
@@ -90,10 +94,11 @@ func (d *data) needs() (all []need) {
 	return all
 }
 
-// run copies the needed data from other machines until ctx ends, and deletes those of datasets
-// that were removed.
+// run copies missing data from other machines, and deletes the data of removed datasets and deleted jobs, until ctx
+// ends.
 func (d *data) run(ctx context.Context) {
-	known := d.conf.Group.LastIndex() // before that, the register is an old one
+	// Until this node has applied its log up to this index, its state is outdated, and nothing may be deleted.
+	known := d.conf.Group.LastIndex()
 	d.trimmed = time.Now()
 	for ctxtime.Sleep(ctx, d.CopyEvery) == nil {
 		if d.damaged.Swap(false) {
@@ -126,7 +131,7 @@ func (d *data) run(ctx context.Context) {
 	}
 }
 
-// trim bounds the unneeded files of a store that has no limit.
+// trim evicts old, unused files from a store that has no size limit, so that they do not accumulate forever.
 func (d *data) trim() {
 	if d.conf.Limit > 0 || time.Since(d.trimmed) < trimEvery {
 		return
@@ -138,7 +143,7 @@ func (d *data) trim() {
 	}
 }
 
-// inspect notices the files that somebody else has deleted, so that they count as missing and are copied again.
+// inspect detects files that another program has deleted from the store's directory, so that they are copied again.
 func (d *data) inspect() {
 	d.inspecting.Lock()
 	defer d.inspecting.Unlock()
@@ -149,7 +154,7 @@ func (d *data) inspect() {
 	}
 }
 
-// recheck makes all uploads count as missing until run has looked for their files again.
+// recheck marks all uploads as missing until run has checked their files again.
 func (d *data) recheck() {
 	d.copies.forget(blobstore.IsID)
 	d.damaged.Store(true)
@@ -168,12 +173,14 @@ func (d *data) dropRemoved() {
 	}
 }
 
-// copy copies data from other machines, after the attempt last.
+// copy makes one attempt to copy data from other machines. It takes the outcome of the previous attempt, and returns
+// the new outcome with its backoff.
 func (d *data) copy(ctx context.Context, last attempt) attempt {
 	n, wait := last.of, d.CopyTimeout
-	if n.job == "" { // a dataset that is lost must not delay the data of jobs
+	if n.job == "" { // Do not wait for a dataset that no job needs. If it is lost, waiting would delay the data of jobs.
 		wait = 0
-		if workers := d.conf.Workers(); workers != nil { // after a restore, only workers may have it
+		// Ask workers too. After a restore from a backup, they may have the only copies.
+		if workers := d.conf.Workers(); workers != nil {
 			n.workers = workers.Sample(maxWorkerSources, "")
 		}
 	}
@@ -184,20 +191,25 @@ func (d *data) copy(ctx context.Context, last attempt) attempt {
 		if n.shards && d.Blobs.Has(n.root) {
 			return nil
 		}
-		if last.pause == 0 { // the search for lost data must not keep it from running
+		// Pause mirroring only for the first attempt. Otherwise the retries for lost data would keep the mirror from
+		// ever running.
+		if last.pause == 0 {
 			defer d.mirror.pause()()
 		}
 		return blobstore.Lost(n.ref, d.Blobs.Fetch(ctx, n.root, d.sources(n.workers), wait))
 	})
 	if err == nil {
-		d.Blobs.Dismiss(n.root) // the state keeps it from now on
+		// Release the upload's space reservation. From now on, the reference in the replicated state protects the
+		// files.
+		d.Blobs.Dismiss(n.root)
 		return attempt{of: n, done: true}
 	}
 	if ctx.Err() == nil && last.pause == 0 {
 		d.log.Warn("cannot copy data", zap.String("job", n.job), zap.String("data", n.ref), zap.Error(err))
 	}
 	last.pause = min(max(2*last.pause, d.CopyEvery), maxCopyBackoff)
-	if n.job != "" && !n.shards && errors.Is(err, blobstore.ErrAbsent) { // it may turn up
+	// Retry without backoff, because a job needs these files and they may appear at any moment.
+	if n.job != "" && !n.shards && errors.Is(err, blobstore.ErrAbsent) {
 		last.pause = d.CopyEvery
 	}
 	last.at = time.Now().Add(last.pause)
