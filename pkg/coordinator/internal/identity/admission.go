@@ -29,22 +29,24 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Limits for connections without a certificate.
+// These limits apply to connections without a client certificate, which anybody can open.
 const (
-	maxJoinMessage = 4 << 10 // bytes
-	maxJoinCalls   = 2       // at once
+	maxJoinMessage = 4 << 10 // in bytes
+	maxJoinCalls   = 2       // concurrent calls per connection
 	maxJoinAge     = 15 * time.Second
-	joinTimeout    = 5 * time.Second // for the first bytes
+	joinTimeout    = 5 * time.Second // how long to wait for the first bytes of a connection
 )
 
-// JoinServer returns the server for connections without a certificate. It has no service but Admission,
-// whose calls forward takes to the leader.
+// JoinServer returns the gRPC server for clients that have no certificate yet. It offers only the Admission service.
+// The interceptor forward routes the calls to the leader.
 func (s *Service) JoinServer(forward grpc.UnaryServerInterceptor) *grpc.Server {
 	server := grpc.NewServer(
 		grpc.MaxRecvMsgSize(maxJoinMessage), grpc.MaxHeaderListSize(maxJoinMessage), grpc.MaxConcurrentStreams(maxJoinCalls),
 		grpc.ConnectionTimeout(joinTimeout), grpc.WaitForHandlers(true),
 		grpc.KeepaliveParams(keepalive.ServerParameters{MaxConnectionAge: maxJoinAge, MaxConnectionAgeGrace: maxJoinAge}),
 		grpc.UnaryInterceptor(func(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
+			// The caller is not authenticated, so take its address from the connection, and drop the metadata that it
+			// has sent.
 			p, _ := peer.FromContext(ctx)
 			req.(*pb.JoinRequest).From, _, _ = net.SplitHostPort(p.Addr.String())
 			return forward(metadata.NewIncomingContext(ctx, nil), req, info, handler)
@@ -54,7 +56,8 @@ func (s *Service) JoinServer(forward grpc.UnaryServerInterceptor) *grpc.Server {
 	return server
 }
 
-// admission implements the Admission service. Its handler runs only on the leader.
+// admission implements the Admission service, which lets workers and users join the cluster with a token. Its handler
+// runs only on the leader.
 type admission struct {
 	pb.UnimplementedAdmissionServer
 	*Service
@@ -62,10 +65,12 @@ type admission struct {
 	mu       sync.Mutex // guards failures
 	failures failures
 
-	naming chan struct{} // full from the choice of a name until it is committed
+	// naming is a semaphore that is held from choosing a worker's name until the name is committed, so that two workers
+	// cannot get the same name.
+	naming chan struct{}
 }
 
-// Join checks a token, and signs a certificate.
+// Join checks the caller's join token, and returns a signed certificate for the caller's public key.
 func (s *admission) Join(ctx context.Context, r *pb.JoinRequest) (*pb.Credentials, error) {
 	t, err := s.authenticate(r, time.Now())
 	if err != nil {
@@ -83,7 +88,9 @@ func (s *admission) Join(ctx context.Context, r *pb.JoinRequest) (*pb.Credential
 	if err != nil {
 		return nil, err
 	}
-	issued := s.conf.Now() // before the commit, so that every later revocation covers the certificate
+	// Take the issue time before committing the token's use, so that every revocation committed later covers this
+	// certificate.
+	issued := s.conf.Now()
 	name, err := s.use(ctx, t, r)
 	if err != nil {
 		return nil, s.conf.Status(err)
@@ -99,8 +106,9 @@ func (s *admission) Join(ctx context.Context, r *pb.JoinRequest) (*pb.Credential
 	return s.credentials(secure.EncodeCertificate(cert))
 }
 
-// authenticate returns the token whose secret the request has. Wrong secrets are counted by their source
-// and token, so a client that guesses delays only its own attempts, even if others share its address.
+// authenticate looks up the request's token, and verifies its secret. Failed attempts are rate-limited per source
+// address and token. A client that guesses secrets therefore delays only its own attempts, even if other clients share
+// its address.
 func (s *admission) authenticate(r *pb.JoinRequest, now time.Time) (cluster.Token, error) {
 	t, known := s.token(r.TokenId)
 	source := sourceOf(r.From) + " " + t.ID
@@ -117,7 +125,8 @@ func (s *admission) authenticate(r *pb.JoinRequest, now time.Time) (cluster.Toke
 	return t, status.Error(codes.PermissionDenied, "the cluster does not know this token: copy it again, or ask an administrator for a new one (`lockstep token create`)")
 }
 
-// usable returns an error if a token does not let its owner join now, as a worker or as a user.
+// usable returns an error if the token is revoked, has expired, or is of the wrong kind. worker is true if the caller
+// wants to join as a worker rather than as a user.
 func usable(t cluster.Token, worker bool, now time.Time) error {
 	var why string
 	switch forWorkers := t.Role == secure.Worker.String(); {
@@ -137,9 +146,10 @@ func usable(t cluster.Token, worker bool, now time.Time) error {
 	return status.Errorf(codes.PermissionDenied, "token %s %s: ask an administrator for a new one (`%s`)", t.ID, why, command)
 }
 
-// use commits that a token gives a certificate, and returns the name for it.
+// use records in Raft that a token has been used to join, and returns the name to put into the new certificate.
 func (s *admission) use(ctx context.Context, t cluster.Token, r *pb.JoinRequest) (name string, err error) {
-	if t.Expires.IsZero() && t.Uses == 0 { // Config.Token
+	// The token from the --token flag is not in the replicated state before its first use, so add it now.
+	if t.Expires.IsZero() && t.Uses == 0 {
 		if err := s.putToken(t); err != nil {
 			return "", err
 		}
@@ -159,12 +169,14 @@ func (s *admission) use(ctx context.Context, t cluster.Token, r *pb.JoinRequest)
 	}
 	worker := s.nameWorker(r.Name, fmt.Sprintf("%.16x", sha256.Sum256(r.PublicKey)))
 	if _, err = s.conf.Propose(&cluster.UseToken{ID: t.ID, Worker: worker}); errors.Is(err, cluster.ErrStale) {
-		err = status.Error(codes.Unavailable, err.Error()) // another leader gave the name away; the call is repeated
+		// Another leader has given this name away in the meantime. The code Unavailable makes the caller retry.
+		err = status.Error(codes.Unavailable, err.Error())
 	}
 	return worker.Name, err
 }
 
-// nameWorker returns the name that the worker with this key has, or else the first free one of wish, wish-2, ….
+// nameWorker chooses the name for a joining worker. A worker whose public key is already known keeps its name. Any
+// other worker gets the first unused name among wish, wish-2, wish-3 and so on.
 func (s *Service) nameWorker(wish, key string) cluster.JoinedWorker {
 	state := s.state()
 	if i := slices.IndexFunc(state.JoinedWorkers(), func(w cluster.JoinedWorker) bool { return w.Key == key }); i >= 0 {
@@ -182,13 +194,15 @@ func (s *Service) nameWorker(wish, key string) cluster.JoinedWorker {
 	return cluster.JoinedWorker{Name: name, Key: key}
 }
 
-// machineNames maps the names of all known machines, in lower case, to what they are.
+// machineNames maps the lowercase name of each known machine to "a worker" or "a coordinator".
 func (s *Service) machineNames() map[string]string {
 	names := map[string]string{}
 	for _, w := range s.state().JoinedWorkers() {
 		names[strings.ToLower(w.Name)] = "a worker"
 	}
-	for _, id := range s.state().Identities() { // after a restore, this is the only record of those who joined after the backup
+	// Include the recorded identities. After a restore, they are the only record of the workers that joined after the
+	// backup was taken.
+	for _, id := range s.state().Identities() {
 		if id.Role == secure.Worker.String() && id.Revoked.IsZero() {
 			names[strings.ToLower(id.Name)] = "a worker"
 		}
@@ -202,7 +216,7 @@ func (s *Service) machineNames() map[string]string {
 	return names
 }
 
-// userNames returns the names of the users that the state knows.
+// userNames returns the built-in user names, and all user names that appear in the replicated state.
 func userNames(state *cluster.State) []string {
 	names := []string{PageUser, secure.Admin.String()}
 	for _, t := range state.Tokens() {

@@ -18,7 +18,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Settings are those of the same names in coordinator.Config, and its clock.
+// Settings holds the fields of coordinator.Config that this package needs, under the same names, and the coordinator's
+// clock.
 type Settings struct {
 	ID, Advertise, DataDir, Authority, Token string
 	HTTPHosts                                []string
@@ -26,10 +27,11 @@ type Settings struct {
 	Now                                      func() time.Time
 }
 
-// The key of the authority is a file that the operator gives to each coordinator. It is in no message,
-// log entry or backup. It is read for each use, so replacing its files needs no restart.
+// The private key of the certificate authority is a file that the operator gives to each coordinator. The key is never
+// included in a message, a log entry or a backup. The authority's files are read on every use, so they can be replaced
+// without a restart.
 
-// reissueEvery is the interval in which a coordinator that issues its own certificate does so again.
+// reissueEvery is how often a coordinator that issues its own certificate renews it.
 const reissueEvery = 24 * time.Hour
 
 // selfIssued reports whether the coordinator issues its own certificate.
@@ -37,7 +39,8 @@ func (c Settings) selfIssued() bool {
 	return c.Authority != "" && (!c.Security.Enabled() || c.Security.Cert == join.Files(join.NodeDir(c.DataDir), c.Security).Cert)
 }
 
-// issueOwn issues the coordinator's certificate, for all names by which others may call it, unless it was given one.
+// issueOwn issues a new certificate for this coordinator, valid for all host names under which it can be reached. It
+// does nothing if the operator has provided a certificate.
 func (c Settings) issueOwn() error {
 	if !c.selfIssued() {
 		return nil
@@ -47,7 +50,8 @@ func (c Settings) issueOwn() error {
 	return err
 }
 
-// Certify checks the authority and the token, and returns Security with the coordinator's certificate.
+// Certify checks that the certificate authority matches the trusted CA and the join token. If necessary, it issues this
+// coordinator's certificate. It returns c.Security, updated to use that certificate.
 func (c Settings) Certify() (secure.Config, error) {
 	if c.Authority == "" {
 		return c.Security, nil
@@ -57,7 +61,8 @@ func (c Settings) Certify() (secure.Config, error) {
 		return c.Security, fmt.Errorf("--authority: %w", err)
 	}
 	if c.selfIssued() {
-		// On a full disk the former certificate will do.
+		// If no new certificate can be written, for example on a full disk, keep using the previous one as long as it
+		// is valid.
 		c.Security = join.Files(join.NodeDir(c.DataDir), c.Security)
 		if err := c.issueOwn(); err != nil && !c.Security.Ends().After(time.Now()) {
 			return c.Security, fmt.Errorf("issue the certificate of %s: %w", c.ID, err)
@@ -72,7 +77,7 @@ func (c Settings) Certify() (secure.Config, error) {
 	return c.Security, nil
 }
 
-// Validate checks the form of Token.
+// Validate checks that Token is empty, or is a well-formed worker token that comes with a certificate authority.
 func (c Settings) Validate() error {
 	switch token, err := join.ParseToken(c.Token); {
 	case c.Token == "":
@@ -87,7 +92,8 @@ func (c Settings) Validate() error {
 	return nil
 }
 
-// authority returns the authority, or a status that says how to give it to this node.
+// authority opens the certificate authority. If this node has none, the error is a gRPC status that explains how to
+// configure one.
 func (s *Service) authority() (*secure.Authority, error) {
 	if s.conf.Authority == "" {
 		return nil, status.Errorf(codes.FailedPrecondition, "coordinator %s cannot sign certificates: start the cluster with `lockstep up --listen`, "+
@@ -101,7 +107,7 @@ func (s *Service) authority() (*secure.Authority, error) {
 	return authority, nil
 }
 
-// addresses returns the addresses of the coordinators in the order of their names.
+// addresses returns the addresses of the coordinators, sorted by coordinator id.
 func (s *Service) addresses() (all []string) {
 	members := s.conf.Group.Members()
 	for _, id := range slices.Sorted(maps.Keys(members)) {
@@ -110,19 +116,22 @@ func (s *Service) addresses() (all []string) {
 	return all
 }
 
-// credentials returns the answer to a worker or user, with their new certificate in PEM if there is one.
+// credentials builds the response for a worker or user that joins or renews: the trusted CA certificates and the
+// coordinators' addresses. cert is the caller's new certificate in PEM format, or nil.
 func (s *Service) credentials(cert []byte) (*pb.Credentials, error) {
 	authorities, err := os.ReadFile(s.conf.Security.CA)
 	return &pb.Credentials{Certificate: cert, Authorities: authorities, Coordinators: s.addresses()}, s.conf.Status(err)
 }
 
-// renewal implements the Renewal service. It needs no leader; see secure.Authority.Renew.
+// renewal implements the Renewal service, which renews the certificates of workers and users. Any coordinator can serve
+// it, even without a leader; see secure.Authority.Renew.
 type renewal struct {
 	pb.UnimplementedRenewalServer
 	*Service
 }
 
-// Renew names the coordinators, and renews the caller's certificate if that is due. It keeps the caller's identity up to date.
+// Renew returns the coordinators' addresses, and a new certificate if the caller's certificate is due for renewal. It
+// also updates the cluster's record of the caller.
 func (s *renewal) Renew(ctx context.Context, r *pb.RenewRequest) (*pb.Credentials, error) {
 	_, old := s.conf.Caller(ctx)
 	now := s.conf.Now()
@@ -134,7 +143,8 @@ func (s *renewal) Renew(ctx context.Context, r *pb.RenewRequest) (*pb.Credential
 	}
 	authority, err := s.authority()
 	if err != nil {
-		return nil, status.Error(codes.Unavailable, status.Convert(err).Message()) // another coordinator may have it
+		// Return Unavailable so that the caller tries another coordinator, which may have the authority.
+		return nil, status.Error(codes.Unavailable, status.Convert(err).Message())
 	}
 	if !authority.Due(old, now) {
 		s.reportIdentity(ctx, old, r)

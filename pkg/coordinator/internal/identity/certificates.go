@@ -16,17 +16,17 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// certificates implements the Certificates service. Its handlers run only on the leader.
+// certificates implements the Certificates service, which revokes certificates. Its handlers run only on the leader.
 //
-// Revocations are replicated through Raft. Each coordinator copies them to its
-// secure.RevocationList, and workers get them with the messages of their sessions.
+// Revocations are replicated through Raft. Each coordinator copies them to its secure.RevocationList, and workers
+// receive them over their session streams.
 type certificates struct {
 	pb.UnimplementedCertificatesServer
 	*Service
 }
 
-// Revoke commits a revocation, unless it would cut off a coordinator. The tokens go first, so that the owner of
-// the name cannot join in between.
+// Revoke revokes the certificates issued to a name. It refuses if that would disconnect a coordinator. It first revokes
+// the join tokens that the name's owner has held, so that the owner cannot join again in between.
 func (s *certificates) Revoke(ctx context.Context, r *pb.RevokeRequest) (*pb.RevokeResponse, error) {
 	if !s.conf.Security.Enabled() {
 		return nil, status.Error(codes.FailedPrecondition, "this cluster does not use TLS, so it has no certificates to revoke")
@@ -46,19 +46,23 @@ func (s *certificates) Revoke(ctx context.Context, r *pb.RevokeRequest) (*pb.Rev
 		_, err = s.conf.Propose(&cluster.Revoke{Name: r.Name, KeepSerial: r.KeepSerial})
 	}
 	if err == nil {
-		tokens, err = s.revokeTokens(held) // an administrator could create more until now
+		// Revoke the tokens again, because an administrator could still create new ones until the certificates were
+		// revoked.
+		tokens, err = s.revokeTokens(held)
 	}
 	if err != nil {
 		return nil, s.conf.Status(err)
 	}
 	s.log.Info("certificates revoked", zap.String("name", r.Name), zap.String("kept", r.KeepSerial), zap.Strings("token_ids", tokens), zap.String("by", s.user(ctx)))
-	// Certificates record whole seconds, and one that is issued after this call must be valid.
+	// Certificates record their issue time in whole seconds. Wait a second, so that a certificate issued after this
+	// call returns is not covered by the revocation.
 	_ = ctxtime.Sleep(ctx, time.Second)
 	return &pb.RevokeResponse{TokenIds: tokens}, nil
 }
 
-// cutsOff reports whether r covers the certificate that a coordinator shows on a new connection.
-// If the coordinator is down, its certificate is taken to bear its name.
+// cutsOff reports whether the revocation r would disconnect a coordinator. It connects to the coordinator to see its
+// current certificate. If the coordinator is down, cutsOff assumes that the certificate was issued to the coordinator's
+// id.
 func (s *certificates) cutsOff(ctx context.Context, r secure.Revocation, id, address string) bool {
 	ctx, cancel := context.WithTimeout(ctx, raftnode.RPCTimeout)
 	defer cancel()
@@ -82,7 +86,7 @@ func toRevocations(all []cluster.Revocation) (out []*pb.Revocation) {
 	return out
 }
 
-// revocations returns the revocations that this node has applied.
+// revocations returns the certificate revocations in this node's copy of the replicated state.
 func (s *Service) revocations() (all []secure.Revocation) {
 	for _, r := range read(s, (*cluster.State).Revocations) {
 		all = append(all, secure.Revocation(r))

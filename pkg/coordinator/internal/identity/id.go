@@ -20,11 +20,13 @@ import (
 )
 
 const (
-	// idsKey names the variable with the ids. Without a leader, Raft does not apply the log that has them.
+	// idsKey is the key under which a node saves the cluster's ids locally. The ids are also in the Raft log, but a
+	// restarted node does not apply its log until there is a leader.
 	idsKey = "cluster"
-	// idLength is the number of base32 digits in an id. Release 0.6 drew 16; see AdmitToRestore.
+	// idLength is the number of base32 digits in a cluster id. Release 0.6 generated ids of 16 digits, and
+	// AdmitToRestore recognizes them by that length.
 	idLength = 20
-	// idTimeout is how long a call waits for a new node to learn the id.
+	// idTimeout is how long a request waits for a new node to learn the id of its cluster.
 	idTimeout = 5 * time.Second
 )
 
@@ -38,12 +40,12 @@ func (s *Service) ids() cluster.IDs {
 // ClusterID returns the id of the cluster, or "" while this node does not know it.
 func (s *Service) ClusterID() string { return s.ids().Own() }
 
-// Foreign reports whether id is known to be that of another cluster.
+// Foreign reports whether id is known to belong to a different cluster. It returns false if either id is unknown.
 func (s *Service) Foreign(id string) bool {
 	return id != "" && s.ClusterID() != "" && id != s.ClusterID()
 }
 
-// EnsureID gives the cluster an id unless it has one. A new leader calls it before it answers anybody.
+// EnsureID commits an id for the cluster, unless it already has one. A new leader calls it before serving any request.
 func (s *Service) EnsureID() (err error) {
 	if len(read(s, (*cluster.State).IDs)) == 0 {
 		_, err = s.conf.Propose(&cluster.SetID{ID: cmp.Or(s.saved.Own(), strings.ToLower(rand.Text()[:idLength]))})
@@ -51,14 +53,16 @@ func (s *Service) EnsureID() (err error) {
 	return err
 }
 
-// Admit returns an error if the owner of a certificate, which may be nil, has joined another cluster. Its code is
-// Unavailable, so clients of all releases go on to their other coordinators.
+// Admit returns an error if the certificate was issued by a different cluster, or has been revoked. It accepts a nil
+// certificate, and one that is not tied to a cluster. The error has the code Unavailable, so that clients of all
+// releases go on to try their other coordinators.
 func (s *Service) Admit(ctx context.Context, cert *x509.Certificate) error {
 	if cert == nil || secure.ClusterOf(cert) == "" {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, idTimeout)
 	defer cancel()
+	// A new node learns the id of its cluster only from the leader, so wait for that.
 	for changed := s.conf.Changed(); s.ClusterID() == ""; changed = s.conf.Changed() {
 		if why := s.conf.Group.NotMember(); why != "" {
 			return status.Error(codes.Unavailable, why)
@@ -67,7 +71,8 @@ func (s *Service) Admit(ctx context.Context, cert *x509.Certificate) error {
 		case <-changed:
 		case <-ctx.Done():
 			refusal := status.Newf(codes.Unavailable, "no leader for %s: a quorum of the coordinators must be running, with the same release", idTimeout)
-			detailed, _ := refusal.WithDetails(&pb.NotLeader{None: true}) // nil after an error
+			// Ignore the error: detailed is then nil, and the plain status is returned.
+			detailed, _ := refusal.WithDetails(&pb.NotLeader{None: true})
 			return cmp.Or(detailed, refusal).Err()
 		}
 	}
@@ -78,8 +83,11 @@ func (s *Service) Admit(ctx context.Context, cert *x509.Certificate) error {
 	return s.checkRevoked(cert)
 }
 
-// AdmitToRestore is Admit for a restore. A new cluster cannot know whom the lost one has revoked, so it refuses the
-// administrators of that one. Those of clusters from release 0.6 or older may rely on restoring into an empty cluster.
+// AdmitToRestore is like Admit, but for a request to restore a backup. A new cluster cannot know which certificates the
+// lost cluster had revoked, so it refuses the lost cluster's administrators.
+//
+// The exception is a certificate from a cluster of release 0.6 or older, whose administrators may rely on being able to
+// restore. They may still restore into an empty cluster.
 func (s *Service) AdmitToRestore(ctx context.Context, cert *x509.Certificate) error {
 	err := s.Admit(ctx, cert)
 	switch {
@@ -93,16 +101,20 @@ func (s *Service) AdmitToRestore(ctx context.Context, cert *x509.Certificate) er
 }
 
 func (s *Service) checkRevoked(cert *x509.Certificate) error {
-	// The restore that lets the cluster admit a certificate may also revoke it, before Run has closed its connection.
+	// Check the revocations on every request. A restore can make a certificate acceptable and revoke it at the same
+	// time, and Run may not have closed the certificate's connection yet.
 	if slices.ContainsFunc(s.revocations(), func(r secure.Revocation) bool { return r.Covers(cert) }) {
 		return status.Error(codes.Unavailable, secure.ErrRevoked.Error())
 	}
 	return nil
 }
 
-// Claimed notes that the coordinator at an address, of another cluster, expects a member at that of this node. If it has the
-// same authority, and this node is alone and was never used, the node has lost its data and has bootstrapped a
-// cluster by mistake. Run then ends.
+// Claimed is called when a coordinator of another cluster, at the address by, mistakes this node for one of its
+// members.
+//
+// With TLS, the two then share a certificate authority. If this node is also alone and its cluster has never been used,
+// it must have lost its data and bootstrapped a new cluster by mistake. In that case Claimed makes Run return an error,
+// which stops the node.
 func (s *Service) Claimed(by string) {
 	if !s.conf.Security.Enabled() || len(s.conf.Group.Members()) > 1 || !s.conf.Leads() {
 		return

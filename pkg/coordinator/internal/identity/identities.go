@@ -13,20 +13,22 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// The state records a user or worker when it joins. Each call of Renew compares the record with the caller's
-// certificate, and corrects it. Workers call every hour and users with every command, so a record that is missing
-// or was not committed repairs itself.
+// The replicated state has a record (an identity) for each user or worker that has joined. Every Renew request compares
+// that record with the caller's certificate, and corrects it. Workers send this request every hour, and users with
+// every command, so a missing record is soon repaired.
 
-// identityTimeout bounds the time that a renewal waits for the leader, which it does not need.
+// identityTimeout limits how long a certificate renewal waits for the leader to record the caller. It is short because
+// the renewal succeeds without that.
 const identityTimeout = time.Second
 
-// identities serves the list of the users and workers that have joined.
+// identities implements the Identities service, which records and lists the users and workers that have joined the
+// cluster.
 type identities struct {
 	pb.UnimplementedIdentitiesServer
 	*Service
 }
 
-// identityOf returns the owner of a certificate, who has joined with this token.
+// identityOf returns the record for the owner of a certificate, who has joined with the given token.
 func identityOf(cert *x509.Certificate, tokenID string) cluster.Identity {
 	return cluster.Identity{
 		Name: cert.Subject.CommonName, Role: secure.CertifiedRole(cert).String(), Token: tokenID,
@@ -34,7 +36,8 @@ func identityOf(cert *x509.Certificate, tokenID string) cluster.Identity {
 	}
 }
 
-// reportIdentity tells the leader about the caller of Renew, unless the state has all of that.
+// reportIdentity asks the leader to update the record of a user or worker that is renewing its certificate. It does
+// nothing if the record is already up to date.
 func (s *Service) reportIdentity(ctx context.Context, cert *x509.Certificate, r *pb.RenewRequest) {
 	id := identityOf(cert, "")
 	if join.ValidID(r.TokenId) {
@@ -57,7 +60,8 @@ func (s *Service) reportIdentity(ctx context.Context, cert *x509.Certificate, r 
 	}
 }
 
-// RecordIdentity commits what a coordinator has seen of a user or worker.
+// RecordIdentity commits the record of a user or worker, as reported by the coordinator that has handled its renewal
+// request.
 func (s *identities) RecordIdentity(ctx context.Context, r *pb.RecordIdentityRequest) (*pb.RecordIdentityResponse, error) {
 	m := r.GetIdentity()
 	id := cluster.Identity{
@@ -67,7 +71,7 @@ func (s *identities) RecordIdentity(ctx context.Context, r *pb.RecordIdentityReq
 	return &pb.RecordIdentityResponse{}, s.conf.Status(s.putIdentity(id))
 }
 
-// putIdentity commits an identity, unless it is known.
+// putIdentity commits the record of a user or worker, unless the replicated state is already up to date.
 func (s *Service) putIdentity(id cluster.Identity) error {
 	if s.knows(id) {
 		return nil
@@ -92,7 +96,7 @@ func toIdentity(id cluster.Standing) *pb.Identity {
 	}
 }
 
-// knows reports whether the state has all that id says.
+// knows reports whether the replicated state already contains all of the information in id.
 func (s *Service) knows(id cluster.Identity) bool {
 	return read(s, func(state *cluster.State) bool { return state.Knows(id) })
 }

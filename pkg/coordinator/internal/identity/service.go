@@ -1,14 +1,21 @@
-// Package identity decides who belongs to a cluster: it keeps the cluster's id, admits workers and users with tokens, and
-// renews and revokes their certificates. What a role may do is up to the coordinator.
+// Package identity decides who belongs to a cluster. It maintains the cluster's id, issues certificates to workers and
+// users that join with a token, and renews and revokes these certificates. The coordinator, not this package, decides
+// what each role may do.
+//
+// Certificates are signed with the key of the certificate authority, which each coordinator reads from its --authority
+// directory. The replicated state holds only the hashes of the tokens, who has joined, and the revocations. Each
+// coordinator also keeps a copy of the revocations in its --data-dir, along with its own certificate if it issues that
+// itself.
 //
 // # Invariants
 //
-//   - A cluster has its id before it answers anybody, and never changes it.
-//   - A certificate from a token names the cluster that gave it. Only that cluster and those restored from its backups
-//     admit it, because no other knows its revocations. One restored from a backup without ids admits all.
+//   - A cluster has its id before it serves any request, and never changes it.
+//   - A certificate obtained with a token contains the id of the cluster that issued it. Only that cluster, and clusters
+//     restored from its backups, accept the certificate, because no other cluster knows whether it was revoked. A cluster
+//     restored from a backup without ids accepts the certificates of all clusters.
 //   - A revocation covers all certificates that were issued to a name before it, and their renewals.
-//   - Ids and revocations hold from the start of the process, without a leader.
-//   - The key of the authority and the secrets of tokens are in no log entry or backup.
+//   - Ids and revocations are enforced from the start of the process, even without a leader.
+//   - The authority's key and the tokens' secrets never appear in a log entry or a backup.
 package identity
 
 import (
@@ -30,10 +37,10 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// PageUser is the user of those who open the web UI with its token instead of a certificate.
+// PageUser is the user name for people who open the web UI with its access token instead of a certificate.
 const PageUser = "page"
 
-// Config has what a Service needs of its coordinator.
+// Config provides the parts of the coordinator that a [Service] depends on.
 type Config struct {
 	Settings
 	Log     *zap.Logger
@@ -41,7 +48,8 @@ type Config struct {
 	Group   Group
 	Saved   Variables
 
-	// Read lends the replicated state, and Changed returns a channel that its next change closes.
+	// Read calls a function with the replicated state. Changed returns a channel that is closed when the state next
+	// changes.
 	Read    func(func(*cluster.State))
 	Changed func() <-chan struct{}
 	Propose func(cluster.Op) (string, error)
@@ -49,15 +57,16 @@ type Config struct {
 	Status func(error) error
 	// Dial returns the connection to a coordinator.
 	Dial func(address string) (*grpc.ClientConn, error)
-	// Caller returns the user for whom a call is made, and the certificate of its connection, if any.
+	// Caller returns the user on whose behalf an RPC is made, and the client certificate of its connection, if there is
+	// one.
 	Caller func(context.Context) (user string, cert *x509.Certificate)
-	// Leads reports whether this node is the leader, and has applied its log.
+	// Leads reports whether this node is the leader and has finished applying its log.
 	Leads func() bool
 	// Workers returns the names of the connected workers.
 	Workers func() []string
 }
 
-// Group is the group of coordinators, as a raftnode.Node knows it.
+// Group is the part of raftnode.Node that describes the group of coordinators.
 type Group interface {
 	Members() raftnode.Peers
 	LeaderAddress() string
@@ -65,22 +74,24 @@ type Group interface {
 	Dial(ctx context.Context, address string) (net.Conn, error)
 }
 
-// Variables keeps values across restarts. One that was never set is empty.
+// Variables is a key-value store that persists across restarts. Get returns an empty value for a name that was never
+// set.
 type Variables interface {
 	Get(name []byte) ([]byte, error)
 	Set(name, value []byte) error
 }
 
-// Service is one coordinator's part. It is safe for concurrent use.
+// Service manages tokens, certificates and the cluster's id on one coordinator. It is safe for concurrent use.
 type Service struct {
 	conf      Config
 	log       *zap.Logger
 	admission *admission
-	saved     cluster.IDs // at the start
-	claimed   chan string // see Claimed; has room for one
+	saved     cluster.IDs // saved holds the cluster ids that were on disk when the process started.
+	// claimed passes the address of another cluster's coordinator from Claimed to Run. Its capacity is 1.
+	claimed chan string
 }
 
-// Open returns a service, whose Run the caller must call.
+// Open creates a Service. The caller must then call Run.
 func Open(conf Config) (*Service, error) {
 	text, err := conf.Saved.Get([]byte(idsKey))
 	if err != nil {
@@ -91,17 +102,17 @@ func Open(conf Config) (*Service, error) {
 	return s, nil
 }
 
-// Register adds the gRPC services to the server for callers with a certificate.
+// Register adds this package's gRPC services to the server that handles clients with a certificate.
 func (s *Service) Register(server grpc.ServiceRegistrar) {
 	pb.RegisterCertificatesServer(server, &certificates{Service: s})
 	pb.RegisterIdentitiesServer(server, &identities{Service: s})
-	pb.RegisterAdmissionServer(server, s.admission) // for calls that followers forward
+	pb.RegisterAdmissionServer(server, s.admission) // Followers forward join requests to the leader through this server.
 	pb.RegisterRenewalServer(server, &renewal{Service: s})
 	pb.RegisterTokensServer(server, &tokens{Service: s})
 }
 
-// Run keeps this node's certificate, and its copies of the ids and revocations, up to date until ctx ends.
-// After an error the node must stop.
+// Run renews this node's certificate, and keeps the copies of the cluster ids and revocations on its disk up to date,
+// until ctx ends. If Run returns an error, the node must stop.
 func (s *Service) Run(ctx context.Context) error {
 	reissue := time.NewTicker(reissueEvery)
 	defer reissue.Stop()

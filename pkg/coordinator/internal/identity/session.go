@@ -8,8 +8,9 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Session returns a worker's session that also carries the revocations and, if the worker has joined with a token, the
-// addresses of the coordinators: with the first message, and whenever they have changed.
+// Session wraps a worker's session stream so that it also delivers the certificate revocations. A worker that has
+// joined with a token also gets the addresses of the coordinators. Both are sent with the first message, and again with
+// the next message after a change.
 func (s *Service) Session(stream pb.Sessions_ConnectServer) pb.Sessions_ConnectServer {
 	_, cert := s.conf.Caller(stream.Context())
 	return &session{Sessions_ConnectServer: stream, service: s, joined: cert != nil && secure.CertifiedRole(cert) == secure.Worker}
@@ -19,8 +20,8 @@ type session struct {
 	pb.Sessions_ConnectServer
 	service     *Service
 	joined      bool
-	revocations []cluster.Revocation // as last sent
-	addresses   []string             // likewise
+	revocations []cluster.Revocation // the revocations that were sent last
+	addresses   []string             // the coordinators' addresses that were sent last
 }
 
 func (s *session) Send(m *pb.ConnectResponse) error {

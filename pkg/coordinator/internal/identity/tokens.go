@@ -18,16 +18,17 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// maxTokenLifetime is as long as an authority lives.
+// maxTokenLifetime is the longest validity of a join token. It equals the lifetime of a certificate authority.
 const maxTokenLifetime = 10 * 365 * 24 * time.Hour
 
-// tokens implements the Tokens service. Its handlers run only on the leader.
+// tokens implements the Tokens service, which manages the tokens with which workers and users join the cluster. Its
+// handlers run only on the leader.
 type tokens struct {
 	pb.UnimplementedTokensServer
 	*Service
 }
 
-// Create commits the hash of a token.
+// Create registers a new join token. The client generates the secret, and only its hash is sent and stored.
 func (s *tokens) Create(ctx context.Context, r *pb.CreateTokenRequest) (*pb.CreateTokenResponse, error) {
 	authority, err := s.authority()
 	if err != nil {
@@ -83,7 +84,7 @@ func (s *tokens) List(context.Context, *pb.ListTokensRequest) (*pb.ListTokensRes
 	return out, nil
 }
 
-// Revoke commits that a token is revoked.
+// Revoke revokes a join token, so that nobody can join with it any more.
 func (s *tokens) Revoke(ctx context.Context, r *pb.RevokeTokenRequest) (*pb.RevokeTokenResponse, error) {
 	t, ok := s.token(r.Id)
 	if !ok {
@@ -97,8 +98,8 @@ func (s *tokens) Revoke(ctx context.Context, r *pb.RevokeTokenRequest) (*pb.Revo
 	return &pb.RevokeTokenResponse{}, nil
 }
 
-// revokeTokens revokes the tokens for which held is true, and returns the IDs of those that have not expired.
-// It includes former values of Config.Token, because an operator may set one again.
+// revokeTokens revokes the unexpired join tokens for which held returns true, and returns their IDs. It includes tokens
+// that were configured with --token in the past, because an operator may configure one of them again.
 func (s *Service) revokeTokens(held func(cluster.Token) bool) (ids []string, err error) {
 	for _, t := range slices.Concat(s.tokens(), read(s, (*cluster.State).Tokens)) {
 		expired := !t.Expires.IsZero() && s.conf.Now().After(t.Expires)
@@ -116,15 +117,16 @@ func (s *Service) revokeTokens(held func(cluster.Token) bool) (ids []string, err
 	return ids, nil
 }
 
-// putToken commits a token or its revocation.
+// putToken commits a new or updated join token to the replicated state.
 func (s *Service) putToken(t cluster.Token) error {
-	given, _ := join.ParseToken(s.conf.Token) // there may be none
+	given, _ := join.ParseToken(s.conf.Token) // Ignore the error: if no token is configured, the ID is empty.
 	_, err := s.conf.Propose(&cluster.PutToken{Token: t, Keep: given.ID})
 	return err
 }
 
-// tokens returns the tokens that count. Config.Token does so for as long as it is set. It enters the
-// state only when it is used or revoked.
+// tokens returns the join tokens that the cluster currently recognizes. The token configured with --token is included
+// only while it stays configured, or once it has been revoked. That token is added to the replicated state only when it
+// is first used or revoked.
 func (s *Service) tokens() []cluster.Token {
 	given, err := join.ParseToken(s.conf.Token)
 	all := slices.DeleteFunc(slices.Clone(read(s, (*cluster.State).Tokens)), func(t cluster.Token) bool {
