@@ -10,21 +10,22 @@ import (
 )
 
 const (
-	// maxHandshakes is the number of TLS handshakes that run at once for workers, and again for other clients.
+	// maxHandshakes limits the number of concurrent TLS handshakes. Workers and other clients each have their own limit
+	// of this size.
 	maxHandshakes = 16
-	// handshakePatience is how long a client may queue for its handshake, which is less than it waits for a connection.
-	// It is then refused with the alert "internal error".
+	// handshakePatience is how long a client may be queued for its TLS handshake before it is refused with the alert
+	// "internal error". It is shorter than the clients' connection timeout.
 	handshakePatience = 1500 * time.Millisecond
 )
 
-// Congested reports whether clients queue for their handshake, or one was refused after the given time. Workers of
-// release 0.4 and older are among the other clients.
+// Congested reports whether any client is queued for its TLS handshake, or was refused after the given time. It covers
+// the queue of other clients as well as the workers' queue, because workers of release 0.4 and older wait there.
 func (m *Mux) Congested(after time.Time) bool {
 	return m.workers.Congested(after) || m.others.Congested(after)
 }
 
-// throttled returns the configuration for one handshake, which queues once the client's first message has
-// told who calls. The caller must call done after the handshake.
+// throttled returns a TLS configuration for a single handshake. The handshake waits for a free slot after the
+// ClientHello, which reveals what kind of client is connecting. The caller must call done after the handshake.
 func (m *Mux) throttled() (_ *tls.Config, done func()) {
 	release := func() {}
 	conf := m.tls.Clone()
@@ -41,7 +42,8 @@ func (m *Mux) throttled() (_ *tls.Config, done func()) {
 	return conf, func() { release() }
 }
 
-// throttleOf returns the queue of a client, or nil for Raft, which offers no application protocol and never waits.
+// throttleOf returns the throttle that a client's TLS handshake must pass. It returns nil for Raft connections, which
+// never wait. They are recognized by offering no application protocol (ALPN).
 func (m *Mux) throttleOf(hello *tls.ClientHelloInfo) *throttle.Throttle {
 	switch {
 	case len(hello.SupportedProtos) == 0:

@@ -1,10 +1,12 @@
-// Package mux shares a coordinator's port between gRPC, Raft and HTTP/1.1.
+// Package mux lets gRPC, Raft and HTTP/1.1 share a coordinator's port.
 //
-// After the TLS handshake, if there is one, the first bytes of a connection tell its protocol: gRPC
-// starts with the HTTP/2 preface, Raft with RaftMagic, and everything else is HTTP/1.1. Raft is
-// open only to machines. Clients without a certificate get HTTP/1.1, or a gRPC listener of their own.
+// After the TLS handshake, if there is one, the first bytes of a connection identify its protocol. gRPC starts with the
+// HTTP/2 preface, Raft starts with [RaftMagic], and everything else is treated as HTTP/1.1. Only certificates with the
+// role secure.Machine may use Raft. A client without a certificate can use HTTP/1.1, or a separate gRPC listener for
+// joining the cluster.
 //
-// Only a few handshakes run at once. Workers queue for them apart from users, and Raft does not queue.
+// Only a few TLS handshakes run at once, so that a flood of connections cannot starve Raft of CPU time. Workers and
+// users wait in separate queues, and Raft connections never wait.
 package mux
 
 import (
@@ -35,8 +37,8 @@ const warnInterval = time.Minute
 // acceptBackoff is the pause after a failure to accept a connection.
 const acceptBackoff = 100 * time.Millisecond
 
-// An Admitter completes the handshake of a Raft connection after RaftMagic. It returns the name that
-// the peer gave, if any, and an error to refuse it.
+// An Admitter completes the handshake of an incoming Raft connection, after RaftMagic has been read. It returns the
+// name that the peer has sent, if any. A non-nil error refuses the connection.
 type Admitter func(net.Conn) (peer string, err error)
 
 // Mux dispatches the connections of one listener by protocol.
@@ -48,13 +50,13 @@ type Mux struct {
 	revoked          *secure.RevocationList
 	grpc, raft, http *queue
 	joiners          *queue
-	workers, others  *throttle.Throttle // of handshakes
+	workers, others  *throttle.Throttle // These throttles limit concurrent TLS handshakes.
 
 	mu      sync.Mutex // guards what follows
 	closed  bool
-	warned  time.Time             // when a refusal was logged last
+	warned  time.Time             // warned is when a refused connection was last logged.
 	pending map[net.Conn]struct{} // connections whose first bytes have not arrived
-	wg      sync.WaitGroup        // their goroutines
+	wg      sync.WaitGroup        // wg tracks the goroutines that dispatch new connections.
 }
 
 // New returns a Mux for l. conf and revoked are nil without TLS.
@@ -69,18 +71,20 @@ func New(l net.Listener, conf *tls.Config, revoked *secure.RevocationList, admit
 // GRPC returns the listener for gRPC connections.
 func (m *Mux) GRPC() net.Listener { return m.grpc }
 
-// Joiners returns the listener for gRPC connections without a certificate; see secure.ForJoiners.
+// Joiners returns the listener for gRPC clients that have no certificate yet, and want to join the cluster; see
+// secure.ForJoiners.
 func (m *Mux) Joiners() net.Listener { return m.joiners }
 
-// Raft returns the listener for admitted Raft connections.
+// Raft returns the listener for Raft connections that the Admitter has accepted.
 func (m *Mux) Raft() net.Listener { return m.raft }
 
 // HTTP returns the listener for HTTP/1.1 connections.
 func (m *Mux) HTTP() net.Listener { return m.http }
 
-// forBrowsers makes browsers speak HTTP/1.1, so that they can be told from gRPC. Both offer
-// HTTP/2, but only browsers offer HTTP/1.1 too. They need no certificate; without one they reach
-// only the web UI, which then asks for a token.
+// forBrowsers returns a TLS configuration that makes browsers use HTTP/1.1, so that their connections can be
+// distinguished from gRPC. Both kinds of client offer HTTP/2, but only browsers also offer HTTP/1.1.
+//
+// Browsers need no client certificate. Without one they can reach only the web UI, which then asks for a token.
 func forBrowsers(conf *tls.Config) *tls.Config {
 	if conf == nil {
 		return nil
@@ -96,8 +100,8 @@ func forBrowsers(conf *tls.Config) *tls.Config {
 	return both
 }
 
-// Serve accepts connections until Close. Each connection has a goroutine until its first
-// bytes have arrived; Serve returns after these goroutines have ended.
+// Serve accepts connections until Close is called. It starts a goroutine for each connection, which detects the
+// protocol and hands the connection to the matching listener. Serve returns only after these goroutines have ended.
 func (m *Mux) Serve() error {
 	defer m.wg.Wait()
 	for {
@@ -111,7 +115,8 @@ func (m *Mux) Serve() error {
 			return nil
 		case errors.Is(err, net.ErrClosed):
 			return fmt.Errorf("accept at %s: %w", m.listener.Addr(), err)
-		default: // for example, too many open files: keep serving the open connections
+		// The error may be temporary, such as too many open files. Keep serving the open connections, and try again.
+		default:
 			m.log.Warn("could not accept a connection", zap.Error(err))
 			time.Sleep(acceptBackoff)
 		}
@@ -133,7 +138,7 @@ func (m *Mux) isClosed() bool {
 	return m.closed
 }
 
-// dispatch finds out what the connection carries, and passes it on.
+// dispatch detects the protocol of a new connection, and hands the connection to the matching listener.
 func (m *Mux) dispatch(raw net.Conn) {
 	conn, first, err := m.peek(raw)
 	m.mu.Lock()
@@ -153,8 +158,9 @@ func (m *Mux) dispatch(raw net.Conn) {
 	}
 }
 
-// peek returns the connection, secured if there is TLS, and its first bytes: one if that is
-// RaftMagic, otherwise two.
+// peek performs the TLS handshake, if TLS is enabled, and reads the bytes that identify the connection's protocol. It
+// reads one byte if that byte is RaftMagic, and two otherwise. It returns an error if the client may not use that
+// protocol.
 func (m *Mux) peek(conn net.Conn) (net.Conn, []byte, error) {
 	deadline := time.Now().Add(handshakeTimeout)
 	if err := conn.SetDeadline(deadline); err != nil {
@@ -175,6 +181,8 @@ func (m *Mux) peek(conn net.Conn) (net.Conn, []byte, error) {
 	if first[0] != RaftMagic {
 		_, err = io.ReadFull(conn, first[1:])
 	}
+	// Raft and the main gRPC server require a certificate. Raft also requires a machine's role, and the Admitter's
+	// approval.
 	if err == nil && !Certified(conn) && (first[0] == RaftMagic || string(first) == grpcMagic && !joins(conn)) {
 		err = errNoCertificate
 	}
@@ -193,7 +201,8 @@ func (m *Mux) peek(conn net.Conn) (net.Conn, []byte, error) {
 	return conn, first, conn.SetDeadline(time.Time{})
 }
 
-// handshake secures a connection, which then stays open only while its certificate is not revoked.
+// handshake performs the server side of the TLS handshake. It also arranges for the connection to be closed if the
+// client's certificate is revoked later.
 func (m *Mux) handshake(raw net.Conn) (*tls.Conn, error) {
 	conf, done := m.throttled()
 	conn := tls.Server(raw, conf)
@@ -210,12 +219,13 @@ func (m *Mux) handshake(raw net.Conn) (*tls.Conn, error) {
 	default:
 		return nil, err
 	}
-	// Closing with unread data would reset the connection before the caller has read the answer.
-	_, _ = io.Copy(io.Discard, conn.NetConn()) // until the caller hangs up, or handshakeTimeout
+	// Drain the connection before it is closed. Closing it with unread data would send a TCP reset, and the client
+	// might never read the refusal.
+	_, _ = io.Copy(io.Discard, conn.NetConn()) // This returns when the client disconnects, or after handshakeTimeout.
 	return nil, err
 }
 
-// needsTLS is the answer to a browser that asks for http://.
+// needsTLS is the response to a browser that connects with http:// to a cluster that uses TLS.
 const needsTLS = `This lockstep cluster uses TLS. To open its web UI, run this where you have joined it as a user:
 
   lockstep ui -c joined
@@ -223,7 +233,7 @@ const needsTLS = `This lockstep cluster uses TLS. To open its web UI, run this w
 If the coordinator has --page-token, use https:// and that token instead.
 `
 
-// Connections of gRPC begin with "PRI * HTTP/2.0".
+// grpcMagic is the start of the HTTP/2 preface "PRI * HTTP/2.0", with which every gRPC connection begins.
 const grpcMagic = "PR"
 
 var (
@@ -231,18 +241,20 @@ var (
 	errUser          = errors.New("users cannot be coordinators")
 )
 
-// Certified reports whether the other side has shown a certificate of the cluster, or none is needed.
+// Certified reports whether the peer has presented a valid certificate of the cluster. It also returns true for a
+// connection without TLS, which needs no certificate.
 func Certified(conn net.Conn) bool {
 	secured, ok := Unwrap(conn).(*tls.Conn)
 	return !ok || len(secured.ConnectionState().VerifiedChains) > 0
 }
 
-// joins reports whether the other side has no certificate and is not a browser.
+// joins reports whether the peer is a client that wants to join the cluster: it has no certificate, and is not a
+// browser.
 func joins(conn net.Conn) bool {
 	return !Certified(conn) && conn.(*tls.Conn).ConnectionState().NegotiatedProtocol != "http/1.1"
 }
 
-// warn logs a refusal, but at most one per warnInterval.
+// warn logs that a connection was refused. It logs at most once per warnInterval.
 func (m *Mux) warn(message string, fields ...zap.Field) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -267,7 +279,7 @@ func (m *Mux) Close() {
 	m.joiners.Close()
 }
 
-// Unwrap returns the TLS or TCP connection below one that a listener of a Mux has accepted.
+// Unwrap returns the underlying TLS or TCP connection of a connection that one of a Mux's listeners has accepted.
 func Unwrap(conn net.Conn) net.Conn {
 	if a, ok := conn.(*ackingConn); ok {
 		conn = a.Conn
@@ -278,7 +290,8 @@ func Unwrap(conn net.Conn) net.Conn {
 	return conn
 }
 
-// peeked is a connection whose first bytes have already been read.
+// peeked is a connection whose first bytes were already consumed to detect its protocol. Read returns these bytes
+// first.
 type peeked struct {
 	net.Conn
 	first []byte
@@ -293,7 +306,7 @@ func (p *peeked) Read(b []byte) (int, error) {
 	return p.Conn.Read(b)
 }
 
-// queue is a net.Listener for connections that were accepted elsewhere.
+// queue is a net.Listener whose Accept returns the connections that are passed to put.
 type queue struct {
 	address net.Addr
 	conns   chan net.Conn
