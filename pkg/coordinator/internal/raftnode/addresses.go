@@ -13,51 +13,57 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// addressesKey names the variable of the log store that has the addressBook.
+// addressesKey is the key under which the addressBook is saved in the log store.
 const addressesKey = "addresses"
 
-// addressBook knows where the members are. The replicated log says who belongs to the group, but a group that has
-// moved needs its addresses before it can commit them. So an address has three sources, and the last to change counts:
+// addressBook tracks the network addresses of the Raft members. The replicated log records who belongs to the group.
+// Its addresses are not enough, though: members that have moved must reach each other before they can commit their new
+// addresses. An address therefore has three sources, and the one that changed most recently wins:
 //
-//	Config.Peers    differs from that of the last start
-//	a handshake     the member calls from another address
-//	the log         the leader has recorded another address (move.go)
+//	Config.Peers    has another address than at the previous start
+//	a handshake     the member connects and reports another address
+//	the log         the leader has committed another address (move.go)
 //
-// A wrong address is harmless, because a handshake names the node that is called.
+// A wrong address is harmless, because the handshake includes the id of the intended node, and any other node refuses
+// it.
 type addressBook struct {
 	self, advertise string
 	given           Peers
 	raft            atomic.Pointer[raft.Raft] // nil until Raft has started
-	saved           []byte                    // see save
+	saved           []byte                    // saved is the JSON that is currently on disk, so that save can skip redundant writes.
 
 	mu      sync.Mutex              // guards what follows
 	Entries map[string]addressEntry `json:"entries"`
-	// Initial has the sorted ids with which the group was bootstrapped, until its members change.
+	// Initial lists the sorted ids with which the group was bootstrapped. It is nil once the membership has changed.
 	Initial []string `json:"initial,omitempty"`
-	// Owner is the id of the node that has saved the book.
+	// Owner is the id of the node that saved this address book.
 	Owner string `json:"owner,omitempty"`
-	// Removed has id=address of former members, whose names others may have by now.
+	// Removed is the set of removed members, as "id=address". The address is included because a new member may reuse
+	// the id.
 	Removed map[string]bool `json:"removed,omitempty"`
 }
 
-// addressEntry has the address of a member, and the last ones in Config.Peers and in the log.
+// addressEntry holds the current address of a member. It also holds the addresses last seen in Config.Peers (Given) and
+// in the Raft log (Logged), to detect when either changes.
 type addressEntry struct {
 	Address string `json:"address"`
 	Given   string `json:"given,omitempty"`
 	Logged  string `json:"logged"`
 }
 
-// logged returns the members with their addresses in the log.
+// logged returns the group's members with the addresses that the Raft log records for them.
 func logged(r *raft.Raft) Peers {
 	group := Peers{}
 	for _, s := range r.GetConfiguration().Configuration().Servers {
-		group[string(s.ID)] = strings.TrimSpace(string(s.Address)) // see record
+		// Node.record may have padded the address with spaces to make it unique.
+		group[string(s.ID)] = strings.TrimSpace(string(s.Address))
 	}
 	return group
 }
 
-// open reads the book, and applies the changes of Config.Peers. reconfigured says whether the log has had more than one
-// configuration. open reports whether the members have changed, and not only their addresses.
+// open loads the address book from store, and applies the addresses in Config.Peers that have changed since the last
+// start. reconfigured must be true if the Raft log has had more than one configuration. The result reports whether the
+// set of members has changed since the bootstrap, and not only their addresses.
 func (b *addressBook) open(r *raft.Raft, store raft.StableStore, reconfigured bool) (changed bool, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -81,18 +87,20 @@ func (b *addressBook) open(r *raft.Raft, store raft.StableStore, reconfigured bo
 	return reconfigured && b.Initial == nil, nil
 }
 
-// save writes the book if it has changed. Only one goroutine may call it.
+// save writes the address book to store if it has changed. Only one goroutine may call it.
 func (b *addressBook) save(store raft.StableStore) {
 	b.mu.Lock()
 	b.Owner = b.self
 	text, err := json.Marshal(b)
 	b.mu.Unlock()
-	if err == nil && !bytes.Equal(text, b.saved) && store.Set([]byte(addressesKey), text) == nil { // else the next call tries again
+	// If the write fails, saved stays unchanged, so the next call tries again.
+	if err == nil && !bytes.Equal(text, b.saved) && store.Set([]byte(addressesKey), text) == nil {
 		b.saved = text
 	}
 }
 
-// refreshLocked applies the changes of the log, and returns the members with their addresses.
+// refreshLocked updates the address book from the current Raft configuration, and returns the members with their
+// current addresses.
 func (b *addressBook) refreshLocked(r *raft.Raft) Peers {
 	group := logged(r)
 	if len(group) != len(b.Initial) || slices.ContainsFunc(b.Initial, func(id string) bool { return group[id] == "" }) {
@@ -116,7 +124,8 @@ func (b *addressBook) refreshLocked(r *raft.Raft) Peers {
 	return group
 }
 
-// all returns the members with their addresses. A node that waits to join knows only those of Config.Peers.
+// all returns the members with their current addresses. On a node that has not joined a group yet, it returns
+// Config.Peers.
 func (b *addressBook) all() Peers {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -128,7 +137,7 @@ func (b *addressBook) all() Peers {
 	return b.given
 }
 
-// heard notes the address from which a member has called.
+// heard records the address that a member has reported in a handshake.
 func (b *addressBook) heard(id, address string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -150,7 +159,8 @@ func (b *addressBook) everRemoved(id string) bool {
 	return slices.ContainsFunc(slices.Collect(maps.Keys(b.Removed)), func(peer string) bool { return strings.HasPrefix(peer, id+"=") })
 }
 
-// ServerAddr implements raft.ServerAddressProvider. It returns a target for streamLayer.Dial.
+// ServerAddr implements raft.ServerAddressProvider. It returns the member's address followed by its id, in the form
+// that streamLayer.Dial expects.
 func (b *addressBook) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
 	if address, ok := b.all()[string(id)]; ok {
 		return raft.ServerAddress(address + calleeMark + string(id)), nil

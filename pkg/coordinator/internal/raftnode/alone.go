@@ -8,8 +8,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The only voter of a group knows the newest state without an election, which needs writes: nobody else can
-// commit an entry, or remove one from its log. So it can answer reads while its disk is full or hangs.
+// A node that is the only voter of its group always has the latest state, because no other node can commit an entry or
+// remove one from its log. It therefore does not need to win an election, which requires disk writes, before it serves
+// reads. This lets it serve reads while its disk is full or hangs.
 
 // Alone reports whether this node is the only voter of its group.
 func (n *Node) Alone() (alone bool) {
@@ -24,7 +25,8 @@ func (n *Node) Alone() (alone bool) {
 	return alone
 }
 
-// VerifyLeader confirms that no other node leads. The only voter does not ask Raft, which may wait for the disk.
+// VerifyLeader confirms that no other node is the leader. If this node is the only voter, it succeeds without asking
+// Raft, which might block on the disk.
 func (n *Node) VerifyLeader() raft.Future {
 	if n.Alone() && n.State() != raft.Shutdown {
 		return confirmed{}
@@ -36,20 +38,24 @@ type confirmed struct{}
 
 func (confirmed) Error() error { return nil }
 
-// Replay applies the log that the only voter had at its start, as far as Raft has not done so.
+// Replay applies the log entries that were on disk at startup, without waiting for Raft to elect a leader. It skips
+// entries that Raft has already applied. It does nothing unless this node was the only voter at startup.
 func (n *Node) Replay() error { return n.fsm.replay(n.store) }
 
-// replayFSM lets a state machine run ahead of Raft, and applies each command once.
+// replayFSM wraps a state machine so that log entries can be applied before Raft applies them. When Raft delivers these
+// entries later, they are skipped, so that each command is applied exactly once.
 type replayFSM struct {
 	raft.FSM
 
 	mu      sync.Mutex // guards FSM and what follows
-	applied uint64     // the last entry that the state includes
-	ahead   bool       // Raft has not come to that entry
-	last    uint64     // the last entry that may be replayed. No proposal waits for its answer
+	applied uint64     // applied is the index of the last entry that the state includes.
+	ahead   bool       // ahead is true while replayed entries remain that Raft has not delivered yet.
+	// last is the index of the last entry that may be replayed. These entries predate this process, so no proposal is
+	// waiting for their results.
+	last uint64
 }
 
-// allow lets replay apply the entries after a snapshot, up to last.
+// allow permits replay to apply the entries after the index snapshot, up to and including the index last.
 func (f *replayFSM) allow(snapshot, last uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -62,7 +68,7 @@ func (f *replayFSM) replay(log raft.LogStore) error {
 	for index := f.applied + 1; index <= f.last; index++ {
 		var l raft.Log
 		switch err := log.GetLog(index, &l); {
-		case errors.Is(err, raft.ErrLogNotFound): // a later snapshot has it
+		case errors.Is(err, raft.ErrLogNotFound): // The entry was compacted, so a later snapshot already includes it.
 		case err != nil:
 			return err
 		case l.Type == raft.LogCommand:
@@ -85,7 +91,8 @@ func (f *replayFSM) Apply(l *raft.Log) any {
 	return f.FSM.Apply(l)
 }
 
-// Snapshot implements raft.FSM. Raft would store a state that is ahead under an index that is too low.
+// Snapshot implements raft.FSM. It refuses while the state is ahead of Raft, because Raft would store the snapshot
+// under an index that is too low.
 func (f *replayFSM) Snapshot() (raft.FSMSnapshot, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

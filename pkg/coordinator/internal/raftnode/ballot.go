@@ -9,41 +9,46 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// newLogKey names the variable of the log store that is set from the creation of the log until it has caught up.
+// newLogKey is the key of a flag in the log store. The flag is set when the Raft log is created, and cleared when the
+// log has caught up with the group.
 const newLogKey = "new log"
 
 var errAbstains = errors.New("a coordinator with a new --data-dir does not vote until a leader has sent it the log: start the other coordinators")
 
-// ballot keeps a node with a new log out of elections. The node may have lost its disk, and with it entries that it had
-// acknowledged, so together with a lagging member it could elect a leader that lacks them.
+// ballot keeps a node with a newly created log from voting unsafely. Such a node may have lost its disk, including
+// entries that it had acknowledged. Together with a lagging member, it could elect a leader that lacks these committed
+// entries.
 //
-// Until it has caught up, it supports a candidate, itself included, only if no other candidate has shown a later log, and
-//   - the candidate's log is empty too, as in a new group; such a candidate first checks that no member has a cluster id, or
-//   - so many members have shown their logs that one of them belongs to every quorum.
+// Until the node has caught up, it votes for a candidate (including itself) only if no other candidate has reported a
+// more recent log. In addition, one of these conditions must hold:
+//   - The candidate's log is empty too, as in a new group. Such a candidate first checks that no member has a cluster id.
+//   - So many members have reported their logs that every quorum includes one of them.
 type ballot struct {
 	store   raft.StableStore
 	members int
-	exists  func() bool // see Node.groupExists
+	exists  func() bool // exists reports whether another member already belongs to a cluster.
 
-	mu   sync.Mutex
-	logs map[string]position // of the other candidates; nil once the node has caught up
+	mu sync.Mutex
+	// logs holds the last log position that each other candidate has reported. It is nil once this node has caught up.
+	logs map[string]position
 }
 
-// groupExists reports whether another member already belongs to a cluster. Two members that have lost their disks could
-// otherwise elect each other before the third is a candidate, and so has shown its log.
+// groupExists reports whether another member already belongs to a cluster. Without this check, two members that have
+// lost their disks could elect one of themselves before the third member becomes a candidate and reveals its log.
 func (n *Node) groupExists() bool {
 	return n.anyOther(n.Members(), CallTimeout, func(ctx context.Context, id, address string) bool {
 		return n.network.ClusterAt(ctx, id, address) != ""
 	})
 }
 
-// position is the end of a log.
+// position is the term and index of the last entry in a Raft log.
 type position struct{ term, index uint64 }
 
-// empty reports whether the log has at most the entry of bootstrap.
+// empty reports whether the log contains nothing beyond the initial bootstrap entry.
 func (p position) empty() bool { return p.index <= 1 }
 
-// supports reports whether the node may vote for a candidate, which is "" for itself.
+// supports reports whether this node may vote for a candidate whose log ends at the given position. An empty candidate
+// means this node itself.
 func (b *ballot) supports(candidate string, log position) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -61,7 +66,8 @@ func (b *ballot) supports(candidate string, log position) bool {
 	return log.empty() || 2*len(b.logs) >= b.members
 }
 
-// caughtUp lets the node vote like any other. After a failed write, its next start has to catch up again.
+// caughtUp lifts the voting restrictions, because this node's log is now complete. If saving that fact fails, the node
+// merely has to catch up again after its next start.
 func (b *ballot) caughtUp() {
 	b.mu.Lock()
 	wasNew := b.logs != nil
@@ -72,7 +78,8 @@ func (b *ballot) caughtUp() {
 	}
 }
 
-// filter passes requests on to Raft until done is closed, except those for a vote that the node must not give.
+// filter forwards incoming Raft RPCs from in to out, until done is closed. It rejects the vote requests that this node
+// must not grant yet.
 func (b *ballot) filter(in <-chan raft.RPC, out chan<- raft.RPC, done <-chan struct{}) {
 	for {
 		select {
@@ -93,10 +100,11 @@ func (b *ballot) handle(rpc raft.RPC, out chan<- raft.RPC, done <-chan struct{})
 	case *raft.RequestVoteRequest:
 		if log := (position{r.LastLogTerm, r.LastLogIndex}); !b.supports(string(r.ID), log) {
 			return &raft.RequestVoteResponse{}, errAbstains
-		} else if log.empty() { // the first election of a group
+		} else if log.empty() { // This is the first election of a new group, so there is nothing to catch up with.
 			b.caughtUp()
 		}
 	}
+	// Pass the request to Raft, and inspect the response to learn whether this node has caught up.
 	answers := make(chan raft.RPCResponse, 1)
 	for rpc.RespChan = answers; ; {
 		select {
@@ -113,8 +121,9 @@ func (b *ballot) handle(rpc raft.RPC, out chan<- raft.RPC, done <-chan struct{})
 	}
 }
 
-// hasAllCommitted reports whether a node that has accepted r has all committed entries. Those of earlier terms precede
-// any entry of the leader's term.
+// hasAllCommitted reports whether a node that has accepted the request r has all committed entries. The node's log must
+// reach the leader's commit index. It must also end in the leader's term, which guarantees that it includes all
+// committed entries of earlier terms.
 func hasAllCommitted(r *raft.AppendEntriesRequest) bool {
 	end := position{r.PrevLogTerm, r.PrevLogEntry}
 	if n := len(r.Entries); n > 0 {

@@ -11,7 +11,7 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// boltFile is the usual database of a log store.
+// boltFile stores the Raft log in a bbolt file. It is the default implementation of database.
 type boltFile struct{ *bbolt.DB }
 
 // openBolt opens or creates a bbolt file.
@@ -32,7 +32,7 @@ func openBolt(path string, noSync bool) (database, error) {
 		complete = tx.Bucket(logBucket()) != nil && tx.Bucket(varBucket()) != nil
 		return nil
 	}); err == nil && complete {
-		return boltFile{db}, nil // without a write, because the disk may be full
+		return boltFile{db}, nil // The buckets already exist. Avoid writing, because the disk may be full.
 	}
 	err = db.Update(func(tx *bbolt.Tx) error {
 		_, err1 := tx.CreateBucketIfNotExists(logBucket())
@@ -45,16 +45,17 @@ func openBolt(path string, noSync bool) (database, error) {
 	return boltFile{db}, nil
 }
 
-// checkFile reads the whole file of a store and returns an error if it is damaged. bbolt panics
-// when it reads a truncated or overwritten file. Later that would happen on one of its own
-// goroutines, where nobody can turn the panic into an error.
+// checkFile reads a whole bbolt file, and returns an error if the file is damaged. bbolt panics when it reads a
+// truncated or overwritten file. Without this check, the panic would happen later on one of bbolt's own goroutines,
+// where it cannot be recovered.
 func checkFile(path string) (err error) {
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{ReadOnly: true, Timeout: openTimeout})
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, db.Close()) }()
-	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true)) // reading beyond the end of a mapped file faults
+	// Reading past the end of a memory-mapped file causes a fault. Turn it into a panic that can be recovered.
+	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if p := recover(); p != nil {
 			err = damaged(p)

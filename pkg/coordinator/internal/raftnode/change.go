@@ -10,19 +10,23 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Raft takes a known id with another address for a move. So each change checks whose id it is, and holds
-// Node.changing until it is committed. Raft must accept the change within its timeout.
+// If a server is added with an existing id and another address, Raft treats that as a change of address. Each
+// membership change therefore first checks who currently has the id, and holds Node.changing until the change is
+// committed. The timeout parameters limit how long Raft may take to accept a change.
 
-// ErrConflict means that another change of the members came first: tell the user.
+// ErrConflict means that another membership change happened first. The caller should report it to the user.
 var ErrConflict = errors.New("the coordinators have changed meanwhile")
 
-// beginChange orders the changes of the members and their addresses. A wait for a mutex would stop the fake time of tests.
+// beginChange blocks until no other change of the members or their addresses is in progress. Call end when the change
+// is done. It uses a channel rather than a mutex, because a goroutine that waits for a mutex stops the fake clock of
+// testing/synctest.
 func (n *Node) beginChange() (end func()) {
 	n.changing <- struct{}{}
 	return func() { <-n.changing }
 }
 
-// WithMembers calls f if the group still has these members, and lets none join meanwhile.
+// WithMembers calls f if the group still has exactly the given members, and otherwise returns ErrConflict. This node
+// makes no membership changes while f runs.
 func (n *Node) WithMembers(members Peers, f func() error) error {
 	defer n.beginChange()()
 	if !maps.Equal(n.Members(), members) {
@@ -31,8 +35,10 @@ func (n *Node) WithMembers(members Peers, f func() error) error {
 	return f()
 }
 
-// Add makes a node a member without a vote, and reports whether it is new. The newcomer finds this node in the log,
-// where a group of one does not keep its address up to date, so Add does that first.
+// Add adds a node to the group as a non-voting member. added is false if the node was already a member.
+//
+// The new member finds this node through the address in the log. A group of one does not keep that address up to date,
+// so Add updates it first.
 func (n *Node) Add(ctx context.Context, id, address string, timeout time.Duration) (added bool, err error) {
 	if logged(n.Raft)[n.conf.ID] != n.conf.Advertise {
 		n.record(ctx, n.conf.ID, n.conf.Advertise)
@@ -48,7 +54,7 @@ func (n *Node) Add(ctx context.Context, id, address string, timeout time.Duratio
 	}
 }
 
-// Promote gives the vote to a member of Add.
+// Promote turns a non-voting member, which was added with Add, into a voter.
 func (n *Node) Promote(id, address string, timeout time.Duration) error {
 	defer n.beginChange()()
 	if n.Members()[id] != address {
@@ -57,7 +63,8 @@ func (n *Node) Promote(id, address string, timeout time.Duration) error {
 	return n.AddVoter(raft.ServerID(id), raft.ServerAddress(address), 0, timeout).Error()
 }
 
-// Retract undoes Add, unless the member has got its vote since, or another one has its id.
+// Retract undoes Add. It does nothing if the member has become a voter since, or if its id now belongs to a node at
+// another address.
 func (n *Node) Retract(id, address string, timeout time.Duration) error {
 	defer n.beginChange()()
 	if n.Members()[id] != address || n.Voters()[id] != "" {
@@ -66,7 +73,7 @@ func (n *Node) Retract(id, address string, timeout time.Duration) error {
 	return n.RemoveServer(raft.ServerID(id), 0, timeout).Error()
 }
 
-// Remove ends the membership of a node.
+// Remove removes a node from the group.
 func (n *Node) Remove(id string, timeout time.Duration) error {
 	defer n.beginChange()()
 	return n.RemoveServer(raft.ServerID(id), 0, timeout).Error()

@@ -9,9 +9,11 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 )
 
-// fence disconnects Raft from the other nodes while the disk hangs. Heartbeats do not touch the disk, so a leader would
-// otherwise keep its role. To Raft this is a partition, which is always safe. A timeout of the write would not
-// be: the write may still succeed later.
+// fence disconnects Raft from the other nodes while the local disk hangs. Heartbeats do not touch the disk, so a leader
+// with a hung disk would otherwise stay the leader.
+//
+// To Raft, this looks like a network partition, which is always safe. Timing out the disk write would not be safe,
+// because the write may still succeed later.
 type fence struct {
 	raft.StreamLayer
 	disk *machine.DiskWatch
@@ -35,7 +37,7 @@ func (f fence) wrap(conn net.Conn, err error) (net.Conn, error) {
 	return fencedConn{conn, f.disk}, nil
 }
 
-// fencedConn receives neither requests nor answers while the disk hangs, so Raft closes it.
+// fencedConn is a connection whose reads fail while the local disk hangs, which makes Raft close it.
 type fencedConn struct {
 	net.Conn
 	disk *machine.DiskWatch

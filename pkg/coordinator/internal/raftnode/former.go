@@ -13,15 +13,21 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The members that ForgetOthers has left out may return, and elect a leader of their own. They still count the
-// survivor among them, so they call it. It answers raftForgotten, and they stop for good. A member that
-// was down when it was removed calls too, and gets raftRemoved.
+// After a group has lost its quorum, ForgetOthers lets one surviving node continue alone. The members that it has left
+// out may come back, and elect a leader of their own. They still consider the survivor a member, so they connect to it.
+// The survivor answers their handshake with raftForgotten, which makes them stop permanently.
+//
+// Similarly, a member that was down when it was removed from the group still connects to the others, and gets the
+// answer raftRemoved.
 
-// Variables of the log store.
+// These are the keys under which the log store records that members have been excluded from the group.
 const (
-	formerKey     = "former members" // of a survivor: the ids that it has left out, one per line
-	supersededKey = "superseded by"  // of one of those: the address of the survivor, once that has told it
-	removedKey    = "removed by"     // likewise for a member that was removed
+	// On a node that has continued alone, formerKey holds the ids of the members that it has left out, one per line.
+	formerKey = "former members"
+	// On a node that was left out, supersededKey holds the address of the node that has continued without it.
+	supersededKey = "superseded by"
+	// On a node that was removed, removedKey holds the address of the member that reported the removal.
+	removedKey = "removed by"
 )
 
 var (
@@ -29,23 +35,26 @@ var (
 	errRemoved   = errors.New("the caller was removed from the group")
 )
 
-// dismissal has the address of a node that has given one of these answers.
+// dismissal records that another node, at the address by, has reported that this node is no longer a member. removed is
+// true after a regular removal, and false if this node was left out by ForgetOthers.
 type dismissal struct {
 	by      string
 	removed bool
 }
 
-// LeftOut is the error of a node that ForgetOthers has left out: hand its state over to the survivor.
+// LeftOut is the error that stops a node when another node has continued without it through [ForgetOthers]. The caller
+// should hand this node's state over to that survivor.
 type LeftOut struct {
-	ID, By string // of this node; the address of the survivor
-	Rejoin string // tells the operator how to make it a member again
+	ID, By string // ID is this node's id, and By is the survivor's address.
+	Rejoin string // Rejoin explains to the operator how to make this node a member again.
 }
 
 func (e *LeftOut) Error() string {
 	return fmt.Sprintf("the coordinator at %s has continued without %s, after --forget-others", e.By, e.ID)
 }
 
-// noteFormer records the other members of a group as left out.
+// noteFormer records that this node is continuing without the other members of the group, so that it can turn them away
+// if they return.
 func (n *Node) noteFormer(group []raft.Server) error {
 	ids, err := n.store.Get([]byte(formerKey))
 	if err != nil {
@@ -59,10 +68,11 @@ func (n *Node) noteFormer(group []raft.Server) error {
 	return errors.Join(n.store.Set([]byte(formerKey), ids), n.store.Set([]byte(supersededKey), nil), n.store.Set([]byte(removedKey), nil))
 }
 
-// forgot reports whether a caller that is not admitted was left out by this node. A new member may have its name,
-// so this node must have a leader, from which it knows the present members.
+// forgot reports whether a refused peer is one of the members that this node left out in ForgetOthers. A new member may
+// have reused the peer's id. To rule that out, this node needs the current membership, so forgot returns false while
+// there is no leader.
 func (n *Node) forgot(g greeting) bool {
-	ids, _ := n.store.Get([]byte(formerKey)) // after a failure the caller is only refused
+	ids, _ := n.store.Get([]byte(formerKey)) // Ignore the error: the peer is then refused without being told to stop.
 	if g.id == "" || g.cluster == "" || g.cluster != n.network.Cluster() || !slices.Contains(strings.Split(string(ids), "\n"), g.id) || n.LeaderAddress() == "" {
 		return false
 	}
@@ -70,8 +80,8 @@ func (n *Node) forgot(g greeting) bool {
 	return successor == "" || successor != g.address && n.runsAt(g.id, successor)
 }
 
-// removed reports whether a caller that is not admitted was removed from this group. The leader must agree,
-// because this node may not know yet that it was added again.
+// removed reports whether a refused peer is a former member that was removed from this group. It checks with the
+// leader, because this node may not know yet that the peer has been added again.
 func (n *Node) removed(g greeting) bool {
 	_, leader := n.LeaderWithID()
 	if leader == "" || g.cluster == "" || g.cluster != n.network.Cluster() {
@@ -79,7 +89,8 @@ func (n *Node) removed(g greeting) bool {
 	}
 	members := n.Members()
 	if string(leader) != n.conf.ID {
-		ctx, cancel := context.WithTimeout(context.Background(), RPCTimeout/4) // the caller waits for RPCTimeout
+		// Finish well before the peer's handshake times out after RPCTimeout.
+		ctx, cancel := context.WithTimeout(context.Background(), RPCTimeout/4)
 		defer cancel()
 		members = n.network.MembersAt(ctx, string(leader), n.LeaderAddress())
 	}
@@ -89,8 +100,8 @@ func (n *Node) removed(g greeting) bool {
 	return members != nil && n.members.everRemoved(g.id)
 }
 
-// WatchGroup returns an error as soon as this node learns that its group has continued without it, or else nil when ctx
-// ends. The node must then stop, and does not start again.
+// WatchGroup blocks until this node learns that it is no longer a member of its group, and then returns an error. The
+// node must then stop, and will refuse to start again. WatchGroup returns nil if ctx ends first.
 func (n *Node) WatchGroup(ctx context.Context) error {
 	for {
 		select {
@@ -106,11 +117,11 @@ func (n *Node) WatchGroup(ctx context.Context) error {
 	}
 }
 
-// greetEvery is the interval in which a member without a leader asks whether it still belongs to the group.
+// greetEvery is how often a member without a leader asks the others whether it still belongs to the group.
 const greetEvery = time.Second
 
-// greetAll opens a new connection to each other member. Only a handshake dismisses a node, and Raft asks for
-// votes over the connections that it has.
+// greetAll opens a new connection to each other member, to find out whether this node still belongs to the group. A
+// node learns of its exclusion only in a handshake, and Raft's own vote requests reuse existing connections.
 func (n *Node) greetAll(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, RPCTimeout)
 	defer cancel()
@@ -123,7 +134,8 @@ func (n *Node) greetAll(ctx context.Context) {
 	calls.Wait()
 }
 
-// greet makes only the handshake of a connection. Raft logs the failures of its own calls.
+// greet connects to a member, performs the handshake, and disconnects. It ignores errors, because Raft already logs
+// when it cannot reach a member.
 func (n *Node) greet(ctx context.Context, id, address string) {
 	if conn, err := n.streams.call(ctx, id, address); err == nil {
 		conn.Close()
@@ -137,7 +149,7 @@ func (d dismissal) key() []byte {
 	return []byte(supersededKey)
 }
 
-// checkDismissed returns the error of an earlier WatchGroup.
+// checkDismissed returns an error if this node learned in an earlier run that it is no longer a member of its group.
 func (n *Node) checkDismissed() error {
 	for _, d := range []dismissal{{}, {removed: true}} {
 		by, err := n.store.Get(d.key())
@@ -156,7 +168,8 @@ func (n *Node) dismissed(d dismissal) error {
 	return &LeftOut{n.conf.ID, d.by, n.rejoin(d.by)}
 }
 
-// rejoin tells a former member how to join the group at an address.
+// rejoin returns instructions for the operator on how to make a former member join the group at the given address
+// again.
 func (n *Node) rejoin(at string) string {
 	return fmt.Sprintf("to join again, move %s away, and start with --join %s (a daemon: --join, --peers and a new --id)", n.conf.DataDir, at)
 }

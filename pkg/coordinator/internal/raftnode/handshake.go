@@ -19,13 +19,14 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/mux"
 )
 
-// How nodes open Raft connections to each other. The caller sends raftMagic, the length
-// of its greeting in one byte, and the greeting:
+// Every Raft connection begins with a handshake. The connecting node sends raftMagic, the length of its greeting in one
+// byte, and the greeting:
 //
 //	c1=10.0.0.1:7400 edition 7 log 3 cluster ID to c2
 //
-// That is its PeerName, the id of its cluster if it knows that, and the node that it calls. A node that announces
-// a new address adds movedMark. The answer is raftMagic to accept it, or one of the refusals.
+// The greeting consists of the sender's PeerName, the id of its cluster if it knows that, and the id of the node that
+// it wants to reach. A node that announces a new address appends movedMark. The response is a single byte: raftMagic to
+// accept the connection, or one of the other codes below to refuse it.
 const (
 	raftMagic     = mux.RaftMagic
 	raftStranger  = 'X'
@@ -45,14 +46,16 @@ const (
 // MaxName is the maximum length of a PeerName in bytes.
 const MaxName = 255
 
-// refusal explains an answer, for both sides. It returns nil for raftMagic.
+// refusal converts a handshake response code to an error, or to nil for raftMagic. The messages are worded so that both
+// sides can log them.
 func refusal(answer byte) error {
 	switch answer {
 	case raftMagic:
 		return nil
 	case raftEdition:
-		// A leader admits only workers of its own protocol, so a leader of another protocol
-		// would send all workers away. A follower would stop at an entry of a later version.
+		// A leader accepts only workers with its own protocol version, so electing a node with another protocol would
+		// disconnect all workers. A follower with an older log version would stop at the first entry that it cannot
+		// read.
 		return errors.New("its own protocol or log version differs: install the same build on all machines of the cluster")
 	case raftCluster:
 		return errors.New("the two belong to different clusters: stop the one that was installed anew, and let it --join with an empty data directory")
@@ -71,7 +74,7 @@ func refusal(answer byte) error {
 // Peers maps the ids of the group's nodes to their addresses.
 type Peers map[string]string
 
-// greeting is what a caller says of itself.
+// greeting is the parsed handshake message, in which a connecting node identifies itself.
 type greeting struct {
 	name, id, address, cluster, callee string
 	moved                              bool
@@ -89,14 +92,15 @@ func parseGreeting(text string) (g greeting) {
 	return g
 }
 
-// PeerName returns the name that a node sends in the handshake. Release 0.7 compares the whole text, and calls the
-// protocol an edition.
+// PeerName returns the name that a node sends in the handshake. The format must not change, because release 0.7
+// compares the whole string. That release calls the protocol version an "edition".
 func PeerName(id, address string, logVersion uint32) string {
 	return fmt.Sprintf("%s=%s edition %d log %d", id, address, buildinfo.Protocol, logVersion)
 }
 
-// compatible reports whether the caller has this program's protocol, and a log that it can share. One with an older
-// version than the cluster's may just be behind, and cannot win an election.
+// compatible reports whether the peer uses this program's protocol version, and a log version that this program can
+// read. A peer with an older log version than the cluster's is accepted: it may just be behind, and it cannot win an
+// election.
 func (g greeting) compatible() bool {
 	for version := uint32(buildinfo.BaseLogVersion); version <= buildinfo.LogVersion; version++ {
 		if g.name == PeerName(g.id, g.address, version) {
@@ -106,9 +110,10 @@ func (g greeting) compatible() bool {
 	return false
 }
 
-// Admit completes the handshake of an incoming connection, as a mux.Admitter. It refuses callers that
-// do not belong to this group, which Raft itself does not check. A node of another group, whose
-// neighbor used this port before, would otherwise overwrite the state of this node.
+// Admit completes the handshake of an incoming connection. It is a mux.Admitter.
+//
+// Admit refuses peers that do not belong to this group, which Raft itself does not check. Otherwise a node of another
+// group, which had a member at this address before, could overwrite this node's state.
 func (n *Node) Admit(conn net.Conn) (peer string, err error) {
 	var length [1]byte
 	if _, err := io.ReadFull(conn, length[:]); err != nil {
@@ -129,12 +134,15 @@ func (n *Node) Admit(conn net.Conn) (peer string, err error) {
 	return string(name), errors.Join(refusal(answer), err)
 }
 
-// check returns the answer to a caller. The leader may be newer than the members that this node knows:
-// a newcomer may have an old snapshot, and a member may have been down while others were added.
+// check decides whether to accept a connecting peer, and returns the response code.
+//
+// It may have to accept a peer that is not in this node's list of members, because that list can be older than the
+// current leader. A new node may have an old snapshot, and a member may have been down while others were added.
 func (n *Node) check(g greeting) byte {
 	known, own := n.Members(), n.network.Cluster()
 	identified, given := own != "" && g.cluster != "", n.conf.Peers[g.id] == g.address
-	// A member that was down when it was removed still calls. It must not get the vote of a successor with its name.
+	// A member that was down when it was removed still tries to connect. It must not be mistaken for a new member with
+	// the same id, and get that member's vote.
 	former := !g.moved && n.members.removed(g.id, g.address)
 	switch {
 	case g.address == "":
@@ -156,7 +164,8 @@ func (n *Node) check(g greeting) byte {
 	return raftStranger
 }
 
-// checkMove accepts the new address of a member, unless another process answers for it at the old one.
+// checkMove handles a known member that connects with a new address. It accepts the new address, unless a process with
+// the same id is still running at the old one.
 func (n *Node) checkMove(g greeting, old string) byte {
 	if n.runsAt(g.id, old) {
 		return raftCopy
@@ -165,22 +174,24 @@ func (n *Node) checkMove(g greeting, old string) byte {
 	return raftMagic
 }
 
-// runsAt reports whether a member answers at an address.
+// runsAt reports whether the member with the given id is running at address.
 func (n *Node) runsAt(id, address string) bool {
-	ctx, cancel := context.WithTimeout(context.Background(), RPCTimeout/2) // the caller waits for RPCTimeout
+	// Finish well before the peer's handshake times out after RPCTimeout.
+	ctx, cancel := context.WithTimeout(context.Background(), RPCTimeout/2)
 	defer cancel()
 	return n.network.MembersAt(ctx, id, address)[id] == address
 }
 
-// vouched reports whether another member counts the caller among the members.
+// vouched reports whether any other member confirms that the connecting peer belongs to the group.
 func (n *Node) vouched(members Peers, g greeting) bool {
-	const timeout = RPCTimeout / 2 // the caller waits for RPCTimeout
+	const timeout = RPCTimeout / 2 // Finish well before the peer's handshake times out after RPCTimeout.
 	return n.anyOther(members, timeout, func(ctx context.Context, id, address string) bool {
 		return n.network.MembersAt(ctx, id, address)[g.id] == g.address
 	})
 }
 
-// anyOther asks the other members concurrently, and reports whether one says yes in time.
+// anyOther calls ask concurrently for all members except this node, and reports whether any call returns true within
+// the timeout.
 func (n *Node) anyOther(members Peers, timeout time.Duration, ask func(ctx context.Context, id, address string) bool) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
@@ -206,16 +217,18 @@ type streamLayer struct {
 	id, advertise string
 	cluster       func() string
 	logVersion    func() uint32
-	tls           func() *tls.Config // for the next connection; nil means no TLS
+	tls           func() *tls.Config // tls returns the configuration for a new connection, or nil without TLS.
 	dialer        secure.Dialer      // nil means TCP
 	revoked       *secure.RevocationList
-	dismissed     chan dismissal // has room for one
+	// dismissed receives a value when a peer reports that this node is no longer a member. Its capacity is 1.
+	dismissed chan dismissal
 }
 
 // Addr returns the advertised address, by which the other nodes know this one.
 func (s *streamLayer) Addr() net.Addr { return address(s.advertise) }
 
-// Dial connects to the Raft of another node. The target is its address, optionally with calleeMark and its id.
+// Dial opens a Raft connection to another node. target is the node's address, optionally followed by calleeMark and the
+// node's id.
 func (s *streamLayer) Dial(target raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
@@ -223,7 +236,7 @@ func (s *streamLayer) Dial(target raft.ServerAddress, timeout time.Duration) (ne
 	return s.call(ctx, id, strings.TrimSpace(to))
 }
 
-// call is Dial with the deadline of ctx.
+// call opens a Raft connection to the node id at the address to, and performs the handshake within the deadline of ctx.
 func (s *streamLayer) call(ctx context.Context, id, to string) (net.Conn, error) {
 	conn, err := s.dial(ctx, to)
 	if err != nil {
@@ -275,7 +288,7 @@ func (s *streamLayer) handshake(conn net.Conn, callee string) error {
 	name := PeerName(s.id, s.advertise, s.logVersion())
 	text := name
 	for _, part := range []string{clusterMark + s.cluster(), calleeMark + callee} {
-		if len(text)+len(part) > MaxName { // a name may take all of it
+		if len(text)+len(part) > MaxName { // Omit the optional parts if a long name leaves no space for them.
 			break
 		}
 		text += part

@@ -18,25 +18,25 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 )
 
-// A journal is the database of a log store where bbolt cannot open a file, because the file system has no
-// locks. It keeps all values in memory, which Raft's snapshots bound to some thousand entries. Its file is
+// A journal stores the Raft log on file systems without file locks, where bbolt cannot open a file. It keeps all values
+// in memory. That is affordable because Raft's snapshots limit the log to a few thousand entries. The file consists of
 // journalMagic followed by records, with big-endian numbers:
 //
 //	record  length of the body (8 bytes), CRC-32 of that length (4), CRC-32 of the body (4), body
-//	body    for each value: its bucket, its key and itself, each after its length (4)
+//	body    for each value: bucket, key and value, each preceded by its length (4)
 //
-// put appends one record and syncs it, so a crash can tear only the last record, which is then dropped.
-// deleteRange and openJournal replace the whole file.
+// put appends one record and syncs it. A crash can therefore leave only the last record incomplete, and that record is
+// dropped on loading. deleteRange and openJournal rewrite the whole file.
 type journal struct {
 	path   string
 	noSync bool
 
-	writing sync.Mutex // guards what follows; it is taken before mu
-	file    *os.File   // nil if the file must be replaced before the next append
-	size    int64      // of the complete records in file
+	writing sync.Mutex // writing guards the three fields below. It must be acquired before mu.
+	file    *os.File   // file is nil if the file must be rewritten before the next append.
+	size    int64      // size is the file offset at which the last complete record ends.
 	closed  bool
 
-	mu      sync.RWMutex // guards what follows; changes need both locks
+	mu      sync.RWMutex // mu guards the fields below. Changing them requires the lock writing too.
 	entries map[uint64][]byte
 	vars    map[string][]byte
 	first   uint64 // the lowest index in entries; 0 if there is none
@@ -60,8 +60,8 @@ func isJournal(path string) bool {
 	return err == nil && string(magic) == journalMagic
 }
 
-// openJournal opens or creates a journal. It replaces the file, so that a former holder of the lock which
-// still has the file open cannot reach the new one.
+// openJournal opens or creates a journal. It always replaces the file with a new copy, so that a previous lock holder
+// that still has the old file open cannot modify the journal.
 func openJournal(path string, noSync bool) (database, error) {
 	j := newJournal(path, noSync)
 	text, err := os.ReadFile(path)
@@ -81,7 +81,7 @@ func newJournal(path string, noSync bool) *journal {
 	return &journal{path: path, noSync: noSync, entries: map[uint64][]byte{}, vars: map[string][]byte{}}
 }
 
-// load reads the content of a file.
+// load parses the content of a journal file into memory.
 func (j *journal) load(text []byte) error {
 	rest, ok := bytes.CutPrefix(text, []byte(journalMagic))
 	if !ok {
@@ -103,6 +103,8 @@ func (j *journal) load(text []byte) error {
 			}
 		}
 	}
+	// A crash can leave garbage at the end of the file. If an intact record follows the garbage, though, the file is
+	// damaged.
 	for i := range rest {
 		if recordAt(rest[i:]) != nil {
 			return damaged(fmt.Sprintf("the record at byte %d fails its checksum, and is not the last", len(text)-len(rest)))
@@ -111,7 +113,8 @@ func (j *journal) load(text []byte) error {
 	return nil
 }
 
-// recordAt returns the body of the record at the start of text, or nil if no intact one is there.
+// recordAt returns the body of the record at the start of text, or nil if that record is incomplete or fails its
+// checksum.
 func recordAt(text []byte) []byte {
 	if len(text) < recordHeader {
 		return nil
@@ -136,7 +139,7 @@ func encodeRecord(bucket []byte, pairs ...pair) []byte {
 	return seal(b)
 }
 
-// seal fills in the header of a record.
+// seal fills in the length and the checksums in the header of the record b.
 func seal(b []byte) []byte {
 	binary.BigEndian.PutUint64(b, uint64(len(b)-recordHeader))
 	binary.BigEndian.PutUint32(b[8:], crc32.ChecksumIEEE(b[:8]))
@@ -144,7 +147,7 @@ func seal(b []byte) []byte {
 	return b
 }
 
-// setLocked puts a value into memory.
+// setLocked stores a key and its value in the in-memory copy of the journal.
 func (j *journal) setLocked(bucket []byte, p pair) error {
 	switch {
 	case bytes.Equal(bucket, varBucket()):
@@ -161,13 +164,13 @@ func (j *journal) setLocked(bucket []byte, p pair) error {
 	return nil
 }
 
-// replace writes a new file with the variables and these entries. It needs j.writing.
+// replace atomically rewrites the file with all variables and the given log entries. The caller must hold j.writing.
 func (j *journal) replace(entries map[uint64][]byte) error {
 	if j.closed {
 		return fs.ErrClosed
 	}
 	if j.file != nil {
-		_ = j.file.Close() // its records are synced
+		_ = j.file.Close() // Ignore the error: all records were already synced.
 		j.file = nil
 	}
 	tmp, err := os.OpenFile(j.path+atomicfile.TempSuffix, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
@@ -178,7 +181,7 @@ func (j *journal) replace(entries map[uint64][]byte) error {
 	err = atomicfile.WriteVia(tmp, j.path, func(to io.Writer) error {
 		w := bufio.NewWriter(to)
 		write := func(b []byte) {
-			n, _ := w.Write(b) // Flush returns the error
+			n, _ := w.Write(b) // Ignore the error here, because Flush returns it.
 			size += int64(n)
 		}
 		write([]byte(journalMagic))
@@ -188,7 +191,8 @@ func (j *journal) replace(entries map[uint64][]byte) error {
 		for _, index := range slices.Sorted(maps.Keys(entries)) {
 			write(encodeRecord(logBucket(), pair{key(index), entries[index]}))
 		}
-		write(encodeRecord(nil)) // so that damage to the record before is not taken for a torn write
+		// End with an empty record, so that damage to the last real record is not mistaken for an interrupted write.
+		write(encodeRecord(nil))
 		return w.Flush()
 	})
 	if err == nil {
@@ -212,7 +216,7 @@ func (j *journal) put(bucket []byte, pairs ...pair) error {
 		err = j.file.Sync()
 	}
 	if err != nil {
-		_ = j.file.Truncate(j.size) // the next record overwrites what is left
+		_ = j.file.Truncate(j.size) // Remove the partial record. If that fails too, the next record overwrites it.
 		return err
 	}
 	j.size += int64(len(record))

@@ -16,30 +16,33 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/filelock"
 )
 
-// The format of raft.db is chosen when it is created, and decides how coordinators exclude each other:
+// The format of raft.db is chosen when the file is created. It determines how a coordinator keeps other processes out
+// of its data directory:
 //
-//	the file system   format    excluded by
-//	has locks         bbolt     a lock of raft.lock, and bbolt's own
-//	has none          journal   a lease of raft.lock, also on a machine that has locks
+//	the file system   format    protected by
+//	has locks         bbolt     a file lock on raft.lock, and bbolt's own lock
+//	has none          journal   a lease on raft.lock, even when later opened on a machine that has locks
 //
-// A lease cannot see a lock. So a machine without locks refuses a bbolt file, which another may have open.
+// A process that takes a lease cannot detect another process's file lock. A machine without locks therefore refuses to
+// open a bbolt file, which another machine may be using.
 const (
 	logFile  = "raft.db"
 	lockFile = "raft.lock"
 )
 
-// openTimeout bounds the wait for another process to release the file.
+// openTimeout is how long to wait for another process to release the Raft log file.
 const openTimeout = 2 * time.Second
 
-// database is the file of a log store. Values are valid only during the call of use.
+// database is the storage backend of a logStore. The byte slices passed to a use callback are valid only during that
+// call.
 type database interface {
-	// read passes a value to use, or nil if there is none.
+	// read calls use with the value of a key, or with nil if the key does not exist.
 	read(bucket, key []byte, use func(value []byte) error) error
 	// scan passes all log entries to use, in order.
 	scan(use func(index uint64, entry []byte) error) error
-	// bounds returns the lowest and the highest index of the log, or zeros.
+	// bounds returns the lowest and the highest index in the log, or zeros if the log is empty.
 	bounds() (first, last uint64, err error)
-	// put writes all pairs or none.
+	// put writes all pairs atomically.
 	put(bucket []byte, pairs ...pair) error
 	// deleteRange removes the log entries from low to high, both included.
 	deleteRange(low, high uint64) error
@@ -48,8 +51,8 @@ type database interface {
 
 type pair struct{ key, value []byte }
 
-// openLogStore locks dir and opens the file in it. If there is none, it creates one and calls fill, if that is not
-// nil, to write what every log begins with. If noSync is set, writes are not synced.
+// openLogStore locks dir and opens the Raft log file in it. If the file does not exist, openLogStore creates it and
+// calls fill, unless fill is nil, to write its initial content. If noSync is set, writes are not synced to disk.
 func openLogStore(dir string, noSync bool, fill func(*logStore) error) (*logStore, error) {
 	lock, err := lockDir(dir)
 	if err != nil {
@@ -111,8 +114,8 @@ func openLocked(dir string, lock io.Closer, noSync bool, fill func(*logStore) er
 	return &logStore{dir: dir, db: db, lock: lock, lease: lease, quit: make(chan struct{})}, nil
 }
 
-// create makes the file of a new store. It fills the file under another name first, so that a full
-// disk or a crash in between leaves nothing that looks like a damaged store.
+// create creates the log file at path, unless it exists. It initializes the file under a temporary name first, so that
+// a full disk or a crash does not leave behind a partial file that looks like a damaged log.
 func create(path string, noSync bool, open func(string, bool) (database, error), fill func(*logStore) error) error {
 	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -132,7 +135,7 @@ func create(path string, noSync bool, open func(string, bool) (database, error),
 		return errors.Join(err, db.Close())
 	}()
 	if err != nil {
-		_ = os.Remove(tmp) // the next start removes it, too
+		_ = os.Remove(tmp) // Ignore the error: the next start also removes the file.
 		return err
 	}
 	if err := atomicfile.Rename(tmp, path); err != nil || noSync {
@@ -141,8 +144,9 @@ func create(path string, noSync bool, open func(string, bool) (database, error),
 	return atomicfile.SyncDir(filepath.Dir(path))
 }
 
-// WatchLock returns an error if another coordinator takes over the data directory, and nil when ctx ends.
-// That can happen only without file locks, after this one has stood still for half a minute.
+// WatchLock blocks until another coordinator takes over the data directory, and then returns an error. It returns nil
+// when ctx ends, or immediately if the file system has locks. A takeover is possible only without file locks, after
+// this process has been stalled for half a minute.
 func (n *Node) WatchLock(ctx context.Context) error {
 	if n.store.lease == nil {
 		return nil

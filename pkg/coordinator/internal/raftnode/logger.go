@@ -11,8 +11,8 @@ import (
 	"go.uber.org/zap/zapcore"
 )
 
-// While another coordinator is away, Raft repeats its messages several times per second. The log keeps
-// at most raftRepeats equal ones per raftInterval.
+// While another coordinator is down, Raft logs the same messages several times per second. At most raftRepeats
+// identical messages are logged per raftInterval.
 const (
 	raftRepeats  = 3
 	raftInterval = 10 * time.Minute
@@ -27,7 +27,8 @@ func raftLogger(log *zap.Logger) hclog.Logger {
 	return l
 }
 
-// peerOf returns the coordinator that a message names, so that messages about others count apart.
+// peerOf extracts the peer's id from the arguments of a Raft log message, with a leading space. It is appended to the
+// message, so that messages about different peers are rate-limited separately.
 func peerOf(args []any) string {
 	for i := 0; i+1 < len(args); i += 2 {
 		switch args[i] {

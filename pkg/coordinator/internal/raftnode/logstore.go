@@ -22,17 +22,20 @@ import (
 //	bucket "log"   index (8 bytes, big-endian) -> entry, see encodeLog
 //	bucket "vars"  name -> value
 type logStore struct {
-	dir         string
-	db          database
-	lock        io.Closer             // of the directory
-	lease       *filelock.Lease       // the lock, if it is a lease
-	quit        chan struct{}         // closed when Raft is about to stop
-	failed      atomic.Pointer[error] // the last write's error; nil if it succeeded
-	waits       atomic.Bool           // see SetUint64
-	latency     writeLatency
-	disk        machine.DiskWatch
-	faults      machine.Faults
-	compactable func() uint64 // the last entry that may be removed to save space; nil means any
+	dir  string
+	db   database
+	lock io.Closer // lock keeps other coordinators out of dir.
+	// lease is the same object as lock if a lease is used in place of a file lock. Otherwise it is nil.
+	lease   *filelock.Lease
+	quit    chan struct{}         // closed when Raft is about to stop
+	failed  atomic.Pointer[error] // the last write's error; nil if it succeeded
+	waits   atomic.Bool           // waits makes SetUint64 retry failed writes. It is set once Raft has started.
+	latency writeLatency
+	disk    machine.DiskWatch
+	faults  machine.Faults
+	// compactable returns the index of the last entry that log compaction may remove. If it is nil, any entry may be
+	// removed.
+	compactable func() uint64
 }
 
 // writeBackoff is the pause before a failed write is retried.
@@ -46,7 +49,7 @@ func varBucket() []byte { return []byte("vars") }
 // ErrStopping is returned by writes after the node has begun to stop.
 var ErrStopping = errors.New("the coordinator is stopping")
 
-// update runs a write, and remembers whether it failed.
+// update performs a disk write, and records its latency and whether it failed.
 func (s *logStore) update(write func() error) (err error) {
 	select {
 	case <-s.quit:
@@ -64,7 +67,8 @@ func (s *logStore) update(write func() error) (err error) {
 		err = write()
 	}
 	s.faults.Write()
-	if s.disk.Err() == nil { // a hang says nothing about later writes
+	// Do not record the latency of a write that hung, because it does not predict the latency of later writes.
+	if s.disk.Err() == nil {
 		s.latency.add(time.Since(began))
 	}
 	if err != nil {
@@ -83,7 +87,7 @@ func (s *logStore) failure() error {
 	return nil
 }
 
-// stop makes all writes return at once, so that Raft can stop.
+// stop makes all further writes return immediately, so that Raft can shut down.
 func (s *logStore) stop() { close(s.quit) }
 
 func (s *logStore) close() error { return errors.Join(s.db.Close(), s.lock.Close()) }
@@ -110,8 +114,8 @@ func (s *logStore) GetLog(index uint64, out *raft.Log) error {
 	})
 }
 
-// checkCommands returns an error if the log has a command that this program cannot decode.
-// Later, when Raft applies it, the only reaction left would be a panic.
+// checkCommands returns an error if the log contains a command that this program cannot decode. It runs at startup,
+// because when Raft applies such a command, the state machine can only panic.
 func (s *logStore) checkCommands(check func([]byte) error) error {
 	return s.db.scan(func(index uint64, entry []byte) error {
 		var l raft.Log
@@ -139,7 +143,7 @@ func (s *logStore) StoreLogs(logs []*raft.Log) error {
 	return s.update(func() error { return s.db.put(logBucket(), pairs...) })
 }
 
-// checkContiguous returns an error if an entry after base is missing.
+// checkContiguous returns an error if the log has a gap after the index base.
 func (s *logStore) checkContiguous(base uint64) error {
 	return s.db.scan(func(index uint64, _ []byte) error {
 		if index > base+1 {
@@ -150,9 +154,9 @@ func (s *logStore) checkContiguous(base uint64) error {
 	})
 }
 
-// DeleteRange removes the entries from low to high, both included. Raft removes the newest entries
-// if they contradict those of the leader, and the oldest ones to save space; of these the store
-// keeps what the snapshots may need.
+// DeleteRange removes the entries from low to high, inclusive. Raft removes the newest entries if they conflict with
+// the leader's log, and the oldest entries to save space. In the second case, DeleteRange keeps the entries that are
+// needed to recover from the older snapshot.
 func (s *logStore) DeleteRange(low, high uint64) error {
 	return s.update(func() error {
 		first, last, err := s.db.bounds()
@@ -181,14 +185,17 @@ func (s *logStore) Get(name []byte) (value []byte, err error) {
 	return value, err
 }
 
-// SetUint64 writes a variable that is a number. Raft panics if it cannot write its term,
-// so once waits is set, SetUint64 retries until the disk accepts the write. After stop it
-// returns nil without having written; that is safe, because no vote or log entry can be
-// written then either.
+// SetUint64 writes a numeric variable. Raft panics if it cannot write its term, so once s.waits is set, SetUint64
+// retries until the disk accepts the write.
+//
+// After stop has been called, it returns nil without writing. That is safe, because no vote or log entry can be written
+// then either.
 func (s *logStore) SetUint64(name []byte, value uint64) error {
 	if !s.waits.Load() {
 		if old, err := s.GetUint64(name); err == nil && old == value {
-			return nil // Raft starts by writing the term that it has read, also on a full disk
+			// At startup, Raft writes back the term that it has just read. Skip that write, so that the node can start
+			// on a full disk.
+			return nil
 		}
 	}
 	for {
@@ -204,7 +211,7 @@ func (s *logStore) SetUint64(name []byte, value uint64) error {
 	}
 }
 
-// GetUint64 reads a variable that is a number. It returns 0 if the variable was never set.
+// GetUint64 reads a numeric variable. It returns 0 if the variable was never set.
 func (s *logStore) GetUint64(name []byte) (uint64, error) {
 	value, err := s.Get(name)
 	if err != nil || len(value) == 0 {
@@ -218,9 +225,8 @@ func (s *logStore) GetUint64(name []byte) (uint64, error) {
 
 func key(n uint64) []byte { return binary.BigEndian.AppendUint64(nil, n) }
 
-// encodeLog returns an entry in format version 1: version (1 byte), type (1), term (8),
-// time of appending in Unix nanoseconds (8), length of the extensions (4), extensions,
-// data.
+// encodeLog serializes a log entry in format version 1. The fields are: version (1 byte), type (1), term (8), time of
+// appending in Unix nanoseconds (8), length of the extensions (4), extensions, and data.
 func encodeLog(l *raft.Log) []byte {
 	b := make([]byte, 0, 22+len(l.Extensions)+len(l.Data))
 	b = append(b, logVersion, byte(l.Type))

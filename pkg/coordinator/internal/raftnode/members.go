@@ -19,7 +19,8 @@ func (n *Node) LeaderAddress() string {
 	return cmp.Or(n.Members()[string(id)], string(address))
 }
 
-// NotMember explains why this node belongs to no group, or returns "" if it does.
+// NotMember returns a message that explains why this node is not a member of a group. It returns "" if the node is a
+// member.
 func (n *Node) NotMember() string {
 	self, address := n.conf.ID, n.conf.Advertise
 	group := n.GetConfiguration().Configuration().Servers
@@ -32,8 +33,8 @@ func (n *Node) NotMember() string {
 	return ""
 }
 
-// openGroup reads the addresses. It returns an error if the data directory belongs to another group than --peers. After
-// a change of the members, --peers need not name them all.
+// openGroup loads the members' addresses. It returns an error if the data directory belongs to a different group than
+// the one in --peers. Once the membership has been changed, --peers no longer has to list all members.
 func (n *Node) openGroup() error {
 	group := n.GetConfiguration()
 	if err := group.Error(); err != nil {
@@ -62,8 +63,7 @@ func (n *Node) openGroup() error {
 		n.conf.DataDir, strings.Join(ids, ", "), strings.Join(given, ", "))
 }
 
-// changedGroup reports whether the members or their addresses have changed since the group was bootstrapped by the first
-// entry of the log.
+// changedGroup reports whether the members or their addresses have changed since the group was bootstrapped.
 func (s *logStore) changedGroup(snapshots raft.SnapshotStore) (changed bool, err error) {
 	recovered, err := s.Get([]byte(recoveredKey))
 	if err != nil || len(recovered) > 0 {

@@ -12,19 +12,23 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 )
 
-// trackEvery is the interval in which a node compares the addresses of the members with those in the log.
+// trackEvery is how often a node compares the members' current addresses with the addresses in the Raft log.
 const trackEvery = 500 * time.Millisecond
 
-// TrackAddresses brings new addresses into the log until ctx ends: a node that has moved calls the others, and the
-// leader commits what it has heard. It must return before Shutdown.
+// TrackAddresses keeps the members' addresses in the Raft log up to date, until ctx ends. A node that has moved
+// announces its new address to the others, and the leader commits that address. TrackAddresses must have returned
+// before Shutdown is called.
 func (n *Node) TrackAddresses(ctx context.Context) {
 	for {
 		members, inLog := n.Members(), logged(n.Raft)
-		if len(members) > 1 || len(n.members.saved) > 0 { // the last member must remember those that were removed
+		// Keep saving even if the group has shrunk to one member, which must remember the removed members.
+		if len(members) > 1 || len(n.members.saved) > 0 {
 			n.members.save(n.store)
 		}
 		if n.follows() {
-			_ = n.Returned(func(string) error { return nil }) // the next turn tries again
+			// This node has caught up with the leader, so it no longer matters whether its own data were outdated.
+			// Clear that flag. After an error, the next round tries again.
+			_ = n.Returned(func(string) error { return nil })
 		}
 		if len(members) > 1 {
 			for id, old := range inLog {
@@ -43,7 +47,8 @@ func (n *Node) TrackAddresses(ctx context.Context) {
 	}
 }
 
-// announce calls the other members, also at the addresses that they know of each other.
+// announce reports this node's new address to the other members. They may have moved too, so it also tries the
+// addresses that they have for each other.
 func (n *Node) announce(ctx context.Context, members Peers) {
 	ctx, cancel := context.WithTimeout(ctx, RPCTimeout)
 	defer cancel()
@@ -65,7 +70,7 @@ func (n *Node) announce(ctx context.Context, members Peers) {
 	}
 }
 
-// record commits the new address of a member, if that confirms it.
+// record commits the new address of a member to the Raft log, provided that the member responds at that address.
 func (n *Node) record(ctx context.Context, id, address string) {
 	ctx, cancel := context.WithTimeout(ctx, RPCTimeout)
 	defer cancel()
@@ -76,12 +81,14 @@ func (n *Node) record(ctx context.Context, id, address string) {
 	if logged(n.Raft)[id] == "" {
 		return
 	}
-	// Raft refuses equal addresses, and this may be the former one of another member.
+	// Raft refuses two servers with the same address, and the log may still list this address for another member.
+	// Append spaces to make it unique.
 	unique := raft.ServerAddress(address)
 	for slices.ContainsFunc(n.GetConfiguration().Configuration().Servers, func(s raft.Server) bool { return s.Address == unique }) {
 		unique += " "
 	}
-	if n.AddNonvoter(raft.ServerID(id), unique, 0, RPCTimeout).Error() == nil { // a voter keeps its vote
+	// For an existing member, AddNonvoter only updates the address. A voter stays a voter.
+	if n.AddNonvoter(raft.ServerID(id), unique, 0, RPCTimeout).Error() == nil {
 		n.log.Info("coordinator has a new address", zap.String("coordinator", id), zap.String("address", address))
 	}
 }

@@ -1,20 +1,25 @@
-// Package raftnode runs hashicorp/raft for a coordinator: its storage, transport and membership. It
-// knows nothing of jobs; the caller gives it the state machine.
+// Package raftnode runs hashicorp/raft for a coordinator, and provides its storage, transport and membership. It knows
+// nothing about jobs: the caller supplies the state machine. The coordinators that share one Raft log are called a
+// group.
 //
-//	logstore.go, logfile.go   the log and Raft's variables, in one file: boltfile.go, or journal.go without file locks
-//	snapshots.go              two snapshots, so that one may be damaged
-//	handshake.go              admits only members of this group whose log this node reads
-//	transport.go              bounds messages, so that a slow follower catches up
-//	ballot.go                 keeps a node that has lost its log out of elections
-//	bootstrap.go, members.go  the first and the current members
+// The Raft log, the votes and the snapshots are stored in the coordinator's --data-dir. The node times small writes to
+// that directory. If the disk hangs, the node is fenced, which means that it is disconnected from its group, so that
+// another node can take over. A single coordinator that cannot write keeps serving reads.
+//
+//	logstore.go, logfile.go   store the log and Raft's variables in one file: boltfile.go, or journal.go without file locks
+//	snapshots.go              keeps two snapshots, in case one is damaged
+//	handshake.go              accepts connections only from members of this group with a compatible log version
+//	transport.go              limits the size of messages, so that a slow follower can catch up
+//	ballot.go                 keeps a node that has lost its log from voting unsafely
+//	bootstrap.go, members.go  manage the initial and the current members
 //	change.go                 adds and removes members
-//	addresses.go, move.go     where the members are, and how they change their addresses
-//	timeouts.go               Raft's timeouts, which grow with the disk's latency
+//	addresses.go, move.go     track the members' addresses, which may change
+//	timeouts.go               adapts Raft's timeouts to the disk's latency
 //	fence.go                  disconnects a node whose disk hangs
-//	alone.go                  lets the only voter answer reads while it cannot write
-//	recover.go                continues alone after the quorum is lost for good
-//	former.go                 stops the others if they return after that, and those that were removed
-//	returned.go               notices that the data have gone back in time
+//	alone.go                  lets the only voter serve reads while it cannot write
+//	recover.go                lets one node continue alone after the quorum is permanently lost
+//	former.go                 stops members that return after such a recovery, or after they were removed
+//	returned.go               detects that the data directory may have been rolled back to an older state
 //
 // A Node is opened, started, shut down and closed, in that order.
 package raftnode
@@ -36,18 +41,20 @@ import (
 )
 
 const (
-	// RPCTimeout bounds one message between nodes.
+	// RPCTimeout is the timeout for one Raft message between nodes.
 	RPCTimeout = 2 * time.Second
-	// MaxRoundTrip is the longest supported round trip between members. A connection takes three within RPCTimeout.
+	// MaxRoundTrip is the longest supported network round trip between members. Opening a connection takes three round
+	// trips, which must fit into RPCTimeout.
 	MaxRoundTrip = RPCTimeout / 4
-	// CallTimeout bounds a gRPC call to another member, which may have to connect first.
+	// CallTimeout is the timeout for a gRPC call to another member. It includes the time to open a connection.
 	CallTimeout = RPCTimeout + MaxRoundTrip
 )
 
-// Config holds the settings of a node. coordinator.Config explains those of the same name.
+// Config holds the settings of a node. The fields without a comment are documented in coordinator.Config, under the
+// same names.
 type Config struct {
 	ID, Advertise, DataDir string
-	OtherDirs              []string // whose disks must not hang either
+	OtherDirs              []string // OtherDirs lists further directories whose disks are watched for hangs, like DataDir.
 	Peers                  Peers
 	Join                   bool
 	ElectionTimeout        time.Duration
@@ -62,19 +69,20 @@ type Config struct {
 
 // Network connects a node with the others.
 type Network struct {
-	Listener net.Listener       // of connections that Admit has accepted
-	TLS      func() *tls.Config // for the next outgoing connection; a nil result means no TLS
+	Listener net.Listener       // Listener delivers the incoming connections that Node.Admit has accepted.
+	TLS      func() *tls.Config // TLS returns the configuration for a new outgoing connection, or nil without TLS.
 	Dialer   secure.Dialer      // nil means TCP
 	Revoked  *secure.RevocationList
-	// MembersAt asks another node for the members that it knows. It returns nil if that node does not answer.
+	// MembersAt asks another node for its list of the group's members. It returns nil if that node does not respond.
 	MembersAt func(ctx context.Context, id, address string) Peers
 	// ClusterAt asks another node for the id of its cluster. It returns "" if that node knows none, or does not answer.
 	ClusterAt func(ctx context.Context, id, address string) string
 	// Cluster returns the id of the cluster, or "" while this node does not know it.
 	Cluster func() string
-	// Claimed is told the address of a node of another cluster that expects one of its members at this one's.
+	// Claimed is called when a node of another cluster mistakes this node for one of its members. by is that node's
+	// address.
 	Claimed func(by string)
-	// LogVersion returns the version that a node must read to copy the log of this one.
+	// LogVersion returns the version of the log format that another node must support to replicate this node's log.
 	LogVersion func() uint32
 }
 
@@ -88,14 +96,14 @@ type Node struct {
 	store     *logStore
 	snapshots *snapshotStore
 	members   addressBook
-	changing  chan struct{} // see beginChange
+	changing  chan struct{} // changing is a semaphore that serializes changes of the members and their addresses.
 	network   Network
 	streams   *streamLayer
 	transport transport
 }
 
-// Open opens and checks the storage in conf.DataDir. Without a log there, it bootstraps a new group
-// unless conf.Join is set. The caller must Close the node.
+// Open opens and verifies the storage in conf.DataDir. If there is no log yet, it bootstraps a new group, unless
+// conf.Join is set. The caller must Close the node.
 func Open(conf Config) (n *Node, err error) {
 	n = &Node{conf: conf, log: conf.Log, changing: make(chan struct{}, 1), members: addressBook{self: conf.ID, advertise: conf.Advertise, given: conf.Peers}}
 	if n.snapshots, err = openSnapshots(conf.DataDir, n.log); err != nil {
@@ -125,8 +133,8 @@ func (n *Node) Start(network Network) (err error) {
 	n.transport = newTransport(raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream:  fence{n.streams, n.Disk()},
 		MaxPool: 3, Timeout: RPCTimeout, Logger: raftLogger(n.log),
-		// Send one request at a time. With several in flight, a leader that learns of a newer
-		// term may wait for ever to send the next one, and raft.Shutdown waits for the leader.
+		// Send one request at a time. With several in flight, a leader that learns of a newer term may block forever
+		// while sending the next one, and raft.Shutdown would then hang too.
 		MaxRPCsInFlight:       1,
 		ServerAddressProvider: &n.members,
 	}), n.store, len(n.conf.Peers), n.groupExists)
@@ -135,6 +143,7 @@ func (n *Node) Start(network Network) (err error) {
 	if n.Raft, err = raft.NewRaft(n.raftConfig(), n.fsm, n.store, n.store, n.snapshots, n.transport); err != nil {
 		return fmt.Errorf("start Raft from %s: %w", n.conf.DataDir, err)
 	}
+	// The only voter may apply its existing log without waiting for an election.
 	if n.Alone() {
 		n.fsm.allow(n.AppliedIndex(), n.LastIndex())
 	}
@@ -142,7 +151,7 @@ func (n *Node) Start(network Network) (err error) {
 		return errors.Join(err, n.Shutdown().Error())
 	}
 	n.store.waits.Store(true)
-	if n.Alone() { // there is no leader to wait for
+	if n.Alone() { // The only voter has no other leader to wait for, so it starts the election immediately.
 		n.campaign()
 	}
 	return nil
@@ -153,18 +162,22 @@ func (n *Node) raftConfig() *raft.Config {
 	conf.LocalID = raft.ServerID(n.conf.ID)
 	conf.HeartbeatTimeout = n.conf.ElectionTimeout
 	conf.ElectionTimeout = campaignFactor * n.conf.ElectionTimeout
-	conf.LeaderLeaseTimeout = n.conf.ElectionTimeout - time.Millisecond // the most that Raft allows, also after campaign
-	conf.CommitTimeout = 100 * time.Millisecond                         // how late an idle follower learns what is committed
+	// This is the longest lease that Raft allows, with a margin because campaign shortens the heartbeat timeout
+	// slightly.
+	conf.LeaderLeaseTimeout = n.conf.ElectionTimeout - time.Millisecond
+	// CommitTimeout determines how soon an idle follower learns that an entry is committed.
+	conf.CommitTimeout = 100 * time.Millisecond
 	conf.SnapshotInterval = 30 * time.Second
 	conf.SnapshotThreshold = 2048
 	conf.TrailingLogs = 1024
-	conf.BatchApplyCh = true // commits what many workers report at once with few writes
+	conf.BatchApplyCh = true // Batch the proposals, so that reports from many workers are committed with few disk writes.
 	conf.NoLegacyTelemetry = true
 	conf.Logger = raftLogger(n.log)
 	return conf
 }
 
-// Dial connects to another node up to the TLS handshake, without joining its Raft.
+// Dial connects to another node and performs the TLS handshake, if TLS is enabled. It does not perform the Raft
+// handshake.
 func (n *Node) Dial(ctx context.Context, address string) (net.Conn, error) {
 	return n.streams.dial(ctx, address)
 }
@@ -172,10 +185,10 @@ func (n *Node) Dial(ctx context.Context, address string) (net.Conn, error) {
 // Log returns the stored log.
 func (n *Node) Log() raft.LogStore { return n.store }
 
-// Variables returns a store for small values that last as long as the log.
+// Variables returns a key-value store for small values. They are kept in the same file as the Raft log.
 func (n *Node) Variables() raft.StableStore { return n.store }
 
-// Disk returns the watch of this node's disk. The caller must run it.
+// Disk returns the watchdog that detects when this node's disk hangs. The caller must run it.
 func (n *Node) Disk() *machine.DiskWatch { return &n.store.disk }
 
 // WriteError returns an error if the disk hangs, or the last write to the log failed.
@@ -184,7 +197,7 @@ func (n *Node) WriteError() error { return cmp.Or(n.Disk().Err(), n.store.failur
 // SetWriteError makes WriteError return cause until the next write ends. It is for tests.
 func (n *Node) SetWriteError(cause error) { n.store.failed.Store(&cause) }
 
-// StopWrites makes all writes return at once, so that Shutdown does not wait for a full disk.
+// StopWrites makes all further writes return immediately, so that Shutdown does not block on a full disk.
 func (n *Node) StopWrites() { n.store.stop() }
 
 // Close closes the transport and the storage.

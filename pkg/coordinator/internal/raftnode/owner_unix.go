@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// ownedByOther reports whether a file belongs to another user than that of this process.
+// ownedByOther reports whether a file is owned by a user other than the one running this process.
 func ownedByOther(file os.FileInfo) bool {
 	s, ok := file.Sys().(*syscall.Stat_t)
 	return ok && int(s.Uid) != os.Geteuid()

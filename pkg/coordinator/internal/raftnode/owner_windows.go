@@ -2,6 +2,6 @@ package raftnode
 
 import "os"
 
-// ownedByOther reports whether a file belongs to another user than that of this process. Windows lets
-// every administrator and the service itself use the files.
+// ownedByOther always returns false on Windows, where the service and every administrator can use the files, whoever
+// owns them.
 func ownedByOther(os.FileInfo) bool { return false }

@@ -16,12 +16,12 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
-// recoveredKey names the variable of the log store that is set once the group has lost its quorum,
-// so that --peers need not name its members.
+// recoveredKey is the key of a flag in the log store that ForgetOthers sets. The flag marks the membership as changed,
+// so that --peers no longer has to match the group's members.
 const recoveredKey = "forgotten"
 
-// ForgetOthers makes a stopped node the only member of its group, and replays its log into conf.FSM.
-// It returns the time of the last log entry, or zero if that is unknown.
+// ForgetOthers recovers from the permanent loss of a quorum. It makes a stopped node the only member of its group, and
+// replays the node's log into conf.FSM. It returns the time of the last log entry, or zero if that is unknown.
 func ForgetOthers(conf Config, dialer secure.Dialer) (lastEntry time.Time, err error) {
 	file, err := os.Stat(filepath.Join(conf.DataDir, logFile))
 	if err != nil {
@@ -66,7 +66,8 @@ func (n *Node) forgetOthers(dialer secure.Dialer) (lastEntry time.Time, err erro
 	return lastEntry, err
 }
 
-// Load applies the snapshot and the whole log of a stopped node to conf.FSM. Closing the result unlocks the data.
+// Load applies the latest snapshot and the whole log of a stopped node to conf.FSM. The data directory stays locked
+// until the result is closed.
 func Load(conf Config) (io.Closer, error) {
 	n, err := Open(conf)
 	if err != nil {
@@ -80,7 +81,8 @@ func Load(conf Config) (io.Closer, error) {
 
 func (n *Node) load() error {
 	_, unused := raft.NewInmemTransport("")
-	_, err := raft.GetConfiguration(n.raftConfig(), n.conf.FSM, n.store, n.store, n.snapshots, unused) // restores the snapshot
+	// GetConfiguration is called for its side effect: it restores the latest snapshot into the FSM.
+	_, err := raft.GetConfiguration(n.raftConfig(), n.conf.FSM, n.store, n.store, n.snapshots, unused)
 	snapshots, unlisted := n.snapshots.List()
 	last, unknown := n.store.LastIndex()
 	if err := errors.Join(err, unlisted, unknown); err != nil {
@@ -93,7 +95,7 @@ func (n *Node) load() error {
 	return state.replay(n.store)
 }
 
-// checkAlone returns an error unless id is in the group and no other member answers.
+// checkAlone returns an error unless id is a member of the group and all other members are unreachable.
 func checkAlone(group []raft.Server, id string, dialer secure.Dialer) error {
 	if !slices.ContainsFunc(group, func(s raft.Server) bool { return string(s.ID) == id }) {
 		return fmt.Errorf("%s is not in the group of these data: correct --id", id)

@@ -6,17 +6,24 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 )
 
-// A node knows that its data may have gone back in time after ForgetOthers, and if they are a copy. It recognizes a
-// copy by an empty file, which the file system then has created anew. A snapshot of a whole disk looks like a restart.
+// A node's data may be older than what its cluster had already committed. That can happen after ForgetOthers, or if the
+// data directory was restored from a copy. The node detects a copy with an empty marker file, whose creation time
+// changes when it is copied. It cannot detect the restore of a whole-disk snapshot, which looks like an ordinary
+// restart.
 
-// Variables of the log store.
+// These are the keys under which the log store tracks whether the data may have been rolled back.
 const (
-	originKey   = "origin"   // identifies the file of this name
-	returnedKey = "returned" // how the data went back, until the group knows
+	originKey = "origin" // originKey is the name of the marker file, and the key under which that file's identity is stored.
+	// returnedKey holds a description of how the data were rolled back. It is cleared once the group has dealt with the
+	// rollback.
+	returnedKey = "returned"
 )
 
-// checkOrigin notes if the data directory is a copy. It creates the file anew, because copying old data over
-// the directory would keep it. A failure, as on a full disk, only costs one such check.
+// checkOrigin detects whether the data directory has been restored from a copy, and records that. It recreates the
+// marker file on every start. Otherwise old data that are copied over the directory would still match the existing
+// marker.
+//
+// Errors, such as a full disk, are ignored. They only cause one check to be skipped.
 func (n *Node) checkOrigin() {
 	path, key := filepath.Join(n.conf.DataDir, originKey), []byte(originKey)
 	before, err := n.store.Get(key)
@@ -25,7 +32,9 @@ func (n *Node) checkOrigin() {
 			err = n.noteReturn("a copy of the data of " + n.conf.ID)
 		}
 		if err == nil {
-			err = n.store.Set(key, nil) // so that a crash does not look like a copy
+			// Clear the stored identity before replacing the marker, so that a crash in between is not mistaken for a
+			// copy.
+			err = n.store.Set(key, nil)
 		}
 	}
 	if err == nil && atomicfile.Write(path, atomicfile.Bytes(nil)) == nil {
@@ -35,7 +44,8 @@ func (n *Node) checkOrigin() {
 
 func (n *Node) noteReturn(how string) error { return n.store.Set([]byte(returnedKey), []byte(how)) }
 
-// Returned calls commit if this node's data may have gone back in time, until that has once succeeded.
+// Returned calls commit if this node's data may have been rolled back to an older state. how describes the cause. Once
+// commit has succeeded, later calls of Returned do nothing.
 func (n *Node) Returned(commit func(how string) error) error {
 	how, err := n.store.Get([]byte(returnedKey))
 	if err != nil || len(how) == 0 {
@@ -47,7 +57,7 @@ func (n *Node) Returned(commit func(how string) error) error {
 	return n.noteReturn("")
 }
 
-// follows reports whether this node has caught up with another leader, whose state then is the one that counts.
+// follows reports whether this node is a follower that has caught up with its leader.
 func (n *Node) follows() bool {
 	_, leader := n.LeaderWithID()
 	return leader != "" && string(leader) != n.conf.ID && n.CommitIndex() == n.LastIndex()

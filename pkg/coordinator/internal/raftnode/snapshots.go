@@ -12,8 +12,8 @@ import (
 // snapshotsKept is the number of snapshots on disk.
 const snapshotsKept = 2
 
-// snapshotStore holds the snapshots in a data directory. The state can be restored from the newest, and
-// also from the one before it, because the log keeps what came after that.
+// snapshotStore holds the Raft snapshots in a data directory. If the newest snapshot is damaged, the state can be
+// restored from the previous one, because the log keeps all entries since that older snapshot.
 type snapshotStore struct {
 	raft.SnapshotStore
 	dir string
@@ -28,8 +28,8 @@ func openSnapshots(dir string, log *zap.Logger) (*snapshotStore, error) {
 	return &snapshotStore{SnapshotStore: s, dir: dir, log: log}, nil
 }
 
-// compactable returns the index of the last log entry that no snapshot needs: 0 while there is only one,
-// which may turn out to be damaged.
+// compactable returns the index up to which log entries may be deleted, which is the index of the oldest snapshot. It
+// returns 0 until there are two snapshots, because a single one may turn out to be damaged.
 func (ss *snapshotStore) compactable() uint64 {
 	all, err := ss.List()
 	if err != nil || len(all) < snapshotsKept {
@@ -38,8 +38,8 @@ func (ss *snapshotStore) compactable() uint64 {
 	return all[len(all)-1].Index
 }
 
-// repair removes damaged snapshots if the state can be restored without them. Otherwise it returns
-// an error that says what to do.
+// repair removes damaged snapshots, provided that the state can be restored from an older snapshot and the log.
+// Otherwise it returns an error with instructions for the operator.
 func (ss *snapshotStore) repair(log *logStore) error {
 	all, err := ss.List()
 	if err != nil {

@@ -11,37 +11,39 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 )
 
-// Config.ElectionTimeout, T, sets Raft's three timeouts:
+// Raft's three timeouts are derived from Config.ElectionTimeout, called T here:
 //
 //	HeartbeatTimeout    T    a follower notices a silent leader after T to 3T; heartbeats are T/10 to T/5 apart
-//	LeaderLeaseTimeout  T    a leader without answers of a quorum steps down
+//	LeaderLeaseTimeout  T    a leader steps down if a quorum has not responded for this long
 //	ElectionTimeout     2T   a candidate tries again after 2T to 4T, and a transfer of leadership fails after 2T
 //
-// So T must exceed the round trip by the pause between two heartbeats. Followers of release 0.9 wait only 400 ms
-// for a near leader, which bounds that pause too.
+// T must therefore be at least the network round trip plus the interval between two heartbeats. That interval is also
+// limited by followers of release 0.9, which wait only 400 ms for a nearby leader.
 
-// campaignFactor gives a candidate the four round trips that it needs to connect to the others and get their votes.
+// campaignFactor is the ratio of Raft's election timeout to its heartbeat timeout. It gives a candidate time for the
+// four round trips that it needs to connect to the other nodes and collect their votes.
 const campaignFactor = 2
 
-// An election takes several writes to disk, one after another: the candidate and the others
-// write the new term and their votes before they answer. If nodes time out sooner, they
-// never agree on a leader. So the election timeout grows with the time that a write takes.
+// An election requires several disk writes in sequence, because the candidate and the voters persist the new term and
+// their votes before they respond. If nodes time out before these writes finish, they never agree on a leader. The
+// election timeout therefore grows with the disk's write latency.
 const (
 	writesPerElection = 10
-	// maxTimeoutFactor limits how far the timeout may grow after the start. Raft cannot change
-	// the lease of its leader while it runs, and longer pauses between heartbeats would
-	// outlast the lease at MaxRoundTrip.
+	// maxTimeoutFactor limits how much the election timeout may grow after startup. Raft cannot change the leader's
+	// lease timeout while it runs. With a larger factor, the interval between heartbeats plus MaxRoundTrip would exceed
+	// that lease.
 	maxTimeoutFactor = 2
 	adaptInterval    = time.Second
-	probeWrites      = 3 // writes that measure the disk at the start
-	// maxInitialTimeout keeps a disk that is slow only at the start from delaying all later elections by more.
+	probeWrites      = 3 // probeWrites is the number of writes that measure the disk's latency at startup.
+	// maxInitialTimeout caps the election timeout that is derived from the disk's latency at startup. Without it, a
+	// disk that is slow only at startup would delay all later elections by too much.
 	maxInitialTimeout = 3 * time.Second
 )
 
 // writeLatency is an exponential moving average of the duration of writes.
 type writeLatency struct{ average atomic.Int64 } // nanoseconds
 
-// add records one write. Only one goroutine writes at a time.
+// add records the duration of one write. Only one goroutine may call it at a time.
 func (p *writeLatency) add(took time.Duration) {
 	was := p.average.Load()
 	if was == 0 {
@@ -50,11 +52,11 @@ func (p *writeLatency) add(took time.Duration) {
 	p.average.Store(was + (int64(took)-was)/8)
 }
 
-// mean returns how long a write takes.
+// mean returns the average duration of recent writes.
 func (p *writeLatency) mean() time.Duration { return time.Duration(p.average.Load()) }
 
-// measureDisk writes a few times, and raises the election timeout if the disk is slow. A write that
-// fails is no reason not to start: the disk may be full only for now.
+// measureDisk times a few writes, and raises the election timeout if the disk is slow. It ignores write errors, because
+// the node should start even if the disk is temporarily full.
 func (n *Node) measureDisk() {
 	fastest := time.Hour
 	for range probeWrites {
@@ -62,7 +64,8 @@ func (n *Node) measureDisk() {
 		_ = n.probe()
 		fastest = min(fastest, time.Since(began))
 	}
-	n.store.latency.average.Store(int64(fastest)) // one slow write says nothing about the disk
+	// Use the fastest write, because a single slow write does not show that the disk is slow.
+	n.store.latency.average.Store(int64(fastest))
 	if timeout := min(n.suitableTimeout(), max(maxInitialTimeout, n.conf.ElectionTimeout)); timeout > n.conf.ElectionTimeout {
 		n.conf.ElectionTimeout = timeout
 		n.warnOfDisk(timeout)
@@ -71,26 +74,33 @@ func (n *Node) measureDisk() {
 
 func (n *Node) probe() error { return n.store.Set([]byte("probe"), nil) }
 
-// suitableTimeout returns the timeout that suits the disk, at least the configured one.
+// suitableTimeout returns an election timeout that is long enough for the disk's current write latency, and at least
+// the configured timeout.
 func (n *Node) suitableTimeout() time.Duration {
 	return max(n.conf.ElectionTimeout, writesPerElection*n.store.latency.mean())
 }
 
-// ElectionTimeout returns the timeout at the start: the configured one, or more if the disk is slow.
+// ElectionTimeout returns the election timeout that was chosen at startup. It is the configured value, or more if the
+// disk was slow.
 func (n *Node) ElectionTimeout() time.Duration { return n.conf.ElectionTimeout }
 
-// campaign makes a follower that has not heard from a leader start an election now. Raft has no call for that, but
-// a follower looks for its leader whenever the heartbeat timeout gets shorter.
+// campaign makes a follower that has not heard from a leader start an election immediately. Raft has no method for
+// that. However, a follower checks for its leader whenever its heartbeat timeout is reduced, so campaign reduces it by
+// a nanosecond.
 func (n *Node) campaign() {
 	conf := n.ReloadableConfig()
 	conf.HeartbeatTimeout -= time.Nanosecond
-	_ = n.ReloadConfig(conf) // after a failure the election starts at the timeout
+	_ = n.ReloadConfig(conf) // Ignore the error: the election then starts after the normal timeout.
 }
 
-// RunTimeouts starts the first election early, and then adapts the election timeout to the disk until ctx ends. It repeats
-// a probe that has failed, because an idle follower writes nothing else that would clear the WriteError.
+// RunTimeouts starts the first election early, and then adapts the election timeout to the disk's latency until ctx
+// ends.
+//
+// If the test write at startup has failed, RunTimeouts also retries that write. An idle follower writes nothing else,
+// so WriteError would otherwise keep reporting the failure.
 func (n *Node) RunTimeouts(ctx context.Context) {
-	// The random delay avoids a split vote. If the group has a leader, the pre-vote fails and disturbs nobody.
+	// The random delay avoids a split vote. If the group already has a leader, the pre-vote fails without disrupting
+	// it.
 	if ctxtime.Sleep(ctx, rand.N(n.conf.ElectionTimeout/4)) == nil {
 		n.campaign()
 	}
@@ -108,7 +118,7 @@ func (n *Node) RunTimeouts(ctx context.Context) {
 	}
 }
 
-// adaptTimeout changes the election timeout if it no longer suits the disk.
+// adaptTimeout adjusts the election timeout to the disk's current write latency.
 func (n *Node) adaptTimeout() {
 	configured, now := n.conf.ElectionTimeout, n.ReloadableConfig()
 	was, want := now.ElectionTimeout/campaignFactor, min(n.suitableTimeout(), maxTimeoutFactor*configured)

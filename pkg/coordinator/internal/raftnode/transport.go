@@ -10,23 +10,25 @@ import (
 )
 
 const (
-	// maxBatch is the size of the log entries in one Raft message, in bytes, unless a single
-	// entry is larger. Jobs carry lists of their files, so some entries have megabytes.
+	// maxBatch limits the total size of the log entries in one Raft message, in bytes. A single larger entry is sent by
+	// itself. Entries can have megabytes, because jobs include the lists of their files.
 	maxBatch = 1 << 20
-	// maxWrite is the number of bytes that a node must receive within RPCTimeout.
+	// maxWrite is the chunk size for sending large Raft messages. The peer must receive each chunk within RPCTimeout.
 	maxWrite = 64 << 10
 )
 
-// transport sends the log in messages of limited size. Otherwise a node that was away could need
-// more than RPCTimeout to receive the first of them, and would never catch up.
+// transport is a Raft transport that sends the log in messages of limited size. Otherwise a node that has been offline
+// could need more than RPCTimeout to receive a single message, and would never catch up.
 type transport struct {
 	*raft.NetworkTransport
 	ballot   *ballot
 	requests <-chan raft.RPC
-	close    func() // ends the ballot's filter, and waits for it
+	close    func() // close stops the goroutine that filters vote requests, and waits for it to exit.
 }
 
-// newTransport returns a transport that takes part in elections as the ballot of a group of some members allows.
+// newTransport wraps a network transport for a group with the given number of members. If this node's log is new, the
+// transport restricts its voting until the log has caught up (see ballot). exists reports whether another member
+// already belongs to a cluster.
 func newTransport(network *raft.NetworkTransport, store raft.StableStore, members int, exists func() bool) transport {
 	t := transport{network, &ballot{store: store, members: members, exists: exists}, network.Consumer(), func() {}}
 	if isNew, err := store.Get([]byte(newLogKey)); err != nil || len(isNew) > 0 {
@@ -48,7 +50,8 @@ func (t transport) Close() error {
 	return t.NetworkTransport.Close()
 }
 
-// RequestVote asks for a vote only if this node may vote for itself. Its log is then as complete as any.
+// RequestVote implements raft.Transport. A node with a newly created log asks for votes only if it may safely vote for
+// itself. In that case its log is as complete as any other, so its voting restrictions end.
 func (t transport) RequestVote(id raft.ServerID, to raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
 	log := position{args.LastLogTerm, args.LastLogIndex}
 	if log.empty() && t.ballot.exists() || !t.ballot.supports("", log) {
@@ -58,26 +61,27 @@ func (t transport) RequestVote(id raft.ServerID, to raft.ServerAddress, args *ra
 	return t.NetworkTransport.RequestVote(id, to, args, resp)
 }
 
-// AppendEntries sends a prefix of the entries, and leaves only that in args. So Raft continues
-// after what was sent.
+// AppendEntries sends at most maxBatch bytes of the entries. It truncates args.Entries to the entries that it sends, so
+// that Raft continues with the remaining ones.
 func (t transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	args.Entries = firstBatch(args.Entries)
 	return t.NetworkTransport.AppendEntries(id, to, args, resp)
 }
 
-// EncodePeer returns the bytes by which Raft remembers whom it has voted for. They include the id: otherwise a
-// member that takes over the address of a candidate would get a second vote in the same term.
+// EncodePeer returns the bytes that Raft stores to remember which candidate it has voted for. They include the
+// candidate's id. Otherwise a member that takes over a candidate's address would get a second vote in the same term.
 func (transport) EncodePeer(id raft.ServerID, address raft.ServerAddress) []byte {
 	return []byte(string(address) + calleeMark + string(id))
 }
 
-// DecodePeer returns the address in a result of EncodePeer.
+// DecodePeer extracts the address from bytes that EncodePeer has produced.
 func (transport) DecodePeer(peer []byte) raft.ServerAddress {
 	address, _, _ := strings.Cut(string(peer), calleeMark)
 	return raft.ServerAddress(address)
 }
 
-// firstBatch returns the first entries that together have at most maxBatch bytes, but at least one.
+// firstBatch returns the longest prefix of entries whose data fit into maxBatch bytes. The first entry is always
+// included.
 func firstBatch(entries []*raft.Log) []*raft.Log {
 	size := 0
 	for i, e := range entries {
@@ -89,11 +93,11 @@ func firstBatch(entries []*raft.Log) []*raft.Log {
 	return entries
 }
 
-// slidingDeadlineConn is a connection whose deadline moves while the other side receives. Raft sets one deadline
-// for a whole message, which may be too large for it.
+// slidingDeadlineConn is a connection that extends its deadline as long as a write is making progress. Raft sets a
+// single deadline for a whole message, which may be too short for a large message.
 type slidingDeadlineConn struct {
 	net.Conn
-	until time.Time // the deadline
+	until time.Time // until is the current deadline.
 }
 
 // SetDeadline implements net.Conn.
