@@ -241,10 +241,10 @@ func canServe(op *cluster.Submit, j *cluster.Job) bool {
 	return j.Supervised == op.Supervised || upgraded && (j.Supervised || len(op.Callbacks.Every) > 0)
 }
 
-// maxRespelled limits how many jobs a request is compared with when they have the same data and workers, but a
+// maxComparisons limits how many jobs a request is compared with when they have the same data and workers, but a
 // differently written job file. Each comparison starts a child process, and most of these jobs turn out to have other
 // settings.
-const maxRespelled = 8
+const maxComparisons = 8
 
 // twins finds the earlier jobs that op repeats, and returns them newest first. It also returns all jobs with op's owner
 // and attach key, oldest first. The map compared caches the results of sameSettings by job id.
@@ -256,7 +256,7 @@ func (c *Clients) twins(ctx context.Context, op *cluster.Submit, compared map[st
 			return true
 		}
 		if _, known := compared[j.ID]; !known && sameData(op, j) {
-			compared[j.ID] = c.sameSettings(ctx, op, j, len(compared) < maxRespelled)
+			compared[j.ID] = c.sameSettings(ctx, op, j, len(compared) < maxComparisons)
 		}
 		return compared[j.ID]
 	}

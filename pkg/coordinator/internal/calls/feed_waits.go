@@ -14,9 +14,9 @@ const (
 	// notableWait is the fraction of its time that a job must spend waiting for batches before that is reported to
 	// users.
 	notableWait = 0.2
-	// checkpointPatience is how long workers with a full batch buffer wait for a durable checkpoint to free it. The
+	// checkpointTimeout is how long workers with a full batch buffer wait for a durable checkpoint to free it. The
 	// time to read a checkpoint of the job's size is added to this.
-	checkpointPatience = 2 * time.Minute
+	checkpointTimeout = 2 * time.Minute
 )
 
 // liveFeed is the leader's in-memory state for a job whose client sends the batches. It is reset for each new
@@ -115,7 +115,7 @@ func (c *Clients) checkpointOverdue(j *cluster.Job) (overdue bool) {
 			f.blocked, f.first = time.Now(), j.Feed.First()
 		}
 
-		overdue = time.Since(f.blocked) > checkpointPatience+blobstore.ReadTime(int64(j.Cost.StateBytes))
+		overdue = time.Since(f.blocked) > checkpointTimeout+blobstore.ReadTime(int64(j.Cost.StateBytes))
 		if overdue {
 			f.first = j.Feed.Next
 		}

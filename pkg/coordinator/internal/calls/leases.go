@@ -51,25 +51,25 @@ type lease struct {
 }
 
 // with calls f with the lease of j, while holding the lock. It creates the lease if necessary.
-func (w *leases) with(j *cluster.Job, now time.Time, f func(*lease)) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
+func (ls *leases) with(j *cluster.Job, now time.Time, f func(*lease)) {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
 
-	c := w.jobs[j.ID]
+	c := ls.jobs[j.ID]
 	if c == nil {
 		c = &lease{streams: map[uint64]int{}, changed: now, heard: now, wait: storedWait(j, now)}
-		if w.jobs == nil {
-			w.jobs = map[string]*lease{}
+		if ls.jobs == nil {
+			ls.jobs = map[string]*lease{}
 		}
-		w.jobs[j.ID] = c
+		ls.jobs[j.ID] = c
 	}
 	f(c)
 }
 
 // watching records that a client has opened (streams is 1) or closed (streams is -1) a Watch stream. number is the
 // client's fencing token.
-func (w *leases) watching(j *cluster.Job, number uint64, streams int, now time.Time) {
-	w.with(j, now, func(c *lease) {
+func (ls *leases) watching(j *cluster.Job, number uint64, streams int, now time.Time) {
+	ls.with(j, now, func(c *lease) {
 		c.streams[number] += streams
 		if c.streams[number] == 0 {
 			delete(c.streams, number)
@@ -81,8 +81,8 @@ func (w *leases) watching(j *cluster.Job, number uint64, streams int, now time.T
 }
 
 // heardFrom records that the client that sends the job's batches has made a request, and so is still alive.
-func (w *leases) heardFrom(j *cluster.Job, now time.Time) {
-	w.with(j, now, func(c *lease) { c.heard = now })
+func (ls *leases) heardFrom(j *cluster.Job, now time.Time) {
+	ls.with(j, now, func(c *lease) { c.heard = now })
 }
 
 // silence returns how long the client has not polled. It returns 0 if that is less than TTL, or if the client is not
@@ -96,9 +96,9 @@ func (c *lease) silence(j *cluster.Job, now time.Time) time.Duration {
 
 // claim finds the first of the jobs whose client is gone, and renews that job's lease for the caller. If there is no
 // such job, inDoubt reports whether some job's client has disconnected so recently that it may still return.
-func (w *leases) claim(jobs []*cluster.Job, now time.Time) (claimed *cluster.Job, inDoubt bool) {
+func (ls *leases) claim(jobs []*cluster.Job, now time.Time) (claimed *cluster.Job, inDoubt bool) {
 	for _, j := range jobs {
-		w.with(j, now, func(c *lease) {
+		ls.with(j, now, func(c *lease) {
 			switch {
 			case c.streams[j.Call.OwnersLease()] > 0 && c.silence(j, now) == 0:
 			case now.Sub(c.changed) < Grace:
@@ -118,22 +118,22 @@ func (w *leases) claim(jobs []*cluster.Job, now time.Time) (claimed *cluster.Job
 
 // track makes sure that there is a lease for each of the given jobs that depends on a client or could be taken over by
 // one. It forgets the leases of all other jobs.
-func (w *leases) track(jobs []*cluster.Job, now time.Time) {
+func (ls *leases) track(jobs []*cluster.Job, now time.Time) {
 	open := map[string]bool{}
 	for _, j := range jobs {
 		if needsClient(j) || j.AttachKey != "" && isOpen(j) {
 			open[j.ID] = true
-			w.with(j, now, func(*lease) {})
+			ls.with(j, now, func(*lease) {})
 		}
 	}
 
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for id, c := range w.jobs {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	for id, c := range ls.jobs {
 		switch {
 		case open[id]:
 		case len(c.streams) == 0:
-			delete(w.jobs, id)
+			delete(ls.jobs, id)
 		default: // Reset the lease but keep counting its streams, because the job may be resumed before they end.
 			*c = lease{streams: c.streams, changed: now, heard: now}
 		}

@@ -11,9 +11,9 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// recognize makes a client the job's owner again if its lease (fencing token) is higher than the recorded one. That
+// restoreLease makes a client the job's owner again if its lease (fencing token) is higher than the recorded one. That
 // happens when the cluster has lost recent state, for example through a restore from a backup.
-func (c *Clients) recognize(j *cluster.Job, lease uint64) error {
+func (c *Clients) restoreLease(j *cluster.Job, lease uint64) error {
 	if lease <= j.Call.Lease {
 		return nil
 	}
@@ -28,7 +28,7 @@ func (c *Clients) recognize(j *cluster.Job, lease uint64) error {
 func (c *Clients) owns(j *cluster.Job, lease uint64) (bool, error) {
 	switch {
 	case !j.Call.Replaced(lease):
-		err := c.recognize(j, lease)
+		err := c.restoreLease(j, lease)
 		return err == nil, err
 	case lease == 0:
 		return false, nil
@@ -41,7 +41,7 @@ func (c *Clients) owns(j *cluster.Job, lease uint64) (bool, error) {
 func (c *Clients) Attend(id string, lease uint64) (end func(), err error) {
 	j, err := c.job(id)
 	if err == nil {
-		err = c.recognize(j, lease)
+		err = c.restoreLease(j, lease)
 	}
 	if err != nil {
 		return nil, c.Status(err)

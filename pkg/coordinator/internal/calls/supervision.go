@@ -93,7 +93,7 @@ func (s *supervision) Poll(ctx context.Context, r *pb.PollEpochRequest) (*pb.Pol
 		err = ctxtime.Sleep(ctx, supervisionRetry)
 	}
 	if err == nil && answer.Epoch == nil {
-		c.polledInVain(j, time.Now())
+		c.polledEmpty(j, time.Now())
 	}
 	return answer, err
 }

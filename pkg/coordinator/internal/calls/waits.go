@@ -66,8 +66,8 @@ func storedWait(j *cluster.Job, now time.Time) wait {
 }
 
 // offered records that the job's first worker has paused at a callback, and is waiting for the client's decision.
-func (w *leases) offered(j *cluster.Job, at callback, now time.Time) {
-	w.with(j, now, func(c *lease) {
+func (ls *leases) offered(j *cluster.Job, at callback, now time.Time) {
+	ls.with(j, now, func(c *lease) {
 		if c.since.IsZero() || c.at != at || c.forBatch {
 			c.since, c.at = now, at
 		}
@@ -77,8 +77,8 @@ func (w *leases) offered(j *cluster.Job, at callback, now time.Time) {
 
 // notOffered records that the job's first worker is not paused at a callback. This ends the wait only if the job still
 // has the same set of workers (generation). New workers may simply not have reached the callback again yet.
-func (w *leases) notOffered(j *cluster.Job, now time.Time) {
-	w.with(j, now, func(c *lease) {
+func (ls *leases) notOffered(j *cluster.Job, now time.Time) {
+	ls.with(j, now, func(c *lease) {
 		if c.generation == j.Generation && !c.forBatch {
 			c.since = time.Time{}
 		}
@@ -87,8 +87,8 @@ func (w *leases) notOffered(j *cluster.Job, now time.Time) {
 
 // polled records that the client has polled for callbacks. The job stops waiting if the poll carries the pending
 // decision, or shows that the client is ready for the next epoch.
-func (w *leases) polled(j *cluster.Job, r *pb.PollEpochRequest, now time.Time) {
-	w.with(j, now, func(c *lease) {
+func (ls *leases) polled(j *cluster.Job, r *pb.PollEpochRequest, now time.Time) {
+	ls.with(j, now, func(c *lease) {
 		returns := j.Phase != cluster.Running && now.Sub(c.heard) >= TTL
 		wantsEpoch := returns || now.Sub(c.emptyAnswer) < repollWithin
 		if r.Busy != nil {
@@ -102,15 +102,15 @@ func (w *leases) polled(j *cluster.Job, r *pb.PollEpochRequest, now time.Time) {
 	})
 }
 
-// polledInVain records that a poll of the client has returned no epoch to run a callback on.
-func (w *leases) polledInVain(j *cluster.Job, now time.Time) {
-	w.with(j, now, func(c *lease) { c.emptyAnswer = now })
+// polledEmpty records that a poll of the client has returned no epoch to run a callback on.
+func (ls *leases) polledEmpty(j *cluster.Job, now time.Time) {
+	ls.with(j, now, func(c *lease) { c.emptyAnswer = now })
 }
 
 // fetched records that the client has downloaded a chunk of the weights for a callback. It restarts the job's waiting
 // time, because a transfer that makes progress does not count as idle.
-func (w *leases) fetched(j *cluster.Job, at callback, now time.Time) {
-	w.with(j, now, func(c *lease) {
+func (ls *leases) fetched(j *cluster.Job, at callback, now time.Time) {
+	ls.with(j, now, func(c *lease) {
 		c.heard, c.since = now, now
 		c.at, c.generation = at, j.Generation
 		c.forBatch = false
@@ -118,8 +118,8 @@ func (w *leases) fetched(j *cluster.Job, at callback, now time.Time) {
 }
 
 // starved records that the job's workers are waiting for the client to send a batch.
-func (w *leases) starved(j *cluster.Job, now time.Time) {
-	w.with(j, now, func(c *lease) {
+func (ls *leases) starved(j *cluster.Job, now time.Time) {
+	ls.with(j, now, func(c *lease) {
 		if c.since.IsZero() || !c.forBatch {
 			c.since, c.forBatch = now, true
 		}
@@ -127,8 +127,8 @@ func (w *leases) starved(j *cluster.Job, now time.Time) {
 }
 
 // supplied records that the job is not waiting for the client to send a batch.
-func (w *leases) supplied(j *cluster.Job, now time.Time) {
-	w.with(j, now, func(c *lease) {
+func (ls *leases) supplied(j *cluster.Job, now time.Time) {
+	ls.with(j, now, func(c *lease) {
 		if c.forBatch {
 			c.since, c.forBatch = time.Time{}, false
 		}
@@ -137,8 +137,8 @@ func (w *leases) supplied(j *cluster.Job, now time.Time) {
 
 // uploading records that the client has sent a chunk of batch data. An upload that makes progress ends the job's wait,
 // unless the previous upload was rejected because the store was full.
-func (w *leases) uploading(j *cluster.Job, now time.Time) {
-	w.with(j, now, func(c *lease) {
+func (ls *leases) uploading(j *cluster.Job, now time.Time) {
+	ls.with(j, now, func(c *lease) {
 		c.heard = now
 		if c.forBatch && !c.storeFull {
 			c.since, c.forBatch = time.Time{}, false
@@ -148,12 +148,12 @@ func (w *leases) uploading(j *cluster.Job, now time.Time) {
 
 // Wait returns what a job is waiting for from its client. waits is false unless the job has been waiting for at least
 // quickCallback.
-func (w *leases) Wait(j *cluster.Job, now time.Time) (wait cluster.ClientWait, waits bool) {
+func (ls *leases) Wait(j *cluster.Job, now time.Time) (wait cluster.ClientWait, waits bool) {
 	if !needsClient(j) {
 		return wait, false
 	}
 
-	w.with(j, now, func(c *lease) {
+	ls.with(j, now, func(c *lease) {
 		wait = cluster.ClientWait{For: now.Sub(c.since), Silent: c.silence(j, now), NoAttachKey: j.AttachKey == ""}
 		switch {
 		case !c.forBatch:
@@ -171,12 +171,12 @@ func (w *leases) Wait(j *cluster.Job, now time.Time) (wait cluster.ClientWait, w
 
 // Waits returns the result of Wait, by job id, for each job that is waiting for its client. jobs must contain all
 // recent jobs, because Waits forgets the leases of any others.
-func (w *leases) Waits(jobs []*cluster.Job, now time.Time) map[string]cluster.ClientWait {
-	w.track(jobs, now)
+func (ls *leases) Waits(jobs []*cluster.Job, now time.Time) map[string]cluster.ClientWait {
+	ls.track(jobs, now)
 
 	waits := map[string]cluster.ClientWait{}
 	for _, j := range jobs {
-		if wait, ok := w.Wait(j, now); ok {
+		if wait, ok := ls.Wait(j, now); ok {
 			waits[j.ID] = wait
 		}
 	}

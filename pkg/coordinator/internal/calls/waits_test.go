@@ -42,7 +42,7 @@ func TestPollsThatWakeASuspendedJob(t *testing.T) {
 	} {
 		var w leases
 		now := time.Unix(1, 0)
-		w.polledInVain(j, now)
+		w.polledEmpty(j, now)
 
 		now = now.Add(c.pause)
 		w.polled(j, &pb.PollEpochRequest{Decided: c.decided}, now)
@@ -70,7 +70,7 @@ func TestBusyClientMayPollAtAnyRate(t *testing.T) {
 		for _, busy := range []bool{false, true} {
 			var w leases
 			now := time.Unix(1, 0)
-			w.polledInVain(j, now)
+			w.polledEmpty(j, now)
 
 			w.polled(j, &pb.PollEpochRequest{Decided: 1, Busy: &busy}, now.Add(pause))
 			if _, waits := w.Wait(j, now.Add(pause)); waits != busy {

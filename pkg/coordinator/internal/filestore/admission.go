@@ -70,7 +70,7 @@ func (s *Store) AdmitSubmitted(ctx context.Context) {
 		now[u.Upload] = use
 	}
 	for id, use := range s.admission.submitted {
-		if _, goesOn := now[id]; !goesOn && !use.checkOnly {
+		if _, stillPending := now[id]; !stillPending && !use.checkOnly {
 			s.Blobs.Dismiss(id)
 		}
 	}
@@ -134,8 +134,8 @@ func (s *Store) followSubmissions(ctx context.Context) {
 // otherUploads returns a sentence for a "store is full" error that states how much space is reserved for uploads in
 // progress. It returns "" if that space is negligible.
 func (s *Store) otherUploads() string {
-	const minNamed = 1 << 20 // The threshold is larger than most file lists, so that a list alone is not reported.
-	if _, bytes := s.Blobs.Admitted(nil); bytes >= minNamed {
+	const minReported = 1 << 20 // The threshold is larger than most file lists, so that a list alone is not reported.
+	if _, bytes := s.Blobs.Admitted(nil); bytes >= minReported {
 		return fmt.Sprintf("Uploads in progress keep %s, at most until %.0f minutes after their clients have gone. ", blobstore.Bytes(bytes), blobstore.UploadGrace.Minutes())
 	}
 	return ""

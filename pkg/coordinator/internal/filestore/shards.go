@@ -150,9 +150,9 @@ func listedShards(text []byte) (shards []struct{ SHA256 string }) {
 	return append(shards, refit.Shards...)
 }
 
-// dropUnnamedShards deletes the shards (prepared data) of the jobs that have been deleted since the previous call. It
+// dropUnreferencedShards deletes the shards (prepared data) of the jobs that have been deleted since the previous call. It
 // keeps shards that an unfinished job also uses.
-func (d *data) dropUnnamedShards() {
+func (d *data) dropUnreferencedShards() {
 	named := map[string]bool{}
 	for _, j := range d.recentJobs() {
 		if j.Shards != "" {

@@ -43,7 +43,7 @@ type data struct {
 	// Only the goroutine that executes run uses the following fields.
 	tried      map[string]attempt // tried is keyed by the id of the data's file list.
 	trimmed    time.Time
-	notes      *datasetMarkers
+	markers    *datasetMarkers
 	shardLists map[string]bool // shardLists holds the ids of the shard lists that jobs referred to in the previous round.
 }
 
@@ -107,7 +107,7 @@ func (d *data) run(ctx context.Context) {
 		tried := map[string]attempt{}
 		for _, n := range d.needs() {
 			if n.job == "" {
-				if err := d.notes.add(n.ref, n.root); err != nil {
+				if err := d.markers.add(n.ref, n.root); err != nil {
 					d.log.Warn("cannot note a dataset", zap.String("data", n.ref), zap.Error(err))
 				}
 			}
@@ -125,7 +125,7 @@ func (d *data) run(ctx context.Context) {
 		d.copies.forget(func(key string) bool { return blobstore.IsID(key) && tried[key].of.root == "" })
 		if d.conf.Group.AppliedIndex() >= known {
 			d.dropRemoved()
-			d.dropUnnamedShards()
+			d.dropUnreferencedShards()
 			d.trim()
 		}
 	}
@@ -162,10 +162,10 @@ func (d *data) recheck() {
 
 // dropRemoved deletes the files of datasets that were removed.
 func (d *data) dropRemoved() {
-	for _, ref := range d.notes.removed(d.state()) {
-		err := d.Blobs.Drop(d.notes.roots[ref])
+	for _, ref := range d.markers.removed(d.state()) {
+		err := d.Blobs.Drop(d.markers.roots[ref])
 		if err == nil {
-			err = d.notes.forget(ref)
+			err = d.markers.forget(ref)
 		}
 		if err != nil {
 			d.log.Warn("cannot delete the files of a removed dataset", zap.String("data", ref), zap.Error(err))

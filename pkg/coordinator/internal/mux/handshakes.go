@@ -13,9 +13,9 @@ const (
 	// maxHandshakes limits the number of concurrent TLS handshakes. Workers and other clients each have their own limit
 	// of this size.
 	maxHandshakes = 16
-	// handshakePatience is how long a client may be queued for its TLS handshake before it is refused with the alert
+	// handshakeQueueTimeout is how long a client may be queued for its TLS handshake before it is refused with the alert
 	// "internal error". It is shorter than the clients' connection timeout.
-	handshakePatience = 1500 * time.Millisecond
+	handshakeQueueTimeout = 1500 * time.Millisecond
 )
 
 // Congested reports whether any client is queued for its TLS handshake, or was refused after the given time. It covers
@@ -31,7 +31,7 @@ func (m *Mux) throttled() (_ *tls.Config, done func()) {
 	conf := m.tls.Clone()
 	conf.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		if t := m.throttleOf(hello); t != nil {
-			acquired, err := t.TryAcquire(context.Background(), handshakePatience)
+			acquired, err := t.TryAcquire(context.Background(), handshakeQueueTimeout)
 			if err != nil {
 				return nil, err
 			}

@@ -44,7 +44,7 @@ func tlsMux(t *testing.T, network *simnet.Network) (_ *Mux, handshake func(from 
 func TestUsersAndRaftDoNotQueueBehindWorkers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const roundTrip = 220 * time.Millisecond
-		const admitted = int(handshakePatience/roundTrip+1) * maxHandshakes
+		const admitted = int(handshakeQueueTimeout/roundTrip+1) * maxHandshakes
 		network := simnet.New(0)
 		network.Slow("lab", "localhost", roundTrip/2)
 		m, handshake := tlsMux(t, network)

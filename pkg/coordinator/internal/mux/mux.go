@@ -147,7 +147,7 @@ func (m *Mux) dispatch(raw net.Conn) {
 	switch {
 	case err != nil:
 		raw.Close()
-	case joins(conn):
+	case isJoiner(conn):
 		m.joiners.put(&peeked{Conn: conn, first: first})
 	case first[0] == RaftMagic:
 		m.raft.put(conn)
@@ -183,7 +183,7 @@ func (m *Mux) peek(conn net.Conn) (net.Conn, []byte, error) {
 	}
 	// Raft and the main gRPC server require a certificate. Raft also requires a machine's role, and the Admitter's
 	// approval.
-	if err == nil && !Certified(conn) && (first[0] == RaftMagic || string(first) == grpcMagic && !joins(conn)) {
+	if err == nil && !Certified(conn) && (first[0] == RaftMagic || string(first) == grpcMagic && !isJoiner(conn)) {
 		err = errNoCertificate
 	}
 	if err == nil && first[0] == RaftMagic && secure.RoleOf(conn) != secure.Machine {
@@ -248,9 +248,9 @@ func Certified(conn net.Conn) bool {
 	return !ok || len(secured.ConnectionState().VerifiedChains) > 0
 }
 
-// joins reports whether the peer is a client that wants to join the cluster: it has no certificate, and is not a
+// isJoiner reports whether the peer is a client that wants to join the cluster: it has no certificate, and is not a
 // browser.
-func joins(conn net.Conn) bool {
+func isJoiner(conn net.Conn) bool {
 	return !Certified(conn) && conn.(*tls.Conn).ConnectionState().NegotiatedProtocol != "http/1.1"
 }
 

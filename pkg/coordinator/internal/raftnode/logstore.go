@@ -26,13 +26,13 @@ type logStore struct {
 	db   database
 	lock io.Closer // lock keeps other coordinators out of dir.
 	// lease is the same object as lock if a lease is used in place of a file lock. Otherwise it is nil.
-	lease   *filelock.Lease
-	quit    chan struct{}         // closed when Raft is about to stop
-	failed  atomic.Pointer[error] // the last write's error; nil if it succeeded
-	waits   atomic.Bool           // waits makes SetUint64 retry failed writes. It is set once Raft has started.
-	latency writeLatency
-	disk    machine.DiskWatch
-	faults  machine.Faults
+	lease       *filelock.Lease
+	quit        chan struct{}         // closed when Raft is about to stop
+	failed      atomic.Pointer[error] // the last write's error; nil if it succeeded
+	retryWrites atomic.Bool           // retryWrites makes SetUint64 retry failed writes. It is set once Raft has started.
+	latency     writeLatency
+	disk        machine.DiskWatch
+	faults      machine.Faults
 	// compactable returns the index of the last entry that log compaction may remove. If it is nil, any entry may be
 	// removed.
 	compactable func() uint64
@@ -185,13 +185,13 @@ func (s *logStore) Get(name []byte) (value []byte, err error) {
 	return value, err
 }
 
-// SetUint64 writes a numeric variable. Raft panics if it cannot write its term, so once s.waits is set, SetUint64
+// SetUint64 writes a numeric variable. Raft panics if it cannot write its term, so once s.retryWrites is set, SetUint64
 // retries until the disk accepts the write.
 //
 // After stop has been called, it returns nil without writing. That is safe, because no vote or log entry can be written
 // then either.
 func (s *logStore) SetUint64(name []byte, value uint64) error {
-	if !s.waits.Load() {
+	if !s.retryWrites.Load() {
 		if old, err := s.GetUint64(name); err == nil && old == value {
 			// At startup, Raft writes back the term that it has just read. Skip that write, so that the node can start
 			// on a full disk.
@@ -200,7 +200,7 @@ func (s *logStore) SetUint64(name []byte, value uint64) error {
 	}
 	for {
 		err := s.Set(name, key(value))
-		if err == nil || !s.waits.Load() {
+		if err == nil || !s.retryWrites.Load() {
 			return err
 		}
 		select {

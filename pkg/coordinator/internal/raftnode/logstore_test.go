@@ -97,7 +97,7 @@ func TestStoreThatCannotWrite(t *testing.T) {
 	if err := s.SetUint64([]byte("term"), 1); err == nil || s.failure() == nil {
 		t.Errorf("got %v, remembered %v", err, s.failure())
 	}
-	s.waits.Store(true)
+	s.retryWrites.Store(true)
 	set := make(chan error, 1)
 	go func() { set <- s.SetUint64([]byte("term"), 1) }()
 	select {

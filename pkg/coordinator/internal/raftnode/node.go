@@ -150,7 +150,7 @@ func (n *Node) Start(network Network) (err error) {
 	if err := n.openGroup(); err != nil {
 		return errors.Join(err, n.Shutdown().Error())
 	}
-	n.store.waits.Store(true)
+	n.store.retryWrites.Store(true)
 	if n.Alone() { // The only voter has no other leader to wait for, so it starts the election immediately.
 		n.campaign()
 	}

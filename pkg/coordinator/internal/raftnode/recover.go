@@ -58,7 +58,7 @@ func (n *Node) forgetOthers(dialer secure.Dialer) (lastEntry time.Time, err erro
 		lastEntry = l.AppendedAt
 	}
 	if err := errors.Join(n.store.Set([]byte(recoveredKey), []byte{1}), n.store.Set([]byte(newLogKey), nil), n.noteFormer(group.Servers),
-		n.noteReturn(n.conf.ID+" alone, by --forget-others")); err != nil {
+		n.recordRollback(n.conf.ID+" alone, by --forget-others")); err != nil {
 		return lastEntry, err
 	}
 	only := raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(n.conf.ID), Address: raft.ServerAddress(n.conf.Advertise)}}}

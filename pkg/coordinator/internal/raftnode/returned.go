@@ -29,7 +29,7 @@ func (n *Node) checkOrigin() {
 	before, err := n.store.Get(key)
 	if len(before) > 0 {
 		if fileIdentity(path) != string(before) {
-			err = n.noteReturn("a copy of the data of " + n.conf.ID)
+			err = n.recordRollback("a copy of the data of " + n.conf.ID)
 		}
 		if err == nil {
 			// Clear the stored identity before replacing the marker, so that a crash in between is not mistaken for a
@@ -42,7 +42,7 @@ func (n *Node) checkOrigin() {
 	}
 }
 
-func (n *Node) noteReturn(how string) error { return n.store.Set([]byte(returnedKey), []byte(how)) }
+func (n *Node) recordRollback(how string) error { return n.store.Set([]byte(returnedKey), []byte(how)) }
 
 // Returned calls commit if this node's data may have been rolled back to an older state. how describes the cause. Once
 // commit has succeeded, later calls of Returned do nothing.
@@ -54,7 +54,7 @@ func (n *Node) Returned(commit func(how string) error) error {
 	if err := commit(string(how)); err != nil {
 		return err
 	}
-	return n.noteReturn("")
+	return n.recordRollback("")
 }
 
 // follows reports whether this node is a follower that has caught up with its leader.
