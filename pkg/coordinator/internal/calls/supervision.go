@@ -140,7 +140,8 @@ func (s *supervision) Weights(r *pb.EpochWeightsRequest, to pb.Supervision_Weigh
 	from, err := pb.NewPeerClient(conn).FetchState(ctx, &pb.FetchStateRequest{JobId: j.Key, Cursor: &pb.Cursor{Epoch: r.Epoch, Step: r.Step}})
 	for err == nil {
 		var chunk *pb.StateChunk
-		if chunk, err = from.Recv(); errors.Is(err, io.EOF) {
+		chunk, err = from.Recv()
+		if errors.Is(err, io.EOF) {
 			return nil
 		} else if err == nil {
 			idle.Stop()

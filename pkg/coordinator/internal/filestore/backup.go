@@ -16,7 +16,8 @@ import (
 // refers to, and the file lists of the named datasets. See backupfile.State.Pack for forStrictReader.
 func (s *Store) Backup(ctx context.Context, state *cluster.State, forStrictReader bool) (_ []byte, err error) {
 	var saved backupfile.State
-	if saved.Snapshot, err = state.Snapshot(); err != nil {
+	saved.Snapshot, err = state.Snapshot()
+	if err != nil {
 		return nil, err
 	}
 	// CopiedLabels needs the file lists of datasets with labels. Save all lists, because any dataset may get labels

@@ -44,7 +44,8 @@ func (s *storage) Commit(ctx context.Context, r *pb.CommitRequest) (*pb.CommitRe
 	if r.Cursor != nil {
 		op.Cursor = &cluster.Cursor{Epoch: r.Cursor.Epoch, Step: r.Cursor.Step}
 	}
-	if err = op.Wanted(j); err == nil && op.Parts != nil && j.Phase == cluster.Succeeded && !slices.Equal(*op.Parts, j.ModelParts) {
+	err = op.Wanted(j)
+	if err == nil && op.Parts != nil && j.Phase == cluster.Succeeded && !slices.Equal(*op.Parts, j.ModelParts) {
 		err = s.verifyParts(ctx, op)
 	}
 	if err == nil && op.Cursor != nil {

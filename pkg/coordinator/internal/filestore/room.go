@@ -122,7 +122,8 @@ func (s *Store) CheckUploadRoom(ctx context.Context, id string, shardBytes func(
 	if room < need {
 		return fmt.Errorf("%w: %s, and coordinator %s has %s left. %s", blobstore.ErrFull, what, s.conf.ID, blobstore.Bytes(max(room, 0)), s.whatToDelete())
 	}
-	if err = s.ensureQuorumRoom(ctx, need+promised-admitted-reclaimable); status.Code(err) == codes.ResourceExhausted {
+	err = s.ensureQuorumRoom(ctx, need+promised-admitted-reclaimable)
+	if status.Code(err) == codes.ResourceExhausted {
 		return fmt.Errorf("%w: %s; %s", blobstore.ErrFull, what, status.Convert(err).Message())
 	}
 

@@ -146,7 +146,8 @@ type Store struct {
 func Open(conf Config) (_ *Store, err error) {
 	n := &node{conf: conf, log: conf.Log, CopyEvery: copyEvery, CopyTimeout: copyTimeout}
 	d := &data{node: n, mirror: newMirror(n)}
-	if d.markers, err = openDatasetMarkers(filepath.Join(conf.Dir, "data-sets")); err != nil {
+	d.markers, err = openDatasetMarkers(filepath.Join(conf.Dir, "data-sets"))
+	if err != nil {
 		return nil, err
 	}
 	n.Blobs, err = blobstore.NewStore(filepath.Join(conf.Dir, "sent"), conf.Limit, func() (ids []string) {

@@ -94,7 +94,8 @@ func (s *Store) Propose(ctx context.Context, op interface {
 	}
 	w := s.newTextWriter()
 	for _, f := range large(op.TextFields()) {
-		if *f.Stored, err = w.add(ctx, *f.Inline); err != nil {
+		*f.Stored, err = w.add(ctx, *f.Inline)
+		if err != nil {
 			return "", err
 		}
 		*f.Inline = nil

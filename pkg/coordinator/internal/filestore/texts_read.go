@@ -66,7 +66,8 @@ func (s *Store) LoadSearch(ctx context.Context, h *cluster.Search) (*cluster.Sea
 
 func (s *Store) load(ctx context.Context, fields []cluster.TextField) (err error) {
 	for _, f := range fields {
-		if *f.Inline, err = s.Text(ctx, *f.Inline, *f.Stored); err != nil {
+		*f.Inline, err = s.Text(ctx, *f.Inline, *f.Stored)
+		if err != nil {
 			return err
 		}
 	}

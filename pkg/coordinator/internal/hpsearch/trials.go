@@ -44,7 +44,8 @@ func (d *Driver) runStudy(leading, ctx context.Context, h *cluster.Search) (err 
 		return err
 	}
 	s.baseline.JobYaml = read.JobYAML
-	if s.report, err = reportOf(h); err != nil {
+	s.report, err = reportOf(h)
+	if err != nil {
 		return err
 	}
 	s.study = &tune.Study{Search: read.Plan, Parallel: int(request.Parallel), Job: h.Spec, Epochs: read.Epochs, EarlyStop: read.EarlyStop}
@@ -79,7 +80,8 @@ func (s *trials) record(t tune.Trial) error {
 // The job is cancelled only if successive halving stops the trial. If this node stops being the leader, the job keeps
 // running.
 func (s *trials) train(ctx context.Context, t tune.Trial, epoch func(float64)) (o tune.Outcome, err error) {
-	if o.Job, err = s.submit(ctx, t); err != nil {
+	o.Job, err = s.submit(ctx, t)
+	if err != nil {
 		return o, err
 	}
 	objective := objectiveOf(s.search)
@@ -171,7 +173,8 @@ func (s *trials) submit(ctx context.Context, t tune.Trial) (string, error) {
 		ctx, release := s.HoldShards(ctx)
 		defer release()
 		if op == nil {
-			if op, err = s.check(ctx, t); s.invalid(ctx, t, err) {
+			op, err = s.check(ctx, t)
+			if s.invalid(ctx, t, err) {
 				return "", true, errors.New(status.Convert(err).Message())
 			}
 			if err != nil {

@@ -191,7 +191,8 @@ func (m *Mux) peek(conn net.Conn) (net.Conn, []byte, error) {
 	}
 	if err == nil && first[0] == RaftMagic {
 		var peer string
-		if peer, err = m.admit(conn); err != nil && peer != "" {
+		peer, err = m.admit(conn)
+		if err != nil && peer != "" {
 			m.warn("refused a coordinator", zap.Stringer("from", conn.RemoteAddr()), zap.String("coordinator", peer), zap.Error(err))
 		}
 	}

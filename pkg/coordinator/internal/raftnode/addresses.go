@@ -68,7 +68,8 @@ func (b *addressBook) open(r *raft.Raft, store raft.StableStore, reconfigured bo
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.Entries, b.Removed = map[string]addressEntry{}, map[string]bool{}
-	if b.saved, err = store.Get([]byte(addressesKey)); err == nil && len(b.saved) > 0 {
+	b.saved, err = store.Get([]byte(addressesKey))
+	if err == nil && len(b.saved) > 0 {
 		err = json.Unmarshal(b.saved, b)
 	}
 	if err != nil {

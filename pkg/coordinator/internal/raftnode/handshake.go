@@ -272,7 +272,8 @@ func (s *streamLayer) dial(ctx context.Context, to string) (net.Conn, error) {
 	if err != nil || conf == nil {
 		return conn, err
 	}
-	if conf.ServerName, _, err = net.SplitHostPort(to); err == nil {
+	conf.ServerName, _, err = net.SplitHostPort(to)
+	if err == nil {
 		secured := tls.Client(conn, conf)
 		if err = secured.HandshakeContext(ctx); err == nil {
 			s.revoked.Watch(secured)

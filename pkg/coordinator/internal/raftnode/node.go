@@ -106,10 +106,12 @@ type Node struct {
 // conf.Join is set. The caller must Close the node.
 func Open(conf Config) (n *Node, err error) {
 	n = &Node{conf: conf, log: conf.Log, changing: make(chan struct{}, 1), members: addressBook{self: conf.ID, advertise: conf.Advertise, given: conf.Peers}}
-	if n.snapshots, err = openSnapshots(conf.DataDir, n.log); err != nil {
+	n.snapshots, err = openSnapshots(conf.DataDir, n.log)
+	if err != nil {
 		return nil, err
 	}
-	if n.store, err = openLogStore(conf.DataDir, conf.NoSync, n.bootstrap); err != nil {
+	n.store, err = openLogStore(conf.DataDir, conf.NoSync, n.bootstrap)
+	if err != nil {
 		return nil, err
 	}
 	if err := errors.Join(n.store.checkCommands(conf.CheckCommand), n.snapshots.repair(n.store)); err != nil {
@@ -140,7 +142,8 @@ func (n *Node) Start(network Network) (err error) {
 	}), n.store, len(n.conf.Peers), n.groupExists)
 	n.store.compactable = n.snapshots.compactable
 	n.fsm = &replayFSM{FSM: n.conf.FSM}
-	if n.Raft, err = raft.NewRaft(n.raftConfig(), n.fsm, n.store, n.store, n.snapshots, n.transport); err != nil {
+	n.Raft, err = raft.NewRaft(n.raftConfig(), n.fsm, n.store, n.store, n.snapshots, n.transport)
+	if err != nil {
 		return fmt.Errorf("start Raft from %s: %w", n.conf.DataDir, err)
 	}
 	// The only voter may apply its existing log without waiting for an election.
