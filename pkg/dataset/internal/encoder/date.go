@@ -90,7 +90,7 @@ type DateFitter struct {
 	// Order is the order of day and month to assume if the dates are ambiguous, or "".
 	Order string
 
-	// Times reads the dates.
+	// Times parses the dates, and collects the evidence for the order of day and month.
 	Times cell.Times
 
 	dmy, mdy calendar // statistics for both orders, because the order is known only after all values
@@ -102,7 +102,8 @@ type calendar struct {
 	weekdays, months, days, hours uint32
 }
 
-// Add implements Fitter. It also returns ErrNotDate, and the errors of cell.Times.
+// Add implements Fitter. It returns cell.ErrNotDate if the value is not a date, and passes on any other error from
+// parsing it.
 func (f *DateFitter) Add(v Value) error {
 	t, err := f.Times.Read(v.Text)
 	if errors.Is(err, cell.ErrNotTime) || err == nil && !f.Times.Dates() {

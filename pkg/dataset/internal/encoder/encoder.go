@@ -9,7 +9,7 @@
 //	vector    VectorFitter    Vector    a scaled float32 for each element
 //	date      DateFitter      Date      a float32 for each calendar feature
 //	text      TextFitter      Text      the int32 ids of a Tokenizer
-//	image     FitChannels     Image     bytes (channels, height, width); Pixels scales them
+//	image     FitChannels     Pixels    a scaled float32 for each stored byte (channels, height, width)
 //
 // A fitter makes one pass over the training values. Its result is plain data in a shard.Fit, from which every worker
 // and every later prediction builds the same encoder. Encoders do not depend on any file format.
@@ -117,8 +117,8 @@ type Result struct {
 	// Index is the index of a category or id in its column. For a rare category that shares the last feature, it is the
 	// number of categories.
 	Index int32
-	// Tokens holds the token ids of a text, and is valid until the next call of Encode. Length is the number of tokens
-	// before truncation.
+	// Tokens holds the token ids of a text, or the indexes of a list's known tags. It is valid until the next call of
+	// Encode. Length is the number of a text's tokens before truncation.
 	Tokens []int32
 	Length int
 }

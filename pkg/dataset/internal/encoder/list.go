@@ -17,8 +17,8 @@ func Bracketed(field string) bool {
 	return strings.HasPrefix(field, "[") && strings.HasSuffix(field, "]")
 }
 
-// Tags returns the distinct tags in a field, sorted. A list in brackets is always split at commas. Otherwise the field
-// is split at separator, which is detected from the field if it is empty.
+// Tags returns the distinct tags in a field, sorted. A list in brackets is always split at commas. Any other field is
+// split at separator. If separator is "", it is detected from the field.
 func Tags(field, separator string) []string {
 	var tags []string
 	switch {
@@ -37,7 +37,7 @@ func Tags(field, separator string) []string {
 	return slices.DeleteFunc(slices.Compact(tags), func(tag string) bool { return tag == "" })
 }
 
-// splitQuoted splits at commas, and takes what is in single or double quotes as one item.
+// splitQuoted splits a list at commas, and keeps text in single or double quotes together as one item.
 func splitQuoted(list string) (items []string) {
 	for {
 		list = strings.TrimLeft(list, ", ")

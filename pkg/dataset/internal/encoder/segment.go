@@ -36,7 +36,8 @@ func (t Splitter) Each(s string, f func(token string) bool) {
 	}
 	for s != "" {
 		n := 1
-		// Skip the call for a single ASCII character, where it would take most of the time.
+		// When splitting into characters, an ASCII character is always one byte. Skip t.first for it, because that call
+		// would take most of the time.
 		if !t.Chars || !beginsWithASCII(s) {
 			n = t.first(s)
 		}
@@ -136,7 +137,7 @@ const (
 	flagZ     = '\U0001f1ff'
 )
 
-// extends reports whether r belongs to the character before it.
+// extends reports whether r modifies or joins the character before it, as an accent or an emoji skin tone does.
 func extends(r rune) bool {
 	return r >= 0x0300 && (unicode15.IsMark(r) || r == noJoiner || r == joiner || firstTone <= r && r <= lastTone)
 }

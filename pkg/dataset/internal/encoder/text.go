@@ -92,8 +92,8 @@ func (v *Vocabulary) Encode(dst []int32, text string, maxLength int) (ids []int3
 	return dst, length
 }
 
-// Decode returns the string to append to the text before for token id. That is the token's word, preceded by a space if
-// one is needed to separate words.
+// Decode returns the text that the token with the given id adds to the output. before is the output so far. The result
+// is the token's word, preceded by a space if one is needed to separate words.
 func (v *Vocabulary) Decode(before string, id int32) string {
 	word := v.words[id]
 	begins, _ := utf8.DecodeRuneInString(word)

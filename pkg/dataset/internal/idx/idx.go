@@ -25,7 +25,7 @@ type IDX struct {
 	images.Pixels
 }
 
-// Reader implements Options. It is for package dataset; programs do not call it.
+// Reader implements dataset.Options. It is called by package dataset, and is not meant for other programs.
 func (o *IDX) Reader() core.Reader {
 	return core.Reader{Fit: o.fit, Planes: o.planes, Load: o.load, Each: o.each, Values: o.values,
 		Hooks: core.Hooks{
@@ -101,8 +101,8 @@ func (o *IDX) each(ctx context.Context, e *core.Env, s core.Split, m *shard.Mani
 	return core.EachOf(ctx, o, e, s, m, f)
 }
 
-// check returns an error if a split does not match the training set in m: its images have another shape, only one of
-// the two has labels, or a label is out of range.
+// check returns an error if a split does not match the training set that m describes. That is the case if its images
+// have another shape, if only one of the two sets has labels, or if a label is out of range.
 func (o *IDX) check(ctx context.Context, t *core.Table, dims []int, s core.Split, m *shard.Manifest) error {
 	if !slices.Equal(dims, m.Input.Shape) {
 		return &core.Error{Path: s.Path + ".images", File: s.Files.Images, Msg: "has images of shape " + wording.Shape(dims) +
@@ -141,7 +141,8 @@ func maxLabel(ctx context.Context, t *core.Table) (label int, at int64, err erro
 }
 
 // open returns the table of a split, and the shape of one image. The table's first column holds the images, and the
-// second holds the labels if there are any. The shape is (C, H, W), or (F) if the file stores flat vectors.
+// second holds the labels if there are any. The shape is (channels, height, width), or (features) if the file stores
+// flat vectors.
 func (o *IDX) open(ctx context.Context, e *core.Env, s core.Split) (*core.Table, []int, error) {
 	images, h, err := openIDX(ctx, e, s, "images", s.Files.Images, 2, 4, 0)
 	if err != nil {
@@ -168,8 +169,9 @@ func (o *IDX) open(ctx context.Context, e *core.Env, s core.Split) (*core.Table,
 	return t, h.Dims, nil
 }
 
-// openIDX returns the split's records in an IDX file as a table column, whose index is number. The file must have
-// between least and most dimensions. An uncompressed file is used in place, without copying.
+// openIDX returns the split's records in an IDX file as a table column. number is the index of that column in the
+// table. least and most are the bounds on the number of dimensions that the file may have. An uncompressed file is used
+// in place, without copying.
 func openIDX(ctx context.Context, e *core.Env, s core.Split, key, name string, least, most, number int) (recordstore.Column, datafile.IDXHeader, error) {
 	src, err := e.Open(s.Path+"."+key, name)
 	if err != nil {

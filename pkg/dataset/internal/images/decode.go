@@ -135,22 +135,22 @@ func (p *imagePass) depthWarning(result offload.Result) string {
 		return fmt.Sprintf("has values outside of those that the model reads, %d to %d; lower ones become black, and higher ones white", p.o.BlackLevel, p.o.BlackLevel+1<<depth-1)
 	case bits > depth:
 		return fmt.Sprintf("uses %d bits, but the model reads %d; higher values become white", bits, depth)
-	// Bits is never less than 8, so the pixels are checked too.
+	// The measured bit depth is never less than 8, so check the pixels too in order to catch darker images.
 	case bits < depth && (bits-(depth-8) <= blackBits || slices.Max(result.Pixels) < 1<<blackBits):
 		return fmt.Sprintf("uses at most %d bits, but the model reads %d, so it becomes black; scale it like the training images", bits, depth)
 	}
 	return ""
 }
 
-// deliver passes a record to f. reasons is the length that the summary's list of skip reasons had when the record's
-// file was read.
+// deliver passes a record to the callback p.f. The summary lists its reasons for skipping files in file order, and
+// reasons is the length that this list had when the record's file was read.
 func (p *imagePass) deliver(r *core.Record, doing string, reasons int) error {
 	p.delivered++
 	progress.Report(p.ctx, doing+" the images of "+p.s.Files.Path, p.delivered, p.s.Images)
 	known := len(p.skipped())
 	err := p.f(r)
-	// f has added a skip reason. The walk over the files is ahead of the decoder, so move that reason before any that
-	// later files have added.
+	// If the callback has added a reason for skipping this file, restore the file order of the list. The walk over the
+	// files is ahead of the decoder, so later files may already have added their reasons.
 	if all := p.skipped(); len(all) > known {
 		copy(all[reasons:], slices.Concat(all[known:], all[reasons:known]))
 	}

@@ -33,8 +33,8 @@ type File struct {
 	number int64 // the index among all images of the folder, before skip, take and fraction apply
 	class  string
 
-	// The remaining fields apply to an image in an archive or a Parquet file. Such an image is read with content
-	// instead of Open. It can be read only once, and only until the next file is visited.
+	// The remaining fields apply to an image in an archive or a Parquet file. Such an image is read by calling the
+	// function content instead of Open. It can be read only once, and only until the next file is visited.
 	content func() ([]byte, error)
 	label   string
 	part    string // the containing file; empty if the split is a single archive of class folders
@@ -180,7 +180,8 @@ func NameUnder(name, folder string) (rest string, ok bool) {
 	return name, !strings.HasPrefix(name, "../")
 }
 
-// rules decides which files count as images. first selects the rules of FirstDecoder instead of the current ones.
+// rules decides which files count as images. If its field first is set, it applies the rules of FirstDecoder instead of
+// the current ones.
 type rules struct{ first bool }
 
 // hidden reports whether a file is hidden or is inside a hidden folder, such as the metadata that an operating system

@@ -53,7 +53,7 @@ type Images struct {
 	Pixels
 }
 
-// Reader implements Options. It is for package dataset; programs do not call it.
+// Reader implements dataset.Options. It is called by package dataset, and is not meant for other programs.
 func (o *Images) Reader() core.Reader {
 	return core.Reader{Fit: o.fit, Planes: o.planes, Load: o.load, Each: o.each, Values: o.values, Hooks: o.hooks()}
 }
@@ -343,7 +343,8 @@ func GivenChannels(o Pixels, dims []int) ([]shard.Column, error) {
 	return cols, nil
 }
 
-// pick returns x[i]. If x has a single value, that value applies to every i. If x is empty, pick returns otherwise.
+// pick returns x[i]. If x has a single value, that value applies to every i. If x is empty, pick returns the default
+// value given as its last argument.
 func pick(x []float64, i int, otherwise float64) float64 {
 	switch {
 	case len(x) == 0:

@@ -23,10 +23,11 @@ import (
 type listing struct {
 	inventory.PartSet
 	members [][]member // the files of each part
-	errs    []error    // the error of each part, which occurred after its listed members
+	errs    []error    // for each part, the error that ended its listing after the members above, or nil
 	single  bool       // true if the job refers to one file, not to a folder or a glob pattern
 	byLabel bool       // true if the classes come from labels instead of folder names
-	// a problem at the end of a single archive, which is tolerated because release 0.8 read such archives; or nil
+	// badEnd describes damage at the end of a single archive, or is nil. Such damage only causes a warning, because
+	// release 0.8 accepted those archives.
 	badEnd  *datafile.Error
 	nesting nesting
 }
@@ -71,14 +72,14 @@ func list(ctx context.Context, e *core.Env, s core.Split) (*listing, error) {
 		l.Names = []string{s.Files.Path}
 	}
 
-	// For prediction, a damaged part is not an error yet, so that the images before the damage are still predicted.
+	// When predicting, do not fail on a damaged part yet, so that the images before the damage still get predictions.
 	if err := l.read(ctx, e, s); err != nil && !s.Unlabelled && !l.single {
 		return nil, err
 	}
 	l.byLabel = l.usesLabels()
 	switch {
 	case s.Unlabelled:
-	// Release 0.8 did not read label files, so there is no need to tolerate a bad end here.
+	// A damaged end of an archive is tolerated only for compatibility with release 0.8, which did not read label files.
 	case l.byLabel && l.badEnd != nil:
 		return nil, l.badEnd
 	case l.single || l.Under != "" || s.Files.Under == ".":

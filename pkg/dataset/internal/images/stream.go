@@ -9,7 +9,8 @@ import (
 )
 
 // stream implements core.Hooks.Stream. It avoids decoding by taking the pixels from the cached shards of m. It falls
-// back to decoding the files if the cache lacks the shards, or if broken images were skipped when they were written.
+// back to decoding the files if the cache lacks the shards, if broken images were skipped when the shards were written,
+// or if the caller asks to keep columns.
 func (o *Images) stream(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest, f func(*core.Record) error) error {
 	if len(s.Keep) > 0 {
 		return o.each(ctx, e, s, m, f)

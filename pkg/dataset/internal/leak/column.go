@@ -9,14 +9,14 @@ import (
 )
 
 const (
-	// minEvidence is the least amount of evidence needed to report a leak. At least this many rows must be expected to
-	// break the pattern if the column were independent of the target.
+	// minEvidence is the amount of evidence, in rows, that is needed to report a leak. If the column were independent
+	// of the target, at least this many rows would be expected to contradict the suspected leak.
 	minEvidence = 10
 	// fewClasses is the largest number of classes for which revealing just one class counts as a leak.
 	fewClasses = 5
-	// maxCodes is the largest number of distinct values at which a numeric column is tested as a set of codes. With
-	// more values the numbers are measurements, which only appear to determine the target when one subject has several
-	// rows.
+	// maxCodes is the largest number of distinct values at which a numeric column is tested like a category. With more
+	// values, the numbers are taken to be measurements. Measurements can seem to determine the target merely because
+	// one subject has several rows with the same measurement and the same target.
 	maxCodes = 10
 	// previewRows is the number of rows that are checked first, which is enough to rule out most columns cheaply.
 	previewRows = 400
@@ -197,8 +197,8 @@ func outOfRange(pairs []pair) int {
 		seen[p.y.Print]++
 	}
 
-	// hits[c] is the best count of correctly classified rows so far, given that the current x lies in the range of
-	// class c.
+	// This is a dynamic program over the rows, with the classes numbered in order of their medians. hits[c] is the best
+	// count of correctly classified rows so far, given that the current x lies in the range of class c.
 	hits := make([]int, len(place)+1)
 	for i, p := range pairs {
 		if i > 0 && p.x.Number != pairs[i-1].x.Number { // A threshold can only be placed between two different values of x.

@@ -151,8 +151,9 @@ func (s *Sample) deviation(at int) float64 {
 	return math.Sqrt(squares / max(n, 1))
 }
 
-// holds reports whether f(a, b) equals the target in at least 99% of the rows. Rows in which both are 0 do not count as
-// evidence. filled holds the rows in which column a is a number, which saves time in a sparse table.
+// holds reports whether applying f to the columns a and b gives the target column, within tolerance, in at least 99% of
+// the rows. A match in a row whose target is 0 does not count as evidence. filled holds only the rows in which column a
+// is a number, which saves time in a sparse table.
 func (s *Sample) holds(filled []row, a, b, target int, f func(a, b float64) float64, tolerance float64) bool {
 	hits, misses := 0, 0
 	for _, r := range filled {

@@ -32,8 +32,8 @@ const (
 	endColumns = 500
 )
 
-// Place returns the index within a sampled row of column at, in a table with the given number of columns. It returns -1
-// if that column is not sampled.
+// Place maps the index of a table column to the index of its cell in a sampled row. columns is the number of columns in
+// the table. It returns -1 if the column is not sampled.
 func Place(at, columns int) int {
 	switch {
 	case columns <= maxColumns || at < endColumns:
@@ -85,8 +85,8 @@ type row struct {
 	cells []Cell // indexed by the result of Place
 }
 
-// Add offers a row to the sample. number is the row's number in the file, and target is the value of its first target.
-// Add calls cellAt to read the row's fields only if it keeps the row.
+// Add offers a row to the sample. number is the row's number in the file, and target is the value of its first target
+// that is not missing. Add calls cellAt to read the row's fields only if it keeps the row.
 func (s *Sample) Add(number int64, target Cell, columns int, cellAt func(column int) Cell) {
 	draw := stats.FingerprintWord(uint64(number))
 	if s.pin(target.Print) {

@@ -12,7 +12,7 @@ import (
 type draw struct {
 	Holdout
 	records []record // the records to choose from; never empty
-	keys    int      // number of possible keys; every record's key is less than this
+	keys    int      // number of distinct classes, bins, groups or times; every record's key is less than this
 	random  philox.Stream
 	hold    func(record)
 }
@@ -78,7 +78,8 @@ func (d *draw) atRandom(classes bool) {
 }
 
 // randomFold distributes the shuffled records to the folds round-robin, and holds out the selected fold. For a
-// stratified split it distributes them one key at a time, so that each fold gets its share of every key.
+// stratified split it distributes them one class or bin at a time, so that each fold gets an equal part of every class
+// or bin.
 func (d *draw) randomFold() {
 	next := make([]int, d.keys) // the position of each key's next record
 	position := 0
@@ -135,8 +136,9 @@ func (d *draw) byTime() (later []record) {
 	return d.records[to:]
 }
 
-// cut returns the index closest to at where the timestamp changes, so that records with the same time stay in the same
-// split. If all records have the same time, it returns the number of records.
+// cut moves a boundary between two splits, given as an index into the sorted records, to the closest index where the
+// timestamp changes. Records with the same time then stay in the same split. If all records have the same time, it
+// returns the number of records.
 func (d *draw) cut(at int) int {
 	n := len(d.records)
 	key := d.records[min(at, n-1)].key

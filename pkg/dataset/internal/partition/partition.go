@@ -41,7 +41,8 @@ type Validation struct {
 // validationPurpose identifies the random stream that selects the validation records.
 const validationPurpose = splitPurpose + 1
 
-// Has reports whether record i is among the records that Skip and Take, or Rows, select before any are held out.
+// Has reports whether record i is in the part of the file that is split, whichever split the record then goes to. That
+// part is given by Rows if it is set, and otherwise by Skip and Take.
 func (p *Part) Has(i int64) bool {
 	if p.Rows != nil {
 		return p.Rows.Has(i)

@@ -15,7 +15,8 @@ import (
 type held struct {
 	dir datacache.Dir
 	m   *shard.Manifest
-	// one per shard, set to nil when the shard is first opened; each entry is guarded by that shard's slot lock
+	// files holds one open file per shard. An entry is set to nil when its shard is first used, and is guarded by the
+	// lock of that shard's slot in Shards.
 	files []*os.File
 	load  func(context.Context) (*Table, error)
 

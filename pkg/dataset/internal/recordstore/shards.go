@@ -75,8 +75,8 @@ func shardTable(f datacache.File, m *shard.Manifest, n int, resident bool) (*Tab
 	return t, nil
 }
 
-// shardColumn returns one column of a stored shard. Each call of next consumes the following count items of stride
-// bytes from the shard's file.
+// shardColumn returns one column of a stored shard. It gets the column's storage from the function next, which consumes
+// the next count items of stride bytes each from the shard's file.
 func shardColumn(p shard.Plane, records int64, next func(stride, count int64) (Column, error)) (Column, error) {
 	if !p.Variable {
 		return next(int64(p.Bytes()), records)
@@ -282,9 +282,9 @@ func (c *Cursor) Settled() bool {
 	return c.shards.from == nil || c.shards.keep && c.count == len(c.held)
 }
 
-// Expect tells the Cursor which shards will be read now and which will be read next. The Cursor releases every shard
-// that is not in now, unless shards are kept in memory. It then asks the source to prefetch the listed shards that it
-// does not have open.
+// Expect announces which shards the Cursor is about to read. now lists the shards that are needed immediately, and next
+// lists those that follow. The Cursor releases every shard that is not needed immediately, unless shards are kept in
+// memory. It then asks the source to prefetch the shards from both lists that it does not have open.
 func (c *Cursor) Expect(now, next []int) {
 	needed := make([]bool, len(c.held))
 	for _, n := range now {

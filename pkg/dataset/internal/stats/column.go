@@ -15,8 +15,8 @@ import "math"
 type Accumulator struct {
 	Present, Missing int64
 	// These fields describe a numeric column. Mean and M2 are the running mean and the sum of squared deviations from
-	// Welford's algorithm. SecondMin and SecondMax are the distinct values closest to the extremes. MinCount and
-	// MaxCount count how often the extremes occur.
+	// Welford's algorithm. SecondMin and SecondMax are the second smallest and the second largest distinct value.
+	// MinCount and MaxCount count how often Min and Max occur.
 	Mean, M2                       float64
 	Min, Max, SecondMin, SecondMax float64
 	MinCount, MaxCount             int64
@@ -24,8 +24,8 @@ type Accumulator struct {
 	Unknown                        int64   // number of values that are not in the training set
 	Dropped                        int64   // number of rows that were dropped because this column had no value
 	DroppedLine                    int     // line number of the first dropped row
-	offset                         float64 // difference between the first value and its row number
-	// Uneven is set once the values turn out not to be a row counter, and Fraction once a value is not an integer.
+	offset                         float64 // the first value minus its row number; constant if the column counts the rows
+	// Uneven is set once the values turn out not to be a row counter. Fraction is set once a value is not an integer.
 	Uneven, Fraction bool
 }
 

@@ -17,7 +17,7 @@ const (
 // sample of the rows.
 type Interactions struct {
 	rows      []int
-	residuals [][]float64 // shape (response, sampled row)
+	residuals [][]float64 // indexed by residual vector, in the order of the calls to Add, and then by sampled row
 }
 
 // NewInteractions returns a test that deterministically samples about size rows from a table with the given number of
@@ -108,12 +108,13 @@ func (t Tokens) Indicators() (all [][]float64) {
 	return all
 }
 
-// Explained measures how much the effect of the variable z on the residuals depends on the tokens. The product of a
-// residual and z estimates the slope along z, so Explained tests how well the tokens predict that product. It returns
-// the largest fraction of variance explained over all residual vectors, or 0 if that is not significant.
+// Explained tests for an interaction between a column of tokens and a numeric variable z, which has one value per
+// sampled row. The product of a residual and z estimates the slope of the residuals along z. If the tokens predict that
+// product, the effect of z depends on them. Explained returns the largest fraction of the product's variance that the
+// tokens explain, over all residual vectors, or 0 if that is not significant.
 //
-// The fraction that the tokens explain of the residuals alone is subtracted, because that effect also shows up in the
-// product whenever z is correlated with the tokens.
+// The tokens may also predict the residuals by themselves, and that effect shows up in the product whenever z is
+// correlated with the tokens. The fraction that they explain of the residuals is therefore subtracted.
 func (in *Interactions) Explained(t Tokens, z []float64) (fraction float64) {
 	large := weightedSquare(z)
 	products := make([]float64, len(z))

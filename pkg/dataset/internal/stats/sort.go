@@ -46,7 +46,7 @@ func sortLevel(values []float64) {
 		at := &second[key(v)>>radixBits&mask]
 		values[*at], *at = v, *at+1
 	}
-	// Values with the same key may still be out of order, so sort each run that is.
+	// Values that agree in both radix digits may still be out of order. Sort each such run that is not yet sorted.
 	for i := 1; i < len(values); i++ {
 		if values[i] >= values[i-1] {
 			continue

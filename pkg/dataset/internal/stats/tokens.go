@@ -11,9 +11,10 @@ const minErrors = 3
 // MinExplained returns the smallest fraction of the variance that Explained can detect with the given number of rows.
 func MinExplained(rows int) float64 { return minErrors * minErrors / float64(rows) }
 
-// Explained measures how well the tokens in each row predict the residuals, which have the shape (response, row). It
-// returns the fraction of the variance explained, or 0 if that is not significant. It also returns the most predictive
-// token. All token ids must be less than size.
+// Explained measures how well the tokens in each row predict the residuals of a target. A target may be represented by
+// several vectors, such as one per class, and residuals[v][row] is a row's residual in vector v. Explained returns the
+// fraction of the variance explained, or 0 if that is not significant. It also returns the most predictive token. All
+// token ids must be less than size.
 //
 // It uses progressive validation: an additive model of the tokens visits the rows in a fixed pseudo-random order, and
 // predicts each row before learning from it. A token that occurs only once therefore explains nothing.
@@ -28,9 +29,9 @@ func MayExplain(residuals [][]float64, tokens [][]int32, size int) bool {
 	return fraction > 0
 }
 
-// explained implements Explained and MayExplain. The predictions must pass two significance tests. They must reach the
-// z-score errors under the empirical standard error. They must also reach minErrors under the standard error that
-// assumes independence, which stays valid for rare classes.
+// explained implements Explained and MayExplain. The predictions must pass two significance tests. The first uses the
+// empirical standard error, and the parameter errors is the z-score that it requires. The second uses the standard
+// error under independence, which stays valid for rare classes, and requires the z-score minErrors.
 func explained(residuals [][]float64, tokens [][]int32, size int, errors float64) (fraction float64, best int32) {
 	order := make([]uint64, len(tokens))
 	for i := range order {
@@ -58,8 +59,8 @@ type validation struct {
 	products, credits []float64 // sums of prediction times true value, per row and per token
 }
 
-// add runs progressive validation for the response y: it predicts each row and then learns from it. A row without
-// tokens is predicted as 0.
+// add runs progressive validation for one vector of residuals, y: it predicts each row and then learns from it. A row
+// without tokens is predicted as 0.
 func (v *validation) add(y []float64, tokens [][]int32, order []uint64) {
 	weights, seen := make([]float64, len(v.credits)), make([]float64, len(v.credits))
 	for _, row := range order {

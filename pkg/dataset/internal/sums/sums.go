@@ -22,7 +22,8 @@ import (
 
 // These are the scores, in bits, that a chain of sums needs in order to be accepted.
 const (
-	// for a chain that ends within maxTail rows of the end of the table; log2 of the column count is added
+	// completeScore applies to a chain that ends within maxTail rows of the end of the table. The base-2 logarithm of
+	// the number of columns is added to it.
 	completeScore = 10
 	certainScore  = 30 // for a chain that ends anywhere else
 	maxTail       = 3  // allows a few rows after the last sum, such as an average and a count
@@ -39,7 +40,8 @@ type Result struct {
 	Column int     // index of a column in which those rows hold sums
 	// Footer reports that only remarks follow the last sum. A remark is a row with a single, non-numeric field.
 	Footer bool
-	// Category reports that the sum rows have no empty fields and share a label, so they may be intended as records.
+	// Category reports that at least half of the sum rows have no empty fields and share a label, so they may be
+	// intended as records.
 	Category bool
 	// Own reports that most of the sum rows have their own id or date, which suggests that they are records.
 	Own bool
@@ -47,7 +49,8 @@ type Result struct {
 
 // Finder finds the rows that are sums of other rows. Pass every row to Add, and then call Result.
 type Finder struct {
-	// one track per column, or two once the column has a number whose value depends on the decimal separator
+	// tracks holds the state of the search for sums in each column. A column has one track at first. It gets a second,
+	// for reading with a decimal comma, once it has a number whose value depends on the decimal separator.
 	tracks   [][]track
 	empties  []int64   // number of empty fields in each column, not counting rows that belong to a chain of sums
 	ids      []counter // for each column, whether its values look like ids
@@ -156,8 +159,8 @@ func (f *Finder) Result() (r Result) {
 		row    int64
 		length int
 	}
-	// Proportional columns, such as net and gross amounts, are not independent evidence. They are recognized by having
-	// the same ratio, and only the highest score among them counts.
+	// Proportional columns, such as net and gross amounts, are not independent evidence, so only the highest score
+	// among them counts. They are recognized by having the same ratio between the last sum and the number above it.
 	type shape struct {
 		end
 		ratio float64
@@ -190,7 +193,8 @@ func (f *Finder) Result() (r Result) {
 // result converts the chain of sums that ends at l into a Result.
 func (l *link) result(column int, footer bool) Result {
 	r, own := Result{Column: column, Footer: footer, Category: 2*l.recurring >= l.length}, 0
-	// An id counts only if there are several sums, because an export may give a single total row the next id.
+	// A numeric id suggests a record only if there are several sums, because an export may give a single total row the
+	// next id.
 	for several := l.length > 1; l.length > 0; l = l.parent {
 		r.Rows, r.Line = append(r.Rows, l.row), l.line
 		if l.hasOwnText || l.hasID && several {

@@ -15,8 +15,9 @@ const (
 	// maxSmallTerms is the largest number of terms for which a sum is still plausible if it is less than minRatio times
 	// its last term.
 	maxSmallTerms = 8
-	// Two amounts may be different quantities of an item at the same price if their ratio is a simple fraction. These
-	// constants are the largest numerator and denominator of such a fraction, and its relative tolerance.
+	// Two amounts whose ratio is a simple fraction may just be different quantities of one item at the same price.
+	// maxQuantity and maxNeighborQuantity are the largest numerator and denominator of such a fraction. priceTolerance
+	// is the relative error allowed in the ratio.
 	maxQuantity, maxNeighborQuantity = 64, 4
 	priceTolerance                   = 1e-4
 )
@@ -28,7 +29,7 @@ const (
 	maxDigitBits  = 24
 	maxSizeBits   = 12
 	maxSmallScore = 4  // upper limit for a sum that is less than minRatio times its last term
-	maxDeficit    = 20 // A chain is abandoned once it falls this far behind the best chain.
+	maxDeficit    = 20 // A chain is abandoned once its score is this far below the best chain's score.
 )
 
 // prefix holds running totals over a column's non-zero numbers, up to some row.
@@ -49,9 +50,9 @@ type link struct {
 	labels     []label    // the non-numeric fields in which the row differs from the previous row
 	wide       int64      // number of rows up to this one, not counting remarks
 	ratio      float64    // this row's number divided by the previous number in the column
-	open       [3]float64 // the value that a total at each higher level would have if it were the next row
-	length     int        // number of links up to this one; recurring and score are cumulative too
-	recurring  int        // number of links that have no empty field and share a label with their parent
+	open       [3]float64 // for each level above subtotals, the value that a total in the next row would have
+	length     int        // number of sums in the chain up to and including this row
+	recurring  int        // how many of those sums have no empty field and share a label with the previous sum
 	score      float64
 }
 
@@ -62,7 +63,7 @@ type track struct {
 	recent              [3]*link // the latest links, newest first; several are kept so that a chance match does not end the true chain
 	first, second, last float64
 	firstRow            int64
-	firstRecurs         bool // The first number occurs again later, so it is not surprising if its digits match a sum.
+	firstRecurs         bool // The column's first number occurs again later, so a match with its digits is no surprise.
 }
 
 func near(v, sum float64) bool { return math.Abs(v-sum) <= float64(tolerance*math.Abs(v)) }
@@ -127,7 +128,8 @@ func (t *track) follow(parent *link, v float64, l link) (_ link, ok bool) {
 	terms := prefix{t.sum - parent.sum, t.size - parent.size, t.count - parent.count}
 	l.prefix, l.parent, l.length, l.recurring, l.open = t.with(v), parent, parent.length+1, parent.recurring, parent.open
 	if terms.count > 0 {
-		// Require the last term to improve the match, so that a match is not just due to the tolerance.
+		// Require that the sum matches better with its last term than without it. Otherwise the match may be due only
+		// to the tolerance.
 		ok = near(v, terms.sum) && math.Abs(v-terms.sum) < math.Abs(v-terms.sum+t.last)
 		for level := range l.open {
 			l.open[level] += terms.sum
@@ -171,8 +173,8 @@ func (t *track) scoreOfFirst(lacks bool) float64 {
 	return score(t.first, t.second, terms, lacks)
 }
 
-// score returns the evidence, in bits, that v is really the sum of terms and not a coincidence. neighbor is the term
-// next to v. lacks indicates that v's row has an unusual empty field.
+// score returns the evidence, in bits, that v is really the sum of terms and not a coincidence. neighbor is the term in
+// the row next to v. lacks indicates that v's row has an empty field in a column that most rows fill.
 func score(v, neighbor float64, terms prefix, lacks bool) float64 {
 	v, limit := math.Abs(v), math.Inf(1)
 	switch {

@@ -15,8 +15,9 @@ import (
 //	8 bytes per field   the field's cell
 //	heap                the texts of the cells
 //
-// A cell is either a cell.Decimal, which is a short number that needs no text, or the value 2*offset+p. At that offset,
-// the heap holds the parsed number if p is 1, then the length of the text as a varint, and then the text. Cell 0 is the
+// A cell is either a cell.Decimal, which is a short number that needs no text, or a reference into the heap. A
+// reference is the value 2*offset+p, where p is 1 if the text is also a plain number. At that offset, the heap holds
+// the parsed number if p is 1, then the length of the text as a varint, and then the text. The cell value 0 is the
 // empty string. Cells are stored row by row, because every pass reads them in that order.
 type block struct {
 	data  []byte

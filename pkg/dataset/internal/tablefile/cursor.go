@@ -20,12 +20,12 @@ type cursor struct {
 	header int64 // number of rows before the first record
 	done   int64 // number of rows read so far
 
-	cached *parsecache.Reader // nil if the file is not in the cache and is being parsed
+	cached *parsecache.Reader // reads the cached blocks; nil if the file is not in the cache and is being parsed
 	facts  facts              // metadata that was stored with the cached blocks
 
 	parser  *parser
 	parsed  []textRow          // the unread rows of the current block, which carry their parse errors
-	writer  *parsecache.Writer // nil if the blocks are not being written to the cache
+	writer  *parsecache.Writer // adds the parsed blocks to the cache; nil if they are not being cached
 	collect func() facts       // returns the metadata to store in the cache; called after the last row
 }
 

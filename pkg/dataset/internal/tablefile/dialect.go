@@ -40,7 +40,7 @@ func (f *file) layout(given textfile.Format, head []byte, wanted []shard.Column)
 		}
 		f.setHeader(true)
 		if try.Separator == ',' && len(names) == 1 && !f.isTraining && f.Options.Numeric(wanted[0].Name) && decimalCommaLine.Match(head) {
-			// A file with a single column needs no separator, so its commas must be part of the numbers.
+			// The file's only column has decimal commas. Switch to a separator that does not split them.
 			try.Separator = '\t'
 		}
 		return try, above
@@ -89,9 +89,9 @@ func filled(fields []string) (n int) {
 // headerless chooses the dialect of a file that has no header. It picks the candidate under which the fewest rows
 // contradict the column types.
 //
-// For unlabeled records, which may omit the target column, a tie goes to the dialect with more columns. Reading each
-// line as a single text never contradicts anything, so that choice is penalized and loses to a dialect that fits most
-// rows.
+// For unlabeled records, which may omit the target column, a tie goes to the dialect with more columns. A dialect that
+// reads each whole line as one text never contradicts anything. It is therefore penalized, so that it loses to a
+// dialect that fits most rows.
 func (f *file) headerless(candidates []textfile.Format, head []byte, wanted []shard.Column) textfile.Format {
 	best, minBad, maxColumns := candidates[0], maxTitleRows+1, 0
 	for _, try := range candidates {

@@ -20,15 +20,15 @@ import (
 type Row struct {
 	file // the file that contains the row
 	arrangement
-	// The fields are in the table's column order and are valid until Next. A number may still be the placeholder
-	// packed.
+	// readRow holds the row's fields in the table's column order. They are valid until the next call to Next. A numeric
+	// field may hold a placeholder (the constant packed) until Field formats its text.
 	readRow
 	Names          []string // column names; a column with an empty name is not read
 	Columns        []Column // parallel to Names
 	Line           int
 	Number         int64 // 0-based index of the row; -1 before the first row
 	numericMarkers bool  // At least one marker for missing values is a number, such as -999.
-	// makes a separate pass over the table; nil if the rows do not come from files
+	// rescan makes a separate pass over the table. It is nil if the rows do not come from files.
 	rescan func(columns int, see func(*Row) bool)
 }
 

@@ -17,14 +17,15 @@ type file struct {
 	skips      bool // The job skips the file's first rows, possibly to get past a header.
 	notes      *[]Note
 
-	// returns the union of the keys in all JSON files of the table; nil if there is only one file
+	// mergedKeys returns the union of the keys in all JSON files of the table. It is nil if the table has only one
+	// file.
 	mergedKeys func() (*textfile.Key, error)
 
 	Above        int // number of rows, such as titles, above the header
 	leading      int // number of empty lines above the header
 	firstLeading int
 	headerFields []string // the header's fields, exactly as written in the file
-	headerWord   int      // index of a header field that is not a number
+	headerWord   int      // index of a non-numeric header field, used to rule out a repeated header quickly
 	names        []string // names of the columns in this file
 	columns      []Column
 	head         fieldReader  // replays the first rows to detect the decimal separator; nil if that is not needed
@@ -34,7 +35,7 @@ type file struct {
 
 	HasSoleColumn bool // The header consists of just one of Options.SoleColumns, next to an unnamed index column.
 
-	sums       []int64         // positions of the upcoming rows that are sums of other rows, counted like stream.reads
+	sums       []int64         // positions (see stream.reads) of the unread rows that are sums of other rows
 	footer     bool            // Only remarks follow the last row of sums.
 	gap        bool            // The file has had an empty row.
 	hadTotal   bool            // An earlier row began with a word such as "Total".

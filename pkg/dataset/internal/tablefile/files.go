@@ -37,8 +37,9 @@ type files struct {
 	ctx     context.Context // context of the current pass
 }
 
-// Open opens a table and reads its header. wanted lists the columns that the caller needs. Their fitted parameters also
-// tell the reader which number formats the training set used.
+// Open opens a table and reads its header. wanted lists the columns that the table is required to have. They guide the
+// detection of the header and the dialect, and their fitted parameters tell the reader which number formats the
+// training set used.
 func Open(ctx context.Context, e datafile.Dir, s File, o *Options, wanted []shard.Column) (*Rows, error) {
 	list, err := e.TableFiles(ctx, s.Field, s.Name)
 	if err != nil {
@@ -46,7 +47,7 @@ func Open(ctx context.Context, e datafile.Dir, s File, o *Options, wanted []shar
 	}
 	r := &Rows{Part: s.Part}
 	r.Number, r.rescan = -1, r.files.scan
-	// Note which markers for missing values look like numbers, so that the fast path does not read them as numbers.
+	// Record whether any marker for missing values looks like a number, so that Plain does not return it as one.
 	r.numericMarkers = slices.ContainsFunc(o.MissingWords, func(word string) bool { return cell.ParsePlain(word) != cell.Plain{} })
 	words := o.MissingWords
 	if len(o.Labels) > 0 {
@@ -138,7 +139,8 @@ func (r *Rows) nextFile() error {
 func (r *Rows) openNext() error {
 	f := &r.files
 	part := f.list[f.next]
-	// Add the reranker's label column in the same way as a column that comes from a Hive-style folder name.
+	// For a reranker, add the column that labels each text pair as 1 or 0. It is not in the file, so add it like a
+	// column that comes from a Hive-style folder name such as year=2024.
 	if label := f.options.Unnest.Label; label != "" {
 		part.Keys, part.Values = append(slices.Clip(part.Keys), label), append(slices.Clip(part.Values), "")
 	}
@@ -171,8 +173,8 @@ func (r *Rows) openNext() error {
 	return nil
 }
 
-// openWithSums opens a file like open, and also finds its rows that are sums of other rows, so that they can be skipped
-// from the start.
+// openWithSums opens a file and reads its header, like open. It also finds the file's total rows, which are sums of
+// other rows, so that they can be skipped from the start.
 func (f *files) openWithSums(into *file, part inventory.TableFile, notes *[]Note) error {
 	if err := f.open(into, part, notes); err != nil || !into.mayHaveSums() || f.next >= maxPlainFiles && !f.hasSums {
 		return err
@@ -188,7 +190,8 @@ func (f *files) openWithSums(into *file, part inventory.TableFile, notes *[]Note
 	return nil
 }
 
-// openSource closes the file currently open in into, and opens part in its place.
+// openSource opens the file described by part, and stores its state in *into. It closes the file that *into held
+// before.
 func (f *files) openSource(into *file, part inventory.TableFile, notes *[]Note) error {
 	src, err := f.dir.Open(f.Field, part.Name)
 	if err != nil {
@@ -206,7 +209,7 @@ func (f *files) openSource(into *file, part inventory.TableFile, notes *[]Note) 
 	return err
 }
 
-// open replaces the file in into with part, and reads its header.
+// open opens the file described by part and reads its header. The file's state replaces what *into held before.
 func (f *files) open(into *file, part inventory.TableFile, notes *[]Note) error {
 	if err := f.openSource(into, part, notes); err != nil {
 		return err

@@ -16,8 +16,8 @@ import (
 // namedJSON reports whether a file name has a JSON or JSON Lines extension.
 func namedJSON(name string) bool { return filekind.Holds(name, filekind.AnyJSON) }
 
-// isJSON reports whether the file should be read as JSON, judging by its first bytes, head, or by its name. An invalid
-// file with a JSON name is still read as JSON, so that the parser's error explains what is wrong.
+// isJSON reports whether the file should be read as JSON, judging by its name or by head, which holds its first bytes.
+// An invalid file with a JSON name is still read as JSON, so that the parser's error explains what is wrong.
 func (f *file) isJSON(head []byte) bool {
 	return textfile.IsJSON(head) || len(head) > 0 && namedJSON(f.Source.Name)
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// jsonColumns chooses the columns of a JSON file whose schema has the root own, and returns their dotted paths. It
-// returns nil if the records are arrays rather than objects.
+// jsonColumns chooses the columns of a JSON file, and returns their dotted paths. own is the root of the file's schema.
+// It returns nil if the records are arrays rather than objects.
 func (f *file) jsonColumns(own *textfile.Key, wanted []shard.Column) (_ []string, err error) {
 	o := f.Options
 	if len(own.Members) == 0 && !own.Empty {
@@ -102,8 +102,8 @@ func (f *file) absentColumns(c *memberChoice, own *textfile.Key, wanted []shard.
 		parent := c.parentOfAbsent(name)
 		switch {
 		case isOptional && warning == "":
-		// Allow an absent member of an existing object, except in the first training file, where its name must be a
-		// typo.
+		// Read an absent member of an existing object as missing. In the first training file, leave it to cause an
+		// error, because the job has then most likely misspelled its name.
 		case parent != nil && o.readsMembers() && (f.later || !f.isTraining):
 			if len(parent.Members) > 0 {
 				f.note("absent "+name, 0, "no record has the member %q, so it counts as missing", name)

@@ -12,9 +12,9 @@ import (
 // column of JSON text instead if the job mentions it, if it is a map with arbitrary keys, or if other records have a
 // plain value in its place.
 //
-// A member that the job mentions is always a column. Its parent object is then not a column unless the job mentions
-// that too, because the member may be the target. As a result, a job that lists all of the chosen columns gets the same
-// columns again.
+// A member that the job mentions is always a column. Its parent object is then not a column unless the job mentions the
+// parent too, because the member may be the target, which the parent's text would leak. Under these rules, a job that
+// lists all of the chosen columns gets the same columns again.
 type memberChoice struct {
 	keys    []*textfile.Key // all keys, at every depth
 	index   *nameIndex      // finds a key by its dotted path
@@ -75,8 +75,8 @@ func (c *memberChoice) parentOfAbsent(path string) *textfile.Key {
 	return nil
 }
 
-// choose recursively decides which of the keys and their members become columns. If onlyNamed is set, only the keys
-// that the job mentions do.
+// choose recursively decides which of the keys and their members become columns. If onlyNamed is set, it chooses only
+// the keys that the job mentions.
 func (c *memberChoice) choose(keys []*textfile.Key, onlyNamed bool) {
 	const remedy = ", so its members are not columns; to read some, give them types in data.columns, as OBJECT.KEY"
 	for _, k := range keys {

@@ -21,8 +21,8 @@ import (
 // Column holds the state needed to parse the values of one table column, such as its decimal separator and its unit.
 type Column struct {
 	// Classes holds the class names from the current file if the column is a Hugging Face ClassLabel or a list of them.
-	// Feature is the column type that Options.HFFeatures derives from the file's metadata, or "". If Feature is set,
-	// the fields contain class names instead of class numbers.
+	// Feature is the column type that Options.HFFeatures derives from the file's metadata, or "". If Feature is
+	// "category" or "list", the fields contain class names instead of class numbers.
 	Classes []string
 	Feature string
 
@@ -47,8 +47,8 @@ type Column struct {
 // read parses field as a number in the column's format.
 func (c *Column) read(field string) (float64, error) {
 	if c.inMemory && c.Rules.LocalSpellings() && cell.ParsePlain(field) == (cell.Plain{}) {
-		// Each Go string is parsed by itself. If its format is ambiguous, use the decimal separator of the training
-		// set.
+		// Values that are passed from Go have no file that could reveal their number format, so detect it for each
+		// string separately. If it is ambiguous, use the decimal separator of the training set.
 		alone := cell.Numbers{Unit: c.Unit}
 		_, err := alone.Read(field)
 		c.Comma = alone.Comma || errors.Is(err, cell.ErrDoubt) && c.expected == ","
@@ -64,8 +64,9 @@ func (c *Column) read(field string) (float64, error) {
 	return text.Read(field)
 }
 
-// follow replaces c with next, the same column in the table's next file, and carries over what must stay the same. The
-// next file may use a different number format, but not a different unit.
+// follow moves the column on to the table's next file. It replaces c with next, which is the column's state in that
+// file, and carries over what must stay the same. The next file may use a different number format, but not a different
+// unit.
 func (c *Column) follow(next Column) {
 	next.Remarks = c.Remarks
 	if c.Any() && (!next.typed || c.Unit == "%") {
@@ -102,7 +103,7 @@ func (c *Column) expect(trained shard.Column, same bool) {
 // columns for which the evidence is conclusive.
 func (r *Row) survey(next func() *readRow, whole bool) error {
 	// Numbers with a unit, such as "3,5 kg", count as evidence only for their own column, and only if they make up most
-	// of it. lead is how many more such numbers than plain ones a column has.
+	// of it. For each column, lead is the count of numbers with a unit minus the count of plain numbers.
 	seen, quantities, lead := make([]cell.Numbers, len(r.Columns)), make([]cell.Numbers, len(r.Columns)), make([]int, len(r.Columns))
 	for i := range seen {
 		seen[i].Rules = r.Options.Rules
@@ -150,9 +151,9 @@ func (r *Row) survey(next func() *readRow, whole bool) error {
 	return nil
 }
 
-// settle chooses the decimal separator for a column's ambiguous numbers. A file of records to predict is interpreted
-// from its own contents alone. The job's test and validation files fall back on the training file's separator,
-// expected.
+// settle chooses the decimal separator for a column's ambiguous numbers. expected is the separator that the training
+// file used. The job's test and validation files fall back on it. A file of records to predict does not, and stays
+// ambiguous unless its own contents or the job's data.decimal decide.
 func (r *Row) settle(n *cell.Numbers, table []cell.Numbers, expected string) {
 	if !r.isTraining {
 		decimal, confirms := r.Options.Decimal, expected

@@ -87,8 +87,8 @@ func (o *Options) predictsEachRow() bool { return o.Unlabeled && !o.Series }
 // readsMembers reports whether the members of JSON objects may be columns.
 func (o *Options) readsMembers() bool { return o.Rules.MembersAreColumns() && !o.WholeObjects }
 
-// advice returns text, which recommends the job field totals, quotes or rules. It returns "" if the job's data format
-// does not have those fields.
+// advice filters a piece of advice that recommends the job field totals, quotes or rules. It returns the advice
+// unchanged if the job's data format has those fields, and "" otherwise.
 func (o *Options) advice(text string) string {
 	if !o.HasSettings {
 		return ""

@@ -6,8 +6,8 @@ import (
 )
 
 const (
-	// parseAheadAfter is the number of records after which an uncached file switches to parsing in background
-	// goroutines. For smaller files the goroutines are not worth their cost.
+	// parseAheadAfter is the number of records after which a file that is read without a parse cache switches to
+	// parsing in background goroutines. For smaller files the goroutines are not worth their cost.
 	parseAheadAfter = 2048
 	// A block of parsed rows is closed once it reaches this many fields or bytes.
 	blockFields = 1 << 14

@@ -68,8 +68,7 @@ func (s *sheetRows) Next() (fields []string, err error) {
 // skip discards the first n buffered rows.
 func (s *sheetRows) skip(n int) { s.head, s.lines, s.texts = s.head[n:], s.lines[n:], s.texts[n:] }
 
-// pointGrouped matches an integer that uses points as thousands separators, with an optional unit, such as "1.250.000
-// €".
+// pointGrouped matches an integer that uses points as thousands separators and may have a unit, such as "1.250.000 €".
 var pointGrouped = regexp.MustCompile(`^[^\d.,]*[1-9]\d{0,2}(\.\d{3})+[^\d.,]*$`)
 
 // ungroup removes the points from text cells such as "3.000" in the columns where a point separates thousands.
@@ -173,7 +172,8 @@ func (f *file) beginWorkbook(data io.ReaderAt, size int64, wanted []shard.Column
 		}
 	}
 	s.skip(f.Above)
-	f.lastLine = f.Above // Count the skipped rows as already seen. Any other lines above the header are empty.
+	// Keep the skipped title rows from being counted as empty lines. Any other lines above the header are empty.
+	f.lastLine = f.Above
 	early, texts := &replay{s.head}, s.texts
 	if err := f.header(false); err != nil {
 		return err

@@ -66,14 +66,15 @@ func (r *Rows) skipNonRecord() bool {
 		r.skip(empty, r.line, 1)
 		r.lastEmpty, r.gap = r.line, true
 		if r.Options.Missing == "drop" {
-			// Give this row a number like any other dropped row, because the random split is based on row numbers.
+			// The skipped row still uses up a row number, like every row that is dropped for a missing value. The
+			// random split is based on row numbers.
 			r.Number++
 		}
 	case r.isSum():
 		r.skip(sumOfOthers, r.line, 1)
 		if !r.isOnlyTotal(&r.readRow) {
-			// Give this row a number, as the older parsing rules that keep it do, so that skip, take and the random
-			// split select the same records.
+			// Older parsing rules keep this row as a record. Let it use up a row number here too, so that skip, take
+			// and the random split select the same records under all rules.
 			r.Number++
 		}
 	case len(r.fields) == 1 && len(r.names) > 1 && queryFrame.MatchString(r.fields[0]):
@@ -147,7 +148,9 @@ func (r *Rows) seeEmptyLines() {
 	n := r.emptyLines
 	switch first := r.line - n; {
 	case n == 0:
-	case r.err == io.EOF: // These are blank rows after a row of totals, which isTotalRow counted but did not keep.
+	// These blank rows follow a final row of totals. isTotalRow counted them while reading ahead, but did not buffer
+	// them.
+	case r.err == io.EOF:
 		r.skip(empty, 0, n)
 	case r.Options.predictsEachRow() && r.json == nil && (r.sheet != nil || len(r.names) == 1):
 		for i := range n {

@@ -66,11 +66,12 @@ func inColumn(rows [][]string, at int, field string) bool {
 }
 
 // shorterHeader returns the index of the header, which may be shorter than the records. full is the index of the first
-// row that has the usual number of fields.
+// row that has the usual number of fields. There are two cases in which the header lies above that row:
 //
-// If that row is a record that ends in extra separators or remarks, then the header is a shorter row above it, and so
-// are any records in between. If it is any other record, a row directly above it that lacks just one field is taken as
-// the header. There is no way to know which name that header lacks, so reading its records will fail with an error.
+//   - The row is a record that ends in extra separators or remarks. The header is then a shorter row above it, and any
+//     rows in between are records without those extras.
+//   - The row is any other record, and the row directly above it has just one field fewer. That row is taken as the
+//     header. There is no way to know which name it lacks, so reading the records will fail with an error.
 func shorterHeader(table [][]string, full int) (at int) {
 	first, below := table[full], table[full+1:]
 	for at = full; at > 0 && !hasWordAboveNumbers(table[at], below); at-- {
@@ -112,8 +113,9 @@ func usualWidth(rows [][]string) (width, count int) {
 	return width, count
 }
 
-// isRecord reports whether the row first looks like a record rather than a header. It does if it has no word above a
-// numeric column, and at least half of its fields either recur in the rows below or are numbers other than years.
+// isRecord reports whether the first row of a table looks like a record rather than a header. A record has no word
+// above a numeric column, and at least half of its fields either recur in the rows below or are numbers other than
+// years.
 func isRecord(first []string, below [][]string) bool {
 	alike := 0
 	for at, field := range first {
@@ -125,8 +127,8 @@ func isRecord(first []string, below [][]string) bool {
 	return alike > 0 && 2*alike >= len(first) && !hasWordAboveNumbers(first, below)
 }
 
-// hasWordAboveNumbers reports whether the row first has a word above a column of mostly numbers, which suggests that it is a
-// header.
+// hasWordAboveNumbers reports whether the first row of a table has a word above a column of mostly numbers, which
+// suggests that the row is a header.
 func hasWordAboveNumbers(first []string, below [][]string) bool {
 	for at, field := range first {
 		if isNumber(field) || cell.MissingNumber(field) || field == cell.NullOfSQL {

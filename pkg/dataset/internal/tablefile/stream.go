@@ -20,14 +20,14 @@ type stream struct {
 	Reader rowReader
 	ctx    context.Context // context of the current pass
 	doing  string          // for progress reports
-	text   *textfile.Text  // nil if the file is binary
-	sheet  *sheetRows      // nil if it is not a workbook
-	json   *facts          // nil if it is not JSON
+	text   *textfile.Text  // the decoded text; nil if the file is binary
+	sheet  *sheetRows      // the sheet being read; nil if the file is not an Excel workbook
+	json   *facts          // the column names and record ids of a JSON file; nil for other formats
 	typed  bool            // The file format has typed values, so an empty field is a null.
 
-	cache    *parsecache.File // nil if the parsed blocks are not cached
+	cache    *parsecache.File // the file's entries in the parse cache; nil if there is no cache
 	settings []any            // the parser settings that form the cache key
-	cursor   *cursor          // nil while rows are read directly from Reader
+	cursor   *cursor          // reads parsed blocks; nil while rows are read directly from Reader
 	direct   readRow          // the most recent row that was read directly from Reader
 	ahead    []readRow        // rows that were read in advance
 	reads    int64            // number of rows read so far, which identifies a row consistently across passes

@@ -114,7 +114,7 @@ func (s *sumScanner) parse(at int, row *readRow) sums.Number {
 	n := sums.Number{v, v}
 	if !ok && isNumber(field) {
 		n[0], n[1] = cell.Meanings(field)
-		// If the number format is unambiguous, use the same value for both interpretations.
+		// Meanings returns 0 for an interpretation that is impossible. In that case, use the other value for both.
 		n, ok = sums.Number{cmp.Or(n[0], n[1]), cmp.Or(n[1], n[0])}, true
 	}
 	if !ok || !(math.Abs(n[0])+math.Abs(n[1]) <= math.MaxFloat32) {
@@ -162,8 +162,9 @@ func (f *file) isSum() bool {
 	return len(f.sums) == 0 && f.footer
 }
 
-// isOnlyTotal reports whether row, which is a sum, ends the file and is the only row labeled with a word such as
-// "Total". Every version of the parsing rules skips such a row.
+// isOnlyTotal reports whether row, which is a sum of other rows, ends the file and is the only row labeled with a word
+// such as "Total". Every version of the parsing rules skips such a row, whereas older versions keep other sums as
+// records.
 func (f *file) isOnlyTotal(row *readRow) bool {
 	if f.hadTotal || len(f.names) < 2 {
 		return false

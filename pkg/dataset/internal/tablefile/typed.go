@@ -244,7 +244,7 @@ func (f *file) makeTypedColumns(wanted []shard.Column) {
 	byName := firstByName(wanted)
 	for at, name := range f.names {
 		c := f.typedColumn(name)
-		// The training set had percentages, and a spreadsheet stores 15% as 0.15.
+		// If the training column held percentages, expect them here too, because a spreadsheet stores 15% as 0.15.
 		if want := byName[name]; want != nil && !f.isTraining && want.Unit == "%" {
 			c.Expect("%")
 		}

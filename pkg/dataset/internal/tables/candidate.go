@@ -19,10 +19,10 @@ import (
 )
 
 const (
-	// These thresholds apply to a column that looks like an identifier. They are fractions of the target's variance
-	// that the other inputs leave unexplained. The column gets a warning if it explains minWarned of that variance, and
-	// becomes an input if it explains minUsed. A weaker column would do more harm than good, because a network
-	// memorizes the rows by the column's unique words.
+	// These thresholds apply to a column that looks like an identifier. Both are fractions of the residual variance,
+	// which is the variance of the target that the other inputs leave unexplained. The column gets a warning if it
+	// explains at least minWarned, and can become an input if it explains at least minUsed. A weaker column would do
+	// more harm than good, because a network memorizes the rows by the column's unique words.
 	minWarned, minUsed = 0.03, 0.15
 	// minTestedRows is the number of rows that the statistical test of words needs. With fewer rows, the test may miss
 	// even words that determine the target.
@@ -126,8 +126,8 @@ type tokens struct {
 }
 
 // tokenize splits each of the column's values into tokens. A value that has occurred before gets no tokens, because the
-// test must measure how well unseen values predict the target. Repeated values are kept only in a column that has no
-// name, since that column is ignored for lack of a name.
+// test must measure how well unseen values predict the target. The exception is a column without a name. It is ignored
+// for lack of a name and not because its values are unique, so its repeated values count too.
 func (c *candidate) tokenize(split func(string) []string) tokens {
 	t, index, seen := tokens{rows: make([][]int32, len(c.values))}, map[string]int32{}, map[string]bool{}
 	for row, v := range c.values {
@@ -198,9 +198,9 @@ func (c *candidate) parts(split func(string) []string) tokens {
 	return t
 }
 
-// reading is one way to extract features from a candidate column, together with the text of its warning. finding
-// describes what predicts the target, with %q as a placeholder for the best token. advice tells the user how to use the
-// column.
+// reading is one way to extract features from an identifier-like column, together with the warning to give if the
+// features predict a target. finding is the part of the warning that describes the features, with %q as a placeholder
+// for the most predictive token. advice tells the user how to use the column.
 type reading struct {
 	tokens
 	finding, advice string
@@ -244,8 +244,9 @@ func (c *candidate) mayPredict() bool {
 	})
 }
 
-// explains tests the reading's tokens against the residuals of each target. It returns the largest fraction of variance
-// that they explain, and a phrase that describes the finding for a warning.
+// explains tests how well the reading's tokens predict the residuals of each target, which are what the other inputs
+// leave unexplained. It returns the largest fraction of variance that the tokens explain, and a phrase that describes
+// this finding for a warning.
 func (r reading) explains(targets [][][]float64) (fraction float64, finding string) {
 	for _, residuals := range targets {
 		if f, best := stats.Explained(residuals, r.rows, len(r.names)); f > fraction {
@@ -255,9 +256,9 @@ func (r reading) explains(targets [][][]float64) (fraction float64, finding stri
 	return fraction, finding
 }
 
-// judge tests the column against the residuals of the targets. It reports whether the column should become a text
-// input, and returns a warning or "". Only phrases become inputs automatically, because a code that predicts the target
-// may well have been derived from the target.
+// judge tests whether the column predicts the residuals of the targets. It reports whether the column should become a
+// text input, which requires usable to be true, and returns a warning or "". Only phrases become inputs automatically,
+// because a code that predicts the target may well have been derived from the target.
 func (c *candidate) judge(targets [][][]float64, usable bool) (used bool, warning string) {
 	var readings []reading
 	if c.looksLikePhrases() {

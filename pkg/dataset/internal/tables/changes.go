@@ -20,8 +20,8 @@ import (
 //
 // A value is "new" if the training set has nothing like it. A column has "changed" if a single new value fills most
 // rows, or if new or missing values fill nearly all rows. A date column has also changed if most of its dates are later
-// than the training set, however slightly, because a model that was trained on one year confuses the passage of time
-// with the month.
+// than the training set, however slightly. The reason is that a model that was trained on a single year cannot tell a
+// trend over time from an effect of the month.
 
 const (
 	// minChangeRows is the number of rows needed to detect a change. Fewer rows may share a value by chance.
@@ -37,14 +37,14 @@ type newValues struct {
 	rows, missing int64
 	first         string
 	counts        map[string]int64
-	// later counts the dates after the end of the training set. nextYear counts those dates that are at most a year
-	// after it.
+	// later counts the dates after the last date in the training set. nextYear counts only those that are at most a
+	// year later than that date.
 	later, nextYear int64
 }
 
-// change describes how one input column of the new records has drifted from the training set. If value is not "", the
-// change applies only to rows with that value. If Later is set, it applies only to dates after the training set and no
-// later than until.
+// change describes how one input column of the records to predict has drifted from the training set. If the field value
+// is not "", the change affects only the rows that contain that value. If Later is set, it affects only the dates that
+// lie between the end of the training set and the time until.
 type change struct {
 	drift.Change
 	input      int
@@ -68,9 +68,9 @@ func (c *RowEncoder) isNew(col *csvColumn) bool {
 	return false
 }
 
-// hasDateIn reports whether any date in the row that was just encoded falls in the given year. This identifies a
-// numeric column of years. If the training set spans many years, the following year lies within the margin of the
-// training range, but should still count as new.
+// hasDateIn reports whether any date in the row that was just encoded falls in the given year. It is used to recognize
+// a numeric column that holds years. The year after the training set should count as a new value there, even though it
+// lies within the tolerated margin around a training range of many years.
 func (c *RowEncoder) hasDateIn(year float64) bool {
 	return slices.ContainsFunc(c.Inputs, func(col csvColumn) bool {
 		return col.Type == core.ColDate && float64(time.Unix(int64(col.latest), 0).UTC().Year()) == year
@@ -139,7 +139,7 @@ func (n *newValues) change(rows int64, high float64) change {
 		return change{Change: drift.Change{Rows: n.missing}}
 	case float64(n.rows) >= nearlyAll*float64(rows-n.missing) && 2*n.rows > rows:
 		return change{Change: drift.Change{Rows: n.rows, Example: wording.Clip(n.first)}}
-	// The few dates that are even later may have a mistyped year.
+	// Flag only the dates within a year of the training set. The few that are even later may have a mistyped year.
 	case 2*n.nextYear > rows && float64(n.nextYear) >= nearlyAll*float64(n.later):
 		return change{Change: drift.Change{Rows: n.nextYear, Later: true}, until: high + yearSeconds}
 	case 2*n.later > rows:
@@ -148,8 +148,8 @@ func (n *newValues) change(rows int64, high float64) change {
 	return change{}
 }
 
-// rowChanges returns the column changes that affect the row that was just encoded. The first row also reports every
-// change in the batch, because only the first warnings of a stream are shown to the user.
+// rowChanges returns the drifted columns that affect the row that was just encoded. The first row also carries the
+// drift of every column in the batch, because only the first warnings of a stream are shown to the user.
 func (c *RowEncoder) rowChanges() drift.Changes {
 	var shared, reported []drift.Change
 	for i := range c.changes {

@@ -64,7 +64,7 @@ func (o *CSV) howToLeaveOut(input, column string) string {
 	if len(o.Inputs[input]) == 1 {
 		edit = "remove this input with its layers and groups"
 	}
-	// Remove the backticks, because the flag is placed inside a command that is already quoted.
+	// Remove the backticks around the flag, because it is placed inside a command that already has them.
 	flag := strings.Trim(remedy.Column(column, core.ColIgnore), "`")
 	return fmt.Sprintf("%s. If init wrote this job, repeat that command: `lockstep init … --force %s`", edit, flag)
 }
@@ -93,8 +93,8 @@ func (o *CSV) checkInputs(bad core.Reporter) {
 		if input == "" || len(o.Inputs[input]) == 0 && input != o.OtherColumns {
 			bad(path, "an input needs a name and at least one column")
 		} else if mix := mixedTypes(columns); mix != "" && (!o.IsText(input) || input == o.OtherColumns) {
-			// A pair of text columns is accepted here. tableFeatures rejects it later unless it has a pretrained
-			// tokenizer.
+			// IsText lets a pair of text columns pass this check. tableFeatures rejects the pair later unless it has a
+			// pretrained tokenizer.
 			bad(path, "has %s; expected one text, one image, only ids, or numbers, categories, dates, lists and vectors: make several inputs of them", mix)
 		}
 	}

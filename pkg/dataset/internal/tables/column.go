@@ -26,9 +26,9 @@ type csvColumn struct {
 	slot      []byte        // the column's bytes within that buffer; nil if the encoded length varies
 	mask      int           // for a target, the index of the field that holds its loss mask; -1 if there is none
 	queued    int           // index in quantileQueue.columns, or -1 if the column is encoded immediately
-	similar   *cell.Similar // finds categories by approximate spelling; built when the first unknown word appears
+	similar   *cell.Similar // finds categories regardless of case and spacing; built on first use
 	isUnknown bool          // The current row's category is not in the training set.
-	latest    float64       // the most recently encoded date, or the most extreme element of the most recent vector
+	latest    float64       // the last date that was encoded, in Unix seconds, or the most extreme element of the last vector
 	stats.Accumulator
 	lookalike cell.Lookalike // detects values that parse as dates but may be something else
 	otherZone string         // warning about the first timestamp whose time zone contradicts data.zones
@@ -210,9 +210,9 @@ func (c *RowEncoder) addPlane(columns []csvColumn, variable bool) []csvColumn {
 	return columns
 }
 
-// setDefaultNames sets the column names c1, c2, … for a file of new records that has no header. The file is assumed to have the
-// same columns as the training set. Their number is known, because each one is mentioned either in the manifest or in
-// the job.
+// setDefaultNames sets the column names c1, c2, … for a headerless file of records to predict. The file is assumed to
+// have the same columns as the training file. Counting the names in the manifest and the job gives the number of
+// columns, because each column appears in at least one of the two.
 func (o *CSV) setDefaultNames(m *shard.Manifest) {
 	if o.Header || len(o.Names) > 0 || len(o.Inputs) > 0 {
 		return

@@ -45,8 +45,8 @@ func ReviewColumns(ctx context.Context, given CSV, e *core.Env, train core.Split
 	if err != nil {
 		return err
 	}
-	// Only the test for memorized inputs could apply, and the table is too large for it, so save the two passes over
-	// the file.
+	// There are no identifiers or leaks to test, and the table is too large for the in-memory test of memorized inputs.
+	// Returning now saves two passes over the file.
 	if len(candidates) == 0 && !hasLeak(t) && spareCells(t) < 0 {
 		return nil
 	}
@@ -56,7 +56,7 @@ func ReviewColumns(ctx context.Context, given CSV, e *core.Env, train core.Split
 	noise := newNoiseTest(s.opts, t, suspectsOf(&given, t, texts != TestTexts))
 	leaks := newLeakTest(s.opts, namesOf(t))
 	for _, c := range candidates {
-		// Test this ignored column for leaks too, because the review may turn it into a text input.
+		// Test ignored columns for leaks too, because the identifier test may turn them into text inputs.
 		if c.Type == core.ColIgnore {
 			leaks.types[c.at] = core.ColText
 		}

@@ -81,7 +81,7 @@ type CSV struct {
 	MaxCategories int
 	// Dates is the order of day and month in ambiguous dates: "dmy", "mdy" or "".
 	Dates string
-	// Zones records, for each date column, how the timestamps in the training set were written: "none" for local times
+	// Zones records how the training set wrote the timestamps of the listed date columns: "none" for local times
 	// without a time zone, or "utc" for times with a zone.
 	Zones map[string]string
 	// Image configures how the files in image columns are decoded and resized. If it is nil, images are 64 x 64 with
@@ -138,7 +138,7 @@ type CSV struct {
 	fitted  *shard.Manifest   // the training set's manifest; nil while the encoders are still being fitted
 }
 
-// Reader implements Options. It is called by package dataset, and is not meant for other programs.
+// Reader implements dataset.Options. It is called by package dataset, and is not meant for other programs.
 func (o *CSV) Reader() core.Reader {
 	return core.Reader{Fit: o.fit, Planes: o.planes, Load: o.load, Each: o.each, Values: o.values, Hooks: o.hooks()}
 }
@@ -309,7 +309,7 @@ func Decode(a nn.Args, bad core.Reporter) *CSV {
 		o.Inputs = inputs
 	}
 	o.indexInputs()
-	defer func() { o.inputOf = nil }() // Drop the index on return, because callers may change Inputs.
+	defer func() { o.inputOf = nil }() // Drop the column index, which goes stale if a caller changes Inputs.
 	o.checkTargets(bad)
 	o.checkSplit(a, bad)
 	if o.Weight != "" && (IsTarget(o, o.Weight) || ColumnType(o, o.Weight) != core.ColNumber) {

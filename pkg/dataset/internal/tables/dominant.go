@@ -7,11 +7,11 @@ import (
 )
 
 const (
-	// minDeviations is how far a value must be from the mean of the column's other values, in their standard
-	// deviations, to count as a dominant outlier.
+	// minDeviations is how far a value must be from the mean of the column's other values to count as a dominant
+	// outlier. The unit is the standard deviation of those other values.
 	minDeviations = 10
-	// A single outlier gets a warning if it accounts for this fraction of its column's variance. The threshold is
-	// higher for inputs, which often have long tails and suffer less from them.
+	// A single outlier gets a warning if it accounts for more than this fraction of its column's variance. The
+	// threshold is higher for inputs, where long tails are common and do less harm.
 	targetFraction, inputFraction = 0.5, 0.9
 	maxDominatedInputs            = 3
 )

@@ -47,7 +47,7 @@ type RowEncoder struct {
 	RowWarnings []core.Warning     // warnings about the current row
 	gapWarnings int                // how many of RowWarnings are about missing values
 	rowsSeen    int64              // number of rows of the current file or stream that were not dropped
-	outside     int                // how many of the current row's data.other_columns values are outside the training range
+	outside     int                // number of the current row's data.other_columns values outside the training range
 	others      int                // how many columns data.other_columns covers
 	exponents   map[[2]string]bool // set of (column, category) pairs whose category is written with an exponent, such as 2e+06
 	dateOrders  map[int]string     // day/month order, by field index, of the columns in which an ambiguous date has appeared
@@ -345,7 +345,7 @@ func (c *RowEncoder) putNumber(col *csvColumn, v float64) error {
 		return c.Rows.Source.LineErrorf(c.Rows.Line, "column %q: %v is too far from the training set's values (%v ± %v); correct it",
 			col.Name, v, col.Shift, col.Scale)
 	}
-	// In a time series the target is also an input, so skip the target's copy to avoid warning twice.
+	// A time series encodes its target twice, as an input and in plane 1. Check only the input, to warn only once.
 	if !c.training && (!c.Opts.isSeries || col.plane != 1) {
 		c.checkNumber(col, v)
 	}

@@ -17,8 +17,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// These constants limit the number of distinct values in a category input, a class target and an id column. The limits
-// matter because every value is stored in the manifest.
+// These constants limit the number of distinct values in a category input, a class target and an id column. A column
+// with more values is unlikely to be categorical, and every value has to be stored in the manifest.
 const (
 	maxCategories = 10_000
 	maxClasses    = 1 << 16
@@ -34,7 +34,8 @@ func (o *CSV) fit(ctx context.Context, e *core.Env, from core.Split, m *shard.Ma
 	if err != nil {
 		return nil, err
 	}
-	// Only the first version of the splitter, which draws each row independently, needs a Stratifier.
+	// The first version of the splitting algorithm holds out each row independently at random. Only that version needs
+	// a Stratifier, which adjusts the probability of being held out for each class.
 	var draws *partition.Stratifier
 	if s.Holdout == nil && (s.Part.Fraction > 0 || s.Part.Validation.Fraction > 0) && ColumnType(o, ClassTarget(o)) == core.ColCategory && !o.isSeries && s.Part.Group == "" {
 		draws = &partition.Stratifier{Part: s.Part, Stratify: s.Part.Stratify}
@@ -43,8 +44,8 @@ func (o *CSV) fit(ctx context.Context, e *core.Env, from core.Split, m *shard.Ma
 	if draws == nil || err != nil {
 		return nil, err
 	}
-	// If some classes need their own sampling thresholds, different rows end up in the training set, so fit again on
-	// those rows.
+	// If the Stratifier has adjusted the probability of any class, different rows end up in the training set. In that
+	// case, fit again on the new training rows.
 	s.Part.Thresholds, s.Part.Validation.Thresholds = draws.Thresholds()
 	if len(s.Part.Thresholds)+len(s.Part.Validation.Thresholds) == 0 {
 		return nil, nil
@@ -54,8 +55,8 @@ func (o *CSV) fit(ctx context.Context, e *core.Env, from core.Split, m *shard.Ma
 	return nil, s.learn(ctx, m, nil)
 }
 
-// learn reads a split, fits an encoder to each column, and stores the result in m. If draws is not nil, learn also adds
-// every record to it, including held-out records.
+// learn reads a split, fits an encoder to each column, and stores the result in m. If the stratifier draws is not nil,
+// learn also adds every record to it, including held-out records.
 func (s csvSource) learn(ctx context.Context, m *shard.Manifest, draws *partition.Stratifier) error {
 	o := s.opts
 	rows, err := s.namedRows(ctx, "fitting")
@@ -69,7 +70,8 @@ func (s csvSource) learn(ctx context.Context, m *shard.Manifest, draws *partitio
 	if s.Holdout != nil {
 		classes = slices.DeleteFunc(slices.Clone(learners), func(l *learner) bool { return !IsTarget(o, l.name) || l.kind != core.ColCategory })
 	}
-	// Record missing values in held-out rows too, so that the split does not decide which keys new records must have.
+	// Record missing values in held-out rows too. A column that never had a missing value becomes a required key in
+	// prediction requests, and that should not depend on the random split.
 	recordsGaps := o.rules().RecordsGaps()
 	rows.IncludeHeldOut = draws != nil || len(classes) > 0 || recordsGaps
 	required := slices.DeleteFunc(slices.Clone(learners), func(l *learner) bool { return !o.skipsRow(l.name) })

@@ -45,8 +45,9 @@ func (o *CSV) shardBytes(files, _ int64) int64 {
 	return max(files-tables, 0) * images.PixelBytes(o.Image)
 }
 
-// given fills in the input description of m without reading any training data. If there are pretrained tokenizers, the
-// inputs are their texts. Otherwise the inputs are the given columns, as unscaled numbers.
+// given describes the model's inputs in the manifest m without reading any training data. If the job has pretrained
+// tokenizers, the inputs are the text columns that they encode. Otherwise the inputs are the listed columns, as
+// unscaled numbers.
 func (o *CSV) given(m *shard.Manifest, columns []string) error {
 	if len(o.Tokenizers) > 0 {
 		return o.givenTexts(m)

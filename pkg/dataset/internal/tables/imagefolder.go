@@ -18,9 +18,10 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// This file finds the subfolder that contains a column's images when the table lists only file names. The choice is
-// made separately for each table from its first few names, so train.csv and test.csv may use the same names for
-// different files. An uploaded dataset contains only the files that were found, which leads to the same choice again.
+// This file finds the subfolder that contains a column's images when the table lists only file names. The subfolder is
+// chosen separately for each table, from the first few file names in it. train.csv and test.csv may therefore use the
+// same names for different files. An upload of the dataset contains only the files that were found, so the same
+// subfolder is chosen again on the receiving side.
 
 const (
 	probedNames   = 10
@@ -177,7 +178,7 @@ func (s csvSource) findImages(ctx context.Context, t *profile.Table) error {
 		}
 		switch r := s.locateImages(ctx, []string{c.Name}, NamedColumns(s.opts)); {
 		case r == nil:
-		// Reading the column would drop the rows without an image, and so change the split.
+		// Using the column as an input would drop the rows without an image, and so change the split.
 		case len(r.subfolders[c.Name]) == 1 && s.opts.Missing == "drop" && c.Missing > 0:
 			t.Warnings = append(t.Warnings, profile.Warning{Column: c.Name,
 				Message: fmt.Sprintf("is not read as images, as the rows without one would be dropped; use %s to read it", remedy.Column(c.Name, "image"))})

@@ -112,8 +112,8 @@ func tableFeatures(o *CSV, fit shard.Fit) ([]shard.Feature, error) {
 	return features, nil
 }
 
-// inputPlanes returns how the inputs of the fitted table are stored in shards, with one plane per input, and how they
-// appear to the model.
+// inputPlanes describes the inputs of a fitted table in two ways. planes has the byte column that shards store for each
+// input, and in has the shapes that the model sees.
 func inputPlanes(o *CSV, fit shard.Fit) (planes []shard.Plane, in shard.Input, err error) {
 	features, err := tableFeatures(o, fit)
 	for _, f := range features {
@@ -163,8 +163,8 @@ func (o *CSV) planes(m *shard.Manifest, labelled bool) ([]shard.Plane, error) {
 	return planes, errors.Join(err, core.SameInput(m, in.Shape, in.Tokens))
 }
 
-// TargetPlanes returns how the targets and the weight are stored in shards. Each named target is followed by a plane
-// for its loss mask, and the weight comes last.
+// TargetPlanes returns the planes, or stored byte columns, that hold the targets and the weight in a shard. Each named
+// target is followed by a plane for its loss mask, and the weight comes last.
 func TargetPlanes(o *CSV, m *shard.Manifest) (planes []shard.Plane) {
 	values := func(t shard.Target, n int) shard.Plane {
 		if t.Kind == shard.Value {

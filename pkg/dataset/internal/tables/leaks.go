@@ -86,8 +86,8 @@ func cellOf(rows *tablefile.Rows, at int, kind string) leak.Cell {
 	return leak.Word(field)
 }
 
-// report stores the leaks found in the training rows in t. They replace the leaks that profiling found earlier, which
-// were based on all rows. o must have the final column types.
+// report updates the profile t with the leaks that were found in the training rows. They replace the leaks that
+// profiling found earlier, which were based on all rows. o must have the final column types.
 func (l *leakTest) report(t *profile.Table, o *CSV) {
 	for at := range t.Columns {
 		if c := &t.Columns[at]; c.Leak != "" {

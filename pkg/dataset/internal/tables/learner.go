@@ -25,7 +25,7 @@ type learner struct {
 	values, missing int64
 	lists           int64                 // how many values of a text column were lists
 	longest         int                   // length of the longest list in a column of hard negatives
-	numbers         *encoder.NumberFitter // same as Fitter for a numeric column; nil otherwise
+	numbers         *encoder.NumberFitter // the embedded Fitter with its concrete type if the column is numeric; nil otherwise
 	pending         []float64             // numbers collected since the last call to fitPending
 	fitting         []float64             // numbers that fitPending is passing to the fitter in the background
 	optional        bool                  // At least one row has no value in this column.

@@ -120,7 +120,8 @@ func MeansMissing(o *CSV, typ, field string) bool {
 }
 
 // minEmptiedRows is the number of rows that must lack a value before a column gets a warning, if that column may have
-// been sparse in training too. The manifest does not record how many training values were missing.
+// been sparse in training too. Those rows must also make up core.MinEmptiedFraction of all rows so far. The thresholds
+// are high because the manifest does not record how many training values were missing.
 const minEmptiedRows = 50
 
 // warnOfGap warns about a missing input value outside the training set. Unless the manifest proves that the column was

@@ -26,13 +26,13 @@ const (
 	minProseWords = 12
 	// maxHeldCells limits how many fields and words are kept in memory to test whether columns are useful.
 	maxHeldCells = 8 << 20
-	// maxInteractions limits the total number of tests for interactions between pairs of columns, which matters for
-	// wide tables.
+	// maxInteractions limits the total number of tests for interactions between a memorizable column and other columns.
+	// Without a limit, a wide table would need too many.
 	maxInteractions = 8192
 )
 
-// spareCells returns how many words of text fit within maxHeldCells once all of the table's fields are in memory. It is
-// negative if the fields alone exceed the limit.
+// spareCells returns how many words of text can still be kept in memory, under the limit maxHeldCells, in addition to
+// all of the table's fields. It is negative if the fields alone exceed the limit.
 func spareCells(t *profile.Table) int64 { return maxHeldCells - t.Rows*int64(len(t.Columns)) }
 
 // suspect is an input column with so many rare values or words that a network could use it to memorize the training
@@ -54,9 +54,10 @@ func suspectsOf(given *CSV, t *profile.Table, keepTexts bool) (all []*suspect) {
 		case spare < 0, c.Task == profile.Multilabel:
 			return nil
 		case c.Task != "" && len(given.Targets) > 1 && 2*c.Missing > t.Rows/int64(len(given.Targets)):
-			return nil // The test uses only rows that have every target, and too few rows do.
+			return nil // The test needs rows that have every target, and there may be too few of them.
 		case !isInferredInput(given, c.Name):
-		// Ignoring this column would bring back the rows that it drops, and so change the split.
+		// Rows without a value in this column are dropped. Ignoring the column would bring them back, and so change the
+		// split.
 		case given.Missing == "drop" && c.Missing > 0:
 		case c.Type == core.ColText && !keepTexts && words <= spare:
 			spare -= words
@@ -225,14 +226,16 @@ func (n *noiseTest) useless(ctx context.Context) []*suspect {
 		responses++
 	}
 
-	// Then test the columns that failed for interactions with other columns.
+	// Then test whether the columns that do not help alone interact with other columns.
 	budget := maxInteractions / max(len(left)*responses, 1)
 	return slices.DeleteFunc(left, func(s *suspect) bool { return ctx.Err() != nil || n.helpsTogether(s, pairs, budget) })
 }
 
 // isRelatedText reports whether a text column should be kept even if it adds nothing beyond the other columns. A
-// network benefits from prose that predicts a target by itself, such as a review next to its rating. If the target's
-// classes are small, the data cannot support a stricter test than that, and the classes must be tested together.
+// network benefits from prose that predicts a target by itself, such as a review next to its rating.
+//
+// The test is more lenient if data are scarce. With very few rows, every text is kept. If the target's classes are
+// small, prose is always kept, and a shorter text only has to pass a weak test against all classes together.
 func (n *noiseTest) isRelatedText(s *suspect) bool {
 	if s.Type != core.ColText {
 		return false
@@ -262,9 +265,10 @@ func (s *suspect) explained(residuals []float64) float64 {
 	return fraction
 }
 
-// requiredFraction returns the fraction of the residual variance that the column must explain to be worth keeping. The threshold
-// grows with the harm that memorization can do. For a text, that depends on how many of its words are rare. For a
-// category, it depends on how many rows have a unique value, because about as many new rows will have an unknown value.
+// requiredFraction returns the fraction of the residual variance that the column must explain to be worth keeping. The
+// threshold grows with the harm that memorization can do. For a text, the harm depends on how many of its words are
+// rare. For a category, it depends on the fraction of rows whose value occurs only once, because about the same
+// fraction of future rows will have an unknown value.
 func (s *suspect) requiredFraction() float64 {
 	var rare, all float64
 	for _, count := range stats.CountTokens(s.words, len(s.index)) {
@@ -276,23 +280,26 @@ func (s *suspect) requiredFraction() float64 {
 	return minUsed * rare / max(all, 1)
 }
 
-// helpsAlone reports whether column s by itself explains enough of the residuals to be kept. byOthers is the fraction
-// of the target's variance that the other columns explain. Memorizing s cannot cost more than that, so explaining more
-// than byOthers is always enough.
+// helpsAlone reports whether column s by itself explains enough of the residuals to be kept.
+//
+// byOthers is the fraction of the target's variance that the other columns explain. That is the most that a model can
+// lose by memorizing s, so a column that explains more than byOthers is always kept.
 func (n *noiseTest) helpsAlone(s *suspect, residuals []float64, byOthers float64) bool {
 	fraction := s.explained(residuals)
 	if s.Type != core.ColText {
 		if !n.column(s.Name).groups.Explains(residuals) {
 			return false
 		}
-		// The test above is more sensitive than s.explained, which may have returned 0 for a real effect.
+		// groups.Explains has found an effect, and is the more sensitive test. If the effect was too small for
+		// s.explained to detect, assume the smallest fraction that s.explained can detect.
 		fraction = max(fraction, stats.MinExplained(n.rows))
 	}
 	return fraction >= s.requiredFraction() || fraction > max(byOthers, 0)
 }
 
-// helpsTogether reports whether column s interacts with another column, that is, whether the other column's effect on a
-// target depends on s. It runs about budget tests per target response, on a sample of the rows.
+// helpsTogether reports whether column s interacts with another column, so that the other column's effect on a target
+// depends on s. It works on a sample of the rows. budget is the approximate number of tests to run for each numeric
+// vector that represents a target.
 func (n *noiseTest) helpsTogether(s *suspect, pairs *stats.Interactions, budget int) bool {
 	own, requiredFraction := pairs.Tokens(s.words, len(s.index)), s.requiredFraction()
 
@@ -312,7 +319,7 @@ func (n *noiseTest) helpsTogether(s *suspect, pairs *stats.Interactions, budget 
 			if s.Type != core.ColText && pairs.ExplainedByBoth(own, groups, requiredFraction) {
 				return true
 			}
-			budget-- // Charge the budget for the test above, even if the column's values are too rare to yield indicators.
+			budget-- // Count this column against the budget, even if its values are too rare to yield any 0/1 indicators.
 			partners = append(partners, groups.Indicators()...)
 		}
 	}

@@ -46,7 +46,8 @@ type quantileQueue struct {
 type quantileBatch struct {
 	records []core.Record
 	planes  [][]byte // for each output buffer, the bytes of all records concatenated
-	// shape (records+1, columns), with NaN for a missing value; the extra row belongs to the record being read
+	// values holds the numbers to encode, with shape (records+1, columns) and NaN for a missing value. The extra row
+	// belongs to the record that is being read.
 	values []float64
 }
 

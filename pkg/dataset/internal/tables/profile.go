@@ -106,7 +106,7 @@ func (n *numberSniffer) parse(at int, field string) (float64, bool) {
 	v, err := n.rows.Read(at, field)
 	if errors.Is(err, cell.ErrDoubt) {
 		if n.ambiguous[at] == "" {
-			// Parse scans the whole table, whose other rows may resolve the ambiguity.
+			// Unlike Read, Parse scans the whole file, whose other rows may resolve the ambiguity.
 			if v, err := n.rows.Parse(at, field); err == nil {
 				return v, true
 			}
@@ -135,9 +135,9 @@ func (n *numberSniffer) warn(t *profile.Table) {
 	}
 }
 
-// diagnose is called when a field of the training table fails with the error first. It profiles the table and returns
-// an error that lists the problems of all columns, along with the job options that solve them. If it finds no other
-// problem, it returns first.
+// diagnose improves the error message after a field of the training table has failed to parse. It profiles the table
+// and returns an error that lists the problems of all columns, along with the job options that solve them. If it finds
+// no other problem, it returns the original error, first.
 func (s csvSource) diagnose(ctx context.Context, first error) error {
 	t, _, err := s.profile(ctx, false)
 	if err != nil {

@@ -25,7 +25,7 @@ const (
 	reviewRows      = 5000
 	reviewCells     = 1 << 19
 	previewRows     = 1000
-	reviewResponses = 64 // maximum number of response vectors tested, summed over all targets
+	reviewResponses = 64 // limit on the 0/1 indicators and rank vectors that represent all targets together
 )
 
 // Typed returns a copy of o with the column types and parsing settings that were inferred in the profile t. An
@@ -107,7 +107,7 @@ func (test *identifierTest) report(ctx context.Context, given CSV, s csvSource, 
 	texts := map[string]string{}
 	var warnings []profile.Warning
 	for _, c := range test.candidates {
-		// Do not use a column whose missing values would drop rows, because that would change the split.
+		// Do not make the column an input if its missing values would drop rows, because that would change the split.
 		usable := s.opts.rules().ReviewsColumns() && (given.Missing != "drop" || c.Missing == 0)
 		used, message := c.judge(targets, usable)
 		if !used && usable && test.keepsPhrases && c.isPhrases(targets) {
@@ -238,14 +238,16 @@ func sampledColumns(t *profile.Table, weight string) (inputs []*heldColumn, targ
 }
 
 // residualsOf fits an additive model of the inputs to each target, and returns the residuals with shape (target,
-// response, row). It omits targets that the inputs already predict almost perfectly.
+// response, row). A response is one of the numeric vectors that represent a target, such as the 0/1 indicator of one
+// class. Targets that the inputs already predict almost perfectly are omitted.
 func residualsOf(targets []*sampledTarget, inputs []*heldColumn) (all [][][]float64) {
 	var factors []stats.Factor
 	for _, c := range inputs {
 		if c.index != nil {
 			factors = append(factors, c.groups)
 		} else if len(inputs) > 1 || !followsRows(c.numbers) {
-			// Skip a sole input that looks like row numbers. It was only kept because there was no other input.
+			// The condition leaves out a sole input that looks like row numbers. Profiling kept that column only
+			// because the table had no other input.
 			factors = append(factors, stats.Bins(c.numbers))
 		}
 	}

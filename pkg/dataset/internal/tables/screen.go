@@ -17,8 +17,8 @@ import (
 // screenedClasses limits the test of whether a column is informative to this many of a target's most frequent classes.
 const screenedClasses = 16
 
-// heldColumn holds one column of the training rows in memory. A numeric or date column uses numbers, with NaN for
-// missing values. A category or id column uses groups and index.
+// heldColumn holds one column of the training rows in memory. A numeric or date column is stored in the field numbers,
+// with NaN for missing values. A category or id column is stored in groups, and index maps each value to its group.
 type heldColumn struct {
 	at         int
 	name, kind string
@@ -114,8 +114,9 @@ func (h *heldTable) column(name string) *heldColumn {
 	return nil
 }
 
-// residuals fits an additive model of the inputs, excluding the columns in without, to each response vector of the
-// targets. For each vector, it yields the residuals and the fraction of the variance that the model explains.
+// residuals fits an additive model of the inputs to each numeric vector that represents a target (see responses). The
+// columns listed in without are left out of the model. For each vector, it yields the residuals and the fraction of the
+// variance that the model explains.
 func (h *heldTable) residuals(without []string) iter.Seq2[[]float64, float64] {
 	var factors []stats.Factor
 	for _, c := range h.inputs {

@@ -26,8 +26,8 @@ type csvSource struct {
 	core.Split
 }
 
-// rows opens the split and reads its header. wanted lists the columns that the caller expects, and doing labels the
-// pass in progress reports.
+// rows opens the split and reads its header. wanted lists the columns that the table is required to have, which guide
+// the detection of its header and dialect. doing labels the pass in progress reports.
 func (s csvSource) rows(ctx context.Context, doing string, wanted []shard.Column) (*tablefile.Rows, error) {
 	if s.Derived != nil {
 		return s.Derived.Open(ctx, doing, s.Part), nil

@@ -20,7 +20,8 @@ import (
 // set.
 
 // encodeWord encodes a category, an id or a class label. Outside the training set, it corrects an unknown word, with a
-// warning, if exactly one known word differs from it only in case and spacing.
+// warning, if exactly one known word differs from it only in case and spacing. Under the oldest parsing rules, it does
+// so only where the unknown word would otherwise be an error.
 func (c *RowEncoder) encodeWord(col *csvColumn, v encoder.Value) encoder.Result {
 	r := c.encode(col, v)
 	if c.training || v.Missing || !r.Invalid && int(r.Index) < len(col.Categories) {
@@ -84,7 +85,7 @@ const (
 // it returns the wall-clock time of the field. It warns if the field does not follow the training set's convention.
 func (c *RowEncoder) inTrainedZone(col *csvColumn, field string, seconds float64, zone cell.Zone) float64 {
 	switch trained := c.Opts.Zones[col.Name]; {
-	// Warn only if the model uses the hour, because Go represents a plain date as midnight UTC.
+	// Warn about a UTC time only if the model uses the hour, because Go represents a plain date as midnight UTC.
 	case trained == NoZone && zone.Given && zone.Offset == 0 && slices.Contains(col.Calendar, "hour_sin"):
 		c.warnZone(col, field, "is in UTC, but the model has learned local times; unless UTC is the local time, write the local one")
 	case trained == NoZone:

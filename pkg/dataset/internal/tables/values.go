@@ -120,8 +120,8 @@ func (c *RowEncoder) findAbsent(row map[string]any) error {
 	return nil
 }
 
-// parentOf examines the closest ancestor of the dotted path member that is present in a flattened row. blank reports
-// that the ancestor is null or empty, and object reports that it is a JSON object.
+// parentOf looks up the closest ancestor of member, a dotted path such as "a.b", in a flattened row. blank reports that
+// the ancestor's value is null or empty, and object reports that it is a JSON object.
 func parentOf(row map[string]any, member string) (blank, object bool) {
 	for path := range textfile.Parents(member) {
 		if v, given := row[path]; given {

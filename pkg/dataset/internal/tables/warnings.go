@@ -62,8 +62,8 @@ func (c *RowEncoder) warnings(p *core.Part, columns []csvColumn) []core.Warning 
 	}
 	masks := slices.ContainsFunc(TargetNames(c.Opts), func(name string) bool { return c.Opts.output(name).Target != "" })
 	for _, n := range c.Rows.Notes {
-		// Unless targets are masked, omit the note about unlabeled rows, because the warning about dropped rows already
-		// counts them.
+		// Omit the note about unlabeled rows, because the warning about dropped rows already counts them. With masked
+		// targets those rows are not dropped, so the note stays.
 		if masks || finding.Kind(n.Kind()) != finding.Unlabeled {
 			w.out = append(w.out, core.NoteWarning(p, c.Rows, n))
 		}
