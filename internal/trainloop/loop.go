@@ -49,7 +49,8 @@ type Loop struct {
 	// Neighbors supplies the records of the next two ranks in the ring. They are read only when this rank recomputes
 	// their work to verify it.
 	Neighbors [2]Source
-	// Learner computes the gradient. It is the Replicas in a job with local steps, and the Trainer in any other job.
+	// Learner computes the gradient. In a job with local steps, it is the Replicas value that was passed to New. In any
+	// other job, it is the Trainer.
 	Learner Learner
 
 	trainer  Trainer
@@ -66,7 +67,8 @@ type Loop struct {
 	none  nn.Batch
 }
 
-// New returns a loop that trains alone until Join connects it to a ring. r must be nil unless the job uses local steps.
+// New returns a loop that trains alone until Join connects it to an all-reduce ring. The Replicas argument must be nil
+// unless the job uses local steps.
 func New(t Trainer, r Replicas, from Source) *Loop {
 	l := &Loop{Source: from, Learner: t, trainer: t, replicas: r, verifier: new(verify.Verifier), times: timeline.New(), work: "the gradient"}
 	if r != nil {

@@ -91,9 +91,11 @@ func (l *Loop) Update(steps int) (nn.Outcome, error) {
 	}
 }
 
-// Attempt computes one update and commits it, unless the returned outcome has Repeat set. If verified is true, each
-// rank also recomputes its neighbor's work, and the ranks compare the results before they commit. The package comment
-// describes the stages.
+// Attempt computes one parameter update and applies it. If the returned outcome has Repeat set, nothing was applied and
+// the caller must try again.
+//
+// If verified is true, each rank also recomputes its neighbor's work, and the ranks compare the results before they
+// apply the update. The package comment describes the stages.
 func (l *Loop) Attempt(steps int, verified bool) (o nn.Outcome, err error) {
 	l.trainer.KeepAwake(true)
 	defer l.trainer.KeepAwake(false)
@@ -104,7 +106,8 @@ func (l *Loop) Attempt(steps int, verified bool) (o nn.Outcome, err error) {
 	if err := l.verifier.Begin(verified, lanesOf); err != nil {
 		return o, err
 	}
-	// Stage 1: read the batch. In a job with local steps, this call also trains each lane for the whole round.
+	// Stage 1: read the batch. In a job with local steps, this call also runs all local optimizer steps that precede
+	// the next all-reduce.
 	batch, err := l.records(&l.Source, steps)
 	if err != nil {
 		return o, err
@@ -126,8 +129,8 @@ func (l *Loop) Attempt(steps int, verified bool) (o nn.Outcome, err error) {
 	}
 	l.times.Enter(timeline.Update)
 	if l.replicas != nil {
-		// The outer step that ends a round of local steps cannot overflow and does not use Muon, so it can be committed
-		// right away.
+		// The job uses local steps, so this update is the outer step that combines their results. It cannot overflow
+		// and does not use Muon, so it can be committed right away.
 		return l.replicas.Commit()
 	}
 	// Stage 6: check the summed gradient. The step must be repeated if the integer sum overflowed, or if this attempt
@@ -146,8 +149,9 @@ func (l *Loop) Attempt(steps int, verified bool) (o nn.Outcome, err error) {
 	return l.trainer.Apply()
 }
 
-// records reads the batch of a step. In a job with local steps, it instead trains every lane for the whole round and
-// returns an empty batch, because the outer gradient is computed without records.
+// records reads the batch of a step. In a job with local steps, it instead runs all local steps that precede the next
+// all-reduce, for each lane (slice of the global batch) in turn. It then returns an empty batch, because the outer
+// gradient is computed without records.
 func (l *Loop) records(from *Source, steps int) (*nn.Batch, error) {
 	if l.replicas == nil {
 		return from.Read(from.Lanes, 0)
@@ -218,8 +222,8 @@ func (l *Loop) recompute(from *Source, steps int) error {
 // orthogonalizeAndGather computes this rank's part of the Muon update and all-gathers the parts of all ranks. Finished
 // matrices are sent while later ones are still being computed.
 //
-// A wrong part would corrupt the parameters on every rank alike, so the parts are verified in the same way as
-// gradients.
+// A wrong part would corrupt the parameters identically on every rank, so comparing the ranks' parameters could not
+// detect it. The parts are therefore verified in the same way as gradients.
 func (l *Loop) orthogonalizeAndGather(d nn.Directions, own int, verified bool) error {
 	parts := d.Parts()
 	if len(parts) == 1 {

@@ -49,8 +49,8 @@ func (j *Job) abridge() {
 	j.DataRoot, j.Shards, j.RequestID, j.MemoryAdvice, j.Cost = "", "", "", "", Job{}.Cost
 	j.Checkpoints, j.Abandoned, j.Excluded, j.ExcludedFor = nil, nil, nil, Blame{}
 	j.Timing, j.Calibration, j.Turn = Timing{}, Calibration{}, Turn{}
-	// A client cannot attach to the job without its manifests. Clearing Call also keeps a Receipt readable for release
-	// 0.8.
+	// Forget the job's client, because no new client can take over a job whose data manifests are gone. This also lets
+	// release 0.8 read the short job records that workers keep (see State.Receipt).
 	j.Call = Call{}
 	j.Callbacks = Callbacks{}
 	j.dropOptimizer()
@@ -127,9 +127,10 @@ func (s *State) find(id string) *Job {
 	return s.archive[i]
 }
 
-// rearchive replaces the archived job that has j's number with the jobs in by, which may be empty. If there is no such
-// job, it inserts them. Clones of the state share the archive's backing array, so every change except an append makes a
-// copy.
+// rearchive replaces the archived job that has the same number as j with zero or more other jobs (by). If no archived
+// job has that number, the jobs are inserted at its position.
+//
+// Clones of the state share the archive's backing array, so every change except an append makes a copy.
 func (s *State) rearchive(j *Job, by ...*Job) {
 	i, found := slices.BinarySearchFunc(s.archive, j, byNumber)
 	switch {

@@ -2,8 +2,8 @@ package cluster
 
 import "slices"
 
-// Twins returns the earlier jobs that o repeats, newest first. They have the same owner, attach key, name, job file and
-// data as o.
+// Twins returns the existing jobs that duplicate a newly submitted job, newest first. A job is a duplicate if it has
+// the same owner, attach key, name, job file and data.
 func (s *State) Twins(o *Submit) []*Job {
 	twins := slices.DeleteFunc(s.OfCaller(o.Owner, o.AttachKey), func(j *Job) bool {
 		return j.Name != o.Name || j.Data != o.Data || !o.sameInput(j)
@@ -23,8 +23,8 @@ func (s *State) OfCaller(owner, attachKey string) (jobs []*Job) {
 	return jobs
 }
 
-// resumeTwin resumes the cancelled job o.Resumes instead of queueing an identical new job. If that job has meanwhile
-// been resumed or deleted, resumeTwin queues a new job after all.
+// resumeTwin resumes a cancelled job (Submit.Resumes) instead of queueing an identical new job. If the cancelled job
+// has meanwhile been resumed or deleted, resumeTwin queues a new job after all.
 func (o *Submit) resumeTwin(s *State, c Command) (string, error) {
 	if j := s.jobs[o.Resumes.Job]; j == nil || j.Phase != Cancelled {
 		return o.queue(s, c)
@@ -36,7 +36,8 @@ func (o *Submit) resumeTwin(s *State, c Command) (string, error) {
 
 	return s.change(o.Resumes.Job, func(j *Job) error {
 		if s.Writes(callsVersion) {
-			// Set this first, so that resume checks the user's worker limit against the new minimum.
+			// Update the minimum number of workers before resuming, because resume checks it against the user's worker
+			// limit.
 			j.MinWorkers = o.MinWorkers
 		}
 		if err := o.Resumes.resume(s, j, c); err != nil {
@@ -47,7 +48,8 @@ func (o *Submit) resumeTwin(s *State, c Command) (string, error) {
 		j.WithOptimizer = o.WithOptimizer
 		// Use the new request's files, because those of the cancelled job may have been deleted.
 		j.DataRoot, j.Shards = o.DataRoot, o.Shards
-		// Drop checkpoints that only absent workers have. A new job would not wait for those workers either.
+		// Drop the checkpoints that exist only on workers that are not alive. The resumed job stands in for a new job,
+		// so it should not wait for those workers to return.
 		j.forget(c, o.Resumes)
 		if s.Writes(callsVersion) {
 			o.AttachTo(j.ID).takeOver(j, c)

@@ -12,14 +12,14 @@ import (
 // measurements survive a change of the job's workers or of the leader.
 
 const (
-	// A measured network bandwidth stays valid for linkTTL for the job that measured it. Other jobs use it as an
-	// estimate for clusterLinkTTL.
+	// linkTTL is how long a job keeps using the network bandwidth that it has measured itself. clusterLinkTTL is how
+	// long other jobs may use the same measurement as an estimate.
 	linkTTL, clusterLinkTTL = time.Hour, 24 * time.Hour
-	// minLinkBytes is the smallest all-reduce size from which other jobs adopt a measured bandwidth. The time of a
-	// smaller all-reduce depends more on latency than on bandwidth.
+	// minLinkBytes is the minimum size of a job's all-reduce for its measured bandwidth to be used by other jobs. The
+	// time of a smaller all-reduce depends more on latency than on bandwidth.
 	minLinkBytes = 1 << 20
-	// restPerAttempt limits the time wasted on trying more workers. After a larger ring has proved slower, the job
-	// stays small for this many times as long as the attempt took.
+	// restPerAttempt limits the time that a job wastes on trying more workers. After an attempt with more workers has
+	// proved slower, the job does not grow for at least restPerAttempt times the duration of the attempt.
 	restPerAttempt = 4
 )
 
@@ -31,15 +31,15 @@ type Calibration struct {
 	// it is unknown. LinkAt is the time of the measurement.
 	BitsPerSecond float64   `json:"bits_per_second,omitempty"`
 	LinkAt        time.Time `json:"link_at,omitzero"`
-	// Ceiling is a temporary limit on the number of workers. The job shrank to this size at CeilingAt because it was
-	// slower on more workers. The limit lasts for CeilingFor.
+	// Ceiling is a temporary limit on the number of workers, which is set when the job turns out to be slower on more
+	// workers. CeilingAt is when the limit was set, and CeilingFor is how long it lasts.
 	Ceiling    int           `json:"ceiling,omitempty"`
 	CeilingAt  time.Time     `json:"ceiling_at,omitzero"`
 	CeilingFor time.Duration `json:"ceiling_for,omitempty"`
 	// AloneAt and AloneFor have no effect. They exist so that the logs of earlier releases can be decoded.
 	AloneAt  time.Time     `json:"alone_at,omitzero"`
 	AloneFor time.Duration `json:"alone_for,omitempty"`
-	// At is the time of the last change.
+	// At is the time at which the calibration was last updated.
 	At time.Time `json:"at,omitzero"`
 }
 
@@ -95,11 +95,12 @@ func (j *Job) ceiling(now time.Time) int {
 
 const measuredLink = "measured"
 
-// link returns the network bandwidth that the scheduler assumes for j, and a word for the source of that number. others
-// is the highest bandwidth that other jobs have measured (see highestLink).
+// link returns the network bandwidth that the scheduler assumes for the job, and a label for where that number comes
+// from, such as "planned". The argument others is the highest bandwidth that other jobs have measured (see
+// highestLink).
 //
-// Measuring again takes about as long as copying the training state ten times. The job's own measurement therefore
-// stays valid long enough to make that cost small.
+// Measuring the bandwidth again takes about as long as copying the training state ten times. The job's own measurement
+// therefore stays valid long enough to make that cost small.
 func (j *Job) link(now time.Time, others float64) (bitsPerSecond float64, source string) {
 	switch c := j.Calibration; {
 	case c.BitsPerSecond > 0 && since(now, c.LinkAt).Seconds() < max(j.atLeast(linkTTL, 50).Seconds(), 500*8*j.Cost.StateBytes/c.BitsPerSecond):

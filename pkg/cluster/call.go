@@ -30,8 +30,9 @@ type Call struct {
 	// Leased means that the client supports leases (fencing tokens), and will confirm with [Collect] that it has saved
 	// the result. Clients of release 0.8 do neither.
 	Leased bool `json:"leased,omitempty"`
-	// Digest and Scale are set for a job with "machines: all". Digest identifies the job as the user wrote it, and
-	// Scale is the override that replaced "machines: all" with a concrete plan. A repeated request reuses that plan.
+	// Digest and Scale are set if the job file contains "machines: all". Digest is a hash that identifies the job as
+	// the user wrote it. Scale is the override that replaced "machines: all" with concrete settings. If the user
+	// repeats the request, the same override is used again.
 	Digest string `json:"digest,omitempty"`
 	Scale  string `json:"scale,omitempty"`
 
@@ -58,8 +59,9 @@ func (c Call) OwnersLease() uint64 {
 // Replaced reports whether the client that holds the given lease has lost the job to a newer client.
 func (c Call) Replaced(lease uint64) bool { return lease != c.OwnersLease() && lease <= c.Lease }
 
-// after returns c with a lease for a new client. The lease is higher than the previous lease, last, and is at least the
-// command's time in milliseconds. It stays unset if no client of the job has used leases.
+// after returns a copy of the call with a lease (fencing token) for a new client. The new lease is higher than the
+// previous lease, last, and is at least the command's Unix time in milliseconds. No lease is assigned if no client of
+// the job has ever supported leases.
 func (c Call) after(last uint64, cmd Command) Call {
 	if c.Leased || last > 0 {
 		c.Lease = max(last+1, uint64(max(cmd.At.UnixMilli(), 0)))
@@ -86,8 +88,8 @@ type Attach struct {
 	PreferWorkers int       `json:"prefer_workers,omitempty"`
 }
 
-// AttachTo returns an operation that hands the existing job id over to the client that sent o, instead of queueing a
-// new job.
+// AttachTo converts a Submit into an operation that hands the existing job with the given id over to the submitting
+// client, instead of queueing a new job.
 func (o *Submit) AttachTo(id string) *Attach {
 	return &Attach{Job: id, RequestID: o.RequestID, Call: o.Call, Supervised: o.Supervised, Callbacks: o.Callbacks, WithOptimizer: o.WithOptimizer,
 		MinWorkers: o.MinWorkers, MaxWorkers: o.MaxWorkers, PreferWorkers: o.PreferWorkers}
@@ -116,9 +118,10 @@ func (o *Attach) apply(s *State, c Command) (string, error) {
 
 // takeOver makes the new client the owner of j, and applies the client's settings to the job.
 func (o *Attach) takeOver(j *Job, c Command) {
-	// For a client that supports leases, the workers upload the optimizer's state to the coordinators. Any other client
-	// must fetch that state from the workers. The workers therefore need new settings if the new client is the first to
-	// ask for the state, or differs from the old one in this respect.
+	// Check whether the workers' current settings would leave the new client without the optimizer's final state. That
+	// happens if the old client did not ask for the state. It also happens if only one of the two clients supports
+	// leases: a client with leases gets the state through the coordinators, and any other client gets it from the
+	// workers.
 	missesOptimizer := o.WithOptimizer && (!j.WithOptimizer || j.Call.Leased != o.Call.Leased)
 
 	j.RequestID, j.Call = o.RequestID, o.Call.after(j.Call.Lease, c)
@@ -146,8 +149,9 @@ func (o *Attach) takeOver(j *Job, c Command) {
 	}
 }
 
-// RestoreLease gives a job back to the client that holds Lease. It is needed when the cluster has gone back to an older
-// state, for example from a backup, and has lost the record of that client's [Attach].
+// RestoreLease is the operation that gives a job back to the client with the given lease (fencing token). It is needed
+// when the cluster has gone back to an older state, for example from a backup, and has forgotten that this client took
+// the job over with [Attach].
 type RestoreLease struct {
 	Job   string `json:"job"`
 	Lease uint64 `json:"lease"`
@@ -170,8 +174,8 @@ func (o *RestoreLease) apply(s *State, _ Command) (string, error) {
 	})
 }
 
-// Collect records that the client has saved the result of its job. The job then no longer waits for a client, and the
-// coordinators may delete the optimizer's state.
+// Collect is the operation that records that the client program has saved the result of its job. The job then no longer
+// waits for a client, and the coordinators may delete the optimizer's state.
 type Collect struct {
 	Job   string `json:"job"`
 	Lease uint64 `json:"lease"`

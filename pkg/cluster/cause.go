@@ -4,8 +4,8 @@ package cluster
 // for people, and no decision may depend on that text.
 type Cause struct {
 	Kind CauseKind `json:"kind"`
-	// Epoch and Step give the point in training at which the job waits for its client; see [ClientWait]. ClientLost
-	// means that the client is not connected.
+	// Epoch and Step give the point in training at which the job is waiting for its client program (see [ClientWait]).
+	// ClientLost means that the client is not connected.
 	Epoch      int32 `json:"epoch,omitempty"`
 	Step       int64 `json:"step,omitempty"`
 	ClientLost bool  `json:"client_lost,omitempty"`
@@ -46,7 +46,8 @@ func (j *Job) Why() Cause {
 	return causeOfOldReason(j)
 }
 
-// continues reports whether c describes the same wait as an earlier cause. It compares all fields except Fault.
+// continues reports whether the job is still waiting for the same thing as under an earlier cause. It compares all
+// fields except Fault.
 func (c Cause) continues(earlier Cause) bool {
 	c.Fault = earlier.Fault
 	return c == earlier
@@ -68,8 +69,8 @@ type explanation struct {
 
 func explain(kind CauseKind, text string) explanation { return explanation{Cause{Kind: kind}, text} }
 
-// logged returns c if the cluster's log version supports causes. Otherwise it returns the zero Cause, which older
-// coordinators can decode.
+// logged returns the Cause to write to the Raft log. If the cluster's log format is too old to hold causes, it returns
+// the zero Cause, which older coordinators can decode. Otherwise it returns c unchanged.
 func (p *planner) logged(c Cause) Cause {
 	if !p.state.Writes(callsVersion) {
 		return Cause{}

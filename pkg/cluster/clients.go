@@ -113,9 +113,9 @@ func (j *Job) dropLostClient(c Command) {
 	}
 }
 
-// excludeClientWait excludes the time that the job waited for its client from the measured durations of its startup and
-// its steps, by moving the start times forward. Those durations determine how long the job keeps its workers, so
-// waiting must not inflate them.
+// excludeClientWait subtracts the time that a job spent waiting for its client program from the job's measured startup
+// time and step time. It does so by moving the start of each measurement forward. The scheduler uses these measurements
+// to decide how long the job keeps its workers, so waiting must not inflate them.
 func (j *Job) excludeClientWait(now time.Time, waited time.Duration) {
 	postpone := func(t *time.Time) {
 		if waited > 0 && !t.IsZero() && t.Before(now) {
@@ -137,15 +137,16 @@ func (p *planner) waitsForClient(j *Job) bool {
 	return waits
 }
 
-// idle reports whether j has waited so long for its client that it has lost its claim to workers. A running job becomes
-// idle after about the time that suspending and restarting it would take.
+// idle reports whether a job has waited so long for its client program that other jobs may take its workers. A running
+// job becomes idle after about the time that suspending and restarting it would take.
 func (p *planner) idle(j *Job) bool {
 	w, waits := p.clients[j.ID]
 	return waits && (j.Phase != Running || w.For >= max(clientGrace, min(2*j.Timing.Startup, maxRest)))
 }
 
-// shedsWorkers reports whether j, which may be waiting for its client, should be without workers even if no other job
-// needs them. That holds for an idle job that is not running, has lost its ring, or whose client has long been silent.
+// shedsWorkers reports whether a job should be without workers even if no other job needs them. This applies only to a
+// job that has waited too long for its client (see idle). In addition, the job must not be running, its ring must be
+// broken, or its client must have been silent for maxClientSilence.
 func (p *planner) shedsWorkers(j *Job) bool {
 	return p.idle(j) && (j.Phase != Running || p.fault(j) != "" || p.clients[j.ID].Silent >= maxClientSilence)
 }

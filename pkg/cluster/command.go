@@ -27,8 +27,10 @@ type Command struct {
 	Node string
 	Op   Op
 
-	version1   bool        // whether the command was decoded from an entry of log version 1
-	submission *Submission // the pending submission that a Submit turns into a job, if any
+	version1 bool // version1 is true if the command was decoded from an entry in version 1 of the log format.
+	// submission is set while a Submit is applied whose request was first recorded as a [Submission]. It points to that
+	// record.
+	submission *Submission
 }
 
 // Op is an operation, which is one change of the replicated state. Only the types of this package implement it.
@@ -59,7 +61,8 @@ func newOp(kind string) Op {
 }
 
 // header holds the fields of a log entry other than the operation. Decode parses the header and the operation
-// separately. With a json.RawMessage, the megabytes of a job's manifests would be scanned twice as often.
+// separately. Decoding the operation through a json.RawMessage would double the number of passes over a job's data
+// manifests, which can take megabytes.
 type header struct {
 	Version int       `json:"v"`
 	Kind    string    `json:"kind"`

@@ -29,12 +29,15 @@ import (
 const (
 	// warnCrashes is the number of crashes in a row, without lasting progress, at which the job gets a warning.
 	warnCrashes = 3
-	// minCrashLimit is the number of crashes in a row, without lasting progress, at which a job with one worker fails.
-	// Crashes.limit raises it for other jobs.
+	// minCrashLimit is the number of worker crashes in a row, without lasting progress, at which a job with one worker
+	// fails. Larger jobs may get a higher limit (see Crashes.limit).
 	minCrashLimit = 8
-	// A job that kills its workers does so at startup or at one particular step, whereas preemptions strike anywhere.
-	// If the crashes occur at scatteredPlaces points that are at least placeDistance of training apart, they are
-	// probably preemptions. The higher scatteredCrashLimit then applies instead of minCrashLimit.
+	// These three constants distinguish preempted machines from a job that kills its own workers. A job that kills its
+	// workers does so at startup or at one particular step, whereas preemptions happen at any step.
+	//
+	// Crashes count as preemptions once they have occurred at scatteredPlaces different points in training, each at
+	// least placeDistance of training time from the others. The job then tolerates scatteredCrashLimit crashes instead
+	// of minCrashLimit.
 	scatteredPlaces     = 3
 	placeDistance       = 15 * time.Second
 	scatteredCrashLimit = 200
@@ -53,27 +56,29 @@ type Crashes struct {
 	// survivors.
 	Survivors []Member `json:"survivors,omitempty"`
 	Followers int      `json:"followers,omitempty"`
-	// Places lists up to scatteredPlaces points in training at which crashes occurred, and which are far apart from
-	// each other.
+	// Places lists the points in training at which crashes have occurred. It includes only points that are far apart
+	// from each other, and has at most scatteredPlaces entries.
 	Places []Cursor `json:"places,omitempty"`
 	// Reached is how far the job had come at the last crash. Kept is the position of the training state that survived
 	// that crash.
 	Reached Cursor `json:"reached"`
 	Kept    Cursor `json:"kept"`
-	// The streak ends when the job has a checkpoint beyond Floor, or when a training state beyond Peak survives a
-	// crash.
+	// Floor and Peak are the training positions that the job must pass to end the streak of crashes. The streak ends
+	// when the job has a checkpoint beyond Floor, or when a training state beyond Peak survives a crash.
 	Floor Cursor `json:"floor"`
 	Peak  Cursor `json:"peak"`
 	// Started is the position of the job's newest complete checkpoint when its current set of workers started.
 	Started Cursor `json:"started"`
 }
 
-// limit returns the length of a crash streak at which the job fails.
+// limit returns the number of worker crashes in a row at which the job fails.
 //
-// Two allowances keep preemptions from failing a healthy job. A wave of preemptions may take all workers one by one
-// within a single step, so those crashes raise the limit. And where preemptions are frequent, long streaks occur by
-// chance. Shorter streaks usually come first, so the limit also grows with the longest streak that the job has
-// overcome.
+// The limit is raised in two ways, so that preempted machines do not fail a healthy job. First, a wave of preemptions
+// may take all of the job's workers one by one within a single step, so each further crash of such a wave raises the
+// limit.
+//
+// Second, where preemptions are frequent, long streaks occur by chance. Shorter streaks usually come first, so the
+// limit also grows with the longest streak from which the job has recovered.
 func (c *Crashes) limit() int {
 	base := minCrashLimit
 	if len(c.Places) >= scatteredPlaces {
@@ -142,7 +147,8 @@ func (j *Job) recordStartFloor() {
 	}
 }
 
-// connected reports whether the same process that became member m is still connected to the leader.
+// connected reports whether a job's member is still connected to the leader, and has not restarted since it joined the
+// job.
 func (p *planner) connected(m Member) bool {
 	w := p.alive[m.Worker]
 	return w.Connected && w.Incarnation == m.Incarnation
@@ -156,8 +162,8 @@ func (p *planner) died(j *Job, m Member) bool {
 	return p.stopped[m.Worker] != m.Incarnation && !slices.Contains(p.draining, m.Worker) && !slices.Contains(p.faulty, m.Worker)
 }
 
-// surviving returns the position of the most advanced training state of j that a connected member holds, or floor if
-// that is later.
+// surviving returns the training position from which a job can continue after a crash. That is the most advanced
+// position among the job's connected workers, but at least the position floor.
 func (p *planner) surviving(j *Job, floor Cursor) Cursor {
 	kept := floor
 	for _, m := range j.Members {
@@ -201,7 +207,8 @@ func (p *planner) crashes(j *Job) *Crashes {
 		kept = maxCursor(kept, j.floorCursor())
 		c = Crashes{Overcome: max(c.Overcome, len(c.Victims)), Floor: maxCursor(c.Floor, j.floorCursor()), Kept: kept, Peak: kept}
 	}
-	// If more has survived than after the last crash, the job is catching up and this crash does not count.
+	// Count this crash only if the surviving training state is no further than it was after the previous crash.
+	// Otherwise the job is still making up for lost steps.
 	if kept.Compare(c.Kept) <= 0 {
 		c.extend(j, dead[0], survivors)
 	}

@@ -20,8 +20,8 @@ const (
 	// dataEpoch is the Unix time of the start of the year 2000. Skipped version numbers count seconds from this time,
 	// because versions are 32-bit integers in the API, and the Unix time itself exceeds that range in 2038.
 	dataEpoch = 946_684_800
-	// maxDataSkip is the highest version number to which a dataset skips. It leaves numbers for new versions even if a
-	// clock was far ahead.
+	// maxDataSkip limits how far the version numbering of a dataset may jump ahead. The jump is derived from the clock,
+	// so the limit leaves numbers for new versions even if a clock was far in the future.
 	maxDataSkip = math.MaxInt32 - 10_000_000
 )
 
@@ -43,7 +43,7 @@ func (s *State) lastDataNumber(name string) int {
 	return last
 }
 
-// skipTo raises d.Last to last, and records the version numbers in between as skipped.
+// skipTo advances the dataset's highest version number to last, and records the numbers that it passes over as skipped.
 func (d *DataSet) skipTo(last int) {
 	if last > d.Last {
 		d.Skipped = append(slices.Clip(d.Skipped), numberRange{d.Last + 1, last})
@@ -51,8 +51,8 @@ func (d *DataSet) skipTo(last int) {
 	}
 }
 
-// unknown returns the ranges of version numbers of which d has no record, in ascending order. These are the skipped
-// numbers and all numbers above d.Last.
+// unknown returns the ranges of version numbers for which the dataset has no record, in ascending order. They consist
+// of the numbers that were skipped, and of all numbers above the highest one assigned so far.
 func (d *DataSet) unknown() []numberRange {
 	return append(slices.Clip(d.Skipped), numberRange{d.Last + 1, math.MaxInt})
 }

@@ -49,7 +49,8 @@ func (p *planner) deadMembers(j *Job) (ids []string) {
 	return ids
 }
 
-// keepsDying reports whether worker w must stay out of j for now, because its earlier processes died in this job.
+// keepsDying reports whether a worker must stay out of a job for now, because the worker's process has died in this job
+// before.
 func (p *planner) keepsDying(j *Job, w Worker) bool {
 	s, ok := j.GuestDeaths[w.ID]
 	if !ok || s.Incarnation == w.Incarnation { // If the same process is back, it had only lost its connection.
@@ -83,7 +84,8 @@ func (j *Job) recordDeaths(s *State, c Command, died []Invitation) {
 		}
 	}
 
-	// Entries of older log versions must replay with their original backoff and warning.
+	// When an entry of an older log version is replayed, use the backoff and the warning of that version, so that the
+	// replay gives the same state.
 	backoff, warnAt, warning := j.deathBackoff, warnDeaths, j.deathWarning
 	if !s.Writes(deathsVersion) {
 		backoff, warnAt, warning = j.lossBackoff, warnCrashes, j.oldGuestWarning
@@ -102,8 +104,8 @@ func (j *Job) recordDeaths(s *State, c Command, died []Invitation) {
 	}
 }
 
-// recordMemberDeaths records the deaths in o.Died. For workers that died earlier and now become members again, it also
-// records the time of their return.
+// recordMemberDeaths records which of the job's previous workers have died, when the job restarts on a new set of
+// workers. If a worker that died earlier joins the job again, it also records the time of the worker's return.
 func (j *Job) recordMemberDeaths(s *State, c Command, o *Start) {
 	var died []Invitation
 	for _, m := range j.Members {
@@ -120,7 +122,9 @@ func (j *Job) recordMemberDeaths(s *State, c Command, o *Start) {
 		case !s.Writes(deathsVersion):
 			delete(deaths, m.Worker)
 		case known && !isMember(j, Worker{ID: m.Worker, Incarnation: m.Incarnation}):
-			d.Until = c.At // Job.survived measures the worker's time as a member from this point.
+			// Record when the worker returned. Job.survived later uses this to tell how long the worker has been
+			// training.
+			d.Until = c.At
 			deaths[m.Worker] = d
 		}
 	}

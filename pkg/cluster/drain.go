@@ -39,8 +39,8 @@ func (o *Drain) apply(s *State, _ Command) (string, error) {
 // Drained returns the ids of the workers that are out of service, in ascending order.
 func (s *State) Drained() []string { return slices.Sorted(maps.Keys(s.drained)) }
 
-// Serves reports whether a worker may receive the data of a job: the worker is not drained, and its labels (has)
-// include all of the job's required labels.
+// Serves reports whether a worker may receive the data of a job. The worker must not be drained, and must have all
+// labels that the job requires. The argument has lists the worker's labels, and required lists the job's.
 func (s *State) Serves(worker, has, required string) bool {
 	return !s.drained[worker] && labels.Contains(has, required)
 }
@@ -51,9 +51,10 @@ type requirements struct {
 	edition uint32
 }
 
-// requirements returns what j requires of its workers. It omits the edition (the numerics version) if all workers
-// support it. Otherwise the job would look more demanding than it is, and could take extra workers from other jobs (see
-// surplus).
+// requirements returns the labels and the edition (the version of the numerics) that a job requires of its workers.
+//
+// The edition is left out if all workers support it. A job with stricter requirements may take extra workers from other
+// jobs (see surplus), so a requirement that every worker meets must not count.
 func (p *planner) requirements(j *Job) requirements {
 	if j.MinEdition <= p.commonEdition {
 		return requirements{labels: j.Labels}
@@ -78,7 +79,8 @@ func (p *planner) eligible(j *Job, w Worker) bool {
 	return w.Edition >= j.MinEdition && p.state.Serves(w.ID, w.Labels, j.Labels)
 }
 
-// suitable returns the number of connected workers that are eligible for j, whether they are busy or not.
+// suitable returns the number of connected workers, busy or free, that have the job's labels, support its numerics
+// version and are not drained.
 func (p *planner) suitable(j *Job) int {
 	n, known := p.suitableCounts[p.requirements(j)]
 	if !known {
@@ -142,8 +144,8 @@ func (p *planner) waitingForWorkers(j *Job) string {
 	return text
 }
 
-// unsuitable returns a message if too few live workers are eligible for j because they lack its labels or are drained.
-// Otherwise it returns "".
+// unsuitable returns a message for the user if a job cannot run because too many of the live workers lack its labels or
+// are drained. Otherwise it returns "".
 func (p *planner) unsuitable(j *Job) string {
 	if !p.selective(j) && len(p.state.drained) == 0 || p.suitable(j) >= j.MinWorkers {
 		return ""

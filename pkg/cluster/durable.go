@@ -8,9 +8,9 @@ import (
 // This file handles durable checkpoints, which have a copy outside the workers' disks, and decides when a job stops
 // waiting for a checkpoint that is not durable.
 
-// copied records that checkpoint points[i] has a copy outside the workers' disks. Any worker can continue from the
-// copy, so the checkpoint also becomes complete. Only the newest copy is tracked, because the copies of earlier
-// checkpoints may now be deleted.
+// copied marks the checkpoint at index i as having a copy outside the workers' disks. Any worker can continue from the
+// copy, so the checkpoint is also marked as complete. Only the newest copied checkpoint keeps the mark, because the
+// copies of earlier checkpoints may now be deleted.
 func copied(points []Checkpoint, i int) {
 	for later := i + 1; later < len(points); later++ {
 		if points[later].Copied {
@@ -25,8 +25,8 @@ func copied(points []Checkpoint, i int) {
 
 func (k Checkpoint) hasCopy() bool { return k.Copied }
 
-// remaining returns a phrase for messages that describes where j would continue if it gave up the checkpoints that only
-// workers have.
+// remaining returns a phrase for status messages, such as "from its beginning". The phrase describes where the job
+// would continue if it gave up the checkpoints that exist only on workers' disks.
 func (j *Job) remaining() string {
 	for _, k := range slices.Backward(j.Checkpoints) {
 		if k.durable() {
@@ -39,8 +39,9 @@ func (j *Job) remaining() string {
 // durable reports whether the checkpoint has a copy that survives the loss of all workers.
 func (k Checkpoint) durable() bool { return k.Stored || k.Copied }
 
-// If a job's newest checkpoint exists only on workers that are absent, the job waits for them before it falls back to a
-// durable checkpoint. It waits a tenth of the time that recomputing the lost steps would take, within these bounds.
+// minRewindAfter and maxRewindAfter bound how long a job waits for absent workers that have the only copies of its
+// newest checkpoint. Within these bounds, the job waits for a tenth of the time that recomputing the lost steps would
+// take. It then falls back to an older checkpoint that is stored outside the workers.
 const minRewindAfter, maxRewindAfter = 10 * time.Second, 10 * time.Minute
 
 // durableCursor returns the position of the newest checkpoint that survives the loss of all workers, or the zero Cursor
@@ -59,11 +60,11 @@ func (j *Job) rewindAfter() time.Duration {
 	return max(time.Duration(min(seconds, maxRewindAfter.Seconds()))*time.Second, minRewindAfter)
 }
 
-// rewinds reports whether j should give up its newest checkpoint, because no live worker has it and the job has waited
-// long enough.
+// rewinds reports whether a job should give up its newest checkpoint, because no live worker has the checkpoint and the
+// job has waited long enough.
 //
-// A job that last trained with an older numerics version and has no durable checkpoint keeps waiting. It had no chance
-// to store a durable checkpoint, and may have trained for weeks.
+// A job that last trained with an older version of the numerics keeps waiting if it has no checkpoint outside the
+// workers' disks. Such a job had no chance to store one there, and may have trained for weeks.
 func (p *planner) rewinds(j *Job) bool {
 	floor := j.Floor()
 	if floor == nil || floor.durable() || j.HeldAt.IsZero() || since(p.now, j.HeldAt) < j.rewindAfter() || !p.mayRewind(j) {
@@ -95,8 +96,8 @@ func (p *planner) handingOver(j *Job) (worker string) {
 	return worker
 }
 
-// reclaims reports whether a free worker has come back with a checkpoint that j had given up, and which is still ahead
-// of the job.
+// reclaims reports whether a job should go forward to a checkpoint that it had given up. That is the case if a free
+// worker has come back with the checkpoint, and the job has not yet trained that far again.
 func (p *planner) reclaims(j *Job) bool {
 	k := j.Abandoned
 	if k == nil || k.Cursor.Compare(j.Reached) <= 0 || k.Cursor.Compare(j.floorCursor()) <= 0 {

@@ -27,8 +27,8 @@ func (p *planner) allot(j *Job, n int, d *division) {
 	d.alike[p.requirements(j)] += n
 }
 
-// available returns how many more workers d can allot to j, given the workers that are left, the owner's quota and the
-// job's requirements.
+// available returns how many more workers may be allotted to a job while the fair shares are computed. The number is
+// limited by the workers that are left, by the quota of the job's owner and by the job's requirements.
 func (p *planner) available(j *Job, d *division) int {
 	return min(d.left, p.quota(j.Owner)-d.users[j.Owner], p.suitable(j)-d.alike[p.requirements(j)])
 }
@@ -122,16 +122,19 @@ func (p *planner) claimOf(j *Job, d *division) *claim {
 // claim is the demand of a user, or of a single job, for more workers during the fair-share computation.
 type claim struct {
 	job *Job // For a user's claim, this is any one of the user's jobs.
-	// share is the number of workers allotted so far, has the number held now, place the position in the queue, and
-	// most the largest useful share.
+	// share is the number of workers that have been allotted to the user or job so far. The field has is the number of
+	// workers that it currently holds. place is its position in the queue. most is the largest number of workers that
+	// it can use.
 	share, has, place, most int
 	jobs                    claims // the user's jobs that have been allotted workers
 	pending                 []*Job // the user's other jobs, in queue order
 }
 
-// allow reports whether user u may be allotted n more workers at once, when left workers remain. That is always allowed
-// for the user's first job. For later jobs, enough workers must remain to give every other user nearly as many as u
-// would have.
+// allow reports whether the user with the claim u may be allotted n more workers at once, out of the left workers that
+// are still unallotted.
+//
+// For the user's first job, it is enough that n workers remain. For a later job, enough workers must also remain to
+// give every other user nearly as many as this user would then have.
 func (c claims) allow(u *claim, n, left int) bool {
 	for i := 0; i < len(c) && n > 1 && u.share > 0; i++ {
 		if other := c[i]; other != u {
@@ -157,14 +160,16 @@ func (c *claims) Pop() any {
 	return last
 }
 
-// preemptible lists the workers that running jobs would give up to bring j to its fair share. free is the number of
-// workers that j can get without that. Jobs of low priority give up workers first.
+// preemptible lists the workers that running jobs would give up so that the job j reaches its fair share. The argument
+// free is the number of workers that j can get without taking any from other jobs. Jobs of low priority give up workers
+// first.
 func (p *planner) preemptible(j *Job, free int) (out []Worker) {
 	missing := p.share[j.ID] - free
 	if missing <= 0 {
 		return nil
 	}
-	// The owner's quota allows this many more workers. Any further ones must come from the owner's own jobs.
+	// Compute how many more workers the quota of the job's owner allows. Any workers beyond that must be taken from the
+	// same owner's other jobs.
 	room := p.allowed(j) - free
 	p.donors = slices.DeleteFunc(p.donors, func(from *Job) bool { return len(p.owned[from.ID]) <= p.share[from.ID] })
 	donors := p.donors

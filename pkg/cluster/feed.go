@@ -23,13 +23,14 @@ import (
 // files.
 
 const (
-	// The buffer for the batches that a client sends holds minFeedWindow bytes, or feedPerCheckpoint times the size of
-	// a checkpoint if that is more.
+	// minFeedWindow is the default size, in bytes, of the buffer for the training batches that a client sends. The
+	// buffer may grow to feedPerCheckpoint times the size of the job's checkpoint if that is more.
 	minFeedWindow     int64 = 2 << 30
 	feedPerCheckpoint       = 4
 	// maxFeedShards limits the number of buffered batch files, and thus the size of their list in the replicated state.
 	maxFeedShards = 1024
-	// A client may send batches up to one epoch ahead of the workers. That lead is clamped to this range of steps.
+	// minFeedAhead and maxFeedAhead bound the number of steps by which a client may send batches ahead of the workers.
+	// Within these bounds, the client may be one epoch ahead.
 	minFeedAhead, maxFeedAhead = 32, 1024
 )
 
@@ -37,11 +38,11 @@ const (
 // zero until the workers ask for the first batch, and after the job has ended.
 type Feed struct {
 	Open bool `json:"open"`
-	// Next is the first step whose batch has not been sent yet. Last is the hex digest of the batch of the step before
-	// Next.
+	// Next is the first step whose batch the client has not sent yet. Last is the hex digest of the batch for step
+	// Next-1.
 	Next int64  `json:"next"`
 	Last string `json:"last,omitempty"`
-	// Chain is the hex hash chain of all batches before Next; empty if it is unknown.
+	// Chain is a running hash, in hex, over all batches that precede step Next. It is empty if it is unknown.
 	Chain string `json:"chain,omitzero" log:"6"`
 	// Shards lists the files with the buffered batches. They cover consecutive steps, up to but not including Next.
 	Shards []FeedShard `json:"shards,omitempty"`
@@ -102,8 +103,8 @@ func (j *Job) globalStep(c Cursor) int64 { return int64(c.Epoch)*j.StepsPerEpoch
 // FeedPlan is the flow control for a job whose client sends the batches. It specifies how far the client may send, and
 // how far the workers may train.
 type FeedPlan struct {
-	// The client may send the batches of the steps before SendUntil. The workers may train the steps before TrainUntil,
-	// and must then ask again.
+	// SendUntil and TrainUntil are exclusive step limits. The client may send the batches for all steps before
+	// SendUntil. The workers may train all steps before TrainUntil, and must then ask the leader for a new limit.
 	SendUntil, TrainUntil int64
 	// Full means that the buffer accepts no more batches. Checkpoint means that the workers must store a durable
 	// checkpoint, so that used batches can be deleted.
@@ -123,7 +124,8 @@ func (j *Job) PlanFeed(step, room int64) FeedPlan {
 	// Clamp the step to the buffer, because a checkpoint may be ahead of the last reported step.
 	step = min(max(step, f.First()), f.Next)
 
-	// Size the buffer. The space that it already occupies is available to it too.
+	// Compute the capacity of the batch buffer. The disk space that the buffered batches already occupy counts as
+	// available.
 	room += f.bytes()
 	window := minFeedWindow
 	if k := j.stored(); k != nil {
@@ -138,8 +140,9 @@ func (j *Job) PlanFeed(step, room int64) FeedPlan {
 		p.SendUntil = max(f.Next, step+ahead)
 	}
 
-	// Find the point at which half of the buffer is used. The workers stop there to ask again, and save a checkpoint
-	// once they have reached it.
+	// Find the step at which the workers will have consumed half of the buffer's capacity. They must stop at that step
+	// to ask for a new limit. If they have already reached it, they must save a checkpoint, so that the consumed
+	// batches can be deleted.
 	var bytes int64
 	for i, s := range f.Shards {
 		bytes += s.Blob.Size
@@ -161,7 +164,8 @@ type SeekFeed struct {
 	Job        string `json:"job"`
 	Generation uint64 `json:"generation"`
 	Step       int64  `json:"step"`
-	// Last is the hex digest of the batch before Step, and Chain is the hash chain of all batches before Step.
+	// Last is the hex digest of the batch for the step before Step. Chain is a running hash over all batches before
+	// Step.
 	Last  string `json:"last,omitempty"`
 	Chain string `json:"chain,omitzero" log:"6"`
 	// Discard deletes the buffered batches before Step, even though no durable checkpoint covers them.
@@ -198,7 +202,8 @@ func (o *SeekFeed) apply(s *State, c Command) (string, error) {
 type AppendFeed struct {
 	Job   string    `json:"job"`
 	Shard FeedShard `json:"shard"`
-	// Last is the hex digest of the file's last batch, and Chain is the hash chain of all batches up to that one.
+	// Last is the hex digest of the file's last batch. Chain is a running hash over all of the job's batches, up to and
+	// including that last batch.
 	Last  string `json:"last"`
 	Chain string `json:"chain,omitzero" log:"6"`
 	// Lease is the fencing token of the client that sent the file.

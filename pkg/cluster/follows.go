@@ -6,11 +6,12 @@ import (
 	"time"
 )
 
-// maxGap is how long after its end a job can pass its place in the queue on to a job that continues its training.
+// maxGap is the longest pause between the end of a job and the submission of a job that continues its training, for
+// which the new job still inherits the old job's place in the queue.
 const maxGap = time.Hour
 
-// Follows links a job to the earlier job whose training it continues. That happens, for example, when a callback
-// changes the training script.
+// Follows links a job to the earlier job whose training it continues. One job continues another when, for example, a
+// callback in the user's program changes the training script.
 type Follows struct {
 	// Job identifies the earlier job. It is a [Reference] in a Submit operation, and a plain id once it is stored in a
 	// Job.
@@ -19,14 +20,15 @@ type Follows struct {
 	Epochs int32 `json:"epochs,omitempty"`
 	Steps  int64 `json:"steps,omitempty"`
 
-	// Place is the Number of the job whose place in the queue this job inherits, or 0. Turn is the start of the earlier
-	// job's time slice, which this job continues.
+	// Place is the sequence number of the job whose place in the queue this job inherits, or 0 if it inherits none.
+	// Turn is the time at which the earlier job's time slice began. This job continues the same time slice.
 	Place uint64    `json:"place,omitempty"`
 	Turn  time.Time `json:"turn,omitzero"`
 }
 
-// linkSuccessor makes the new job j the successor of the job f.Job. The earlier job is cancelled if it has not ended
-// yet, and its result counts as collected. If that job cannot have j as a successor, j stays an ordinary new job.
+// linkSuccessor records that the new job j continues the training of the earlier job that f refers to. The earlier job
+// is cancelled if it has not ended yet, and no longer waits for a client to collect its result. If the earlier job
+// cannot be continued, for example because it has another owner, j stays an ordinary new job.
 func (s *State) linkSuccessor(j *Job, f Follows, c Command) {
 	id, _ := s.Resolve(f.Job) // Ignore the error: if the job is unknown, change fails below.
 	_, err := s.change(id, func(earlier *Job) error {
@@ -61,9 +63,9 @@ func (s *State) linkSuccessor(j *Job, f Follows, c Command) {
 // of a job that it continues.
 func (j *Job) place() uint64 { return cmp.Or(j.Follows.Place, j.Number) }
 
-// lastTurn returns roughly when the job last got workers after waiting for them. A successor job that did not have to
-// wait shares its predecessor's time slice. A chain of short jobs therefore yields to other users just as one long job
-// does.
+// lastTurn returns the approximate time at which the job last got workers after waiting for them. If the job continues
+// an earlier job and did not have to wait, it returns the start of the earlier job's time slice. A chain of short jobs
+// therefore yields to other users just as one long job does.
 func (j *Job) lastTurn() time.Time {
 	if !j.Follows.Turn.IsZero() && j.GenerationAt.Sub(j.queuedAt()) < DefaultTimeSlice {
 		return j.Follows.Turn

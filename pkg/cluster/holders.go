@@ -5,8 +5,9 @@ import "slices"
 // This file determines which workers hold a training state from which a job may continue. The workers of a ring can be
 // one step apart, so a state counts as up to date if it is at most one step behind the most advanced state.
 
-// newest returns the earliest position at which a training state of j counts as up to date among the workers. That is
-// one step before the most advanced state that any of them holds.
+// newest returns the earliest training position that still counts as up to date among the given workers. Workers of one
+// ring can be a step apart, so the result is one step before the most advanced position that any of them has reached in
+// the job.
 func newest(j *Job, workers []Worker) (at Cursor) {
 	for _, w := range workers {
 		if held := w.Held[j.Key].Back(j.StepsPerEpoch); held.Compare(at) > 0 {
@@ -16,11 +17,11 @@ func newest(j *Job, workers []Worker) (at Cursor) {
 	return at
 }
 
-// required returns the earliest position from which j may continue. That is its newest complete checkpoint, or one step
-// before the most advanced state of its members if that is later.
+// required returns the earliest training position from which a job may continue. That is the later of two positions:
+// the job's newest complete checkpoint, and one step before its most advanced worker.
 //
-// Members that are lost or had an error are ignored. Members that are only suspected of a fault, or kept out for a
-// while, do count.
+// Workers that are lost or had an error are ignored. Workers that are only suspected of a fault, or temporarily kept
+// out of the job, do count.
 func (p *planner) required(j *Job) Cursor {
 	at, ok := p.requires[j.ID]
 	if ok {
@@ -67,9 +68,9 @@ func advanced(j *Job, subset, all []Worker) bool {
 	return slices.ContainsFunc(subset, func(w Worker) bool { return w.Held[j.Key].Compare(best) >= 0 })
 }
 
-// lendable returns the workers that another job may take from the waiting job donor. If progress beyond the last
-// checkpoint would be lost, one worker that holds this progress is left out. Taking that worker requires suspending the
-// donor, which saves a checkpoint.
+// lendable returns the workers that another job may take from a waiting job, the donor. If the donor has progress
+// beyond its last checkpoint that would otherwise be lost, one worker that holds this progress is left out. To free
+// that worker too, the donor must be suspended, which saves a checkpoint.
 func (p *planner) lendable(donor *Job) []Worker {
 	workers := p.workersOf(donor)
 	i := slices.IndexFunc(workers, func(w Worker) bool { return p.holds(donor, w) && !barred(donor, w) })

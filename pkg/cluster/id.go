@@ -5,13 +5,14 @@ import (
 	"slices"
 )
 
-// These placeholders can appear among the former ids of a cluster. No cluster has one of them as its own id.
+// A cluster remembers the ids of the clusters from which it descends. These constants are placeholders in that list,
+// and are never the id of a real cluster.
 const (
 	// unnamedID is the cluster id of users and workers that joined under a release in which clusters had no id; see
 	// secure.ClusterOf.
 	unnamedID = "unnamed"
-	// anyID matches every cluster id. It stands in for the id of a backup that records none. The backed-up cluster may
-	// still have had an id, because old versions of the backup command left it out.
+	// anyID is a wildcard that matches every cluster id. It is used when a restored backup contains no cluster id. The
+	// original cluster may have had an id nevertheless, because old versions of the backup command did not save it.
 	anyID = "*"
 )
 
@@ -54,9 +55,9 @@ func (ids IDs) Own() string {
 // Admit reports whether this cluster accepts the users and workers that joined the cluster with the given id.
 func (ids IDs) Admit(id string) bool { return slices.Contains(ids, id) || slices.Contains(ids, anyID) }
 
-// Succeeds reports whether this cluster takes the place of the cluster other. That is true if both are the same
-// cluster, if this cluster was restored from other, or if both were restored from a common cluster. It is false if
-// other was restored from this cluster, as a copy for testing would be.
+// Succeeds reports whether this cluster is a valid replacement for another cluster. That is true if both are the same
+// cluster, if this cluster was restored from a backup of the other one, or if both were restored from a common cluster.
+// It is false if the other cluster was restored from this one, as a copy for testing would be.
 func (ids IDs) Succeeds(other IDs) bool {
 	return other.Own() == ids.Own() || !slices.Contains(other, ids.Own()) && ids.share(other)
 }

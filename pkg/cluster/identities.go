@@ -12,7 +12,8 @@ const (
 	// oldest ones, which are dropped first, belong to containers that no longer exist. If a live worker is dropped, it
 	// reports itself again within an hour.
 	maxIdentities = 10_000
-	// maxSpare limits the length of Identity.Spare. The oldest entries are dropped first.
+	// maxSpare is the maximum number of additional join tokens that are remembered for a worker (see Identity.Spare).
+	// The oldest ones are dropped first.
 	maxSpare   = 8
 	workerRole = "worker"
 )
@@ -22,8 +23,8 @@ const (
 type Identity struct {
 	Name string `json:"name"`
 	Role string `json:"role"`
-	// Joined is when the user or worker last joined. For the purpose of revocation, its certificate counts as issued at
-	// this time, even after renewals.
+	// Joined is the time at which the user or worker last joined the cluster. A revocation treats the certificate as
+	// issued at this time, even if it has been renewed since.
 	Joined time.Time `json:"joined"`
 	// Token is the ID of the join token that was used. It is empty if no token was needed, or if the token is unknown.
 	Token string `json:"token,omitempty"`
@@ -60,7 +61,8 @@ func indexOfIdentity(all []Identity, id Identity) int {
 	return slices.IndexFunc(all, func(known Identity) bool { return known.Name == id.Name && known.Role == id.Role })
 }
 
-// Knows reports whether the state already has all the information in id, so that a [PutIdentity] would add nothing.
+// Knows reports whether the state already has all the information in the given identity record, so that a [PutIdentity]
+// would add nothing.
 func (s *State) Knows(id Identity) bool {
 	i := indexOfIdentity(s.identities, id)
 	if i < 0 {

@@ -23,14 +23,15 @@ import (
 const (
 	// growAfter is how long a job must have run on its current set of workers before more workers may join.
 	growAfter = time.Second
-	// An invited worker that is ready waits for the other invited workers, so that they can join together. It waits for
-	// as long as it took to get ready itself, within these bounds.
+	// minGather and maxGather bound how long an invited worker that is ready waits for the job's other invited workers,
+	// so that they can all join together. Within these bounds, the worker waits for as long as it took to get ready
+	// itself.
 	minGather, maxGather = 2 * time.Second, time.Minute
 	// smallState is the size in bytes below which a training state is cheap to copy. Such a job admits new workers
 	// without waiting for more of them to arrive.
 	smallState = 4 << 20
-	// longStep is the step duration from which a job does not wait for a worker that is still finishing a step of
-	// another job. The worker is invited instead, and joins later.
+	// longStep is the threshold above which a training step counts as long. A job does not delay its start for a worker
+	// that is still finishing a long step of another job. The worker is invited instead, and joins later.
 	longStep = 5 * time.Second
 )
 
@@ -39,7 +40,8 @@ type Invitation struct {
 	Worker      string    `json:"worker"`
 	Incarnation string    `json:"incarnation"`
 	At          time.Time `json:"at"`
-	// Busy is how long after At the worker may still be computing a step of its previous job.
+	// Busy is how long the worker may still be computing a step of its previous job, counted from the time of the
+	// invitation.
 	Busy time.Duration `json:"busy,omitempty"`
 }
 
@@ -113,7 +115,8 @@ func isMember(j *Job, w Worker) bool {
 	return m != nil && j.Phase.Holds() && m.Incarnation == w.Incarnation
 }
 
-// finishing reports whether w, which was chosen for j, may still be computing a long step of another job.
+// finishing reports whether a worker that was chosen for the job j may still be computing a long step of its previous
+// job.
 func (p *planner) finishing(j *Job, w Worker) bool {
 	if i := invitation(j, w); i != nil {
 		return !ready(j, w) && since(p.now, i.At) < i.Busy
@@ -131,9 +134,10 @@ func (p *planner) gathered(j *Job, workers []Worker) bool {
 	})
 }
 
-// starters returns the subset of the chosen workers with which j starts right now. The caller invites the others. j
-// must not have an intact ring. starters returns nil if j has to wait for workers that are still finishing a step of
-// another job.
+// starters returns those of the chosen workers with which a job can start right now. The caller invites the others to
+// join later. The result is nil if the job has to wait for workers that are still finishing a step of another job.
+//
+// starters must not be called for a job that is running with an intact ring.
 func (p *planner) starters(j *Job, chosen []Worker) []Worker {
 	present, _ := split(chosen, func(w Worker) bool { return isMember(j, w) || ready(j, w) })
 	if j.Phase == Running && p.suffice(j, present) && advanced(j, present, chosen) {
@@ -224,8 +228,8 @@ func (p *planner) membersAndGuests(j *Job) (members, guests []Worker) {
 	return members, append(prepared, others...)
 }
 
-// keep reserves the given workers for j, and releases all other workers that j has invited. The method invite later
-// turns these reservations into a decision.
+// keep reserves the given workers for a job, and releases all other workers that the job has invited. It changes only
+// the planner's bookkeeping. planner.invite later turns the reservations into an [Invite] operation.
 func (p *planner) keep(j *Job, workers []Worker) {
 	_, guests := p.membersAndGuests(j)
 	for _, w := range guests {

@@ -24,7 +24,7 @@ type Job struct {
 	// AttachKey, if it is not empty, lets a later request with the same owner and the same key take this job over
 	// instead of queueing a new one.
 	AttachKey string `json:"attach_key,omitzero" log:"5"`
-	// Call records which client program currently owns the job.
+	// Call records which client program currently controls the job and will receive its result.
 	Call Call `json:"call,omitzero" log:"6"`
 	// Follows is set if this job continues the training of an earlier job. Followed is set if a later job continues
 	// this one.
@@ -34,14 +34,15 @@ type Job struct {
 	Owner string `json:"owner,omitempty"`
 	// Search is the id of the hyperparameter search in which this job is a trial, if any.
 	Search string `json:"search,omitempty"`
-	// Supervised means that the job pauses after each epoch until its client lets it continue. The client exits when
-	// the job ends, so [Resume] clears this field, unless the job also gets its batches from a client.
+	// Supervised means that the job pauses after each epoch until its client program lets it continue. The client exits
+	// when the job ends, so [Resume] clears this field. The exception is a job whose batches come from a client,
+	// because it cannot run without one.
 	Supervised bool `json:"supervised,omitempty"`
 	// Callbacks specifies the steps after which the client's callbacks run. The job pauses for them only while
 	// Supervised is set.
 	Callbacks Callbacks `json:"callbacks,omitzero" log:"6"`
-	// WithOptimizer means that the client has asked for the optimizer's final state. [Resume] clears it together with
-	// Supervised.
+	// WithOptimizer means that the client has asked for the optimizer's final state. [Resume] clears this field
+	// whenever it clears Supervised.
 	WithOptimizer bool `json:"with_optimizer,omitzero" log:"5"`
 	// Fed means that the job's client sends the batches during training. Feed lists the batches that the coordinators
 	// are buffering.
@@ -62,12 +63,14 @@ type Job struct {
 	TestManifest  []byte `json:"test_manifest,omitempty"`
 	// ValidationManifest is empty if the job has no validation data.
 	ValidationManifest []byte `json:"validation_manifest,omitempty"`
-	// Shards is the id of the list of the job's data shards in the blob store. It is empty if the shards are not stored
-	// there, as for jobs of earlier releases.
+	// Shards identifies the file in the blob store that lists the job's data shards. It is empty if the shards are not
+	// in the blob store, as for jobs of earlier releases.
 	Shards string `json:"shards,omitempty"`
-	// Rules is the version of the rules by which the job's data were read; see Submit.Rules.
+	// Rules is the version of the parsing rules with which the job's data files were read. It is 0 if the data format
+	// has no versioned rules, and in jobs from before release 0.5.
 	Rules int `json:"rules,omitempty"`
-	// Baseline holds the metrics of a trivial predictor, for comparison with the model. Time series use Naive instead.
+	// Baseline holds the metrics of a trivial predictor, for comparison with the model. For time series, the field
+	// Naive is set instead.
 	Baseline map[string]float64 `json:"baseline,omitempty"`
 	// Naive holds the metrics of the naive forecast if the data is a time series.
 	Naive map[string]float64 `json:"naive,omitempty"`
@@ -82,8 +85,8 @@ type Job struct {
 	// which the job itself requires, and the labels of its dataset.
 	Labels    string `json:"labels,omitempty"`
 	OwnLabels string `json:"own_labels,omitempty"`
-	// MinEdition is the edition (the version of the numerics) that the job's workers must support. Zero stands for
-	// View.Edition.
+	// MinEdition is the edition (the version of the numerics) that the job's workers must support. If it is 0, the job
+	// uses the default in View.Edition.
 	MinEdition uint32 `json:"min_edition,omitzero" log:"5"`
 
 	Lanes      int `json:"lanes"`
@@ -121,8 +124,8 @@ type Job struct {
 	Members []Member `json:"members,omitempty"`
 	// Invited lists the workers that are preparing to join the job. Like the members, they are reserved for it.
 	Invited []Invitation `json:"invited,omitempty"`
-	// Orderly means that the ring was intact when the job's members last changed, so the old members first finish their
-	// step.
+	// Orderly means that the job's workers last changed as planned, and not because the ring broke. The previous
+	// workers then finish their current step before the change takes effect.
 	Orderly bool `json:"orderly,omitempty"`
 	// Turn records when the job was last started and suspended.
 	Turn Turn `json:"turn,omitzero"`
@@ -135,14 +138,14 @@ type Job struct {
 	// Blames holds the members' reports that the current ring has broken. BrokenAt is the time of the first report.
 	Blames   []Blame   `json:"blames,omitempty"`
 	BrokenAt time.Time `json:"broken_at,omitzero"`
-	// Attempts counts how often the job has been started on a set of workers since it last made progress.
+	// Attempts is the number of times that the job has been started or restarted since it last made progress.
 	Attempts int `json:"attempts,omitempty"`
 	// Crashes is the latest streak of worker crashes without lasting progress, or nil.
 	Crashes *Crashes `json:"crashes,omitempty"`
 	// GuestDeaths records the workers whose processes have died recently, and how long each must stay out of the job.
 	// Despite its name it covers members as well as invited workers; see deaths.go.
 	GuestDeaths map[string]Suspension `json:"guest_deaths,omitempty"`
-	// Balanced counts the consecutive restarts of the ring that only rearranged the same workers.
+	// Balanced counts how many times in a row the job was restarted only to rebalance the work among the same workers.
 	Balanced int `json:"balanced,omitempty"`
 	// Suspended maps worker ids to the time until which those workers are kept out of the job.
 	Suspended map[string]time.Time `json:"suspended,omitempty"`
@@ -156,14 +159,14 @@ type Job struct {
 	Excluded map[string]string `json:"excluded,omitempty"`
 	// Warnings holds the current problems that workers have reported, and the lasting problems of the model.
 	Warnings []Warning `json:"warnings,omitempty"`
-	// HeldAt is when the job began to wait for its current cause. It is zero while the job is running.
+	// HeldAt is the time since which the job has been waiting for the same reason. It is zero while the job is running.
 	HeldAt time.Time `json:"held_at,omitzero"`
 	// Abandoned is the newest checkpoint that the job gave up because no live worker had it (see [Rewind]), or nil.
 	Abandoned *Checkpoint `json:"abandoned,omitempty"`
 	// Model identifies the model file. It is set once a quorum of the coordinators has stored the model.
 	Model Blob `json:"model,omitzero"`
-	// ModelParts is set if the coordinators store the model in parts instead of as one file. The first part is the
-	// job's own delta. The others are the base weights, which other jobs may share.
+	// ModelParts is set if the coordinators store the model in parts instead of as one file. The first part holds what
+	// is specific to this job. The other parts hold the frozen base weights, which other jobs may share.
 	ModelParts []Blob `json:"model_parts,omitempty"`
 	// ModelLost means that all of the coordinators' copies of the model were found to be damaged or missing.
 	ModelLost bool `json:"model_lost,omitempty"`
@@ -174,7 +177,7 @@ type Job struct {
 	// Provenance records which workers have contributed to which checkpoints, so that the job can be rolled back if a
 	// worker computes wrong results.
 	Provenance Provenance `json:"provenance,omitzero"`
-	// ExcludedFor is the error of the worker that was most recently excluded from the job.
+	// ExcludedFor records the most recent error for which a worker was excluded from the job.
 	ExcludedFor Blame `json:"excluded_for,omitzero"`
 
 	Cursor      Cursor        `json:"cursor"`  // the furthest position that the workers have ever reported
@@ -192,10 +195,13 @@ type Job struct {
 	QueuedAt  time.Time `json:"queued_at,omitzero" log:"7"`
 	StartedAt time.Time `json:"started_at,omitzero"`
 	EndedAt   time.Time `json:"ended_at,omitzero"`
-	// EndedAfter is the value of the cluster's elapsed-time counter (see [Pass]) when the job ended.
+	// EndedAfter records when the job ended, measured on the cluster's elapsed-time counter rather than by a clock (see
+	// [Pass]).
 	EndedAfter time.Duration `json:"ended_after,omitempty"`
-	// Archived means that only the job's model, job file and final results are left (see [Archive]). Recommender caches
-	// the result of HoldsRecords for when the training manifest is not in the state.
+	// Archived means that only the job's model, job file and final results are left (see [Archive]).
+	//
+	// Recommender means that the model contains records of the training data. It lets [Job.HoldsRecords] answer when
+	// the training manifest is no longer in the state.
 	Archived    bool `json:"archived,omitempty"`
 	Recommender bool `json:"recommender,omitempty"`
 }

@@ -131,8 +131,8 @@ func (s *State) Users() []Usage {
 }
 
 // Admits returns ErrLimit if the user may not submit another job that needs the given number of workers. Callers check
-// this early, so that no data are uploaded and checked in vain. A request that was already admitted under the same
-// requestID always passes.
+// this early, so that no data are uploaded for a job that will be rejected. A retry of an accepted request, which has
+// the same requestID, always passes.
 func (s *State) Admits(user, requestID string, workers int) error {
 	if u := s.submission(user, requestID); u != nil && !u.Phase.Ended() || s.hasQueued(requestID) {
 		return nil
@@ -186,8 +186,8 @@ func (s *State) AllowsPriority(user string, priority int) error {
 	return nil
 }
 
-// limitAdvice returns advice for a user whose job was rejected by a limit. If the limit is 0, no change to the job can
-// help, so the advice omits remedy.
+// limitAdvice returns advice for a user whose job was rejected by a limit. The argument remedy describes what the user
+// could do to stay within the limit. It is left out if the limit is 0, because only an administrator can help then.
 func limitAdvice(limit int, remedy string) string {
 	const ask = "ask an administrator for more (lockstep cluster limit)"
 	if limit == 0 {
@@ -218,14 +218,15 @@ func (p *planner) allowed(j *Job) int {
 	if p.active[j.ID] {
 		n += len(p.owned[j.ID])
 	} else if p.share[j.ID] == 0 {
-		// Leave the workers that the owner's other jobs are entitled to. Otherwise enforceQuotas would suspend j again.
+		// The job's fair share is zero, so leave part of the quota for the owner's other jobs that are entitled to
+		// workers. Otherwise this job would start, only to be suspended again by enforceQuotas.
 		n -= p.promised[j.Owner]
 	}
 	return max(n, 0)
 }
 
-// permitted trims the candidate workers in from to the number that the quota of j's owner allows. It keeps a worker
-// that holds j's training state, if there is one. It may reorder from.
+// permitted trims a list of candidate workers to the number that the quota of the job's owner allows. If any candidate
+// holds the job's training state, one such worker is kept. permitted may reorder the list that it is given.
 func (p *planner) permitted(j *Job, from []Worker) []Worker {
 	n := p.allowed(j)
 	if n >= len(from) {

@@ -52,7 +52,8 @@ func newerLog(version uint32) error {
 // LogVersion returns the newest version of log entries that the cluster may write. It never decreases.
 func (s *State) LogVersion() uint32 { return max(s.logVersion, buildinfo.BaseLogVersion) }
 
-// Writes reports whether the operations, fields and effects of a log version may be used.
+// Writes reports whether the cluster has been upgraded to the given version of the Raft log format, so that the
+// operations, fields and effects of that version may be used.
 func (s *State) Writes(version uint32) bool { return version <= s.LogVersion() }
 
 // Allows returns ErrLogVersion if op needs a newer log version than the cluster has, and therefore must not be proposed

@@ -12,13 +12,13 @@ import (
 
 // This file chooses the workers for a job's next generation, which is the fixed set of workers that train it together.
 
-// soleAccuserAttempts is the number of restarts without progress after which one member's complaint is enough to keep a
-// worker out of a job. Before that, two members must blame the worker. If the worker was recently kept out already, one
-// restart is enough.
+// soleAccuserAttempts controls when a worker that others blame for breaking the ring is kept out of a job. Normally two
+// workers must blame it. After soleAccuserAttempts restarts without progress, one complaint is enough. For a worker
+// that was recently kept out already, one complaint is enough after a single restart.
 const soleAccuserAttempts = 3
 
-// choose picks the workers for j's next ring from the candidates in from, which are in order of preference. If the job
-// cannot run on them, choose returns nil and an explanation of what the job is waiting for.
+// choose picks the workers on which a job runs next, from a list of candidates in order of preference. If the job
+// cannot run on the candidates, choose returns nil and an explanation of what the job is waiting for.
 func (p *planner) choose(j *Job, from []Worker) (chosen []Worker, why explanation) {
 	need := p.need(j)
 	if why := p.unsuitable(j); why != "" {
@@ -33,7 +33,8 @@ func (p *planner) choose(j *Job, from []Worker) (chosen []Worker, why explanatio
 		}
 		return nil, p.tooFew(j, len(from))
 	}
-	// Take workers that other waiting jobs have reserved only as far as they are needed to reach the job's minimum.
+	// Some candidates are reserved by other waiting jobs. Take only as many of those as this job needs to reach its
+	// minimum number of workers.
 	n := len(from)
 	for n > need && p.borrowed(j, from[n-1]) {
 		n--
@@ -54,7 +55,7 @@ func (p *planner) choose(j *Job, from []Worker) (chosen []Worker, why explanatio
 	if chosen == nil {
 		return nil, p.tooFew(j, len(holder)+len(from))
 	}
-	// Prefer workers whose currently free memory is enough, unless that takes more of them.
+	// Prefer workers that have enough memory free right now, unless the job would then need more workers.
 	if roomy := placement.Fit(j.limits(), holder, from, n, j.freeCapacity); roomy != nil && len(roomy) <= n {
 		chosen = roomy
 	}
@@ -177,8 +178,8 @@ func (p *planner) usable(j *Job, w Worker) bool {
 	return w.Connected && p.eligible(j, w) && !barred(j, w) && (p.useLastResort || !p.lastResort(j, w))
 }
 
-// lastResort reports whether j should take w only if it cannot run otherwise. That applies to a worker that is
-// temporarily kept out, keeps dying, or has too little free memory.
+// lastResort reports whether a job should use the given worker only if it cannot run otherwise. That applies to a
+// worker that is temporarily kept out of the job, keeps dying, or has too little free memory.
 func (p *planner) lastResort(j *Job, w Worker) bool {
 	return p.suspended(j, w) || p.keepsDying(j, w) || j.freeCapacity(w) == 0
 }
@@ -203,7 +204,8 @@ func (p *planner) unrecoverable(j *Job) bool {
 		return false
 	}
 	if len(p.alive) < j.MinWorkers && slices.Contains(p.faulty, j.ExcludedFor.Worker) && len(j.Members) == 0 {
-		return j.Phase.Holds() // A faulty worker caused a rollback, and too few other workers are left.
+		// A faulty worker has caused a rollback, and too few other workers are left to continue the job.
+		return j.Phase.Holds()
 	}
 	for _, m := range j.Members {
 		if _, ok := p.alive[m.Worker]; !ok {
@@ -236,9 +238,11 @@ func (p *planner) excluded(j *Job) string {
 	return fmt.Sprintf("; excluded after an error: %s; see the job's log, then repair and restart them, or resume the job", strings.Join(out, ", "))
 }
 
-// suspects returns the members that should be kept out of j for a while after its ring broke. Normally these are the
-// members that others blame. If only the blamed members hold the job's training state, they stay. If the ring then
-// keeps breaking, the members that lack the state are kept out instead.
+// suspects returns the workers that should be kept out of a job for a while after its ring broke. Normally these are
+// the workers that others blame.
+//
+// If the blamed workers are the only ones that hold the job's training state, they stay in the job. If the ring then
+// keeps breaking, the workers without the training state are kept out instead.
 func (p *planner) suspects(j *Job) (out []string) {
 	out = p.accused(j)
 	if len(out) == 0 {
@@ -281,7 +285,8 @@ func (p *planner) accused(j *Job) []string {
 	if len(out) > 0 || len(accused) == 0 {
 		return out
 	}
-	// No member has two accusers. Consider the one that was kept out most often before.
+	// No worker is blamed by two others. Among the blamed workers, pick the one that has recently been kept out of the
+	// job most often.
 	times := func(w string) int { return j.recentSuspensions(p.now, w) }
 	worst := slices.MaxFunc(accused, func(a, b string) int { return cmp.Or(cmp.Compare(times(a), times(b)), cmp.Compare(a, b)) })
 	if j.Attempts >= soleAccuserAttempts || j.Attempts >= 1 && times(worst) > 0 {
@@ -290,9 +295,8 @@ func (p *planner) accused(j *Job) []string {
 	return nil
 }
 
-// relayMayHaveFailed reports whether the complaint b could be caused by the loss of a coordinator that relayed traffic
-// between the two workers, rather than by either worker. That explanation is no longer accepted after repeated
-// failures.
+// relayMayHaveFailed reports whether a broken connection between two workers could be the fault of neither worker,
+// because their traffic went through a coordinator that may have been lost. After repeated failures it returns false.
 func (j *Job) relayMayHaveFailed(b Blame) bool {
 	accuser, suspect := j.Member(b.Worker), j.Member(b.Suspect)
 	return accuser != nil && accuser.Origin != "" && suspect.Origin != "" && j.Attempts < soleAccuserAttempts

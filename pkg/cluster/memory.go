@@ -20,10 +20,11 @@ func (j *Job) capacity(w Worker) int {
 	return placement.Capacity(j.Cost.Memory, j.Lanes, w.Memory, w.Threads)
 }
 
-// freeCapacity is like capacity, but counts only the memory that other programs currently leave free on w.
+// freeCapacity returns how many of the job's lanes (slices of the global batch) fit into the memory that other programs
+// currently leave free on a worker.
 //
-// That amount fluctuates, and the operating system may be able to provide more than it reports. The result therefore
-// only guides the choice of workers and lanes. No job waits because of it, and a member may always keep the lanes that
+// Free memory fluctuates, and the operating system may be able to provide more than it reports. The result therefore
+// only guides the choice of workers and lanes. No job waits because of it, and a worker may always keep the lanes that
 // it has.
 func (j *Job) freeCapacity(w Worker) int {
 	lanes := placement.Capacity(j.Cost.Memory, j.Lanes, w.AvailableMemory, w.Threads)
@@ -37,8 +38,9 @@ func (j *Job) limits() placement.Limits {
 	return placement.Limits{Lanes: j.Lanes, Min: j.MinWorkers, Max: j.maxMembers(), Verifies: j.Verifies}
 }
 
-// fit calls [placement.Fit] with j's limits and memory needs. It extends base with workers from others, and returns nil
-// if they cannot hold the job.
+// fit returns a set of workers with enough memory for the job, or nil if there is none. It starts with the workers in
+// base, and adds workers from the second list until there are n. If those have too little memory, it prefers larger
+// workers, and may return fewer or more than n. See [placement.Fit].
 func (j *Job) fit(base, others []Worker, n int) []Worker {
 	return placement.Fit(j.limits(), base, others, n, j.capacity)
 }
@@ -53,9 +55,11 @@ func (p *planner) suffice(j *Job, workers []Worker) bool {
 // quota.
 const never = math.MaxInt32
 
-// need returns the smallest number of workers on which j can run. That is workers.min, or more if the job needs their
-// memory. It assumes the job's current workers if they are enough, and otherwise the workers with the most memory. It
-// returns never if the job does not fit even on all of the workers.
+// need returns the smallest number of workers on which a job can run. That is the job's workers.min setting, or more if
+// the job needs the memory of more workers. The calculation uses the job's current workers if they are enough, and
+// otherwise the workers with the most memory.
+//
+// need returns the constant never if the job does not fit even on all of the workers.
 func (p *planner) need(j *Job) int {
 	if least := j.capacity(p.smallest); least*j.MinWorkers >= j.Lanes {
 		return j.MinWorkers
@@ -84,8 +88,8 @@ func (p *planner) need(j *Job) int {
 	return n
 }
 
-// measureMemory sorts the workers by memory into p.largest. It also sets p.smallest and p.roomiest, two imaginary
-// workers that bound the capacity of every real worker from below and from above.
+// measureMemory sorts the workers by memory, and stores the order in p.largest. It also builds two imaginary workers
+// for quick checks: no real worker can hold less of a job than p.smallest, or more than p.roomiest.
 func (p *planner) measureMemory() {
 	memory := func(rank int) int64 { return cmp.Or(p.ranked[rank].Memory, math.MaxInt64) }
 	p.largest, p.smallest, p.roomiest = make([]int, len(p.ranked)), Worker{Memory: math.MaxInt64, AvailableMemory: math.MaxInt64}, Worker{Threads: math.MaxInt32}

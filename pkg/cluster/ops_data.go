@@ -40,16 +40,16 @@ type DataSet struct {
 	// Versions is empty if the dataset was removed. RemovedAt is then the time of the removal.
 	Versions  []DataVersion `json:"versions,omitempty"` // by number, ascending
 	RemovedAt time.Time     `json:"removed_at,omitzero"`
-	// Skipped lists, in ascending order, the version numbers up to Last that were skipped because versions that the
-	// cluster has forgotten may have used them.
+	// Skipped lists, in ascending order, the ranges of version numbers that the numbering has jumped over. Numbers are
+	// skipped if they may belong to versions that the cluster has forgotten, for example in a restore.
 	Skipped []numberRange `json:"skipped,omitzero" log:"5"`
 }
 
 // DataVersion is one version of a named dataset.
 type DataVersion struct {
 	Number int `json:"number"`
-	// Root is the id of the version's list of files in the blob store. Jobs that use the version have it as their data
-	// root.
+	// Root identifies the file in the blob store that lists the files of this dataset version. A job that uses the
+	// version has the same value in Job.DataRoot.
 	Root  string `json:"root"`
 	Files int64  `json:"files"`
 	Bytes int64  `json:"bytes"`
@@ -191,8 +191,8 @@ func (s *State) DataLabels(ref string) string {
 	return ""
 }
 
-// Allowed returns an error if o may not add a version, whatever its files are. That is the case if the cluster has too
-// many versions, or if the dataset belongs to another user.
+// Allowed runs the checks that do not depend on the files of the new dataset version. It returns an error if the
+// cluster has too many versions, or if the dataset belongs to another user.
 func (o *AddData) Allowed(s *State) error {
 	all := 0
 	for _, d := range s.data {

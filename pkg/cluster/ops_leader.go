@@ -13,8 +13,8 @@ import (
 // lanes (slices of the global batch).
 type Start struct {
 	Job string `json:"job"`
-	// Generation numbers the new set of workers, and is normally the job's previous number plus one. It is higher if
-	// the coordinators were restored from a backup, and the workers have already seen a higher number.
+	// Generation is the sequence number of the new set of workers, normally the job's previous number plus one. It is
+	// higher if the coordinators were restored from a backup, and the workers have already seen a higher number.
 	Generation uint64 `json:"generation"`
 	// Edition is the version of the numerics with which the members train. It is 0 if it was not recorded.
 	Edition uint32   `json:"edition,omitempty"`
@@ -102,9 +102,10 @@ func (o *Start) check(s *State, j *Job) error {
 	return nil
 }
 
-// begin updates the job to run on the new members in o.
+// begin applies a Start operation to the job, so that the job runs on the new set of workers.
 func (j *Job) begin(s *State, c Command, o *Start) {
-	// Update the records about workers first, because they compare the old members with the new ones.
+	// Update the job's records of crashes, suspensions and warnings before replacing j.Members, because the updates
+	// compare the old workers with the new ones.
 	j.crashed(c, o.Crashes)
 	j.recordStartFloor()
 	j.recordMemberDeaths(s, c, o)
@@ -149,8 +150,8 @@ func (j *Job) begin(s *State, c Command, o *Start) {
 	}
 }
 
-// suspend records which workers o keeps out of the job, and until when. It also drops the records of earlier
-// suspensions that have expired.
+// suspend records which workers a Start operation keeps out of the job, and until when. It also drops the records of
+// earlier suspensions that have expired.
 func (j *Job) suspend(c Command, o *Start) {
 	until, past := map[string]time.Time{}, map[string]Suspension{}
 	for w, t := range j.Suspended {
@@ -179,9 +180,11 @@ func (j *Job) suspend(c Command, o *Start) {
 	j.Suspended, j.Suspensions = until, past
 }
 
-// Pass advances the cluster's elapsed-time counter by time that a leader has observed. The age of an ended job is
-// measured with this counter instead of with timestamps, because a wrong clock could otherwise cause the job to be
-// deleted too early.
+// Pass is the operation that records the passage of time. It adds a duration that the leader has observed to the
+// cluster's elapsed-time counter.
+//
+// The age of an ended job is measured with this counter instead of with timestamps, because a wrong clock could
+// otherwise cause the job to be deleted too early.
 type Pass struct {
 	Time time.Duration `json:"time"`
 }
@@ -196,7 +199,8 @@ func (o *Pass) apply(s *State, _ Command) (string, error) {
 	return "", nil
 }
 
-// Hold records why a job cannot run now. A running job becomes a waiting job, whose members keep its training state.
+// Hold is the operation that records why a job cannot run now. A running job becomes a waiting job, whose workers keep
+// its training state.
 type Hold struct {
 	Job string `json:"job"`
 	// Generation must equal Job.Generation. Otherwise the operation is outdated and is rejected.
@@ -225,8 +229,8 @@ func (o *Hold) apply(s *State, c Command) (string, error) {
 			j.Phase = Waiting
 		}
 
-		// Restart the waiting time if the job now waits for something else. Older log versions have no Cause, so there
-		// any change of the text counts.
+		// Reset the start of the wait (HeldAt) if the job is now waiting for a different reason. Older log versions
+		// have no machine-readable Cause, so for them any change of the reason's text counts.
 		reworded := j.Reason != o.Reason
 		if j.HeldAt.IsZero() || !o.Cause.continues(j.Cause) || reworded && !s.Writes(callsVersion) {
 			j.HeldAt = c.At

@@ -17,7 +17,8 @@ func (k Checkpoint) blob() Blob { return Blob{k.SHA256, k.Bytes} }
 
 // Base describes the frozen weights that the model of a job is expected to share with other jobs.
 type Base struct {
-	ID    string `json:"id,omitempty"`    // the same for all jobs that start from the same files
+	// ID identifies the frozen weights. It is the same for all jobs that load them from the same files.
+	ID    string `json:"id,omitempty"`
 	Bytes int64  `json:"bytes,omitempty"` // a lower bound on the size of the weights
 	// InPlace means that the coordinators read the weight files from the same location as the workers do, and keep no
 	// copy of their own.
@@ -93,13 +94,15 @@ func (j *Job) unstore() {
 	}
 }
 
-// Stored records that a quorum of the coordinators has stored a job's checkpoint, model or optimizer state.
+// Stored is the operation that records that a quorum of the coordinators has a job's checkpoint, model or optimizer
+// state.
 type Stored struct {
 	Job string `json:"job"`
 	// Key must equal Job.Key. A rollback changes the key, so files from before the rollback are rejected.
 	Key  string `json:"key"`
 	Blob Blob   `json:"blob"`
-	// Parts, if it is not nil, becomes Job.ModelParts. It is a pointer so that Stored values can be compared with ==.
+	// Parts lists the files of a model that is stored in parts (see Job.ModelParts), and is nil otherwise. It is a
+	// pointer so that Stored values can be compared with ==.
 	Parts *[]Blob `json:"parts,omitempty"`
 	// Cursor is the training position of the checkpoint. It is nil if the file is not a checkpoint.
 	Cursor *Cursor `json:"cursor,omitempty"`
@@ -109,7 +112,8 @@ type Stored struct {
 
 func (*Stored) kind() string { return "stored" }
 
-// Wanted returns an error if j does not need the file, for example because a newer checkpoint is already stored.
+// Wanted returns nil if the job still needs the stored file. Otherwise it returns an error that gives the reason, for
+// example that a newer checkpoint is already stored.
 func (o *Stored) Wanted(j *Job) error {
 	switch k := j.stored(); {
 	case o.Blob.SHA256 == "":
@@ -144,7 +148,8 @@ func (o *Stored) apply(s *State, c Command) (string, error) {
 			}
 			return nil
 		}
-		// The file is a checkpoint. It replaces the stored one, and makes the buffered batches before it unnecessary.
+		// The file is a checkpoint. It replaces the previously stored checkpoint. If the job's batches come from a
+		// client, the buffered batches before the checkpoint are no longer needed.
 		j.unstore()
 		saved := &Saved{Cursor: *o.Cursor, SHA256: o.Blob.SHA256, Bytes: o.Blob.Size}
 		i, found := saved.find(j.Checkpoints)
@@ -163,7 +168,7 @@ func (o *Stored) apply(s *State, c Command) (string, error) {
 	})
 }
 
-// Lost records that no coordinator has an intact copy of a stored file any more.
+// Lost is the operation that marks a stored file as lost, because no coordinator has an intact copy of it any more.
 type Lost struct {
 	Job  string `json:"job"`
 	Blob Blob   `json:"blob"`

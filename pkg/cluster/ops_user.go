@@ -21,8 +21,8 @@ type Submit struct {
 	// AttachKey, if it is not empty, lets a later request with the same owner and the same key take the job over
 	// instead of queueing a new one.
 	AttachKey string `json:"attach_key,omitzero" log:"5"`
-	// Call describes the client program that submits the job. The client's lease is assigned when the operation is
-	// applied.
+	// Call describes the client program that submits the job. The client's lease (its fencing token) is not set here,
+	// but is assigned when the operation is applied.
 	Call Call `json:"call,omitzero" log:"6"`
 	// Resumes, if it is not nil, refers to a cancelled job with the same job file and data. That job is resumed instead
 	// of queueing a new one.
@@ -32,8 +32,8 @@ type Submit struct {
 	Follows Follows `json:"follows,omitzero" log:"7"`
 	// Owner is the user who submits the job; empty if unknown.
 	Owner string `json:"owner,omitempty"`
-	// Token is a short random string that makes Job.Key unique. The first token that a cluster receives also becomes
-	// part of the keys of all its later jobs.
+	// Token is a short random string that makes the job's key unique across clusters. The cluster also remembers the
+	// Token of its first job, and includes it in the keys of all later jobs.
 	Token    string `json:"token,omitempty"`
 	Name     string `json:"name"`
 	Priority int    `json:"priority"`
@@ -46,21 +46,22 @@ type Submit struct {
 	TestManifest  []byte `json:"test_manifest,omitempty"`
 	// ValidationManifest is empty if the job has no validation data.
 	ValidationManifest []byte `json:"validation_manifest,omitempty"`
-	// Shards is the id of the list of the job's data shards in the blob store. It is empty if the shards are not stored
-	// there.
+	// Shards identifies the file in the blob store that lists the job's data shards. It is empty if the shards are not
+	// in the blob store.
 	Shards string `json:"shards,omitempty"`
-	// Rules is the version of the rules by which the job's data were read. It is 0 if the data format has no versioned
-	// rules, and in jobs from before release 0.5.
+	// Rules is the version of the parsing rules with which the job's data files were read. It is 0 if the data format
+	// has no versioned rules, and in jobs from before release 0.5.
 	Rules int `json:"rules,omitempty"`
-	// Baseline holds the metrics of a trivial predictor, for comparison with the model. Time series use Naive instead.
+	// Baseline holds the metrics of a trivial predictor, for comparison with the model. For time series, the field
+	// Naive is set instead.
 	Baseline map[string]float64 `json:"baseline,omitempty"`
 	// Naive holds the metrics of the naive forecast if the data is a time series.
 	Naive map[string]float64 `json:"naive,omitempty"`
 
 	// Labels is the comma-separated list of labels that the job's workers must have.
 	Labels string `json:"labels,omitempty"`
-	// MinEdition is the job's edition (the version of the numerics), which its workers must support. Zero stands for
-	// View.Edition.
+	// MinEdition is the edition (the version of the numerics) that the job's workers must support. If it is 0, the job
+	// uses the default in View.Edition.
 	MinEdition uint32 `json:"min_edition,omitzero" log:"5"`
 
 	Lanes      int `json:"lanes"`
@@ -157,7 +158,8 @@ func (o *Submit) queue(s *State, c Command) (string, error) {
 	if err := s.admits(o.Owner, o.MinWorkers); err != nil {
 		return "", err
 	}
-	// A trial of a running search is not rejected. It is scheduled at the owner's highest allowed priority.
+	// Check the owner's priority limit, except for a trial of a hyperparameter search. A trial that exceeds the limit
+	// is scheduled at the highest allowed priority instead of being rejected.
 	if err := s.AllowsPriority(o.Owner, o.Priority); err != nil && o.Search == "" {
 		return "", err
 	}
@@ -194,8 +196,8 @@ func (o *Submit) queue(s *State, c Command) (string, error) {
 	return j.ID, nil
 }
 
-// repeat handles a request whose id has already queued the job j. It returns j's id if the request is the same, and an
-// error otherwise.
+// repeat handles a Submit whose request id has been seen before, and has already queued the job j. It returns that
+// job's id if both requests have the same content, and an error otherwise.
 func (o *Submit) repeat(j *Job) (string, error) {
 	if o.Owner == j.Owner && o.sameInput(j) {
 		return j.ID, nil
@@ -248,8 +250,9 @@ type Resume struct {
 	Job string `json:"job"`
 	// Present lists the workers that are alive.
 	Present []string `json:"present,omitempty"`
-	// Held maps each live worker to the position of its training state for this job. It is needed because a worker may
-	// have saved a checkpoint and then come back without its disk. A nil map means that the positions are unknown.
+	// Held maps each live worker to the training position that it currently holds for this job. The job's own records
+	// are not enough, because a worker may have saved a checkpoint and then come back without its disk. A nil map means
+	// that the positions are unknown.
 	Held map[string]Cursor `json:"held,omitzero"`
 }
 
@@ -359,8 +362,8 @@ type Note struct {
 	Job     string `json:"job"`
 	Worker  string `json:"worker"`
 	Message string `json:"message"`
-	// Topic, if it is set, also makes the message a [Warning] about this topic. An empty Message withdraws the worker's
-	// warning about the topic.
+	// Topic is optional. If it is set, the message is also shown as a [Warning] about the topic. An empty Message then
+	// withdraws the worker's earlier warning about the topic.
 	Topic string `json:"topic,omitempty"`
 	// Lasting marks the warning as a problem of the model, which stays after the worker has left and the job has ended.
 	Lasting bool `json:"lasting,omitempty"`

@@ -85,8 +85,8 @@ func Since(history []EpochResult, n int) []EpochResult {
 	return history[i:]
 }
 
-// Continue returns history extended by those epochs of more that come after its end. The history of a very long job is
-// downsampled, so only some of its epochs are kept.
+// Continue appends new epoch results (more) to a job's history, and skips the epochs that the history already covers.
+// The history of a very long job is downsampled, so only some of its epochs are kept.
 func Continue(history, more []EpochResult) []EpochResult {
 	later := Since(more, Epochs(history))
 	if len(later) == 0 {
@@ -95,9 +95,12 @@ func Continue(history, more []EpochResult) []EpochResult {
 	return downsample.Epochs(append(slices.Clip(history), later...), func(e EpochResult) (int, bool) { return int(e.Epoch), e.Kept })
 }
 
-// addTestResults copies results that are measured only at the end of training into the job's existing history. These
-// are the test results of a job with validation data, the results of a calibrated model, and the evaluation of the
-// initial weights, which is attached to the last epoch.
+// addTestResults copies the results that become available only at the end of training into the job's existing history.
+// There are three kinds:
+//
+//   - the test results of a job that has validation data
+//   - the results of a calibrated model
+//   - the evaluation of the initial weights, which is attached to the last epoch
 func (j *Job) addTestResults(history []EpochResult) {
 	own := slices.Clone(j.History)
 	for _, e := range history {
@@ -115,7 +118,7 @@ func (j *Job) addTestResults(history []EpochResult) {
 	j.History = own
 }
 
-// Saved reports that a worker has a checkpoint on its disk.
+// Saved is the operation that records that a worker has written a checkpoint to its disk.
 type Saved struct {
 	Job    string `json:"job"`
 	Worker string `json:"worker"`
@@ -157,7 +160,8 @@ func (o *Saved) apply(s *State, c Command) (string, error) {
 		if !slices.Contains(k.Workers, o.Worker) {
 			k.Workers = append(slices.Clone(k.Workers), o.Worker)
 		}
-		// While a job is being suspended, one report is enough, because its members may stop one step apart.
+		// A checkpoint is complete once all of the job's workers have it. While the job is being suspended, one worker
+		// is enough, because the workers may stop one step apart.
 		if !k.Complete && (k.heldByAll(j.Members) || j.Turn.Saving) {
 			k.Complete = true
 			j.append(Event{At: c.At, Node: c.Node, Routine: true,
@@ -171,18 +175,20 @@ func (o *Saved) apply(s *State, c Command) (string, error) {
 	})
 }
 
-// find returns the index in points of the checkpoint that o reports. If it is not there, find returns the index at
-// which to insert it.
+// find returns the index of the reported checkpoint in a list that is sorted by training position. If the checkpoint is
+// not in the list, find returns the index at which to insert it.
 func (o *Saved) find(points []Checkpoint) (i int, found bool) {
 	return slices.BinarySearchFunc(points, o.Cursor, func(k Checkpoint, at Cursor) int { return k.Cursor.Compare(at) })
 }
 
-// Known reports whether j already has all the information in o, so that applying o would change nothing.
+// Known reports whether the job has already recorded everything in this report, so that applying the report would
+// change nothing.
 func (o *Saved) Known(j *Job) bool {
 	i, found := o.find(j.Checkpoints)
 	copyKnown := !o.Copied || slices.ContainsFunc(j.Checkpoints[i:], Checkpoint.hasCopy)
 	if !found {
-		// A checkpoint that is older than all those in a full list would be dropped at once, so it changes nothing.
+		// The report also changes nothing if the job's list of checkpoints is full and the reported checkpoint is older
+		// than all of them, because it would be dropped at once.
 		return i == 0 && len(j.Checkpoints) == MaxCheckpoints && copyKnown
 	}
 	k := j.Checkpoints[i]
@@ -215,7 +221,7 @@ func (k *Checkpoint) heldByAll(members []Member) bool {
 	return len(members) > 0 && !slices.ContainsFunc(members, func(m Member) bool { return !slices.Contains(k.Workers, m.Worker) })
 }
 
-// Broken reports that the all-reduce ring of a job's current workers has broken.
+// Broken is the operation that records a report that the all-reduce ring of a job's current workers has broken.
 type Broken struct {
 	Job        string `json:"job"`
 	Generation uint64 `json:"generation"`
@@ -247,7 +253,7 @@ func (o *Broken) apply(s *State, c Command) (string, error) {
 	})
 }
 
-// Done reports that training has ended, after the last epoch or by stopping early.
+// Done is the operation that records the end of training, after the last epoch or by early stopping.
 type Done struct {
 	Job        string        `json:"job"`
 	Generation uint64        `json:"generation"`
@@ -290,8 +296,8 @@ func (o *Done) apply(s *State, c Command) (string, error) {
 	})
 }
 
-// Fail reports that a job cannot continue, or that it cannot continue with one particular worker. If that worker is
-// only invited to the job, Generation is ignored.
+// Fail is the operation that records an error. Either the whole job cannot continue, or it cannot continue with one
+// particular worker. If that worker has been invited but has not joined the job yet, Generation is ignored.
 type Fail struct {
 	Job        string `json:"job"`
 	Generation uint64 `json:"generation"`
@@ -310,7 +316,8 @@ func (*Fail) kind() string { return "fail" }
 func (o *Fail) apply(s *State, c Command) (string, error) {
 	return s.change(o.Job, func(j *Job) error {
 		text := strings.ToValidUTF8(o.Error[:min(len(o.Error), maxMessage)], "")
-		// An error of an invited worker never fails the job, because the members are training without that error.
+		// If the worker is only invited and has not joined yet, exclude it and keep the job running. The job's own
+		// workers are training without this error.
 		if i := j.Invitation(o.Worker); i != nil {
 			j.exclude(c, o.Worker, i.Incarnation, text)
 			j.uninvite(map[string]bool{o.Worker: true})

@@ -12,16 +12,19 @@ import (
 // This file connects the scheduler to package placement. The scheduler decides which workers a job is allowed to have,
 // and when. Package placement estimates which of those workers make the job fastest.
 
-// A job must run on the same workers for at least reviewAfter and reviewSteps steps before measurements may change its
-// ring. For changes that only rearrange the same workers, both values double with every consecutive change.
+// reviewAfter and reviewSteps are the time and the number of steps for which a job must run on the same workers before
+// speed measurements may change its ring. If the job keeps rearranging the same workers, both values double with each
+// rearrangement.
 const reviewAfter, reviewSteps = 10 * time.Second, 2
 
 // Pace is the throughput at which a worker computes its part of a job's batches, excluding the time that it waits for
 // other workers.
 type Pace struct {
 	Job        string
-	Generation uint64  // the job's generation (set of workers) at the time of the measurement
-	Records    float64 // records per second; each text is weighted by its length relative to the mean length
+	Generation uint64 // the job's generation (set of workers) at the time of the measurement
+	// Records is the throughput in records per second. For text data, each record is weighted by its length relative to
+	// the mean length.
+	Records float64
 }
 
 // Network holds a worker's measurements of step time and communication, taken over several seconds of training. The
@@ -33,8 +36,8 @@ type Network struct {
 	Time       time.Duration
 	// Waiting is the part of Time in which the worker did nothing but wait for the all-reduce.
 	Waiting time.Duration
-	// Probes maps the ids of other workers to the duration of a small test transfer to them. Each value is one of the
-	// shorter durations among several probes.
+	// Probes maps the id of each other worker to the duration of a small test transfer to that worker. The transfer is
+	// repeated several times, and one of the shorter durations is reported.
 	Probes map[string]time.Duration
 	// Tuning means that the all-reduce was still tuning itself during some of the measured steps, so later steps may be
 	// faster.
@@ -46,7 +49,8 @@ func (p *planner) placementJob(j *Job) *placement.Job {
 	out := &placement.Job{Cost: j.Cost, Limits: j.limits(), Prefer: j.PreferWorkers, Link: placement.AssumedLink(j.Cost.Plan),
 		Slowdown: j.Calibration.Compute, Done: j.stepsBetween(Cursor{}, j.Reached), StepTime: j.Timing.Step(), Age: p.now.Sub(j.GenerationAt) - j.Timing.Startup}
 	out.Link.BitsPerSecond, _ = j.link(p.now, p.clusterLink)
-	// Jobs of release 0.5 or older recorded no preference. They need enough workers to outvote a faulty one.
+	// Jobs of release 0.5 or older have no preferred number of workers. If such a job verifies all of its computations,
+	// prefer enough workers to identify a faulty one by majority vote.
 	if out.Prefer == 0 && j.Provenance.VerifyAll {
 		out.Prefer = toOutvote
 	}
@@ -80,8 +84,8 @@ func (p *planner) describe(j *Job, workers []Worker) []placement.Worker {
 	return out
 }
 
-// describeRing is like describe, but for workers that will train j together. If the job fits into their currently free
-// memory, each worker's capacity is limited to its free memory.
+// describeRing converts the workers that will train a job together to the form that package placement uses. If the job
+// fits into the memory that is currently free on these workers, each worker's capacity is limited to its free memory.
 func (p *planner) describeRing(j *Job, workers []Worker) []placement.Worker {
 	ring := p.describe(j, workers)
 	if placement.RoomOf(workers, j.freeCapacity).Holds(j.limits()) {
@@ -92,8 +96,8 @@ func (p *planner) describeRing(j *Job, workers []Worker) []placement.Worker {
 	return ring
 }
 
-// contenders returns the free workers that could run j alone. It omits a worker if one that is already in the list is
-// at least as good in every respect.
+// contenders returns the free workers that could each run the whole job by themselves. It skips a worker if an earlier
+// worker in the result has at least as many threads and is at least as fast in every kernel.
 func (p *planner) contenders(j *Job) []placement.Worker {
 	if p.machines <= 1 || j.Cost.Forward == 0 || p.need(j) > 1 {
 		return nil
@@ -150,8 +154,8 @@ func (p *planner) review(j *Job) {
 	}
 	if p.machines > 1 && j.Cost.Forward > 0 && measured.Settled(ring) && (change == nil || !change.Links) {
 		rate := measured.Link.BitsPerSecond
-		// A bandwidth that is not exact is only a lower bound. Record it only if it exceeds the bandwidth that the
-		// scheduler currently uses for the job, and if that is not the job's own measurement.
+		// An inexact measurement is only a lower bound on the bandwidth. Discard it unless it exceeds the bandwidth
+		// that the scheduler currently assumes. Also discard it if the job still has a valid measurement of its own.
 		if counted, source := j.link(p.now, p.clusterLink); !exact && (rate <= counted || source == measuredLink) {
 			rate = 0
 		}
@@ -161,14 +165,17 @@ func (p *planner) review(j *Job) {
 		return
 	}
 	kept := slices.DeleteFunc(members, func(w Worker) bool { return slices.Contains(change.Leave, w.ID) })
-	// Count a rearrangement toward the backoff only if the previous change was recent.
+	// Repeated rearrangements of the same workers are slowed down by exponential backoff. This one adds to the backoff
+	// only if the job's previous change was recent.
 	recurs := since(p.now, j.GenerationAt) < j.atLeast(suspensionReset, 2*maxSuspensionSteps)
 	p.start(j, kept, change.Leave, change.Reason).Balance = rearranges && recurs
 }
 
 // Slow finds the running jobs that are far slower than estimated. It maps each job's id to a description of the machine
-// or network link that is responsible. The estimate assumes the speeds that the workers measured when they started, and
-// the planned bandwidth or else 1 Gbit/s.
+// or network link that is responsible.
+//
+// The estimate uses the speeds that the workers measured when they started. For the network it uses the bandwidth that
+// the job was planned for, or 1 Gbit/s if there is none.
 func Slow(s *State, v View) map[string]string {
 	p, slow := newPlanner(s, v), map[string]string{}
 	for _, j := range p.jobs {

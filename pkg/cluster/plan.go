@@ -26,12 +26,12 @@ type Worker struct {
 	// Network holds the communication measurements that the worker last reported. It is zero if they are unknown or
 	// outdated.
 	Network Network
-	// Ready is the key of the job that the worker was invited to and has finished preparing. ReadyAt is when it
-	// finished.
+	// Ready is the key of a job that the worker has been invited to join, once the worker has finished preparing for
+	// it. ReadyAt is the time at which the preparation finished.
 	Ready   string
 	ReadyAt time.Time
-	// Vacated is the key of the suspended job whose checkpoint the worker has saved before leaving it.
-	// VacatedGeneration is the value that Job.Generation had then.
+	// Vacated is the key of a job that is being suspended, once the worker has saved the job's checkpoint and left the
+	// job. VacatedGeneration is the value of Job.Generation at that time.
 	Vacated           string
 	VacatedGeneration uint64
 	// Labels is the comma-separated list of the worker's labels.
@@ -152,7 +152,8 @@ func Plan(s *State, v View) []Decision {
 			p.vacate(j)
 		case p.shedsWorkers(j):
 			p.holdForClient(j)
-		// Return at once, before another job is given the worker that has the checkpoint.
+		// A worker has returned with a checkpoint that this job had given up. Return at once, before the rest of Plan
+		// gives that worker to another job.
 		case j.Phase == Running && p.reclaims(j):
 			return []Decision{{j.ID, "a worker has returned with a newer checkpoint", &Reclaim{Job: j.ID}}}
 		case j.Phase == Running && p.fault(j) == "":
@@ -165,7 +166,8 @@ func Plan(s *State, v View) []Decision {
 			others = append(others, j)
 		}
 	}
-	// Take away the workers that running jobs may no longer have.
+	// Remove the workers that running jobs are no longer allowed to use, because the workers are drained, lack a label
+	// or exceed a user's quota.
 	p.waiting = slices.DeleteFunc(slices.Clone(p.occupants), func(j *Job) bool { return j.Phase != Waiting || p.saving[j.ID] })
 	p.donors = slices.Clone(p.intact)
 	for _, j := range p.intact {
@@ -203,8 +205,8 @@ func (p *planner) placeAll(jobs []*Job) {
 	}
 }
 
-// promise records in p.promised how many workers each user's jobs are entitled to but still waiting for. The user's
-// other jobs must leave that part of the quota unused.
+// promise counts, for each user, the workers that the user's jobs are entitled to but have not received yet, and stores
+// the counts in p.promised. The user's other jobs must leave that part of the quota unused.
 func (p *planner) promise(jobs []*Job) {
 	for _, j := range jobs {
 		if !p.active[j.ID] && p.share[j.ID] > 0 {
@@ -214,7 +216,8 @@ func (p *planner) promise(jobs []*Job) {
 }
 
 // growAll offers more workers to the running jobs. Within each priority it begins with the jobs of the users who have
-// the fewest workers. See grow for the meaning of fair.
+// the fewest workers. If fair is set, each job grows up to its fair share. Otherwise it gets all free workers that make
+// it faster.
 func (p *planner) growAll(fair bool) {
 	poorest := slices.Clone(p.intact)
 	slices.SortStableFunc(poorest, func(a, b *Job) int { return cmp.Or(p.byPriority(a, b), cmp.Compare(p.busy[a.Owner], p.busy[b.Owner])) })
@@ -247,24 +250,24 @@ type planner struct {
 
 	largest            []int                // indexes into ranked, sorted by the workers' memory, largest first
 	smallest, roomiest Worker               // imaginary workers whose capacities are a lower and an upper bound for all real workers
-	needs              map[string]int       // caches the results of need, by job id
-	requires           map[string]Cursor    // caches the results of required, by job id
-	suitableCounts     map[requirements]int // caches the results of suitable
+	needs              map[string]int       // job id -> the cached minimum number of workers; see need
+	requires           map[string]Cursor    // job id -> the cached earliest position to continue from; see required
+	suitableCounts     map[requirements]int // the cached number of workers that meet each set of requirements
 
 	standings map[*Job]*standing // the queue position of each unfinished job
 	share     map[string]int     // job id -> the job's fair share of the workers
 	promised  map[string]int     // user -> the number of workers that the user's jobs are entitled to but still waiting for
 	intact    []*Job             // the running jobs whose rings have no fault, in queue order
 	intactIDs map[string]bool    // the ids of the jobs in intact, as a set
-	donors    []*Job             // the jobs in intact that may have more workers than their fair share
+	donors    []*Job             // the healthy running jobs that may have more workers than their fair share
 
 	occupants []*Job          // the running and waiting jobs that hold workers, in queue order
-	waiting   []*Job          // the jobs in occupants that are waiting
+	waiting   []*Job          // the waiting jobs that hold workers, in queue order
 	saving    map[string]bool // the ids of the jobs that are saving a checkpoint in order to be suspended
 	claimed   map[string]*Job // worker id -> the job that will get the worker once it is free; see makeRoom
 
 	started       map[string]*Start        // job id -> the Start that this call of Plan has decided on for the job
-	placed        map[string]bool          // the ids of the workers that are members in any of those Start operations
+	placed        map[string]bool          // the ids of the workers that this call of Plan has assigned to a job in a Start
 	giving        map[string]int           // job id -> the index of the decision in which the job gives up workers
 	leaving       map[string]time.Duration // worker id -> how long the worker may take to finish a step of its old job
 	decisions     []Decision

@@ -21,8 +21,8 @@ type pool struct {
 	// owned maps each job id to the indexes in ranked of the job's workers, in ascending order. The key "" lists the
 	// free workers.
 	owned map[string][]int
-	// holders maps each job key to the set of workers that have a training state of the job. The method holding fills
-	// it on first use.
+	// holders maps each job's key to the set of workers that have a training state of the job. It is built lazily by
+	// pool.holding.
 	holders map[string]map[string]bool
 	active  map[string]bool // the ids of the jobs whose workers count against their owner's quota
 	busy    map[string]int  // user -> the number of workers that count against the user's quota
@@ -49,8 +49,8 @@ func newPool(workers []Worker) pool {
 // fastestFirst sorts workers by speed, and counts the machines on which they run. Workers of similar speed are sorted
 // by machine, so that a small job stays on one machine, and then by id.
 //
-// Workers on the same machine disturb each other's speed measurements. They therefore all get the highest speed that
-// any of them has measured, reduced by each worker's own CPU throttling.
+// Workers on the same machine disturb each other's speed measurements. All workers of a machine are therefore ranked by
+// the highest speed that was measured on it, reduced by each worker's own CPU throttling.
 func fastestFirst(workers []Worker) (sorted []Worker, machines int) {
 	type host struct {
 		first string

@@ -12,8 +12,8 @@ import (
 // although its fair share is zero. A displaced job keeps running until a job with a share needs its workers, or until
 // its owner exceeds the quota.
 
-// makeRoom suspends other jobs so that j, which is entitled to workers, can start. It marks the workers that j is
-// waiting for as claimed, so that no job further down the queue takes them.
+// makeRoom suspends other jobs so that the job j can start, provided that its fair share of the workers is not zero. It
+// also sets aside the workers that j is waiting for, so that no job further down the queue takes them.
 func (p *planner) makeRoom(j *Job) {
 	if p.share[j.ID] == 0 {
 		return
@@ -33,8 +33,8 @@ func (p *planner) makeRoom(j *Job) {
 	for _, w := range chosen {
 		p.claimed[w.ID] = j
 	}
-	// Spare the jobs whose workers were not chosen after all. Suspend the others only if all of them may be suspended
-	// now.
+	// Do not suspend a job if none of its workers was chosen in the end. Suspend the remaining jobs either all at once
+	// or, if any of them may not be suspended yet, not at all.
 	victims = slices.DeleteFunc(victims, func(other *Job) bool {
 		return !slices.ContainsFunc(chosen, func(w Worker) bool { return p.owner[w.ID] == other })
 	})
@@ -49,7 +49,7 @@ func contains(workers []Worker, w Worker) bool {
 	return slices.ContainsFunc(workers, func(other Worker) bool { return other.ID == w.ID })
 }
 
-// usableOf returns those workers of the job donor that the job recipient can use.
+// usableOf returns the workers that one job (donor) holds and that another job (recipient) could use.
 func (p *planner) usableOf(donor, recipient *Job) []Worker {
 	return slices.DeleteFunc(p.workersOf(donor), func(w Worker) bool { return !p.usable(recipient, w) })
 }
@@ -79,7 +79,8 @@ func (p *planner) victims(j *Job) (all []*Job) {
 	for _, other := range slices.Backward(p.occupants) {
 		s := p.standings[other]
 		yields := s.place > own.place && (own.overdue || s.priority < own.priority || !p.inTurn(other))
-		// Spare a job that is ahead of j and still in its time slice, because it may get its share back by waiting.
+		// A job whose fair share is zero can be suspended. The exception is a job that is ahead of j in the queue and
+		// still within its time slice, because it may get its share back by waiting.
 		displaced := p.share[other.ID] == 0 && (s.place > own.place || !p.inTurn(other) || !s.feasible)
 		if other != j && !p.saving[other.ID] && (displaced || yields) && len(p.usableOf(other, j)) > 0 {
 			all = append(all, other)
@@ -114,9 +115,11 @@ func (p *planner) inFavourOf(j, victim *Job) string {
 	return fmt.Sprintf("for %s, because %s has more than an equal share of the workers", j.ID, cmp.Or(victim.Owner, "its owner"))
 }
 
-// makeRoomToGrow lets the running job j grow to its fair share by suspending jobs whose share is zero, if their workers
-// would make j faster. A job that has been suspended before may first finish its time slice, because j might not keep
-// the workers.
+// makeRoomToGrow helps a running job to grow to its fair share of the workers. It suspends jobs whose fair share is
+// zero, if their workers would make the growing job faster.
+//
+// A job that has been suspended before may first finish its time slice, because the growing job might not keep the
+// workers.
 func (p *planner) makeRoomToGrow(j *Job) {
 	if len(p.owned[j.ID]) >= p.share[j.ID] {
 		return
@@ -135,7 +138,8 @@ func (p *planner) makeRoomToGrow(j *Job) {
 	if len(o.Others) == 0 {
 		return
 	}
-	// Offer the free workers too, because they may speed j up only in combination with the others.
+	// Include the free workers among the candidates, because they may speed the job up only in combination with the
+	// workers of the suspended jobs.
 	o.Others = append(p.describe(j, p.free(j)), o.Others...)
 	for _, w := range p.placementJob(j).Grow(o)[len(o.Members):] {
 		p.claimed[w.ID] = j

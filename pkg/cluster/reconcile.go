@@ -31,21 +31,25 @@ import (
 type Reconcile struct {
 	// Source describes, for the operator, where the merged records come from.
 	Source string `json:"source"`
-	// WentBack means that the state is known to have gone back in time, even if this operation adds nothing new to it.
+	// WentBack means that the cluster is known to have returned to an older state, even if this operation recovers
+	// nothing.
 	WentBack bool `json:"went_back,omitempty"`
 	// Replace is set when a backup is restored into an empty cluster. The backup then overrides the cluster's own
 	// deletions and user limits.
 	Replace bool `json:"replace,omitempty"`
 	// More means that further Reconcile operations from the same source follow.
 	More bool `json:"more,omitempty"`
-	// At is when a worker's summary of the state (see [State.Memo]) was made. It is zero for sources such as backups,
-	// which include the list of identities.
+	// At is set if the merged records are a worker's summary of the cluster state (see [State.Memo]), and is the time
+	// at which the summary was made. It is zero for sources such as backups, which contain the full list of users and
+	// workers.
 	At time.Time `json:"at,omitzero"`
-	// Seen lists jobs of which the source knows only that they existed.
+	// Seen lists jobs that are known to have existed, but for which the backup or worker has no full record.
 	Seen []JobTrace `json:"seen,omitempty"`
-	// SeenData lists dataset versions of which the source knows only that they existed.
+	// SeenData lists dataset versions that are known to have existed, but for which the backup or worker has no full
+	// record.
 	SeenData []dataTrace `json:"seen_data,omitzero" log:"5"`
-	// State is a part of the source's state.
+	// State holds the records to merge. It is a part of the cluster state as the backup, worker or former coordinator
+	// remembers it.
 	State snapshot `json:"state"`
 }
 
@@ -77,7 +81,8 @@ func (o *Reconcile) apply(s *State, c Command) (string, error) {
 	for _, t := range o.SeenData {
 		m.mergeDataTrace(t)
 	}
-	// The source cannot bring back the jobs in Seen, so report those that the state lacks as lost.
+	// The jobs in o.Seen are known only by their ids and cannot be recovered. If the state lacks one of them, and it
+	// was not deleted, report it as lost.
 	for _, t := range o.Seen {
 		if h := s.searches[t.ID]; (h == nil || !h.trace().is(t)) && m.ownRecordOf(t) == nil && !m.wasRemoved(t) {
 			m.lose(t)
@@ -93,8 +98,8 @@ func (o *Reconcile) apply(s *State, c Command) (string, error) {
 	return "", nil
 }
 
-// Lacks reports whether o contains something that the state has forgotten. It applies o to a copy of the state to find
-// out.
+// Lacks reports whether a Reconcile operation contains anything that the state has forgotten. It finds out by applying
+// the operation to a copy of the state.
 func (s *State) Lacks(o *Reconcile, now time.Time) bool {
 	after := s.Clone()
 	_, err := o.apply(after, Command{At: now})
@@ -113,16 +118,16 @@ type merger struct {
 	found   Finding
 }
 
-// markWentBack notes that the state has gone back in time, and advances the job numbering past all numbers that the
-// forgotten state may have assigned. It skips to the current Unix time. That is high enough unless the cluster has
-// queued more than one job per second, on average, since it last went back.
+// markWentBack records that the cluster has returned to an older state. Job numbers that were assigned in the forgotten
+// period must not be reused, so the numbering jumps ahead to the current Unix time in seconds. That is high enough
+// unless the cluster has queued more than one job per second, on average, since the previous jump.
 func (m *merger) markWentBack() {
 	m.news, m.last = true, max(m.last, m.op.State.Last, uint64(max(m.c.At.Unix(), 0)))
 	m.recovery.Skipped = m.last
 }
 
-// mergeSettings merges the remaining parts of the source's state: drained and faulty workers, user limits, cluster ids
-// and the keys of deleted jobs.
+// mergeSettings merges the cluster-wide settings from a backup or another source into the state. These are the drained
+// and faulty workers, the user limits, the cluster ids and the keys of deleted jobs.
 func (m *merger) mergeSettings() {
 	from := &m.op.State
 	m.mark, m.drained, m.faulty = cmp.Or(m.mark, from.Mark), union(from.Drained, m.drained), union(from.Faulty, m.faulty)

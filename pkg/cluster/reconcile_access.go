@@ -8,10 +8,11 @@ import (
 
 // This file implements the part of Reconcile that merges revocations, join tokens and identities.
 
-// mergeAccess merges the source's revocations, join tokens and identities into the state.
+// mergeAccess merges the revocations, join tokens and identities from a backup or another source into the state.
 //
 // A revoked user may have acted while the cluster had forgotten the revocation. To undo that, mergeAccess also revokes
-// the tokens that the user created, everyone who joined with a revoked token, and in turn their tokens.
+// the tokens that the user created. It then revokes everyone who joined with a revoked token, and repeats this for the
+// tokens that they created.
 func (m *merger) mergeAccess() {
 	from := &m.op.State
 	own := m.identities
@@ -31,8 +32,8 @@ func (m *merger) mergeAccess() {
 	}
 }
 
-// heldByRevoked returns a predicate that reports whether a token was held by a user or worker whom this cluster has
-// revoked, but whose revocation the source has not seen.
+// heldByRevoked returns a function that reports whether a join token was held by a revoked user or worker. Only
+// revocations that this cluster has, and that are missing from the records being merged, are considered.
 func (m *merger) heldByRevoked() func(Token) bool {
 	known := map[string]time.Time{}
 	for _, r := range m.op.State.Revoked {
@@ -49,8 +50,10 @@ func (m *merger) heldByRevoked() func(Token) bool {
 	}
 }
 
-// mergeToken merges one join token from the source into the state. A token that expired long ago is added only if the
-// source is a backup. Without its record, a token in the coordinator's settings would count as new and never expire
+// mergeToken merges one join token from a backup or another source into the state.
+//
+// A token that expired long ago is added only if it comes from a backup. The state needs the record of an expired
+// token: without it, a token that is still configured in the coordinator's settings would count as new and never expire
 // (see PutToken.Keep).
 func (m *merger) mergeToken(t Token, own []Identity) {
 	i, current := indexOfToken(m.tokens, t.ID), t.Expires.IsZero() || m.c.At.Sub(t.Expires) < keepExpired
@@ -81,13 +84,14 @@ func (m *merger) mergeIdentities() {
 	}
 }
 
-// revoke adds the revocation r, unless the state has a later revocation of the same name. own holds the identities that
-// the state had before the merge.
+// revoke adds a revocation to the state, unless the state has a later revocation of the same user or worker. The
+// argument own lists the identities that the state had before the merge began.
 func (m *merger) revoke(r Revocation, own []Identity) {
 	i, found := slices.BinarySearchFunc(m.revoked, r.Name, func(r Revocation, name string) int { return cmp.Compare(r.Name, name) })
 	rest, covered := m.revoked[i:], slices.ContainsFunc(own, r.covers)
-	// Decide whether to also revoke the tokens that this name has created. They stay valid if somebody else has
-	// admitted the name again, or if the name may belong to the administrator of a new cluster.
+	// Decide whether to also revoke the join tokens that the revoked user has created. The tokens stay valid if
+	// somebody else has since admitted the user again. They also stay valid if the name may now belong to the
+	// administrator of a new cluster.
 	undo := r.KeepSerial == "" && (covered || !m.op.Replace) && !slices.ContainsFunc(own, func(id Identity) bool {
 		t := indexOfToken(m.tokens, id.Token)
 		return id.Name == r.Name && !r.covers(id) && (t < 0 || m.tokens[t].CreatedBy != r.Name)
@@ -95,7 +99,8 @@ func (m *merger) revoke(r Revocation, own []Identity) {
 	if found {
 		switch later := rest[0]; {
 		case r.At.After(later.At):
-		// The later revocation exempts a certificate that r had already revoked, so r must supersede it.
+		// The state has a later revocation of the same name, but it exempts a certificate that the merged revocation
+		// covers. Date the merged revocation just after the later one, so that it replaces it.
 		case later.KeepSerial != "" && undo && covered:
 			r.At = later.At.Add(time.Nanosecond)
 		default:
@@ -116,8 +121,8 @@ func (m *merger) revoke(r Revocation, own []Identity) {
 	}
 }
 
-// revokeToken revokes the join token m.tokens[i]. It also revokes the users and workers that joined with this token
-// after the source's records were made.
+// revokeToken revokes the join token at index i. It also revokes the users and workers that joined with this token
+// after the backup or other merged record was made.
 func (m *merger) revokeToken(i int, own []Identity) {
 	if m.tokens[i].Revoked {
 		return
@@ -136,8 +141,8 @@ func (m *merger) revokeToken(i int, own []Identity) {
 	}
 }
 
-// ReturnedWorkers lists the workers that joined the replaced state with a token that s has revoked. s is the state of a
-// backup that is being restored.
+// ReturnedWorkers is called on the state of a backup that is being restored, with the state that the backup replaces.
+// It lists the workers that joined the replaced state with a token that the backup has revoked.
 //
 // Deprecated: use Merge, whose operations list these workers in the Recovery.
 func (s *State) ReturnedWorkers(replaced *State) (names []string) {

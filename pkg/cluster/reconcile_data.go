@@ -10,8 +10,8 @@ import (
 
 // This file implements the part of Reconcile that merges named datasets.
 
-// dataTrace is the record of one dataset version that workers keep for the cluster (see [State.Memo]). For a removed
-// version it holds only the number and the time of the removal.
+// dataTrace is a short record of one dataset version. Workers keep these records in case the cluster is restored to an
+// older state (see [State.Memo]). For a removed version, the record holds only the number and the time of the removal.
 type dataTrace struct {
 	Name    string      `json:"name"`
 	Version DataVersion `json:"version"`
@@ -56,8 +56,8 @@ func (m *merger) mergeDataTrace(t dataTrace) {
 	}
 }
 
-// reserveDataNumber ensures that the state never assigns a dataset version number that the source has already assigned,
-// even if the leader's clock is behind.
+// reserveDataNumber marks a dataset version number from a backup or a worker's record as used. The cluster then never
+// assigns the number again, even if the leader's clock is behind.
 func (m *merger) reserveDataNumber(name string, number int) {
 	if m.Writes(skipsDataNumbers) && number > m.lastDataNumber(name) {
 		m.last = max(m.last, dataEpoch+uint64(number))
@@ -101,7 +101,8 @@ func (m *merger) mergeData(other *DataSet) {
 	d.learnNumbers(other)
 	m.data[d.Name] = &d
 
-	// Require the labels of both records, so that the data stay private in case of doubt.
+	// The state and the merged record may require different worker labels for the dataset. Require all of them, so that
+	// the data stay private in case of doubt.
 	if all := labels.Union(d.Labels, other.Labels); all != d.Labels {
 		(&AddData{Name: d.Name, Labels: &all}).relabel(m.State)
 	}

@@ -7,11 +7,12 @@ import (
 
 // This file implements the part of Reconcile that merges jobs and hyperparameter searches.
 
-// mergeJob merges the source's record of a job into the state. It adds the job if the state has forgotten it. If the
-// state has the job but has forgotten that it succeeded, mergeJob adds the result.
+// mergeJob merges a job's record from a backup or a worker into the state. It adds the job if the state has forgotten
+// it. If the state has the job but has forgotten that it succeeded, mergeJob adds the result.
 func (m *merger) mergeJob(other *Job) {
 	j, own := *other, m.ownRecordOf(other.trace())
-	// Convert the end time from the source's elapsed-time counter to this cluster's.
+	// The job's end time is measured on the elapsed-time counter of the state that the record comes from. Convert it to
+	// this cluster's counter.
 	j.EndedAfter += m.passed - m.op.State.Passed
 	switch {
 	case own != nil && own.Phase != Succeeded && j.Phase == Succeeded:
@@ -23,7 +24,8 @@ func (m *merger) mergeJob(other *Job) {
 		if j.ID != own.ID {
 			j.ID, j.Number, j.Search = own.ID, own.Number, ""
 		}
-	// The job was rebuilt from an older backup and a worker's record. Only this backup has its optimizer state.
+	// The state's record was rebuilt from an older backup and a worker's record, so it lacks the optimizer state. The
+	// backup that is being merged now supplies that state.
 	case own != nil && own.lacksOptimizerOf(&j):
 		j = *own
 		j.mergeCall(other)
@@ -38,7 +40,8 @@ func (m *merger) mergeJob(other *Job) {
 		m.last++
 		j.ID, j.Number, j.Search = fmt.Sprintf("%s-%d", j.Name, m.last), m.last, ""
 		j.log(m.c.At, m.c.Node, "this was %s, whose number was given again after the cluster went back in time", other.ID)
-	// Detach the job from its search, which has no record of it and would delete it as a losing trial.
+	// The job is recovered from a worker's short record. Detach it from its hyperparameter search, which has no record
+	// of the job and would delete it as a losing trial.
 	case j.Abridged() && !j.Archived:
 		j.Search = ""
 	}
@@ -54,7 +57,8 @@ func (m *merger) mergeJob(other *Job) {
 	m.regain(other.trace(), j.ID)
 }
 
-// succeededAs returns a copy of j with the successful outcome from done, which is another record of the same job.
+// succeededAs returns a copy of the job that is marked as succeeded. The model and the results are taken from the
+// argument, which is another record of the same job.
 func (j *Job) succeededAs(done *Job) Job {
 	out := *j
 	out.end(Command{At: done.EndedAt}, Succeeded, done.Reason)
@@ -73,16 +77,17 @@ func (j *Job) succeededAs(done *Job) Job {
 	return out
 }
 
-// lacksOptimizerOf reports whether j has an uncollected result without the optimizer's state, while other, another
-// record of the same job, has that state.
+// lacksOptimizerOf reports whether another record of the same job can supply a missing optimizer state. That is the
+// case if the job has succeeded, its client has not collected the result yet, and only the other record has the
+// optimizer's state.
 func (j *Job) lacksOptimizerOf(other *Job) bool {
 	return j.Phase == Succeeded && !j.Archived && !j.Call.Collected && j.Optimizer == Blob{} &&
 		other.Optimizer != Blob{} && other.WeightsSHA == j.WeightsSHA
 }
 
-// mergeCall merges the information about the job's client, and the optimizer's state, from other, another record of the
-// same job. The record with the higher lease wins. A record from a worker has no such information, or only a restored
-// lease.
+// mergeCall copies the information about the job's client program, and the optimizer's state, from another record of
+// the same job. If the records disagree about the client, the one with the higher lease (fencing token) wins. A record
+// from a worker has no client information, except possibly a restored lease.
 func (j *Job) mergeCall(other *Job) {
 	older, newer := j.Call, other.Call
 	if newer.Lease < older.Lease {
@@ -104,8 +109,8 @@ func (j *Job) mergeCall(other *Job) {
 	}
 }
 
-// mergeSearch merges the source's record of a hyperparameter search into the state, as mergeJob does for a job. The
-// jobs of the search must have been merged first.
+// mergeSearch merges a hyperparameter search from a backup or another source into the state, as mergeJob does for a
+// job. The jobs of the search must have been merged first.
 func (m *merger) mergeSearch(other *Search) {
 	search, own, trace := *other, m.searches[other.ID], other.trace()
 	known := own != nil && own.trace().is(trace)
@@ -150,9 +155,11 @@ func (s *State) numberTaken(number uint64) bool {
 	return recent || archived
 }
 
-// wasRemoved reports whether the job t is missing from the state because it was deleted, rather than forgotten in a
-// restore. The list of deletions is bounded. Once it is full, every job counts as deleted unless its number is in the
-// range that was skipped when the state went back in time.
+// wasRemoved reports whether a job is missing from the state because it was deleted, rather than forgotten in a
+// restore.
+//
+// The state remembers only a limited number of deletions. Once that list is full, every missing job is assumed to be
+// deleted, unless its number is among those that the cluster may have forgotten (see Recovery.Horizon).
 func (m *merger) wasRemoved(t JobTrace) bool {
 	return !m.op.Replace && (m.removedKeys()[t.Key] || len(m.deleted) == maxDeleted && (t.Number <= m.horizon || t.Number > m.recovery.Skipped))
 }

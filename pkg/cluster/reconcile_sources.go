@@ -27,7 +27,7 @@ func (s *State) Empty() bool {
 	return s.recovery.Unfinished && !used || len(s.recent)+len(s.archive)+len(s.searches)+len(s.DataSets()) == 0
 }
 
-// Merge returns the operations that merge other into s. other is another state of this cluster, or the state of a
+// Merge returns the operations that merge another state into s. The other state must come from this cluster, or from a
 // cluster that this one replaces. Set replace when restoring into an empty cluster; see Reconcile.Replace.
 //
 // The operations must be applied in order, and may be repeated after an interruption. Revocations come first. The other
@@ -65,7 +65,9 @@ func (s *State) Merge(other *State, source string, replace bool, now time.Time) 
 		ops[i] = &Reconcile{Source: source, Replace: replace, More: i < len(parts)-1, State: part}
 		needed = needed || s.Lacks(ops[i], now)
 	}
-	if !needed { // The other state is merely older. Merging it could bring back limits that have been lifted since.
+	// The other state is merely an older copy, with nothing to recover. Do not merge it, because that could bring back
+	// user limits that have been lifted since.
+	if !needed {
 		return nil, nil
 	}
 	return ops, nil
@@ -104,7 +106,9 @@ func (s *State) Memo() *Reconcile {
 // be recovered if the cluster is restored to an older state. The caller sets Source.
 func (s *State) Receipt(j *Job) *Reconcile {
 	kept := *j
-	kept.ModelLost = true // This makes the leader take the model from the worker.
+	// Mark the coordinators' copy of the model as lost, so that the leader fetches the model from the worker when it
+	// recovers the job.
+	kept.ModelLost = true
 	kept.abridge()
 	kept.Members, kept.Texts = nil, Texts{}
 	if len(kept.Spec) > maxReceiptSpec {

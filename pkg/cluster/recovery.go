@@ -22,7 +22,8 @@ type Recovery struct {
 	// Lost lists the jobs, searches and dataset versions that are known to have existed, but that no backup or worker
 	// has brought back.
 	Lost []JobTrace `json:"lost,omitempty"`
-	// The jobs that the cluster may have forgotten have numbers above Horizon, and up to Skipped.
+	// Horizon and Skipped bound the numbers of the jobs that the cluster may have forgotten. Each such number is
+	// greater than Horizon, and at most Skipped.
 	Horizon uint64 `json:"horizon,omitempty"`
 	Skipped uint64 `json:"skipped,omitempty"`
 	// Unfinished means that a restore into an empty cluster has begun but has not completed.
@@ -33,7 +34,7 @@ type Recovery struct {
 type Finding struct {
 	At     time.Time `json:"at"`
 	Source string    `json:"source"`
-	// Jobs is the number of recovered jobs and searches. Named lists the ids of the most recent of them.
+	// Jobs is the number of recovered jobs and searches. Named lists the ids of the most recent ones, up to maxListed.
 	Jobs    int      `json:"jobs,omitempty"`
 	Named   []string `json:"named,omitempty"`
 	Data    []string `json:"data,omitempty"`    // the recovered dataset versions
@@ -90,8 +91,8 @@ func (m *merger) regain(t JobTrace, id string) {
 	}
 }
 
-// record adds what this operation has recovered, if anything, to the operator's report. All operations from one source
-// within an hour share one Finding.
+// record adds a summary of what the merge has recovered, if anything, to the operator's report. Merges from the same
+// backup or worker within an hour are combined into one Finding.
 func (m *merger) record() {
 	if !m.news {
 		return

@@ -58,15 +58,15 @@ func retain(s *State, recent []*Job, keep time.Duration) []Decision {
 
 func byEnd(a, b *Job) int { return cmp.Or(a.EndedAt.Compare(b.EndedAt), byNumber(a, b)) }
 
-// deleteExcess deletes failed jobs, cancelled jobs and losing trials until only MaxEnded of them remain. It always
-// deletes a job of the user who has the most. Among a user's jobs, losing trials go first, and then the jobs that ended
-// earliest.
+// deleteExcess deletes failed jobs, cancelled jobs and the losing trials of searches until only MaxEnded of them
+// remain. Each deletion hits the user who has the most such jobs. Among a user's jobs, losing trials go first, and then
+// the jobs that ended earliest.
 func (r *retention) deleteExcess(jobs []*Job) {
 	if len(jobs) <= MaxEnded {
 		return
 	}
 	slices.SortFunc(jobs, func(a, b *Job) int { return cmp.Or(falseFirst(!r.state.losing(a), !r.state.losing(b)), byEnd(a, b)) })
-	// later counts, for each job, the same owner's jobs that would be deleted after it.
+	// For each job, count how many of the same owner's jobs come after it in the order of deletion.
 	later, seen := map[*Job]int{}, map[string]int{}
 	for _, j := range slices.Backward(jobs) {
 		later[j] = seen[j.Owner]
@@ -108,8 +108,8 @@ func (r *retention) expired(endedAfter time.Duration) bool {
 	return r.keep > 0 && r.state.passed-endedAfter >= r.keep
 }
 
-// expire reports whether an ended job or search is older than the retention period. If so, it also decides on the
-// deletion op, unless this call of Plan has already reached maxExpiries.
+// expire reports whether an ended job or search is older than the retention period. If it is, expire also adds the
+// given Delete operation to the decisions, unless this call of Plan has already deleted maxExpiries expired jobs.
 func (r *retention) expire(op *Delete, endedAfter time.Duration) bool {
 	if !r.expired(endedAfter) {
 		return false

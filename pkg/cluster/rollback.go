@@ -29,8 +29,8 @@ type Provenance struct {
 	// VerifyAll means that a second worker recomputes every lane (slice of the batch), whenever the job has at least
 	// two workers.
 	VerifyAll bool `json:"verify_all,omitempty"`
-	// Since maps each worker id to the first generation (set of workers) in which the worker may have contributed an
-	// unverified result. An entry with the key "" applies to all workers.
+	// Since maps each worker id to the number of the first generation (set of workers) in which the worker may have
+	// contributed a result that nobody verified. An entry with the key "" applies to all workers.
 	Since map[string]uint64 `json:"since,omitempty"`
 	// Fallbacks lists stored checkpoints from just before new workers joined, oldest first. They are the targets for a
 	// rollback.
@@ -41,15 +41,15 @@ type Provenance struct {
 	Cause string `json:"cause,omitempty"`
 }
 
-// Fallback is a checkpoint that is kept for rollbacks. It was stored before the generation (set of workers) with the
-// number Before began.
+// Fallback is a checkpoint that is kept so that the job can be rolled back to it. The field Before is the number of a
+// generation (set of workers) that began after the checkpoint was stored.
 type Fallback struct {
 	Checkpoint Checkpoint `json:"checkpoint"`
 	Before     uint64     `json:"before"`
 }
 
-// track records which members in o are new to the job. If there are any, it keeps the currently stored checkpoint as a
-// rollback target, because the new workers have not affected it.
+// track records which workers of a Start operation are new to the job. If there are any, it keeps the currently stored
+// checkpoint as a rollback target, because the new workers have not affected that checkpoint.
 func (j *Job) track(o *Start) {
 	p := &j.Provenance
 	if p.VerifyAll && len(o.Members) > 1 || p.Since[""] > 0 {
@@ -108,15 +108,15 @@ func (j *Job) rollBack(to Fallback) {
 	token, _, _ := strings.Cut(strings.TrimPrefix(j.Key[min(len(j.ID), len(j.Key)):], "."), "-")
 	j.Key = fmt.Sprintf("%s.%s-%d", j.ID, token, len(p.Rollbacks))
 	j.Turn.Saving, j.Crashes = false, nil
-	j.Generation++ // This makes the reports that are still in flight stale.
+	j.Generation++ // Advance the generation, so that worker reports that are still in flight are rejected as stale.
 	j.Members, j.Invited, j.Blames, j.Warnings, j.Attempts, j.Trial = nil, nil, nil, nil, 0, Trial{}
 }
 
-// Mismatch reports that workers got different results for a computation that must be bit-identical. The job is rolled
-// back to a checkpoint that the suspects have not affected.
+// Mismatch is the operation that records that workers got different results for a computation that must be
+// bit-identical. The job is rolled back to a checkpoint that the suspected workers have not affected.
 //
-// If a majority has outvoted the suspects, they get no more jobs until they restart. Otherwise it is unknown which
-// worker is wrong, and the job fails.
+// If a majority has outvoted the suspected workers, they get no more jobs until they restart. Otherwise it is unknown
+// which worker is wrong, and the job fails.
 type Mismatch struct {
 	Job string `json:"job"`
 	// Key must equal Job.Key. The rollback changes the key, so only the first of several reports takes effect.
@@ -152,7 +152,8 @@ func (o *Mismatch) apply(s *State, c Command) (string, error) {
 		case o.Outvoted:
 			j.enter(Waiting, "rolled back")
 		default:
-			// If the job is resumed, it should get enough workers to outvote the faulty one.
+			// Raise the preferred number of workers, so that a resumed job has enough of them to identify the faulty
+			// worker by majority vote.
 			j.Error, j.PreferWorkers = j.Provenance.Cause, max(j.PreferWorkers, toOutvote)
 			j.end(c, Failed, "failed: "+j.Error)
 		}

@@ -117,7 +117,8 @@ type StartSearch struct {
 	Data string `json:"data,omitempty"`
 	// Uploads lists the ids of the uploaded data that the coordinators must keep for the trials.
 	Uploads []string `json:"uploads,omitempty"`
-	// Planned is the number of trials to run. Trials are ranked by the value of Metric on the data split Split.
+	// Planned is the number of trials to run. Metric is the metric by which the trials are ranked, and Split is the
+	// data split on which it is measured.
 	Planned  int    `json:"planned"`
 	Metric   string `json:"metric"`
 	Split    string `json:"split"`
@@ -161,8 +162,8 @@ func (o *StartSearch) apply(s *State, c Command) (string, error) {
 	return id, nil
 }
 
-// repeat handles a request whose id has already started the search h. It returns h's id if the request is the same, and
-// an error otherwise.
+// repeat handles a StartSearch whose request id has been seen before, and has already started the search h. It returns
+// that search's id if both requests have the same content, and an error otherwise.
 func (o *StartSearch) repeat(h *Search) (string, error) {
 	if o.Owner == h.Owner && o.request().Blob() == h.request().Blob() {
 		return h.ID, nil

@@ -64,8 +64,8 @@ func (p *planner) place(j *Job) {
 			why.text += "; the others work on other jobs" // Job.WithOccupants appends the list of those jobs to this text.
 		}
 		p.hold(j, fault, why)
-		// Also consider workers that are short of free memory, because the jobs to be suspended may be using that
-		// memory.
+		// When looking for jobs to suspend, also consider workers that have too little free memory now. The jobs to be
+		// suspended may be the ones that are using the memory.
 		p.useLastResort = j.freeCapacity(p.smallest) == 0
 		p.makeRoom(j)
 		p.useLastResort = false
@@ -91,15 +91,17 @@ func (p *planner) launch(j *Job, chosen []Worker, suspend []string, fault string
 	p.keep(j, chosen)
 }
 
-// offer returns the workers from which j may choose: the available workers, as far as its owner's quota allows, and
-// workers that other jobs would give up for it. out is the number of j's workers that are only temporarily kept out. No
-// workers are taken from other jobs to replace those.
+// offer returns the workers from which a job may choose. These are the available workers, up to the owner's quota, and
+// the workers that other jobs would give up for it.
+//
+// The argument out is the number of workers that are only temporarily kept out of the job. No workers are taken from
+// other jobs to replace them.
 func (p *planner) offer(j *Job, available []Worker, out int) []Worker {
 	from := slices.Clone(p.permitted(j, available))
 	return append(from, p.preemptible(j, len(from)+out)...)
 }
 
-// hold decides to record why j cannot run now, unless the job already has that reason.
+// hold adds a [Hold] decision that records why the job cannot run now, unless the same reason is already recorded.
 func (p *planner) hold(j *Job, fault string, why explanation) {
 	current := j.Reason == why.text || j.Reason == why.text+j.Why().faultNote()
 	if fault == "" && j.Phase != Running && current && p.logged(why.Cause).continues(j.Cause) {

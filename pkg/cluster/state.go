@@ -14,8 +14,8 @@ import (
 const (
 	MaxEvents      = 200
 	MaxCheckpoints = 5
-	// MaxEnded is how many succeeded jobs are kept in full before the oldest are archived. It is also how many other
-	// ended jobs are kept before the oldest are deleted.
+	// MaxEnded is the number of succeeded jobs that are kept in full; older ones are archived. The same limit applies
+	// separately to failed and cancelled jobs and losing trials; older ones of those are deleted.
 	MaxEnded = 1000
 	// MaxJobs is the maximum number of jobs, including archived ones. New jobs are rejected once it is reached.
 	MaxJobs = 100_000
@@ -53,8 +53,8 @@ type State struct {
 	recent  []*Job          // the jobs that are not archived, sorted by Number
 	archive []*Job          // the archived jobs, sorted by Number
 	drained map[string]bool // the workers that are out of service; copy-on-write
-	// reserved maps each worker id to the id of the job that has reserved the worker. The method put derives it from
-	// the jobs.
+	// reserved maps each worker id to the id of the job that has reserved the worker. It is an index that State.put
+	// keeps up to date.
 	reserved map[string]string
 	last     uint64 // the last number that was assigned to a job or search
 	mark     string // a random string in the keys of all jobs of this cluster; see Submit.Token
@@ -79,8 +79,8 @@ type State struct {
 	forgottenData int // the highest version number among the removed datasets that have been dropped from data
 
 	recovery Recovery
-	// renamed maps a job's key to its new id, for jobs that got a new id when they were recovered (see Reconcile). The
-	// method put derives it from the jobs. It is copy-on-write.
+	// renamed maps a job's key to its new id, for jobs that got a new id when they were recovered (see Reconcile). It
+	// is an index that State.put keeps up to date, and is copy-on-write.
 	renamed map[string]string
 }
 

@@ -40,8 +40,9 @@ type Submission struct {
 	Role      string `json:"role,omitempty"` // the owner's role, which determines the files that the job may read
 	RequestID string `json:"request_id"`
 	AttachKey string `json:"attach_key,omitempty"`
-	// Digest is a hash of the request's content. If the hash also covers all of the job's data, Input has the same
-	// value, which later becomes the job's Call.Input.
+	// Digest is a hash of the request's content. Input is a hash of the request together with all of its data, by which
+	// a repeated request finds its job. Input is empty if the data cannot be identified without reading them, or if the
+	// request has no attach key. It is copied to Call.Input when the job is queued.
 	Digest string `json:"digest,omitempty"`
 	Input  string `json:"input,omitempty"`
 
@@ -54,16 +55,16 @@ type Submission struct {
 	// CheckOnly means that the request is only validated, and will not become a job. Such a submission has no number,
 	// and user limits do not apply to it.
 	CheckOnly bool `json:"check_only,omitempty"`
-	// MayAttach means that the request may turn out to repeat an existing job, and take that job over. User limits are
-	// therefore checked only if a new job is queued.
+	// MayAttach means that the request may turn out to be a duplicate of an existing job. The client then takes that
+	// job over, and no new job is queued. User limits are therefore checked only once a new job is queued.
 	MayAttach bool `json:"may_attach,omitempty"`
 	// Detached means that the submission continues without its client once all files have arrived.
 	Detached bool `json:"detached,omitempty"`
 
 	// Upload is the id of the list of files to upload. The coordinators reserve disk space for these files.
 	Upload string `json:"upload,omitempty"`
-	// Request holds what a leader needs to prepare a Detached submission without its client. A large request is kept in
-	// the blob stores instead, as StoredRequest.
+	// Request holds what a leader needs to prepare the job if the client has disconnected (see Detached). A large
+	// request is kept in the blob stores instead, and StoredRequest refers to it.
 	Request       []byte `json:"request,omitempty"`
 	StoredRequest Blob   `json:"stored_request,omitzero"`
 
@@ -105,8 +106,9 @@ func (s *State) replaceSubmission(old, u *Submission) {
 	s.submissions = all
 }
 
-// takeNumber returns the number for a new job. A job keeps the number of its submission, unless the cluster has gone
-// back to an older state since then, in which case the number may not be unique.
+// takeNumber returns the sequence number for a new job. Normally the job keeps the number that it was given when its
+// upload began. If the cluster has gone back to an older state since then, that number may no longer be unique, and the
+// job gets a new one.
 func (s *State) takeNumber(from *Submission) uint64 {
 	if from != nil && from.Number > s.recovery.Skipped && !s.numberTaken(from.Number) {
 		return from.Number
@@ -177,7 +179,8 @@ func (*PutSubmission) kind() string { return "put_submission" }
 
 func (*PutSubmission) logVersion() uint32 { return submissionsVersion }
 
-// TextFields returns the field that may be in the blob stores.
+// TextFields returns the submission's request, which is its only field that may be moved to the blob stores because of
+// its size.
 func (o *PutSubmission) TextFields() []TextField {
 	return []TextField{{&o.Submission.Request, &o.Submission.StoredRequest}}
 }
@@ -240,8 +243,8 @@ func (u *Submission) add(s *State, c Command, old *Submission) (string, error) {
 type EndSubmission struct {
 	Owner     string `json:"owner,omitempty"`
 	RequestID string `json:"request_id"`
-	// From is the phase in which the proposer last saw the submission. If the phase has changed since, the operation
-	// has no effect.
+	// From is the phase in which the leader last saw the submission. If the phase has changed since, the operation has
+	// no effect.
 	From Phase `json:"from"`
 	// To is the final phase, Failed or Cancelled, and Error explains it. If To is empty, the submission is removed
 	// entirely.
@@ -277,7 +280,8 @@ func (o *EndSubmission) apply(s *State, c Command) (string, error) {
 	return u.ID, nil
 }
 
-// complete turns the submission u into a job by applying o. If o is rejected, the submission stays.
+// complete queues the job for a pending submission, and removes the submission from the state. If the job is rejected,
+// the submission stays.
 func (o *Submit) complete(s *State, c Command, u *Submission) (string, error) {
 	if u.Phase == Cancelled {
 		return "", u.notQueued(ErrPhase)

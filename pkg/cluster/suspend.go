@@ -15,8 +15,8 @@ import (
 // While the job is saving, its members finish their step and write a checkpoint. Then they are free, and one of them
 // uploads the checkpoint in the background (see Job.Handover).
 
-// maxIdle is how long a waiting job may keep its training state in the memory of workers that another job needs. After
-// that it can be suspended.
+// maxIdle is how long a waiting job may hold on to workers that another job needs, in order to keep its training state
+// in their memory. After that, the waiting job can be suspended.
 const maxIdle = time.Minute
 
 // Preempt begins to suspend a job: its workers save a checkpoint, so that they can be freed. If they are already
@@ -115,7 +115,9 @@ func (p *planner) vacate(j *Job) {
 	switch {
 	case !saving:
 		p.decisions = append(p.decisions, Decision{j.ID, "its workers are free", &Vacate{Job: j.ID, Generation: j.Generation}})
-	case lost && j.Orderly: // The other members must not finish their step, because they would wait for the lost member.
+	// A worker of the job has been lost. The others must not try to finish their step, because they would wait for the
+	// lost worker.
+	case lost && j.Orderly:
 		p.decisions = append(p.decisions, Decision{j.ID, "the last step is lost", &Preempt{Job: j.ID, Generation: j.Generation}})
 	}
 }

@@ -27,8 +27,9 @@ func (t Texts) Blobs() (all []Blob) {
 	return all
 }
 
-// TextField points to a potentially large field of a job or search (Inline), and to the reference to the blob that may
-// hold the field instead (Stored).
+// TextField gives access to one potentially large field of a job or search. Inline points to the field's content in the
+// replicated state. Stored points to the blob reference that is set instead if the content has been moved to the blob
+// stores.
 type TextField struct {
 	Inline *[]byte
 	Stored *Blob
@@ -65,7 +66,8 @@ func (f TextField) Blob() Blob {
 	return Blob{hex.EncodeToString(sum[:]), int64(len(*f.Inline))}
 }
 
-// sameInput reports whether j has the same job file and data manifests as o.
+// sameInput reports whether an existing job has the same job file and data manifests as the job that is being
+// submitted.
 func (o *Submit) sameInput(j *Job) bool {
 	theirs := j.TextFields()
 	for i, f := range o.TextFields() {

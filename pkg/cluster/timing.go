@@ -13,8 +13,8 @@ const (
 	// further such start, up to backoffMax.
 	backoffMin = 200 * time.Millisecond
 	backoffMax = 10 * time.Second
-	// maxRest caps the time for which a job's ring is protected from voluntary changes because its last change took a
-	// long time.
+	// maxRest caps the cool-down after a planned change of a job's workers. The job normally trains for as long as the
+	// change took before the scheduler changes its workers again, but it need not train for longer than maxRest.
 	maxRest = 30 * time.Minute
 	// A worker that slows a job down, or that other members blame for a broken ring, is kept out of the job with
 	// exponential backoff. Each of the following periods is given as a time and as a number of steps, and the longer of
@@ -82,8 +82,9 @@ func (j *Job) atLeast(d time.Duration, steps int) time.Duration {
 	return max(d, (time.Duration(steps) * j.Timing.Step()).Round(time.Second))
 }
 
-// backoff returns the delay after n repetitions of an exponential backoff. The initial delay is d or the given number
-// of steps, whichever is longer. Both double n times, up to maxSuspension and maxSuspensionSteps.
+// backoff returns the delay after n doublings of an exponential backoff. The initial delay is given both as a duration
+// and as a number of training steps, and the longer of the two applies. The duration is capped at maxSuspension, and
+// the number of steps at maxSuspensionSteps.
 func (j *Job) backoff(d time.Duration, steps, n int) time.Duration {
 	n = min(n, 16)
 	return j.atLeast(min(d<<n, maxSuspension), min(steps<<n, maxSuspensionSteps))
@@ -97,7 +98,8 @@ func (j *Job) lossBackoff(n int) time.Duration {
 	return j.backoff(flapBackoff, 1, n-2)
 }
 
-// remembers reports whether a worker's past suspension s is recent enough to lengthen its next suspension.
+// remembers reports whether a worker was kept out of the job so recently that this still counts toward its exponential
+// backoff.
 func (j *Job) remembers(s Suspension, now time.Time) bool {
 	return now.Before(s.Until.Add(j.atLeast(suspensionReset, maxSuspensionSteps)))
 }
@@ -130,7 +132,8 @@ func (p *planner) suspended(j *Job, w Worker) bool {
 
 // lasts reports whether a worker's suspension from j, which ends at until, is still in force.
 func (p *planner) lasts(j *Job, until time.Time) bool {
-	// A remaining time above the longest possible suspension comes from a leader whose clock was ahead, and is ignored.
+	// Ignore a suspension that ends further in the future than any backoff allows. It was set by a leader whose clock
+	// was ahead.
 	left := until.Sub(p.now)
 	return left > 0 && left <= j.atLeast(maxSuspension, 2*maxSuspensionSteps)
 }
@@ -156,11 +159,12 @@ func (p *planner) due(j *Job) bool {
 	return since(p.now, j.GenerationAt) >= wait
 }
 
-// mayChangeRing reports whether the scheduler may voluntarily change j's intact ring, for example to add a worker. The
-// ring must have made progress, and have run for at least age.
+// mayChangeRing reports whether the scheduler may change the workers of a healthy running job, for example to add a
+// worker. The job must have made progress on its current workers, and must have run on them for at least the duration
+// age.
 //
-// If the ring itself began with a voluntary change, it must also have trained for as long as that change took. A job
-// that is waiting for its client cannot make progress, so it is exempt from these conditions.
+// If the previous change was also planned, and not caused by a fault, the job must have trained for as long as that
+// change took. A job that is waiting for its client cannot make progress, so it is exempt from these conditions.
 func (p *planner) mayChangeRing(j *Job, age time.Duration) bool {
 	if p.waitsForClient(j) {
 		return p.started[j.ID] == nil

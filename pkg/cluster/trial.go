@@ -24,7 +24,8 @@ type Trial struct {
 	Next time.Time `json:"next,omitzero"`
 }
 
-// try ends any experiment of running the job without a slow worker, and begins a new one if o.Try is set.
+// try ends the job's current experiment, if any, of running without a possibly slow worker. If the Start operation has
+// its Try field set, a new experiment begins.
 func (j *Job) try(o *Start) {
 	j.Trial.Worker, j.Trial.Incarnation, j.Trial.Steps = "", "", 0
 	if o.Try == nil {
@@ -84,13 +85,13 @@ func (o *Verdict) apply(s *State, c Command) (string, error) {
 	})
 }
 
-// trialBackoff returns the delay before the next experiment, after an unsuccessful one that followed n other
-// unsuccessful ones.
+// trialBackoff returns how long a job waits before it tries again to run without a possibly slow worker, after such an
+// experiment has failed to make it faster. n is the number of earlier failures in a row.
 func (j *Job) trialBackoff(n int) time.Duration {
 	return j.atLeast(min(10*time.Minute<<min(n, 16), 4*time.Hour), 24<<min(n, 3))
 }
 
-// times formats a factor with two digits.
+// times formats a speedup factor, such as "1.5" or "12". Factors below 10 get one decimal place.
 func times(f float64) string {
 	if f >= 10 {
 		return fmt.Sprintf("%.0f", f)

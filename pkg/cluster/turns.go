@@ -34,20 +34,20 @@ const (
 
 // Turn records a job's time slice, which lasts from when the job gets workers until it is suspended.
 type Turn struct {
-	// Due is when the job began to wait for its current turn. Overdue means that it had waited so long that it got this
-	// turn regardless of its priority.
+	// Due is the time at which the job began to wait for its current time slice. Overdue means that the job had waited
+	// so long that it got this time slice regardless of its priority.
 	Due     time.Time `json:"due,omitzero"`
 	Overdue bool      `json:"overdue,omitempty"`
-	// Began is when the turn began. Trains is when the job first advanced beyond its earlier progress during this turn.
-	// Both are zero between turns.
+	// Began is the time at which the time slice began. Trains is the time at which the job first made new progress
+	// during the time slice. Both are zero between time slices.
 	Began  time.Time `json:"began,omitzero"`
 	Trains time.Time `json:"trains,omitzero"`
 	// Ended is when the job was last suspended.
 	Ended time.Time `json:"ended,omitzero"`
-	// Favoured is when the job last got a turn out of order because it had waited too long. The field is kept after the
-	// job has ended.
+	// Favoured is the time at which the job last skipped the queue because it had waited too long. The field is kept
+	// after the job has ended.
 	Favoured time.Time `json:"favoured,omitzero"`
-	// Stalled is when the job stopped running during its current turn because it lacked workers.
+	// Stalled is the time at which the job had to stop within its current time slice because it lacked workers.
 	Stalled time.Time `json:"stalled,omitzero"`
 	// Saving means that the job is being suspended, and its workers have not finished saving the checkpoint.
 	Saving bool `json:"saving,omitempty"`
@@ -60,7 +60,7 @@ type standing struct {
 	feasible bool // whether the job could run if there were no other jobs
 	overdue  bool
 	ahead    int // the number of workers that the owner's earlier jobs need
-	group    int // inLine, overtime or resting
+	group    int // the job's tie-breaking group: inLine, overtime or resting
 	due      time.Time
 }
 
@@ -141,7 +141,7 @@ func (p *planner) waitingTimes() (open []*Job) {
 			continue
 		}
 		q := queue{j.Owner, min(j.Priority, p.state.maxPriority(j.Owner))}
-		// Track when a job of this queue last had workers.
+		// Track when any job with this owner and priority last had workers.
 		last := latest(j.Turn.Ended, j.Turn.Began)
 		switch {
 		case j.Phase == Running:
@@ -172,8 +172,9 @@ func (p *planner) waitingTimes() (open []*Job) {
 	return open
 }
 
-// rationOverdue limits how often a user's jobs can skip the queue for having waited too long. Only the user's
-// longest-waiting job stays marked as overdue, and none does if the user has recently had such a turn.
+// rationOverdue limits how often a user's jobs can skip the queue for having waited too long. Of each user's jobs, only
+// the one that has waited longest keeps its overdue mark. If one of the user's jobs has recently skipped the queue,
+// none keeps the mark.
 func (p *planner) rationOverdue(open []*Job) {
 	favoured := map[string]bool{}
 	for _, j := range p.jobs {
@@ -188,7 +189,7 @@ func (p *planner) rationOverdue(open []*Job) {
 	}
 }
 
-// begin starts a new time slice at the time at. It takes the fields Due and Overdue from next.
+// begin starts a new time slice at the given time. It copies the fields Due and Overdue from the argument next.
 func (t *Turn) begin(at time.Time, next Turn) {
 	*t = Turn{Due: next.Due, Overdue: next.Overdue, Began: at, Ended: t.Ended, Favoured: t.Favoured}
 	if next.Overdue {

@@ -67,8 +67,8 @@ type Member struct {
 	Incarnation string `json:"incarnation"`
 	// Address is the host:port at which other workers reach this worker.
 	Address string `json:"address"`
-	// Origin is the value of Worker.Origin when this set of members started. It is empty if the worker is reachable at
-	// Address.
+	// Origin is the IP address from which the worker connected when the job was started on it (see Worker.Origin). It
+	// is empty if the worker is reachable at Address.
 	Origin string `json:"origin,omitempty"`
 	// Lanes lists, in ascending order, the lanes (fixed slices of the global batch) that the worker computes.
 	Lanes []int `json:"lanes"`
@@ -82,8 +82,9 @@ type Checkpoint struct {
 	// SHA256 is the hex checksum of the file, the same on every worker.
 	SHA256 string `json:"sha256"`
 	Bytes  int64  `json:"bytes"`
-	// Since is the value of Job.EditionSince when the file was first reported. It identifies the version of the
-	// numerics, because another version may produce a different file at the same position.
+	// Since identifies the version of the numerics that produced the file, because another version may produce a
+	// different file at the same training position. It is the value that Job.EditionSince had when the file was first
+	// reported.
 	Since uint64 `json:"since,omitempty"`
 	// Workers lists the workers that have the file on disk, in the order in which they reported it.
 	Workers []string `json:"workers"`
@@ -141,8 +142,8 @@ type EpochResult struct {
 	// RefitSteps is the number of steps for which the job trains again on all records after its last epoch
 	// (data.refit), or 0.
 	RefitSteps int64 `json:"refit_steps,omitempty"`
-	// Kept is set if the job restores its best parameters at the end, and the parameters after this epoch were the best
-	// so far.
+	// Kept is true if the parameters after this epoch were the best so far. It is set only for jobs that restore their
+	// best parameters at the end of training.
 	Kept bool `json:"kept,omitempty"`
 	// Uncalibrated holds the epoch's original results, if the other fields have been replaced with the results of the
 	// calibrated model.
@@ -150,8 +151,8 @@ type EpochResult struct {
 	// Start holds the evaluation of the job's initial weights. It is set in the first epoch, and in the last epoch of a
 	// job that has succeeded.
 	Start *EpochResult `json:"start,omitempty"`
-	// Seen is set in an evaluation of initial weights (see Start) if those weights may already have been trained on the
-	// evaluated records.
+	// Seen is used only in the evaluation of the job's initial weights (see Start). It means that these weights may
+	// already have been trained on the records that they were evaluated on.
 	Seen bool `json:"seen,omitempty"`
 }
 

@@ -18,8 +18,8 @@ type Warning struct {
 	Lasting bool `json:"lasting,omitempty"`
 }
 
-// warn records the warning in o, and replaces the same worker's earlier warning about the same topic. If o has no
-// message, warn only withdraws the earlier warning.
+// warn records a worker's warning on the job, and replaces the same worker's earlier warning about the same topic. If
+// the note has no message, warn only withdraws the earlier warning.
 func (j *Job) warn(c Command, o *Note) {
 	w := Warning{o.Worker, o.Topic, strings.ToValidUTF8(o.Message[:min(len(o.Message), maxMessage)], ""), o.Lasting}
 	k := j.Handover()

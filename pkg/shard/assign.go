@@ -2,8 +2,9 @@ package shard
 
 import "math"
 
-// AssignLanes divides the lanes 0 to lanes-1 among size workers. A lane is a fixed slice of every global batch. Entry r
-// of the result lists the consecutive lanes of the worker with rank r.
+// AssignLanes divides a job's lanes among its workers. A lane is a fixed slice of every global batch. The argument
+// lanes is the number of lanes, and size is the number of workers. Entry r of the result lists the consecutive lanes of
+// the worker with rank r.
 //
 // speeds holds the throughput of each rank in records per second, or is nil if the throughputs are unknown. A speed
 // that is not a positive number counts as the mean of the other speeds.

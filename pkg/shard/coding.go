@@ -41,8 +41,8 @@ func CodingOf(metadata map[string]string) (*Manifest, error) {
 	return m, nil
 }
 
-// InputNames returns the word of each token or, for rows of a table, the name of each
-// input. It returns nil for other records.
+// InputNames returns a name for each possible input of the network. For text, the result is the vocabulary, indexed by
+// token id. For the rows of a table, it has the name of each input feature. It is nil for other kinds of records.
 func (m *Manifest) InputNames() []string {
 	if len(m.Fit.Vocabulary) > 0 {
 		return m.Fit.Vocabulary

@@ -17,11 +17,13 @@ type Column struct {
 	// Quantiles holds evenly spaced quantiles of the training set, from the minimum to the maximum. If it is not empty,
 	// a number is encoded as its interpolated rank among the quantiles, scaled to the range from -√3 to √3.
 	Quantiles []float64 `json:"quantiles,omitempty"`
-	// Extensions holds one more list of quantiles for each time that the model was trained further on numbers or dates
-	// with a different range. Each list adds a feature, which is the value's rank among those quantiles.
+	// Extensions supports fine-tuning on numbers or dates whose range differs from the original training data. It holds
+	// one more list of quantiles for each such training run. Each list adds a feature, which is the value's rank among
+	// those quantiles.
 	Extensions [][]float64 `json:"extensions,omitempty"`
-	// Tails selects an unbounded encoding, which keeps outliers apart. The feature is a quarter of the value's rank
-	// among Quantiles plus 1.5 asinh((v - Shift) / Scale / 2), offset so that v = Shift is encoded as 0.
+	// Tails selects an unbounded encoding, in which outliers remain distinguishable. A value v is encoded as r/4 + 1.5
+	// asinh((v - Shift) / Scale / 2), where r is its scaled rank among Quantiles. The result is offset so that v =
+	// Shift is encoded as 0.
 	Tails bool `json:"tails,omitempty"`
 	// Fill replaces a missing number, in the units of the file. If it is nil, a missing
 	// number is an error.
@@ -42,16 +44,18 @@ type Column struct {
 	// Indicator adds a last feature that is 1 if the value is missing.
 	Indicator bool `json:"indicator,omitempty"`
 	// Optional means that the column is empty in at least one row of the training files, including the held-out rows. A
-	// record that is passed for prediction may then omit the column. The field is recorded from version 6 of the data
-	// rules on.
+	// record that is passed for prediction may then omit the column. The field is set only if the job's data.rules
+	// version is 6 or later.
 	Optional bool `json:"optional,omitempty"`
 	// Token means that the column's number or category is encoded as one token, in the same vocabulary as the tokens of
 	// a text column.
 	Token bool `json:"token,omitempty"`
 	// Separator is the string between the tags in a list column. It is "" if the training set contains no separator.
 	Separator string `json:"separator,omitempty"`
-	// Calendar lists the names of the features that encode a date, in order. Order is the order of day and month in the
-	// training file: "dmy", "mdy", or "" if the order does not matter.
+	// Calendar lists the names of the features that encode a date, in order.
+	//
+	// Order specifies whether the day or the month comes first in the training file's dates: "dmy", "mdy", or "" if it
+	// does not matter.
 	Calendar []string `json:"calendar,omitempty"`
 	Order    string   `json:"order,omitempty"`
 	// Shape is the (channels, height, width) of an image column, and Channels holds the scaling of each channel's

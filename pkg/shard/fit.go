@@ -31,11 +31,11 @@ type Fit struct {
 	// Decoder is the version of the rules that decode image files. Releases that had only version 1 did not record it,
 	// so 0 means version 1.
 	Decoder int `json:"decoder,omitempty"`
-	// Splitter is the version of the rules that chose random held-out records from the training file. It is 0 for the
-	// first version, and also if no records were held out at random.
+	// Splitter is the version of the algorithm that randomly chose the held-out records from the training file. It is 0
+	// for the first version, and also if no records were held out at random.
 	Splitter int `json:"splitter,omitempty"`
-	// Separator is the field separator of the training table. It is recorded only if the job sets data.decimal, because
-	// that setting applies to files with this separator. Otherwise it is "".
+	// Separator is the field separator of the training table. It is recorded only if the job sets data.decimal, and is
+	// "" otherwise. The job's decimal separator then applies to files that have this field separator.
 	Separator string `json:"separator,omitempty"`
 	// Chat means that a language model was trained on conversations in a chat template. System is the system message of
 	// those conversations, if they all have the same one.
@@ -46,13 +46,13 @@ type Fit struct {
 	TemplateArguments string `json:"template_arguments,omitempty"`
 	// Formatted means that some training conversations were already formatted with the chat template in the data files.
 	Formatted bool `json:"formatted,omitempty"`
-	// Omitted is the chat template's default system turn, if the preformatted training conversations lack that turn.
-	// Prompts then leave the turn out as well.
+	// Omitted is the text of the system turn that the chat template inserts by default. It is set only if the training
+	// conversations were already formatted without that turn. Prompts then leave the turn out as well.
 	Omitted string `json:"omitted,omitempty"`
 	// Time describes the time column of a time series. It is nil if the job reads no times.
 	Time *Time `json:"time,omitempty"`
-	// Forecast describes how a time series is cut into input windows. Older releases did not record it. For their
-	// models, test windows stay within the test rows, and a change of daylight saving time counts as a gap in the
+	// Forecast describes how a time series is cut into input windows. It is nil in the models of older releases. For
+	// those models, test windows stay within the test rows, and a change of daylight saving time counts as a gap in the
 	// series.
 	Forecast *Forecast `json:"forecast,omitempty"`
 	// Interactions is set only for the data of a recommender. Classes then holds the names of the items.
@@ -67,8 +67,8 @@ func (f *Fit) HoldsRecords() bool { return f.Interactions != nil }
 type Interactions struct {
 	// MinRating is the lowest rating that counts as a user liking an item.
 	MinRating float64 `json:"min_rating,omitempty"`
-	// Likes holds, for each item, the number of users who like the item. If the job sets data.repeats, it counts the
-	// rows of those users instead.
+	// Likes holds, for each item, the number of users who like the item. If the job sets data.repeats, every row in
+	// which a user likes the item counts, so one user can count several times.
 	Likes []int64 `json:"likes"`
 	// Histories holds the items of every user, including held-out items, in the encoding of package dataset. It is
 	// empty in the manifests of held-out splits.
@@ -82,16 +82,16 @@ type Interactions struct {
 type Forecast struct {
 	// Season is the length of the target's seasonal cycle, in rows. It is 1 if the target is not seasonal.
 	Season int `json:"season"`
-	// Ahead lists the features that are known in advance: first the known table columns, then the calendar features.
-	// They follow Fit.Columns in each row of an input window, and describe the row that lies one forecast horizon
-	// later.
+	// Ahead lists the features whose future values are known in advance: first the known table columns, then the
+	// calendar features. In each row of an input window they come after the features of Fit.Columns. Their values
+	// belong to the time one forecast horizon after that row.
 	Ahead []Column `json:"ahead,omitempty"`
 	// WindowScaling means that the targets of each input window are standardized with that window's own statistics.
 	// Deviations then maps each series to the typical standard deviation of each target within a window.
 	WindowScaling bool                 `json:"window_scaling,omitempty"`
 	Deviations    map[string][]float64 `json:"deviations,omitempty"`
-	// SmoothedSeason is the season length of the forecasts that the job setting data.smoothing appends to the input. It
-	// is 0 if no such forecasts are appended.
+	// SmoothedSeason is set if the job uses data.smoothing, which appends forecasts to the network's input. It is the
+	// season length of those forecasts. It is 0 if no such forecasts are appended.
 	SmoothedSeason int `json:"smoothed_season,omitempty"`
 	// NonNegative lists the targets that have no negative value in the training rows.
 	NonNegative []string `json:"non_negative,omitempty"`
@@ -110,9 +110,9 @@ type Time struct {
 	// Order is the order of day and month in the file, "dmy" or "mdy", or "" if it does
 	// not matter.
 	Order string `json:"order,omitempty"`
-	// Part is set if the time consists of two columns: the year, and the number of a period within the year. It is
-	// "quarter" or "week" for those periods. For equal periods other than quarters, weeks and months, it is the number
-	// of periods per year, such as "13".
+	// Part is set if the time is given in two columns: the year, and the number of a period within the year. It
+	// specifies the kind of period, and is "quarter" or "week" for those two. For other periods of equal length, except
+	// months, it is the number of periods per year, such as "13".
 	Part string `json:"part,omitempty"`
 	// Numbers means that the times are plain numbers. The times in later files are then read as plain numbers too, even
 	// if they look like serial dates or Unix times.
@@ -124,8 +124,8 @@ type Time struct {
 	Workdays bool `json:"workdays,omitempty"`
 }
 
-// Same reports whether f and g encode records in the same way, so that a network can take either encoding. Differences
-// in how the files format their numbers are ignored.
+// Same reports whether two sets of preprocessing parameters encode records in the same way, so that a network can take
+// either encoding. Differences in how the files format their numbers are ignored.
 func (f Fit) Same(g Fit) bool {
 	a, err := json.Marshal(f.coded())
 	b, err2 := json.Marshal(g.coded())

@@ -22,8 +22,8 @@ type Manifest struct {
 	// Records is the number of records. Shards covers them without gaps or overlaps.
 	Records int64   `json:"records"`
 	Shards  []Shard `json:"shards"`
-	// Refit describes the split [All], on which a job with data.refit trains again at the end. It is set only in the
-	// manifest of the training split.
+	// Refit describes the split that contains all records, including the held-out ones (see [All]). A job with
+	// data.refit trains again on that split at the end. Refit is set only in the manifest of the training split.
 	Refit *Part `json:"refit,omitempty"`
 	// Window is the number of records that are shuffled together.
 	Window int64 `json:"window"`
@@ -34,9 +34,9 @@ type Manifest struct {
 	Planes []Plane `json:"planes"`
 	Input  Input   `json:"input"`
 	Fit    Fit     `json:"fit"`
-	// Borders holds a threshold for each class whose fraction in the test set differs from data.test.fraction. Each
-	// record draws a random number from 0 to 1, and belongs to the test set if that number is below the threshold of
-	// its class.
+	// Borders holds per-class thresholds for the random train/test split. Each record draws a random number from 0 to
+	// 1, and belongs to the test set if that number is below the threshold of its class. Only classes whose test
+	// fraction differs from data.test.fraction have an entry.
 	Borders map[string]float32 `json:"borders,omitempty"`
 	// HeldBorders holds the per-class thresholds for the validation set, as Borders does for the test set.
 	HeldBorders map[string]float32 `json:"held_borders,omitempty"`
@@ -49,7 +49,8 @@ type Manifest struct {
 	Series []Series `json:"series,omitempty"`
 }
 
-// Part holds the fields of a manifest in which one split differs from another.
+// Part describes the stored records of another split of the same dataset. It holds only those fields of a [Manifest]
+// that differ between splits.
 type Part struct {
 	Shards  []Shard `json:"shards"`
 	Records int64   `json:"records"`
@@ -103,8 +104,8 @@ type Plane struct {
 	Role  Role `json:"role"`
 	Type  Type `json:"type"`
 	Count int  `json:"count"` // numbers per record; the maximum if the length is variable
-	// Name is the name of the entry in Input.Features or Input.Targets that this plane stores. It is "" for an unnamed
-	// input or target.
+	// Name is the name of the network input or target that this column stores, as listed in Input.Features or
+	// Input.Targets. It is "" for an unnamed input or target.
 	Name string `json:"name,omitempty"`
 	// Variable means that the records differ in length. The column is then stored without padding, after an index that
 	// has IndexBytes bytes per record. Total is the sum of the records' lengths and Longest is the greatest length,
@@ -197,11 +198,12 @@ type Target struct {
 	Shape []int `json:"shape,omitempty"`
 	// Name identifies the target within Input.Targets. The target's column in Fit.Target has the same name.
 	Name string `json:"name,omitempty"`
-	// Along is set if the target has one value for each position of a variable-length input. It is the name of that
-	// input.
+	// Along is the name of a variable-length input if the target has one value for each position of that input.
+	// Otherwise it is empty.
 	Along string `json:"along,omitempty"`
-	// Scaled is the number of target columns if each record has its own scale and shift for them, and 0 otherwise. The
-	// columns form the last axis of the target. A value y stands for y*scale + shift in the units of the file.
+	// Scaled is nonzero if each record stores its own scale and shift for the target. It is then the number of target
+	// columns, which form the last axis of the target. A stored value y stands for y*scale + shift in the units of the
+	// file.
 	Scaled int `json:"scaled,omitempty"`
 	// Incomplete means that a record may lack some of its target values. A missing number is stored as NaN. A missing
 	// class is marked by a 0 in the stored column that has [RoleMask].

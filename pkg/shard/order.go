@@ -14,9 +14,11 @@ func (d *Sampler) KeepLanes() { d.sticky, d.orders = true, make([]laneOrder, d.l
 
 // SetEpochs configures which records make up an epoch.
 //
-// The records are divided into consecutive parts of equal size, and draws is the number of parts. Epoch e uses only
-// part e mod draws. If inOrder is set, nothing is shuffled, so step s begins at record s times the global batch size.
-// If dropLast is set, each epoch omits its last step when that step's batch is not full.
+// The argument draws divides the records into that many consecutive parts of equal size. The epochs use these parts in
+// rotation, so epoch e uses only part e mod draws.
+//
+// If inOrder is set, nothing is shuffled, so step s begins at record s times the global batch size. If dropLast is set,
+// each epoch omits its last step when that step's batch is not full.
 func (d *Sampler) SetEpochs(draws int, inOrder, dropLast bool) error {
 	all := d.Records()
 	if draws < 1 || all%int64(draws) != 0 {
@@ -32,16 +34,17 @@ func (d *Sampler) SetEpochs(draws int, inOrder, dropLast bool) error {
 	return nil
 }
 
-// SetFed configures the sampler for a job whose client sends the batches during training, so that they are not in the
-// manifest. Every epoch gets the given number of full steps. The sampler can then report only sizes, not shards.
+// SetFed configures the sampler for a job whose batches are not in the manifest, because its client sends them during
+// training. Every epoch gets the given number of full steps. The sampler can then report only batch sizes and counts,
+// not shards.
 func (d *Sampler) SetFed(steps int) {
 	d.records = int64(steps) * int64(d.batch)
 	d.shuffle, d.ordered = false, true
 }
 
-// StartAt shifts the sampler for a job that continues another job. Step 0 of epoch 0 then returns the records of the
-// given step and epoch. The steps before the given step are omitted from every epoch. Call StartAt after the other
-// configuration methods.
+// StartAt offsets the sampler for a job that continues the training of another job. The sampler's epoch 0, step 0 then
+// returns the records of the given epoch and step. Every epoch omits the steps that precede the given step. Call
+// StartAt after the other configuration methods.
 func (d *Sampler) StartAt(epoch, step int) error {
 	if steps := d.StepsPerEpoch(); epoch < 0 || step < 0 || step >= steps {
 		return fmt.Errorf("there is no step %d of epoch %d, because an epoch has the steps 0 to %d", step, epoch, steps-1)

@@ -36,8 +36,9 @@ func (m *Manifest) StoredIndex(inFile int64) int64 {
 	})
 }
 
-// permute maps the record index i to another record index. square is a permutation of the cells of a square grid, which
-// may have more cells than there are records. permute applies it repeatedly until the result is a valid index.
+// permute maps a record index to another record index by cycle walking. The records are laid out on a square grid,
+// which may have more cells than there are records. The function square permutes the cells of that grid, and permute
+// applies it repeatedly until the result is a valid record index.
 func (m *Manifest) permute(i int64, square func(row, column, side int64) (int64, int64)) int64 {
 	if !m.Preshuffled || i < 0 || i >= m.Records {
 		return i

@@ -16,11 +16,15 @@ import (
 // configuration methods such as [Sampler.SetEpochs]. Apart from those, a Sampler only caches its latest permutations.
 // It is safe for concurrent use.
 type Sampler struct {
-	shards           []Shard
-	records          int64 // the number of records in one draw, which is the part of the data that an epoch uses
-	draws            int
-	window           int64
-	unshuffledWindow int64 // the window size when nothing is shuffled; it only limits how many shards are open at once
+	shards []Shard
+	// records is the number of records from which one epoch draws. It is less than the dataset's size if SetEpochs has
+	// divided the records into several parts.
+	records int64
+	draws   int
+	window  int64
+	// unshuffledWindow is the number of records per window if the sampler does not shuffle. It then only limits how
+	// many shards are open at once.
+	unshuffledWindow int64
 	seed             uint64
 	lanes            int
 	batch            int
@@ -37,7 +41,8 @@ type Sampler struct {
 	orders []laneOrder // each lane's cached window order; used only with KeepLanes
 }
 
-// stream is the sequence of records that results from one epoch's order of the shards.
+// stream is the sequence of one epoch's records before they are shuffled within windows. It consists of the shards,
+// concatenated in that epoch's order.
 type stream struct {
 	epoch int
 	first int64 // the first record that the epoch uses; the epoch's range may begin and end in the middle of a shard
@@ -58,7 +63,9 @@ type laneWindow struct {
 type laneOrder struct {
 	epoch   int
 	windows []int64
-	last    int64 // the index in windows of the highest-numbered window, which may be shorter than the others
+	// last is the position in the visiting order at which the lane reads its highest-numbered window. That window may
+	// be shorter than the others.
+	last int64
 }
 
 // NewSampler returns a sampler for a training set. It shuffles the records anew in each epoch, in an order that seed
@@ -140,8 +147,8 @@ func (d *Sampler) positions(step int) (lo, hi int64) {
 	return lo, min(lo+int64(d.batch), d.records)
 }
 
-// uses returns which of a lane's records a step consumes. The records of the lane are counted from 0 in the order of
-// their use in the epoch, and the step consumes the range [lo, hi).
+// uses returns the range [lo, hi) of a lane's records that the given step consumes. The lane's records are numbered
+// from 0, in the order in which the epoch uses them.
 func (d *Sampler) uses(step, lane int) (lo, hi int64) {
 	if lane < 0 || lane >= d.lanes {
 		return 0, 0
@@ -150,8 +157,8 @@ func (d *Sampler) uses(step, lane int) (lo, hi int64) {
 	return d.upTo(a, lane), d.upTo(b, lane)
 }
 
-// upTo returns how many of an epoch's first p record positions belong to lane. Positions are assigned to the lanes
-// round-robin.
+// upTo returns how many of the first p records of an epoch go to the given lane (slice of the global batch). Records
+// are dealt to the lanes round-robin.
 func (d *Sampler) upTo(p int64, lane int) int64 {
 	v := int64(d.lanes)
 	return (p + v - 1 - int64(lane)) / v
@@ -161,7 +168,8 @@ func (d *Sampler) upTo(p int64, lane int) int64 {
 func (d *Sampler) piece(lane int) (lo, n int64) {
 	v := int64(d.lanes)
 	l := int64(lane)
-	// Each earlier lane has records/v records, and the first records%v lanes have one more.
+	// Add up the records of all earlier lanes. With v lanes, each lane has d.records/v records, and the first
+	// d.records%v lanes have one more.
 	lo = l*(d.records/v) + min(l, d.records%v)
 	return lo, d.upTo(d.records, lane)
 }
@@ -173,7 +181,7 @@ func (d *Sampler) MicroBatch(dst []int64, epoch, step, lane int) []int64 {
 	dst = dst[:0]
 	epoch += d.firstEpoch
 	lo, hi := d.uses(step, lane)
-	// If the records are used in order, their numbers follow directly from the positions.
+	// If the sampler does not shuffle, compute each record's number directly from its position in the epoch.
 	for ; d.ordered && lo < hi; lo++ {
 		dst = append(dst, d.drawStart(epoch)+lo*int64(d.lanes)+int64(lane))
 	}
@@ -202,8 +210,10 @@ func (d *Sampler) MicroBatch(dst []int64, epoch, step, lane int) []int64 {
 }
 
 // locateLocked finds the shuffle window from which a lane takes its i-th record in an epoch. n is the lane's number of
-// records per epoch. It returns the window's index w, and the value of i at which the lane enters that window. A lane
-// visits its windows in order, except that KeepLanes permutes them after the first epoch.
+// records per epoch.
+//
+// It returns the window's index, and how many records the lane uses before it enters that window. A lane visits its
+// windows in order, except that KeepLanes permutes them after the first epoch.
 func (d *Sampler) locateLocked(epoch, lane int, i, n int64) (w, begin int64) {
 	slot := i / d.window
 	if !d.sticky || !d.shuffle || epoch == 0 {
@@ -221,7 +231,8 @@ func (d *Sampler) locateLocked(epoch, lane int, i, n int64) (w, begin int64) {
 		})
 		o.last = int64(slices.Index(o.windows, count-1))
 	}
-	// The highest-numbered window is this many records short, so the windows visited after it begin that much earlier.
+	// The highest-numbered window may be shorter than the others. Compute by how many records, because every window
+	// that the lane visits after it begins that much earlier.
 	missing := count*d.window - n
 	if after := (i + missing) / d.window; after > o.last {
 		return o.windows[after], after*d.window - missing
@@ -280,7 +291,8 @@ func (d *Sampler) WindowShards(epoch, step, lane int) (shards []int, until int) 
 
 // streamLocked returns the order of the shards in the given epoch. It caches the latest result.
 func (d *Sampler) streamLocked(epoch int) *stream {
-	// If the shards are not reshuffled, all epochs that use the same records share one stream.
+	// If the shards are not reshuffled in each epoch, all epochs that use the same records have the same shard order,
+	// and can share the cached result.
 	if !d.shuffle || d.sticky {
 		epoch %= d.draws
 	}
@@ -288,7 +300,8 @@ func (d *Sampler) streamLocked(epoch int) *stream {
 		return d.stream
 	}
 	s := &stream{epoch: epoch, first: d.drawStart(epoch), order: make([]int, 0, len(d.shards)/d.draws+2)}
-	// An epoch may use only a part of the records (see SetEpochs). drawn counts the records of shard k in that part.
+	// An epoch may use only a part of the dataset (see SetEpochs). This function counts how many records of a shard lie
+	// within that part.
 	drawn := func(k int) int64 {
 		return min(d.shards[k].First+d.shards[k].Records, s.first+d.records) - max(d.shards[k].First, s.first)
 	}
@@ -334,7 +347,7 @@ func (d *Sampler) windowLocked(epoch, lane int, w, n int64) []int32 {
 	return at
 }
 
-// find returns the index in order of the shard that contains stream position p.
+// find returns the index, within s.order, of the shard that contains the given position of the stream.
 func (s *stream) find(p int64) int {
 	return sort.Search(len(s.order), func(i int) bool { return s.start[i+1] > p })
 }

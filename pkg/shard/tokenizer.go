@@ -28,8 +28,9 @@ type Tokenizer struct {
 	Loaded *tokenizer.Tokenizer `json:"-"`
 }
 
-// WithPrompt returns a copy of t with a different prompt. t must be loaded. As in sentence-transformers, the length of
-// the prompt includes the special tokens that precede it.
+// WithPrompt returns a copy of the tokenizer description with a different prompt. The field Loaded must be set.
+//
+// If pooling skips the prompt, it also skips the special tokens that precede the prompt, as in sentence-transformers.
 func (t Tokenizer) WithPrompt(prompt string) Tokenizer {
 	t.Prompt, t.Unpooled = prompt, 0
 	if t.SkipPrompt && prompt != "" {

@@ -38,7 +38,7 @@ type activity struct {
 	events atomic.Uint64
 	// busy is positive while the worker has work to do and is not waiting for another machine.
 	busy atomic.Int32
-	// slack is the extra time.Duration for which the work may currently show no progress. The method allow sets it.
+	// slack holds a time.Duration by which the watchdog's timeout is currently extended. See activity.allow.
 	slack atomic.Int64
 }
 
@@ -77,8 +77,8 @@ func (a *activity) allow(d time.Duration) (end func()) {
 	}
 }
 
-// watching returns a context that forwards progress reports (see package progress) to a, so that they count as progress
-// for the watchdog.
+// watching returns a context whose progress reports (see package progress) are recorded in this activity. The watchdog
+// then does not mistake a long download or similar work for a hang.
 func (a *activity) watching(ctx context.Context) context.Context {
 	return progress.With(ctx, func(string, int64, int64) { a.advance() })
 }
@@ -110,7 +110,8 @@ func (w *watchdog) run(ctx context.Context) error {
 		job           string
 		seen          uint64
 		sinceProgress time.Duration // time since the work last made progress
-		// busySinceProgress is like sinceProgress, but is also reset whenever the worker is idle or waiting.
+		// busySinceProgress is the time for which the worker has been continuously busy without making progress. It is
+		// reset whenever the worker is idle or waiting.
 		busySinceProgress time.Duration
 		falseAlarms       int
 	)

@@ -51,8 +51,8 @@ type agent struct {
 	newest func(job string, decode checkpoint.Decoder) (*checkpoint.State, error)
 	save   func(job string, keep int, s *checkpoint.State, written func()) (checkpoint.Entry, error)
 	remove func(job string) // deletes the files of a job
-	// use protects a job's files from cache eviction until done is called. released is called for every Release order,
-	// except those that delete the job or request an upload.
+	// use protects a job's files from cache eviction until done is called. released notifies the disk cache that the
+	// leader has released this worker from a job, unless the order deletes the job or requests an upload.
 	use      func(job string) (done func())
 	released func(*pb.Release)
 	// upload uploads the job's newest checkpoint when the leader requests it with Release.HandOver.
@@ -60,8 +60,8 @@ type agent struct {
 	// watch returns a function that reports whether cached files have been deleted since the call. See
 	// [disk.Disk.Watch].
 	watch func() (deleted func() bool)
-	// stores uploads checkpoints to the coordinators, and copies uploads them to S3. restore downloads such an uploaded
-	// checkpoint.
+	// stores is the uploader that sends checkpoints to the coordinators, and copies is the one that sends them to S3.
+	// restore downloads a checkpoint from either place.
 	stores, copies *disk.Replicator
 	restore        func(ctx context.Context, job string, k *pb.Checkpoint, decode checkpoint.Decoder) (*checkpoint.State, error)
 	memory         *budget
@@ -78,8 +78,8 @@ type agent struct {
 	job *assigned // nil if the worker is free
 }
 
-// assigned holds the state of the job to which this worker is assigned. Until ended is closed, only the goroutine that
-// runs the current generation may use task, replica and saver.
+// assigned holds the state of the job to which this worker is assigned. While the training goroutine runs, only it may
+// use the fields task, replica and saver. The channel ended is closed when that goroutine exits.
 type assigned struct {
 	id         string
 	generation uint64
@@ -91,7 +91,7 @@ type assigned struct {
 	// unpin allows the job's files to be evicted from the cache again.
 	unpin func()
 
-	// preparing is the preparation of the job that is in progress, or nil.
+	// preparing is the background work that is fetching and opening the job's files, or nil if none is running.
 	preparing *preparation
 	// deleted reports whether cached files have been deleted since the job's preparation began.
 	deleted func() bool
@@ -102,8 +102,8 @@ type assigned struct {
 	// mismatch is set once the workers' results have differed. From then on, no state stored under this job id can be
 	// trusted.
 	mismatch error
-	// delivered is true if this worker has uploaded the final model without skipping the last checkpoint. It then has
-	// no state to save when it leaves the job.
+	// delivered is true if this worker has uploaded the final model, and the job's last checkpoint was not skipped. The
+	// worker then does not need to save a checkpoint when it leaves the job.
 	delivered bool
 	// saveFailed is true if the last checkpoint could not be written. Only the saver uses this field.
 	saveFailed bool
@@ -131,8 +131,8 @@ func (a *agent) assign(ctx context.Context, want *pb.Assignment) {
 	if a.job == nil {
 		a.job = &assigned{id: want.JobId, unpin: a.use(want.JobId)}
 		a.throttle(want.JobId)
-		// The coordinator has dropped any warning about a failed upload. Forget it here too, so that a new failure
-		// raises it again.
+		// The coordinator has dropped any earlier warning about failed checkpoint uploads for this job. Drop the
+		// worker's own record of the warning too, so that a new failure raises it again.
 		a.stores.Forget(want.JobId)
 	} else {
 		a.job.stop()
@@ -378,7 +378,7 @@ func (a *agent) unload(j *assigned) {
 	j.saver, j.task, j.reload = nil, nil, false
 }
 
-// These are the topics of the reports that the worker resends in every session with a leader. A report replaces an
+// These topics label the reports that the worker sends again whenever it reconnects to a leader. A report replaces an
 // older one with the same job and topic. See [session.Outbox.Fact].
 const (
 	factBroken     = "ring broken"

@@ -14,19 +14,26 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// agreeWords is the number of int32 values that each rank contributes when the ranks compare their training states. The
-// values are a flag that is 1 if the rank has a state; the state's epoch, step, attempt and edition (numerics version);
-// and the number of recent steps for which the rank has metrics.
+// agreeWords is the number of int32 values that each rank contributes when the ranks compare their training states. In
+// order, the values are:
+//
+//   - 1 if the rank has a training state, and 0 otherwise
+//   - the state's epoch, step, attempt and edition (numerics version)
+//   - the number of recent steps for which the rank has metrics
 const agreeWords = 6
 
-// releaseVote is added by every worker to the last of each rank's agreeWords. This release does not count these votes,
-// but release 0.10 does, and would mistake a worker that does not vote for one of release 0.8. The constant exceeds
-// reporterPoints, the largest regular value of that word.
+// releaseVote is a marker that exists only for compatibility with workers of release 0.10. When the ranks all-reduce
+// their positions, every worker adds the marker to the last of each rank's values. Release 0.10 counts the markers, and
+// would mistake a worker that adds none for one of release 0.8. This release does not count them.
+//
+// The marker is larger than reporterPoints, so it can be separated from the step count in the same value.
 const releaseVote = 1 << 16
 
-// stagesVote lets the ranks detect whether all of them can all-gather Muon's updates in stages. Every worker of release
-// 0.10 or later adds it to the same words as releaseVote. The sum of these votes stays below releaseVote, so it does
-// not affect release 0.9.
+// stagesVote is a marker with which a worker announces that it can all-gather the Muon optimizer's updates in stages.
+// When the ranks all-reduce their positions, every worker of release 0.10 or later adds it to the same values as
+// releaseVote. The feature is used only if all workers have done so.
+//
+// The sum of these markers stays below releaseVote, so it does not affect workers of release 0.9.
 const stagesVote = 1
 
 // agree brings all ranks to the most advanced training state that any of them has.
@@ -36,8 +43,8 @@ const stagesVote = 1
 // chain). The final comparison of all states also acts as a barrier: no rank may take a step while others are still
 // copying its state.
 //
-// It is safe to adopt the state of a rank that is ahead. That rank completed an all-reduce to which all ranks had
-// contributed, and whose result the others merely missed.
+// It is safe to adopt the state of a rank that is ahead. That rank got ahead by completing an all-reduce to which all
+// ranks had contributed. The others merely did not receive the result.
 func (g *generation) agree(ctx context.Context) error {
 	best, holders, behind, err := g.furthest(ctx)
 	if err != nil {
@@ -54,7 +61,8 @@ func (g *generation) agree(ctx context.Context) error {
 			g.task.job, best, g.assignment.Checkpoint.WorkerIds, floor)}
 	case len(holders) == 0:
 		g.replica.start()
-		// If the start weights must be evaluated, the state counts as complete only after evaluateStart has done so.
+		// If the job evaluates its initial weights, the new training state is not valid until evaluateStart has added
+		// that result.
 		g.replica.held = !g.task.evaluatesStart
 	default:
 		withdraw, err := g.share(ctx, best, holders, behind)
@@ -70,9 +78,11 @@ func (g *generation) agree(ctx context.Context) error {
 	return nil
 }
 
-// share does this rank's part in distributing the training state at the given position: it serves the state, downloads
-// it, or does both. holders lists the ranks that have the state, and behind lists the others. The caller must call
-// withdraw once all ranks have the state, and also after an error.
+// share does this rank's part in copying the most advanced training state to the ranks that are behind. Depending on
+// its place, the rank serves the state, downloads it, or does both. holders lists the ranks that have the state, and
+// behind lists the others.
+//
+// The caller must call withdraw once all ranks have the state, and also after an error.
 func (g *generation) share(ctx context.Context, at position, holders, behind []int) (withdraw func(), err error) {
 	through, withdraw := func(r io.Reader) io.Reader { return r }, func() {}
 	source, copied := chain(holders, behind, g.rank)
@@ -97,8 +107,8 @@ func (g *generation) furthest(ctx context.Context) (best position, holders, behi
 	if r := g.replica; r.held {
 		copy(words[agreeWords*g.rank:], []int32{1, int32(r.at.Epoch), int32(r.at.Step), int32(r.at.Attempt), int32(r.at.Edition), int32(g.reporter.measured(g.task, r.at))})
 	}
-	// Vote for the protocol features that this release supports. The votes share the last word of each rank with its
-	// count of measured steps.
+	// Announce the protocol features that this release supports, by adding their markers to the last value of every
+	// rank. That value also holds the number of steps for which the rank has metrics.
 	own := &words[agreeWords*g.rank+5]
 	measured := *own
 	for rank := range g.members {
@@ -153,8 +163,9 @@ func (g *generation) offer() (withdraw func(), err error) {
 	}), nil
 }
 
-// copyFrom replaces this rank's training state with the state of rank source. An existing state is overwritten only
-// after the whole transfer has succeeded, because it may be the most advanced state left if the source fails.
+// copyFrom replaces this rank's training state with a download from another rank, the source. An existing state is
+// overwritten only after the whole transfer has succeeded. If the source fails midway, this rank's own state may be the
+// most advanced one left.
 func (g *generation) copyFrom(ctx context.Context, source int, at position, through func(io.Reader) io.Reader) error {
 	who := g.members[source]
 	var state *checkpoint.State

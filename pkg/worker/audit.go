@@ -48,8 +48,8 @@ func openAudit(path string) (*audit, error) {
 	return &audit{file: f}, nil
 }
 
-// computed logs the records of batch b for one attempt at a step. It writes one line for each lane (slice of the global
-// batch).
+// computed logs which records a batch contains, for one attempt at a step. It writes one line for each lane (slice of
+// the global batch).
 func (a *audit) computed(job string, gen uint64, attempt int, b *nn.Batch) error {
 	if a == nil {
 		return nil

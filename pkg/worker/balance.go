@@ -30,8 +30,8 @@ const (
 	// speedInterval is the approximate time between two exchanges of the ranks' speeds, unless a single step takes
 	// longer.
 	speedInterval = 10 * time.Second
-	// spareFactor limits load balancing: a rank computes at most this many times its assigned number of lanes (slices
-	// of the batch). It applies only if additional lanes need almost no memory.
+	// spareFactor limits load balancing: a rank computes at most spareFactor times the number of lanes (slices of the
+	// batch) that the leader assigned to it. Ranks take on additional lanes only if those need almost no memory.
 	spareFactor = 2
 	// maxSpareBytes is the amount of memory that is considered negligible. If the buffers for all lanes of a job need
 	// no more than this, every rank allocates them.
@@ -46,9 +46,9 @@ type movable struct {
 	spare bool
 	// tooLarge is true if the job's shards do not fit into this worker's cache.
 	tooLarge bool
-	// open returns a loader of training batches that starts at from. In each step, the loader passes the token counts
-	// of all lanes to choose, and loads the lanes that choose returns. room is the largest number of lanes that choose
-	// may return.
+	// open returns a loader of training batches that starts at the given position. In each step, the loader calls the
+	// function choose with the token count of every lane, and loads the lanes that it returns. The argument room is the
+	// maximum number of lanes per step.
 	open func(ctx context.Context, choose func(tokens []float64) []int, room int, from position) batches
 	// tokens returns the token count of each lane in the given step.
 	tokens func(at position) ([]float64, error)
@@ -109,24 +109,27 @@ func (t *task) work(b *nn.Batch) float64 {
 // balancer loads a rank's training batches for a job that balances its load. In each step, it selects the lanes (slices
 // of the global batch) that this rank must compute.
 type balancer struct {
-	batches // nil until the ranks have first exchanged their speeds
+	batches // The embedded batch loader is nil until the ranks have first exchanged their speeds.
 	g       *generation
-	// divider determines which lanes other ranks compute, so that their work can be verified. The loader has a separate
-	// Divider. divider is nil if the lanes stay fixed.
+	// divider computes which lanes the other ranks have in each step, so that this rank can verify their work. It is
+	// nil if the lanes stay fixed. The batch loader does not share it, but has a Divider of its own.
 	divider *balance.Divider
 
-	// steps is the number of steps between the last exchange of speeds and the next one, and left is how many of them
-	// remain.
+	// steps is the length, in training steps, of the current interval between two exchanges of the ranks' speeds. left
+	// is the number of steps that remain until the next exchange.
 	steps, left int
 	// exchangedAt is the time of the last exchange of speeds, or zero before the first.
 	exchangedAt time.Time
-	// exchanged is the value of this rank's work counters at the last exchange of speeds.
+	// exchanged holds this rank's totals of trained records and compute time when the ranks last exchanged their
+	// speeds.
 	exchanged effort
 }
 
-// before must be called before each step. When an exchange is due, it all-gathers the speeds of the ranks and restarts
-// the loader with a new division of the work. The interval between exchanges starts at one step and at most doubles
-// each time, because the speed of a newly joined worker is unknown at first.
+// before rebalances the work among the ranks, and must be called before each step. From time to time it all-gathers the
+// speeds of the ranks, and restarts the loader with a new division of the work.
+//
+// The interval between these exchanges starts at one step and at most doubles each time, because the speed of a newly
+// joined worker is unknown at first.
 func (b *balancer) before(ctx context.Context) error {
 	b.left--
 	if b.left > 0 {

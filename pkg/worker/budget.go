@@ -11,11 +11,12 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// releaseTimeout is how long the examination of a finished job's model waits for the worker to free that job's trainer.
+// releaseTimeout is how long the worker waits for a finished job's trainer to be freed, before it loads that job's
+// model to run it on test data.
 const releaseTimeout = 10 * time.Second
 
-// budget divides a worker's memory among the job that it trains, a copy of that job's state for a checkpoint, and a
-// finished model that it examines (runs on test data). A nil budget has no limit.
+// budget divides a worker's memory among three uses: the job that it trains, a copy of that job's state for a
+// checkpoint, and a finished model that it examines (runs on test data). A nil budget has no limit.
 type budget struct {
 	limit int64 // bytes that this process may use; 0 if unknown
 	// engine is the trainer's tensor engine, or nil.
@@ -32,14 +33,16 @@ type budget struct {
 // exceeds reports whether bytes is more than the memory limit.
 func (b *budget) exceeds(bytes float64) bool { return b.limit > 0 && bytes > float64(b.limit) }
 
-// train reserves need bytes for the job's trainer, replacing any earlier reservation for a trainer. It also reserves up
-// to cache bytes for the feature cache, as far as the limit allows, and returns that amount. If the examination of a
-// model holds memory that the trainer needs, train waits for the examination to end.
+// train reserves memory for a job's trainer, replacing any earlier reservation for a trainer. need is the trainer's
+// size in bytes. cache is the desired size of the cache for the outputs of frozen layers. train grants as much of that
+// cache as the limit allows, and returns the granted size.
+//
+// If a finished model is being run on test data and holds memory that the trainer needs, train waits for that to end.
 func (b *budget) train(job string, need float64, cache int64) int64 {
 	if b.limit > 0 {
 		cache = max(min(cache, b.limit-int64(need)), 0)
 	}
-	// This wait needs no timeout, because the examination of a model has its own deadline.
+	// Wait without a timeout. The memory is held by a test run of a finished model, which has its own deadline.
 	_ = b.await(context.Background(), func() bool {
 		b.job, b.training = job, need+float64(cache)
 		return b.examining == 0 || !b.exceeds(b.training+b.examining)
@@ -62,15 +65,16 @@ func (b *budget) release() {
 	b.job, b.training = "", 0
 }
 
-// examine reserves need bytes for examining the model of a finished job. It first waits for that job's trainer to be
-// freed. The caller must call release once it has dropped all references to the memory.
+// examine reserves the given number of bytes for running a finished job's model on test data. It first waits for that
+// job's trainer to be freed. The caller must call release once it has dropped all references to the memory.
 func (b *budget) examine(ctx context.Context, job string, need float64) (release func(), err error) {
 	if b.exceeds(4 * need) {
 		return nil, fmt.Errorf("the model needs about %.1f GB, more than a quarter of this worker's memory", need/1e9)
 	}
 	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
 	defer cancel()
-	// Ignore a timeout. If the job's trainer is still allocated, the check below requires that both fit into memory.
+	// Ignore a timeout. If the job's trainer is still allocated, the check below requires that the trainer and the
+	// model fit into memory together.
 	_ = b.await(ctx, func() bool { return b.job != job })
 	b.mu.Lock()
 	defer b.mu.Unlock()

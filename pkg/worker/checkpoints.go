@@ -44,8 +44,8 @@ const (
 	saveFactor = 33
 	// minSaveInterval is the minimum time between two checkpoints within an epoch.
 	minSaveInterval = time.Minute
-	// maxUnsaved is the most training time that a crash should lose. The limit is exceeded only if meeting it would
-	// spend more than 1/minSaveFactor of the time on checkpoints.
+	// maxUnsaved is the target for the most training time that a crash may lose. Checkpoints are saved at least this
+	// often, unless they would then take more than 1/minSaveFactor of the total time.
 	maxUnsaved    = 9 * time.Minute
 	minSaveFactor = 10
 	// smallState is the size in bytes up to which a training state is saved after every epoch, because saving it takes

@@ -14,14 +14,16 @@ import (
 const (
 	// cloneChunk is the number of floats that a thread copies at a time.
 	cloneChunk = 1 << 20
-	// Copying the state before a checkpoint pays off only with at least minCloneThreads threads and a state of at least
-	// minCloneBytes. A copy in memory takes about as much CPU time as writing the file (see BenchmarkPause). However,
-	// several threads can share the copying, whereas file systems serialize the writes to one file.
+	// minCloneThreads and minCloneBytes are the thread count and the state size from which it pays to copy the training
+	// state in memory before writing a checkpoint. A copy takes about as much CPU time as writing the file (see
+	// BenchmarkPause). However, several threads can share the copying, whereas file systems serialize the writes to one
+	// file.
 	minCloneThreads, minCloneBytes = 4, 64 << 20
 )
 
-// keepQuickly saves and uploads a checkpoint, as keep does. If there is plenty of memory and it shortens the pause,
-// keepQuickly first copies the state, so that training can continue while the copy is written.
+// keepQuickly writes a checkpoint and queues it for upload, like agent.keep, but tries to pause training for less time.
+// If there is plenty of memory and a copy is faster than the write, it first copies the state. Training then continues
+// while the copy is written.
 func (a *agent) keepQuickly(j *assigned, t *task, s *checkpoint.State, written func()) (checkpoint.Entry, error) {
 	bytes := disk.BytesOf(s.Tensors)
 	trainsOn := !j.leaving && !t.span.over(position{Epoch: s.Cursor.Epoch})
@@ -35,7 +37,8 @@ func (a *agent) keepQuickly(j *assigned, t *task, s *checkpoint.State, written f
 	written()
 
 	watched := *c
-	// Keep the progress callbacks for this write, because the next checkpoint may have to wait for it.
+	// The copy has no progress callbacks, so attach the original's for this write. The next checkpoint may have to wait
+	// for the write, which must not look like a hang.
 	watched.Progress, watched.Sealed = s.Progress, s.Sealed
 	entry, err := a.save(j.id, t.checkpointKeep, &watched, func() {})
 	j.saveFailed = err != nil
@@ -43,9 +46,9 @@ func (a *agent) keepQuickly(j *assigned, t *task, s *checkpoint.State, written f
 	return entry, err
 }
 
-// ownFraction returns the fraction of the memory limit that a job and a copy of its state may use together. The
-// fraction is this worker's share of the cores, and at most one half, because other workers on the same machine see the
-// same memory limit.
+// ownFraction returns the fraction of the memory limit that a job and a copy of its state may use together. Other
+// workers on the same machine see the same memory limit. The result is therefore the fraction of the machine's cores
+// that this worker uses, and at most one half.
 func (a *agent) ownFraction() float64 {
 	cores := float64(runtime.NumCPU()) * machine.QuotaFraction(runtime.NumCPU())
 	return min(float64(a.threads)/cores, 0.5)

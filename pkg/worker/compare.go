@@ -115,9 +115,9 @@ func names(members []*pb.Member) string {
 	return strings.Join(out, ", ")
 }
 
-// digestInterval returns the number of steps between two comparisons of the ranks' training states. A comparison hashes
-// all parameters. The interval is therefore longer if a lazy optimizer updates only a fraction of the parameters in
-// each step.
+// digestInterval returns the number of steps between two checks that all ranks have the same training state. A check
+// hashes all parameters. It is therefore done less often for a lazy optimizer, whose steps update only a fraction of
+// the parameters.
 func digestInterval(p *nn.Plan) int {
 	const maxFactor = 50
 	return digestEvery * min(max(p.Trained()/max(p.Updated(), 1), 1), maxFactor)

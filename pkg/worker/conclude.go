@@ -89,8 +89,8 @@ func (g *generation) fitTemperature(sum heldout.Sum) (t *heldout.Temperature, er
 	return t, err
 }
 
-// onModel calls do while the trainer evaluates and exports the finished model instead of its current parameters. If t
-// is not nil, the model's logits are divided by that temperature.
+// onModel calls the given function with the trainer switched from its current parameters to the finished model, so that
+// the function can evaluate or export that model. If a temperature is given, the model's logits are divided by it.
 func (g *generation) onModel(t *heldout.Temperature, do func() error) error {
 	if t == nil {
 		return g.replica.learner.OnModel(do)
@@ -167,8 +167,9 @@ func (w *worker) modelsOf(j *prepare.Job) func(learner) heldout.Models {
 	}
 }
 
-// accumulate runs the model on the data split that t selects, and adds the predictions to t. Each rank predicts its own
-// part of the records, and the ranks then all-reduce t.Words.
+// accumulate runs the model on the data split that the accumulator selects, and adds the predictions to the
+// accumulator. Each rank predicts its own part of the records, and the ranks then all-reduce the accumulator's integer
+// sums.
 func (g *generation) accumulate(ctx context.Context, t *heldout.Accumulator) error {
 	on := g.task.epochEnd
 	if t.Split == shard.Test && g.task.jobEnd != nil {
@@ -203,17 +204,17 @@ func (g *generation) accumulate(ctx context.Context, t *heldout.Accumulator) err
 	})
 }
 
-// results returns the per-epoch results that are sent to the coordinator when the job is done. It attaches the final
-// results in c to the epoch whose parameters became the model: the test results are added to that epoch, and the
-// calibrated results replace its evaluation.
+// results returns the per-epoch results that are sent to the coordinator when the job is done. The final evaluations go
+// into the entry of the epoch whose parameters became the model. The test results are added to that entry, and the
+// results after calibration replace its original evaluation.
 func (g *generation) results(c *conclusion) []*pb.EpochResult {
 	history := historyMessage(g.task.metrics, shorten(g.replica.history))
 	if len(history) == 0 {
 		return history
 	}
 	last := history[len(history)-1]
-	// Attach the evaluation of the start weights to the last epoch too, because shortening a long history may drop the
-	// first epoch.
+	// Attach the evaluation of the initial weights to the last epoch as well as the first, because downsampling a long
+	// history may drop the first epoch.
 	if start := g.replica.initial; start != nil {
 		last.Start = start.message(g.task.metrics)
 	}

@@ -28,8 +28,9 @@ type Config struct {
 	// Coordinators lists the host:port addresses of some or all coordinators. Any coordinator can redirect the worker
 	// to the leader.
 	Coordinators []string
-	// Learn, if not nil, is called whenever the leader sends the addresses of all coordinators. The leader sends them
-	// only to workers that joined the cluster with a token. The result of Learn replaces Coordinators.
+	// Learn is an optional hook that is called whenever the leader sends the addresses of all coordinators. The worker
+	// then uses the addresses that Learn returns instead of Coordinators. The leader sends addresses only to workers
+	// that joined the cluster with a token.
 	Learn func(members []string) (coordinators []string)
 	// Listen is the host:port to listen on for other workers. Port 0 picks a free one.
 	Listen string
@@ -66,8 +67,9 @@ type Config struct {
 	// CacheSize limits the total size in bytes of all caches: checkpoints, models, shards, uploads and prepared
 	// datasets, including those in ImageCache. Only files that are in use or have no other copy may exceed the limit.
 	//
-	// If it is 0, the limit is 100 GiB or half of the available disk space, whichever is less, but at least SentData
-	// plus ShardCache. The available space is the free space plus what the caches already occupy.
+	// If it is 0, the limit is 100 GiB or half of the available disk space, whichever is less. The available space is
+	// the free space plus what the caches already occupy. This default is raised to the sum of SentData and ShardCache
+	// if that is more.
 	CacheSize int64
 	// SentData limits the size in bytes of the cache for data that users upload with their jobs. 0 means 100 GiB. If it
 	// is negative, the worker accepts no uploads.

@@ -7,8 +7,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// prepareContinuing prepares a job as prepare does. In addition, it lets the job resume from checkpoints of the jobs in
-// Config.ContinueJobs, provided that they were trained on the same data.
+// prepareContinuing fetches and opens everything that an assigned job needs, like worker.prepare. In addition, it lets
+// the job resume from checkpoints of the jobs in Config.ContinueJobs, provided that they were trained on the same data.
 func (w *worker) prepareContinuing(ctx context.Context, a *pb.Assignment) (*task, error) {
 	var earlier []string
 	for _, file := range w.config.ContinueJobs {

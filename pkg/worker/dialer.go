@@ -26,7 +26,8 @@ type dialer struct {
 	known atomic.Pointer[[]string]
 	// leader is the address of the coordinator with which the worker last had a session.
 	leader atomic.Pointer[string]
-	// ttl is the time.Duration after which the leader treats a worker without heartbeats as lost.
+	// ttl holds the heartbeat timeout, as a time.Duration. The leader treats a worker as lost if it sends no heartbeat
+	// for this long.
 	ttl atomic.Int64
 	// connected is true while the worker has a session with a coordinator.
 	connected atomic.Bool

@@ -72,7 +72,8 @@ func (s *encodingServer) Encode(stream pb.Encoding_EncodeServer) error {
 	return status.Error(codes.Aborted, err.Error())
 }
 
-// receiveInputs forwards r and all later requests of the stream to inputs. It returns the error that ended the stream.
+// receiveInputs sends the request that was already received, and all later requests of the stream, to the inputs
+// channel. It returns the error that ended the stream.
 func receiveInputs(ctx context.Context, r *pb.EncodeRequest, stream pb.Encoding_EncodeServer, inputs chan<- offload.Numbered) (err error) {
 	for err == nil {
 		select {

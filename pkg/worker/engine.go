@@ -30,8 +30,8 @@ func (w *worker) startEngine(cores, cpus int) (err error) {
 	if w.speed.Speed == 0 {
 		w.speed = speed.Measure(w.engine)
 		w.throttled = 1 - machine.QuotaFraction(c.Threads)
-		// Correct the speed for the CPU quota. The benchmark's matrix products are too short for the quota to slow them
-		// down.
+		// Reduce the measured speed by the fraction of time that the CPU quota stops the threads. The speed benchmark
+		// is too short for the quota to affect it.
 		w.speed.Speed *= 1 - w.throttled
 	}
 	return nil

@@ -10,12 +10,12 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// evaluateStart evaluates the start weights before the first step, if the ranks have just initialized their state from
-// them.
+// evaluateStart evaluates the job's initial weights before the first step. It does nothing if this rank already has a
+// valid training state.
 //
-// The result is part of the initial training state, so the replica does not count as holding a state until the
-// evaluation has finished. If the evaluation is interrupted, a rank therefore either starts over or copies the state
-// from a rank that finished.
+// The result is part of the initial training state, so that state does not count as valid until the evaluation has
+// finished. If the evaluation is interrupted, a rank therefore either starts over or copies the state from a rank that
+// finished.
 func (g *generation) evaluateStart(ctx context.Context) error {
 	if g.replica.held {
 		return nil
@@ -104,9 +104,11 @@ func (g *generation) evaluate(ctx context.Context, on *measured) (loss float64, 
 	return l.EvalResult()
 }
 
-// sumOverLanes calls compute for this rank's lanes (its slices of each batch), and all-reduces the returned vector in
-// place. If this evaluation is selected for verification, compute is first called for the next rank's lanes, and the
-// ranks compare their results.
+// sumOverLanes computes a vector of evaluation statistics on every rank, and all-reduces it in place. The function
+// compute returns the vector for a given set of lanes (slices of each batch).
+//
+// If this evaluation is selected for verification, each rank first computes the next rank's lanes too, and the ranks
+// compare their results.
 func (g *generation) sumOverLanes(ctx context.Context, compute func(lanes []int) (words []int32, finite bool, err error)) error {
 	defer g.times.Enter(g.times.Enter(timeline.Evaluation))
 	v := g.verifierIn(ctx)

@@ -34,7 +34,8 @@ func newExaminer(w *worker) *examiner {
 	return &examiner{examine: w.examine, turn: make(chan struct{}, 1)}
 }
 
-// of examines the model of the requested job, or returns the cached result if that job was examined last.
+// of returns the result of running the requested job's model on its test data. If the previous request was for the same
+// job, it returns the cached result.
 func (e *examiner) of(ctx context.Context, r *pb.ExamineRequest) ([]byte, error) {
 	select {
 	case e.turn <- struct{}{}:
@@ -59,8 +60,8 @@ func (w *worker) examine(ctx context.Context, r *pb.ExamineRequest) (text []byte
 	a := r.GetJob()
 	defer w.disk.TrimSoon()
 	defer w.disk.Use(a.GetJobId())()
-	// If training has already scored the model's answers, return the scores from the model file's header. This avoids
-	// loading gigabytes of weights.
+	// If the model's generated answers were already scored at the end of training, return the scores from the model
+	// file's header. This avoids loading gigabytes of weights.
 	if p := w.disk.ProvenanceOf(a.GetJobId()); p.HeldOut != nil && p.HeldOut.Answers != nil {
 		return w.scoredAnswers(a.GetJobId(), p.HeldOut.Answers)
 	}
@@ -86,8 +87,8 @@ func (w *worker) examine(ctx context.Context, r *pb.ExamineRequest) (text []byte
 	return w.examineFile(ctx, a, j, file, time.Duration(r.GetBudgetMs())*time.Millisecond)
 }
 
-// scoredAnswers builds the JSON examination result for a job with score_answers, from the scores that were computed at
-// the end of training.
+// scoredAnswers returns the JSON result of examining the model of a job that sets score_answers. It does not run the
+// model, but reuses the scores that were computed at the end of training.
 func (w *worker) scoredAnswers(job string, scores *heldout.Answers) ([]byte, error) {
 	scores.Changed = w.changed.Of(job)
 	return json.Marshal(model.Examination{Answers: scores})

@@ -13,8 +13,10 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// A training state is sent in about minChunks or more chunks, as long as each has at least minChunkBytes. Small chunks
-// reduce the delay, because a rank that forwards the state always lags one chunk behind its source.
+// minChunks and minChunkBytes determine the size of the chunks in which a training state is sent to another worker. The
+// state is split into at least about minChunks chunks, unless they would be smaller than minChunkBytes.
+//
+// Small chunks reduce the delay, because a rank that forwards the state always lags one chunk behind its source.
 const minChunks, minChunkBytes = 256, 512
 
 // exports holds the training state that this worker offers to other ranks. The training goroutine publishes the state,
@@ -57,8 +59,8 @@ func (e *exports) put(offer export, size int64, encode func(io.Writer) error) {
 	e.changed = make(chan struct{})
 }
 
-// serve sends the training state identified by want, in chunks. The requesting worker may be slightly ahead of this
-// one, so serve first waits until the state is published or ctx is done. It runs on a request's goroutine, and
+// serve sends the requested training state to another worker, in chunks. The requesting worker may be slightly ahead of
+// this one, so serve first waits until the state is published or ctx is done. It runs on a request's goroutine, and
 // therefore converts a panic into an error.
 func (e *exports) serve(ctx context.Context, want export, send func(*pb.StateChunk) error) (err error) {
 	defer panics.Catch(&err)
@@ -99,8 +101,8 @@ var errWithdrawn = errors.New("the generation ended during the transfer of its s
 // read lock of exports.
 type chunkWriter struct {
 	exports *exports
-	// offer is the value of exports.changed when the transfer began. A different value means that the state was
-	// withdrawn.
+	// offer is the channel that exports.changed held when the transfer began. If exports.changed holds a different
+	// channel now, the training state is no longer on offer.
 	offer chan struct{}
 	size  int // chunk size in bytes
 	// total is the size of the state. It is sent with the first chunk and then set to 0.

@@ -27,29 +27,31 @@ const feedRetry = 200 * time.Millisecond
 type feedGate struct {
 	*generation
 	loader *fedLoader
-	// until is the global step at which the ranks must ask the leader again before they continue.
+	// until is the first global step that the ranks may not take without asking the leader again.
 	until int
 	saves saveBackoff
 	// failing is the time since which all requests to the leader have failed, or zero if the last request succeeded.
 	failing time.Time
 }
 
-// saveBackoff rate-limits the checkpoints that the leader requests in order to discard old batches. Only rank 0's
-// checkpoints are uploaded and let the leader do that. Without a backoff, a full disk on rank 0 would make all ranks
-// save a useless checkpoint after every step.
+// saveBackoff rate-limits the checkpoints that the leader requests so that it can discard the batches that a client has
+// sent. The leader can discard batches only after rank 0 has uploaded a checkpoint. If rank 0's disk is full, that may
+// never happen, and without a backoff all ranks would save a useless checkpoint after every step.
 type saveBackoff struct {
 	last time.Time
 	// pause is how long to wait after the last checkpoint, in addition to pollInterval.
 	pause time.Duration
 }
 
-// saved records a checkpoint that paused training for the duration cost, and increases the backoff.
+// saved records that a checkpoint was written, and increases the backoff. cost is how long the checkpoint paused
+// training.
 func (b *saveBackoff) saved(now time.Time, cost time.Duration) {
 	b.last = now
 	b.pause = min(2*b.pause+max(pollInterval, cost), max(minSaveInterval, minSaveFactor*cost))
 }
 
-// succeeded resets the backoff after a checkpoint has served its purpose.
+// succeeded resets the backoff. It is called once a checkpoint has been written or is being uploaded, or the leader no
+// longer requests one.
 func (b *saveBackoff) succeeded() { b.pause = 0 }
 
 func (b *saveBackoff) waits(now time.Time) bool { return now.Sub(b.last) < pollInterval+b.pause }
@@ -111,8 +113,8 @@ func (g *feedGate) ask(ctx context.Context, step int) (*pb.AwaitBatchesResponse,
 	g.reporter.work.pause()
 	defer g.reporter.work.resume()
 
-	// Reset the backoff if the checkpoint was written or is being uploaded. Even after a failed write, a copy in memory
-	// can be uploaded instead of the file.
+	// Reset the checkpoint backoff if the last checkpoint was written or is being uploaded. An upload can be under way
+	// even after a failed write, because a copy in memory is then sent instead of the file.
 	if !g.saver.Failed() || g.task.feed.Uploading() {
 		g.saves.succeeded()
 	}

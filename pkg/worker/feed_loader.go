@@ -26,7 +26,7 @@ import (
 // broken.
 const feedTimeout = time.Minute
 
-// fedData reads the training batches of a fed job, which the client uploads to the coordinators during training.
+// fedData reads the training batches of a job whose client uploads them to the coordinators during training.
 type fedData struct {
 	*disk.Feed
 	job  *prepare.Job
@@ -71,15 +71,15 @@ func (d *fedData) attempt(ctx context.Context, into *dataset.FedReader, lanes []
 		from, err = d.Read(ctx, step, firsts)
 		return from, err
 	})
-	// Make the step number relative to the job's start again. The reader needed the absolute number to divide the
-	// records among the lanes.
+	// Convert the batch's step number back to one that counts from the start of this job. The reader was given the
+	// absolute step number, which it needs to divide the records among the lanes.
 	if b.err == nil {
 		b.Step -= start.Step
 		b.EpochOffset, b.StepOffset = start.Epoch, start.Step
 	}
 	if errors.Is(b.err, batchfile.ErrDamaged) {
-		// Read the rest of the stream to get the leader's final status. Only the leader can determine whether retrying
-		// with another copy of the batch would help.
+		// Read the rest of the stream to get the gRPC status with which the leader ends it. Only the leader can
+		// determine whether retrying with another copy of the batch would help.
 		_, verdict := io.Copy(io.Discard, from)
 		b.err = cmp.Or(verdict, b.err)
 	}
@@ -92,10 +92,12 @@ func (d *fedData) attempt(ctx context.Context, into *dataset.FedReader, lanes []
 	return b
 }
 
-// A rank prefetches the batches of several steps concurrently, to hide the round trip to a distant leader. It fetches
-// as many steps as fit into readAheadBytes after decoding, but between minReadAhead and maxReadAhead. Fetching more
-// would take the leader's bandwidth away from the batch that is needed next. Batches larger than largeStepBytes are
-// fetched one at a time.
+// These constants determine how many batches a rank prefetches concurrently from the leader, to hide the network round
+// trip.
+//
+// A rank prefetches as many batches as fit into readAheadBytes after decoding, but at least minReadAhead and at most
+// maxReadAhead. Fetching more would take the leader's bandwidth away from the batch that is needed next. Batches larger
+// than largeStepBytes are fetched one at a time.
 const (
 	minReadAhead, maxReadAhead = 2, 16
 	readAheadBytes             = 4 << 20
@@ -122,7 +124,8 @@ func readAhead(m *shard.Manifest, records int) int {
 type fedLoader struct {
 	data  *fedData
 	lanes []int
-	// readers are used for successive steps in rotation. One of them always holds the batch that Next returned last.
+	// readers is a circular buffer of batch decoders, which successive steps use in turn. One of them always holds the
+	// batch that Next returned last.
 	readers []*dataset.FedReader
 	// others reads the records of other ranks, for verification.
 	others *dataset.FedReader
@@ -130,7 +133,8 @@ type fedLoader struct {
 
 	// next is the step whose batch Next will return. stored is the first step whose batch is not available yet.
 	next, stored int
-	// reads lists the fetches that have been started, for step next and the steps after it.
+	// reads lists the batch fetches that have been started, in step order. The first is for the batch that Next will
+	// return.
 	reads []fedRead
 
 	// digest is the digest of the batch that Next returned last.
@@ -160,8 +164,11 @@ func (d *fedData) open(ctx context.Context, lanes []int, step int) (_ *fedLoader
 	return &fedLoader{data: d, lanes: lanes, readers: readers[1:], others: readers[0], ctx: ctx, next: step}, nil
 }
 
-// allow lets the loader prefetch the batches of all steps before stored. If stored has decreased, the client may upload
-// different batches for these steps, so the loader discards what it has prefetched and fetches it again.
+// allow sets the first step whose batch the coordinators have not stored yet, and starts prefetching the batches before
+// it.
+//
+// If that limit has moved back, the client may upload different batches for the same steps. The loader then discards
+// what it has prefetched and fetches it again.
 func (l *fedLoader) allow(stored int) {
 	if stored < l.stored {
 		l.Close()
@@ -170,7 +177,8 @@ func (l *fedLoader) allow(stored int) {
 	l.begin(stored)
 }
 
-// begin starts fetching the batches of the steps before until, as long as free readers are left.
+// begin starts background fetches for the batches before the given step. It stops early if all of the loader's readers
+// are in use.
 func (l *fedLoader) begin(until int) {
 	for step := l.next + len(l.reads); step < until && len(l.reads) < len(l.readers)-1; step++ {
 		ctx, cancel := context.WithCancel(l.ctx)

@@ -28,8 +28,8 @@ type finished struct {
 	store func(ctx context.Context) error
 }
 
-// then returns a copy of f whose store function also calls next after the model has been stored. If next fails, a retry
-// does not upload the model again. next may be nil.
+// then chains another upload after the model's. It returns a copy of f whose store function first stores the model and
+// then calls the function next. If only next fails, a retry does not upload the model again. next may be nil.
 func (f finished) then(next func(context.Context) error) finished {
 	if next == nil {
 		return f
@@ -64,8 +64,9 @@ func (g *generation) finish(ctx, softStop context.Context) error {
 	}
 	storeOptimizer := g.optimizerStore()
 	c, model, err := g.agreedModel(ctx)
-	// If the checkpoint was postponed, save it now after an error, or on the ranks that have no model to upload. Never
-	// save it after a mismatch, because the state may be corrupt.
+	// If the last checkpoint was postponed in favor of the model, save it now in two cases: after an error, and on the
+	// ranks that do not have to upload the model. Never save it after a mismatch between the ranks, because the state
+	// may be corrupt.
 	if _, suspect := errors.AsType[*mismatchError](err); !suspect && (err != nil || !g.reportsProgress && !g.skipsCheckpoint) {
 		err = cmp.Or(err, g.savePostponed(ctx))
 	}
@@ -94,8 +95,9 @@ func (g *generation) finish(ctx, softStop context.Context) error {
 // lastCheckpointPays reports whether to save a checkpoint after the last step, when only the model file remains to be
 // written.
 //
-// A job that schedules its checkpoints by time follows the same rule here as at the end of any epoch. However, it
-// always saves if its client is supervising it or has yet to collect the optimizer's state.
+// A job that schedules its checkpoints by time saves one only if it would do so at the end of any other epoch. However,
+// the checkpoint is always saved if the job pauses for its client's callbacks, or if the client has asked for the
+// optimizer's state.
 func (g *generation) lastCheckpointPays() bool {
 	if !g.savesByTime() || g.savesEveryEpoch() || g.task.savesLast || g.assignment.WithOptimizer || g.assignment.Supervised {
 		return true
@@ -103,14 +105,15 @@ func (g *generation) lastCheckpointPays() bool {
 	return checkpointDue(g.saver.unsaved, 0, g.saver.expectedPause(g.replica), true)
 }
 
-// modelGoesFirst reports whether the last checkpoint is postponed until the model has been written and hashed. That is
-// done if the checkpoint is skipped anyway, or if the model takes much less time than the checkpoint.
+// modelGoesFirst reports whether the job's last checkpoint is postponed until the model file has been written and
+// hashed. That is done if the checkpoint will be skipped anyway, or if the model is much quicker to write than the
+// checkpoint.
 //
-// Unless the checkpoint is skipped, the other ranks then save it while the reporting rank uploads the model. Once the
-// model is stored, the checkpoint is no longer needed. After an error, all ranks save it.
+// One rank then uploads the model while the other ranks save the checkpoint, unless it is skipped. Once the model is
+// stored, the checkpoint is no longer needed. After an error, all ranks save the checkpoint.
 func (g *generation) modelGoesFirst() bool {
-	// Predictions for the held-out records may take a long time, so a job that makes them saves its checkpoint first,
-	// unless that is skipped.
+	// Predicting the held-out records may take a long time. A job that has to do so therefore does not postpone its
+	// checkpoint.
 	predicts := g.task.jobEnd != nil || g.task.study != nil || g.task.temperature != nil
 	return g.skipsCheckpoint || len(g.members) > 1 && !predicts && g.replica.bytes > max(smallState, 3*g.task.modelBytes/2)
 }
@@ -166,8 +169,9 @@ func (g *generation) deliver(ctx, softStop context.Context, model finished) erro
 		if softStop.Err() == nil {
 			g.log.Warn("could not store the model", zap.Error(err), zap.Duration("after", time.Since(began)))
 			text := fmt.Sprintf("training has ended, but the model cannot be stored yet; the workers keep it and try again: %v", err)
-			// Update the warning from time to time, because the cause may change, and with it the advice on what to
-			// delete. The interval doubles, so that the updates do not flood the job's log.
+			// Update the warning about the failing upload from time to time, because the cause of the failure may
+			// change, and so may the advice on which files to delete. The interval doubles, so that the updates do not
+			// flood the job's log.
 			problem.Raise(g.task.job, text)
 			if time.Since(lastWarned) > min(lastWarned.Sub(first)+time.Second, time.Hour) {
 				lastWarned = time.Now()

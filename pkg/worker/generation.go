@@ -22,9 +22,10 @@ type world interface {
 	// connect joins the all-reduce ring described by the assignment. Calling leave disconnects from the ring and
 	// notifies any neighbors that are still waiting.
 	connect(ctx context.Context, a *pb.Assignment, rank int) (r ring, leave func(), err error)
-	// fetch downloads the encoded training state of another worker and passes it to use. If whole is true, use is
-	// called only after the entire state has been written to disk and verified, unless the disk is full. through wraps
-	// the incoming stream, which lets the caller forward the bytes as they arrive.
+	// fetch downloads the encoded training state of another worker, and passes it to the callback use.
+	//
+	// If the flag whole is set, the state is first written to disk and verified, unless the disk is full. The callback
+	// through wraps the incoming stream, which lets the caller forward the bytes as they arrive.
 	fetch(ctx context.Context, source *pb.Member, want *pb.FetchStateRequest, whole bool, through func(io.Reader) io.Reader, use func(io.Reader) error) error
 	// publish offers an encoded training state of the given size to other workers, until withdraw is called.
 	publish(want *pb.FetchStateRequest, size int64, encode func(io.Writer) error) (withdraw func())
@@ -52,7 +53,8 @@ type generation struct {
 	// stages is true if all workers in the ring can all-gather Muon's updates in stages, overlapped with their
 	// computation.
 	stages bool
-	// allowStripes is the ring's AllowPackedStripes method, or nil if the ring is not an *allreduce.Ring.
+	// allowStripes lets the ring split long all-reduces over several connections (see
+	// [allreduce.Ring.AllowPackedStripes]). It is nil if the ring is not an *allreduce.Ring.
 	allowStripes func()
 	// finished is true once this rank has completed its part of the whole job.
 	finished bool
@@ -79,12 +81,13 @@ type generation struct {
 	shown int64
 
 	reportedAt time.Time // when this worker last reported its throughput
-	// reported is the value of the work counters at the last throughput report.
+	// reported holds this rank's totals of trained records and compute time at the last throughput report.
 	reported effort
-	// worked is the amount of training data that this rank has computed, in records of mean length.
+	// worked is the number of training records that this rank has computed. Each text is weighted by its length
+	// relative to the mean length.
 	worked float64
-	// epochBegan is when this worker started the first step of the current epoch. It is zero if this generation began
-	// in the middle of the epoch.
+	// epochBegan is the time at which this worker started the first step of the current epoch. It is zero if the
+	// current ring was formed in the middle of the epoch.
 	epochBegan time.Time
 }
 

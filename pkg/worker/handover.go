@@ -46,10 +46,12 @@ func (g *generation) optimizerStore() func(context.Context) error {
 	}
 }
 
-// handOver lets the client download the optimizer state directly from rank 0 at the end of the job. This is the
-// fallback if the client runs release 0.8, which cannot use an optimizer state stored on the coordinators. Supervised
-// jobs do not need it, because they offer the state after every epoch. If the client does not respond, the job finishes
-// anyway.
+// handOver lets the client download the optimizer state directly from rank 0 at the end of the job. This is a fallback
+// for clients of release 0.8, which cannot get that state from the coordinators. If the client does not respond, the
+// job finishes anyway.
+//
+// A job that pauses for its client after every epoch skips this, because it already offers the optimizer state during
+// each pause.
 func (g *generation) handOver(softStop context.Context) error {
 	if g.assignment.StoreOptimizer {
 		return nil

@@ -9,8 +9,8 @@ import (
 )
 
 // sessionService is the name of the health check that passes only while the worker is connected to the leader. A
-// rolling update must wait for this check. A worker that is not connected cannot take over a job's training state from
-// the workers that are replaced next.
+// rolling update must wait for this check before it replaces more workers. Until a new worker is connected, it cannot
+// take over a job's training state from the workers that are about to stop.
 const sessionService = "session"
 
 // healthServer answers gRPC health checks. The default check, which has an empty service name, passes as long as the

@@ -75,8 +75,9 @@ func modelPaths(spec *job.Spec) (paths []string) {
 	return paths
 }
 
-// openDataError wraps an error from opening a job's data. If the files are missing or off limits on this worker, it suggests
-// uploading them. The client skipped the upload in that case, because a coordinator had files at the same path.
+// openDataError wraps an error from opening a job's data. If the files are missing on this worker, or the job may not
+// read them, the error suggests uploading them. This can happen because the client skips the upload when a coordinator
+// has files at the same path.
 func openDataError(root string, err error) error {
 	if !blobstore.IsID(root) && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, pathscope.ErrOutside)) {
 		return local("data: %w; `lockstep submit --upload always` sends files that are not on every worker", err)

@@ -24,14 +24,16 @@ const (
 	// probeFraction is the largest fraction of the time that probes may occupy a link whose speed has already been
 	// measured.
 	probeFraction = 0.1
-	// saturatedRest is the pause between probes when they time out on every link. Such probes cannot show which link is
-	// slow. They also cost more than their duration suggests, because their data are still sent after the timeout.
+	// saturatedRest is the pause between network probes when the probes to all other workers time out. Such probes
+	// cannot show which link is slow. They also cost more than their duration suggests, because their data are still
+	// sent after the timeout.
 	saturatedRest = 5 * time.Minute
 	// maxProbeTargets is the maximum number of other workers that one worker probes. It chooses the workers that follow
 	// it in the ring.
 	maxProbeTargets = 16
-	// A link is rated by the second shortest of its last keptProbes probes, once there are at least minProbes. This
-	// filters out noise: a busy machine delays only some probes, whereas a bad link delays nearly all of them.
+	// keptProbes is the number of recent probe durations that are kept for each network link. Once there are at least
+	// minProbes, the second shortest is reported. This filters out noise: a busy machine delays only some probes,
+	// whereas a bad link delays nearly all of them.
 	keptProbes, minProbes = 5, 3
 )
 
@@ -42,23 +44,27 @@ type network struct {
 	others []*pb.Member
 	// took holds the durations of the latest probes for each worker id, oldest first.
 	took map[string][]time.Duration
-	// past holds the timeline's totals at the most recent reports, each taken at the end of a step.
+	// past holds the worker's cumulative step counts and times at each of the most recent reports. Each entry was taken
+	// at the end of a step.
 	past []timeline.Totals
 }
 
-// tuning tracks when the warm-up of a new ring has ended, so that step times are representative. The first step
-// includes extra work for scaling the gradients and for verification. In the next steps, the ring tries different
-// groupings of the gradient buckets, and for selectorUpdates updates it also tries different all-reduce algorithms.
+// tuning tracks when a new all-reduce ring has finished warming up. Step times are not representative before then.
+//
+// The first step includes extra work for scaling the gradients and for verification. In the next steps, the ring tries
+// different groupings of the gradient buckets. During the first selectorUpdates parameter updates it also tries
+// different all-reduce algorithms.
 type tuning struct {
 	updates int
-	// endedAt is the timeline's step count when the warm-up ended, or 0 while it lasts.
+	// endedAt is the number of steps that the worker's timeline had recorded when the warm-up ended. It is 0 during the
+	// warm-up.
 	endedAt atomic.Int64
 }
 
 const selectorUpdates = 7
 
-// stepped must be called after every parameter update. grouped is true once the ranks have chosen how to group their
-// gradient buckets.
+// stepped counts a parameter update, and records when the ring's warm-up has ended. It must be called after every
+// update. The argument grouped is true once the ranks have chosen how to group their gradient buckets.
 func (t *tuning) stepped(times *timeline.Recorder, ranks int, grouped bool) {
 	t.updates++
 	if t.endedAt.Load() == 0 && grouped && (ranks == 1 || t.updates >= selectorUpdates) {
@@ -66,7 +72,8 @@ func (t *tuning) stepped(times *timeline.Recorder, ranks int, grouped bool) {
 	}
 }
 
-// after reports whether the warm-up was still in progress at the given point of the timeline.
+// after reports whether the ring's warm-up ends after the given snapshot of the timeline, that is, whether the snapshot
+// was taken during the warm-up.
 func (t *tuning) after(at timeline.Totals) bool {
 	ended := t.endedAt.Load()
 	return ended == 0 || at.Steps < ended
@@ -175,9 +182,10 @@ func (n *network) waits() bool {
 	return waiting > all/2
 }
 
-// report sends the measurements to the coordinator, unless the worker has spent too little of the period on training. A
-// report normally covers whole steps. If no step has ended since the last report, the unfinished step is reported only
-// if the worker has spent most of it waiting.
+// report sends the network measurements to the coordinator. It sends nothing if they cover too little training time.
+//
+// A report normally covers whole steps. If no step has ended since the last report, the unfinished step is reported
+// only if the worker has spent most of it waiting for other ranks.
 func (n *network) report() {
 	from, last, now := n.past[0], n.past[len(n.past)-1], n.times.LastStep()
 	if now.Steps > last.Steps {

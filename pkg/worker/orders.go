@@ -70,8 +70,8 @@ func (j *assigned) endedBy(o session.Order) bool {
 	return o.Release.GetJobId() == j.id && o.Release.Generation >= j.generation && !o.Release.HandOver
 }
 
-// obey carries out one order from the leader. The watchdog monitors this work too. A worker that hung here would never
-// join its next ring, and the other members wait for it without a deadline.
+// obey carries out one order from the leader. The watchdog monitors this work for hangs too, because a worker that hung
+// here would never join its next ring, and the other workers would wait for it forever.
 func (a *agent) obey(ctx context.Context, o session.Order) {
 	a.reporter.work.resume()
 	defer a.reporter.work.pause()

@@ -58,8 +58,9 @@ func (g *generation) between(ctx, softStop context.Context) error {
 	evaluates := g.task.epochEnd != nil && g.replica.at.Step == g.span().stepsIn(g.replica.at.Epoch)
 	due := p.steps >= p.distance || evaluates || epochEnded && (p.distance == 1 || g.savesByTime() && !g.savesEveryEpoch())
 	if !due {
-		// No poll is due. If this rank has been asked to stop, it leaves without notifying the other ranks. They may
-		// then begin one more step in vain, which costs little, because polls are skipped only while steps are short.
+		// The ranks do not synchronize at this step. If this rank has been asked to stop, it leaves without notifying
+		// the others. They may then begin one more step in vain. That costs little, because synchronization is skipped
+		// only while steps are short.
 		return context.Cause(softStop)
 	}
 	leaves := context.Cause(softStop)
@@ -110,8 +111,8 @@ func (g *generation) poll(ctx context.Context, leaves bool) error {
 
 func milliseconds(d time.Duration) int32 { return int32(min(d.Milliseconds(), math.MaxInt32)) }
 
-// longest returns the largest duration that any rank contributed to the last poll at the given index. shortest returns
-// the smallest.
+// longest returns the maximum over all ranks of one of the durations that they exchanged in the last poll. The argument
+// selects the duration, such as pollLatency. shortest returns the minimum.
 func (p *poller) longest(word int) (d time.Duration) {
 	for ; word < len(p.words); word += pollWords {
 		d = max(d, time.Duration(p.words[word])*time.Millisecond)

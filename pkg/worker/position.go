@@ -11,20 +11,20 @@ import (
 // with equal positions are bit-identical. To guarantee that, a position needs two fields besides the epoch and the
 // step:
 //
-//   - Attempt counts the tries at the current step that only adjusted the scale of the integer
-//     gradients, either initially or after an overflow. The scale is part of the state. The switch
-//     to the final retraining (data.refit) changes the state without a step, so it counts too.
+//   - Attempt counts the changes of the state that did not advance the step. One such change is an
+//     adjustment of the scale of the integer gradients, either initially or after an overflow. Another is
+//     the switch to the final retraining on all records (data.refit).
 //   - Edition identifies the numerics version that computed the state, because a checkpoint may
 //     come from an older build (see lineage).
 type position struct {
 	Epoch, Step, Attempt, Edition int
 }
 
-// lineage returns the Edition field for a state that is computed from the state at p with the given edition (numerics
-// version).
+// lineage returns the value of the Edition field after training has continued from this position with the given edition
+// (numerics version).
 //
-// If p was computed with a different edition, the upper bits of the result hold a hash of p. Workers that switched
-// editions at different checkpoints have different states at the same step, and the hash tells those states apart.
+// If the edition changes here, the upper bits of the result hold a hash of the position. Workers that switched editions
+// at different checkpoints have different states at the same step, and the hash tells those states apart.
 func (p position) lineage(edition int) int {
 	const bits = 16
 	if p.Edition%(1<<bits) == edition {

@@ -126,8 +126,8 @@ func (w *worker) fit(a *pb.Assignment, from *files) (*prepare.Job, error) {
 	return j, nil
 }
 
-// newTrainer creates a trainer for the given number of lanes (slices of the global batch), or resizes old if that is
-// not nil. It checks that the trainer fits into memory before it reads the weights.
+// newTrainer creates a trainer for the given number of lanes (slices of the global batch). If an old trainer is passed,
+// it resizes that one instead. It checks that the trainer fits into memory before it reads the weights.
 func (w *worker) newTrainer(id string, j *prepare.Job, lanes int, old learner) (learner, error) {
 	rows, scratch := j.Rows(lanes), j.ThreadMemory(w.config.Threads)
 	if w.memory.limit > 0 {
@@ -161,8 +161,8 @@ func (w *worker) newTrainer(id string, j *prepare.Job, lanes int, old learner) (
 			return nil, err
 		}
 		if j.Plan.Trained() < j.Plan.Parameters() {
-			// Initialize the parameters now, so that Checkpoint can hash the frozen weights right away rather than
-			// while the other ranks are waiting.
+			// Some parameters are frozen. Initialize the parameters now, so that Checkpoint can hash the frozen weights
+			// right away rather than later, while the other ranks are waiting.
 			l.Init()
 		}
 	}
@@ -208,9 +208,10 @@ func (w *worker) openData(ctx context.Context, a *pb.Assignment, j *prepare.Job)
 	return j, all, err
 }
 
-// withRulesOfShards returns j with data.rules set to the version of the parsing rules that produced its shards. The
-// trained model will then parse new records in the same way as its training data. If the assignment has no version, the
-// shards come from release 0.4, the only release that did not record it.
+// withRulesOfShards returns the job with its data.rules setting set to the version of the parsing rules that produced
+// its shards. The trained model will then parse new records in the same way as its training data.
+//
+// If the assignment has no version, the shards come from release 0.4, the only release that did not record it.
 func withRulesOfShards(j *prepare.Job, a *pb.Assignment) (_ *prepare.Job, err error) {
 	read := cmp.Or(int(a.Rules), int(rules.Unstated))
 	if now := j.Spec.Data.Rules(); now == 0 || now == read || j.Spec.Has("data.rules") {
@@ -278,7 +279,7 @@ func (s *splits) close() error {
 	return errors.Join(s.train.close(), s.test.close(), s.validation.close(), s.refit.close())
 }
 
-// supply makes task t read its training batches from this split.
+// supply connects a task to this data split, so that the task reads its training batches from the split.
 func (s *split) supply(t *task, j *prepare.Job) {
 	t.train = func(ctx context.Context, lanes []int, from position) (batches, error) {
 		return s.set.Loader(ctx, s.Dealer, lanes, from.Epoch, from.Step, prefetch), nil

@@ -111,8 +111,8 @@ func (g *generation) stepsOfUpdate() int {
 	return trainloop.Steps(r.at.Step, t.span.stepsIn(r.at.Epoch), t.localSteps)
 }
 
-// refitBatches wraps the loader for the final retraining (data.refit). That loader counts from zero, so refitBatches
-// relabels each batch with its epoch and step in the whole job.
+// refitBatches wraps the batch loader for the final retraining on all records (data.refit). That loader numbers its
+// epochs and steps from zero, so refitBatches relabels each batch with its epoch and step in the whole job.
 type refitBatches struct {
 	batches
 	at position

@@ -14,9 +14,11 @@ import (
 //	holder 0 -> behind 0 -> behind 2 -> behind 4
 //	holder 1 -> behind 1 -> behind 3
 
-// chain returns the place of rank in the distribution of the training state. holders lists the ranks that have the
-// state, and behind lists those that need it. source is the rank to download from, or -1 if rank is a holder. copied is
-// true if another rank downloads from this rank.
+// chain determines from which rank a given rank downloads the newest training state, and whether it must pass the state
+// on. holders lists the ranks that have the state, and behind lists those that need it.
+//
+// The result source is the rank to download from, or -1 if the given rank already has the state. The result copied is
+// true if another rank downloads from the given rank.
 func chain(holders, behind []int, rank int) (source int, copied bool) {
 	all := slices.Concat(holders, behind)
 	i := slices.Index(all, rank)
@@ -37,8 +39,9 @@ type relay struct {
 	in   *io.PipeWriter
 }
 
-// relay offers the training state at the given position to the next rank, before this worker has received it. The
-// caller must wrap its own download with through, which forwards the bytes, and must call withdraw afterwards.
+// relay offers the training state at the given position to the next rank, before this worker has received it. It
+// returns two functions. The first wraps this worker's own download, and forwards the bytes as they are read. The
+// second withdraws the offer, and must be called afterwards.
 func (g *generation) relay(ctx context.Context, at position) (through func(io.Reader) io.Reader, withdraw func()) {
 	r := &relay{}
 	r.out, r.in = io.Pipe()
@@ -53,7 +56,7 @@ func (g *generation) relay(ctx context.Context, at position) (through func(io.Re
 
 func (r *relay) end() { r.in.CloseWithError(errRelayEnded) }
 
-// through wraps from in a reader that also forwards everything it reads to the next rank.
+// through wraps a download in a reader that also forwards everything it reads to the next rank.
 func (r *relay) through(from io.Reader) io.Reader {
 	r.from = from
 	return r

@@ -17,13 +17,14 @@ import (
 // replica is this worker's in-memory copy of a job's training state. The replicas of all ranks are bit-identical when
 // they are at the same position.
 //
-// A replica changes only in start, startEvaluated, commit, overflow, endEpoch, startRefit, endRefit and restore. Each
-// of these methods leaves it consistent, and it may be read at any time between them. Checkpoints are decoded directly
-// into the replica's memory, so held is false during decoding and after decoding has failed.
+// A replica changes only in the methods start, startEvaluated, commit, overflow, endEpoch, startRefit, endRefit and
+// restore. Each of them leaves it consistent, and it may be read at any time between them. Checkpoints are decoded
+// directly into the replica's memory, so the replica is marked as invalid (held is false) during decoding and after
+// decoding has failed.
 type replica struct {
 	// lanes lists the slices of the global batch that this worker computes.
 	lanes []int
-	// width is the number of lanes for which the trainer was sized.
+	// width is the number of lanes (slices of the global batch) for which the trainer's buffers were sized.
 	width int
 	// edition is the job's numerics version. 0 means edition.First.
 	edition int
@@ -36,7 +37,8 @@ type replica struct {
 	// held is true if the replica contains a valid training state, which was either initialized, copied from another
 	// worker, or restored from a checkpoint.
 	held bool
-	// spent is true once the trainer has freed its initial weights. start must not be called after that.
+	// spent is true once the trainer has freed its initial weights. The replica can then no longer be reset with
+	// replica.start.
 	spent bool
 	at    position
 	// repeats counts the steps that were recomputed because a gradient overflowed.
@@ -44,13 +46,14 @@ type replica struct {
 	// legacy holds the current epoch's partial results if they came from a checkpoint of an earlier release. It is
 	// usually nil.
 	legacy  *legacySums
-	initial *epochResult // the evaluation of the start weights, or nil
+	initial *epochResult // initial is the evaluation of the job's initial weights, or nil if they were not evaluated.
 	history []epochResult
 	stopped string // why the job stopped before its last epoch
 	// conclusion holds the final evaluation of the first training run once the job has begun to retrain on all records
 	// (data.refit). Otherwise it is nil.
 	conclusion *conclusion
-	// batches is the hash chain of all batches consumed so far, in a job whose client streams the batches.
+	// batches is a running hash over all batches consumed so far. It is used only if the job's client streams the
+	// batches.
 	batches batchfile.Chain
 }
 
@@ -99,8 +102,8 @@ type epochResult struct {
 	// Kept is true if the job keeps its best parameters as the final model, and this epoch produced the best parameters
 	// so far.
 	Kept bool `json:"kept,omitempty"`
-	// Seen is set only on the evaluation of the start weights. It is true if those weights may already have been
-	// trained on the evaluated records.
+	// Seen is used only in the evaluation of the job's initial weights. It is true if those weights may already have
+	// been trained on the records that they were evaluated on.
 	Seen bool `json:"seen,omitempty"`
 	// Start is the evaluation of the start weights. It is set only in the result of the first epoch.
 	Start *epochResult `json:"start,omitempty"`
@@ -196,8 +199,8 @@ func (r *replica) start() {
 	r.batches = batchfile.Chain{}
 }
 
-// startEvaluated stores the evaluation of the start weights, which completes the initial training state. If counts is
-// true, early stopping and the learning rate schedule take the result into account.
+// startEvaluated stores the evaluation of the job's initial weights, which completes the initial training state. The
+// flag counts selects whether early stopping and the learning rate schedule take the result into account.
 func (r *replica) startEvaluated(result epochResult, counts bool) {
 	result.Seen = !counts
 	if counts {
@@ -255,8 +258,8 @@ func (r *replica) endEpoch(result epochResult, s span) {
 		next = s.Epochs
 	}
 	to := position{Epoch: next, Edition: r.at.lineage(r.jobEdition())}
-	// The retraining continues the step numbers of this epoch. Increment Attempt, so that the position still reflects
-	// the change of state.
+	// The job now retrains on all records (data.refit), and those steps continue the numbering of the current epoch.
+	// Epoch and step therefore stay the same, so increment Attempt to show that the state has changed.
 	if s.over(to) && s.RefitPass > 0 {
 		result.RefitSteps = max(result.GlobalStep, s.RefitPass)
 		to.Epoch, to.Step, to.Attempt = r.at.Epoch, r.at.Step, r.at.Attempt+1

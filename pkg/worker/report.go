@@ -20,8 +20,8 @@ const (
 )
 
 const (
-	// The reported throughput is an exponential moving average. The weight of the latest step is its duration divided
-	// by smoothingTime, but at least smoothing and at most 1.
+	// smoothing and smoothingTime control the exponential moving average of the reported throughput. The weight of the
+	// latest step is its duration divided by smoothingTime, clamped to the range from smoothing to 1.
 	smoothing     = 0.1
 	smoothingTime = 30 * time.Second
 	// longStep is how long a step must have been running before the worker reports which fraction of it is done.
@@ -40,8 +40,8 @@ type reporter struct {
 	job string     // the job whose state is in memory; empty if none
 	// active is true while this worker is the rank that reports the job's progress.
 	active bool
-	// ended is true if this worker has just stopped being the reporting rank, and must still send the metrics of its
-	// last steps.
+	// ended is true if this worker has just stopped being the rank that reports progress, and must still send the
+	// metrics of its last steps.
 	ended      bool
 	generation uint64
 	// lanes is the number of lanes (slices of the global batch) that this worker is training now.
@@ -50,13 +50,15 @@ type reporter struct {
 	names   []string
 	at      position
 	history []epochResult
-	// points holds the measurements of consecutive steps, ending at measuredTo.
+	// points holds the loss and other measurements of consecutive steps, oldest first. The last one ends at the
+	// position measuredTo.
 	points []point
-	// metrics holds len(names) values for each element of points.
+	// metrics holds the metric values of the buffered steps, with one row of len(names) values for each entry in
+	// points.
 	metrics    []float64
 	measuredTo position
-	// sent is the number of leading points that have been sent. A rank that does not report assumes that the reporting
-	// rank has sent them.
+	// sent is the number of buffered steps, counted from the oldest, whose metrics have been sent to the coordinator. A
+	// rank that does not send reports itself assumes that the reporting rank has sent them.
 	sent    int
 	rate    float64
 	last    time.Time
@@ -69,16 +71,17 @@ type reporter struct {
 	// timed step.
 	untimed int
 
-	// current is the job to which this worker is assigned. next is the job whose new assignment is waiting for the
-	// current step to finish. Each is empty if there is no such job.
+	// current is the id of the job to which this worker is assigned. next is the id of a job whose new assignment has
+	// arrived, but has to wait for the current training step to finish. Each is empty if there is no such job.
 	current, next string
 	// passes is the number of passes through the network that the current step needs, and pass is how many have
 	// finished.
 	passes, pass int
 	done         float64 // finished fraction of the current pass
 
-	// These fields record the situation at the previous call of take: the position, the progress counter, and whether
-	// that call reported on the job in next.
+	// These fields let reporter.take detect progress since its previous call. takenAt is the training position at that
+	// call, and takenCount is the progress counter. reportedNext is true if that call reported on the job whose
+	// assignment is waiting.
 	takenAt      position
 	takenCount   uint64
 	reportedNext bool
@@ -276,20 +279,21 @@ func (p *reporter) extend(s span) {
 	p.span = s
 }
 
-// take returns the progress since the previous call, or nil if there is nothing to report. A new session passes true
-// for all, to get the results of all epochs and the recent step metrics again.
+// take returns the progress since the previous call, or nil if there is nothing to report. After reconnecting to a
+// leader, the caller sets the flag all, to get the results of all epochs and the recent step metrics again.
 //
-// Only the reporting rank sends its position and metrics. Any other rank sends a message without a position, and only
-// to show that it is still working during a long step or transfer.
+// Only one rank of a job sends its position and metrics. Any other rank sends a message without a position, and only to
+// show that it is still working during a long step or transfer.
 func (p *reporter) take(all bool) *pb.Progress {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	count := p.work.count()
-	// The worker lingers if it is making progress but has not reached a new step since the previous call.
+	// Check whether the worker is in a long step or transfer: it is making progress, but has not reached a new step
+	// since the previous call.
 	lingers := p.current != "" && p.at == p.takenAt && (count != p.takenCount || p.work.slack.Load() > 0)
 	p.takenAt, p.takenCount = p.at, count
-	// If an assignment is waiting for this step to end, send every other report for that job, so that the leader sees
-	// progress on it too.
+	// If a new assignment is waiting for this step to end, alternate the reports between the current job and the
+	// waiting one. The leader then sees that the waiting job has not stalled either.
 	p.reportedNext = lingers && !all && p.next != "" && !p.reportedNext
 	if p.reportedNext {
 		return &pb.Progress{JobId: p.next}

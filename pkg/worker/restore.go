@@ -22,8 +22,11 @@ import (
 // checkpoint. The other ranks wait in the ring, and then copy the state from rank 0.
 
 // fitReplica creates or resizes the job's trainer so that it can compute the given lanes (slices of the global batch).
-// widest is the largest set of lanes that the trainer must handle, including during verification. A training state that
-// is already in memory is kept. Otherwise fitReplica loads this worker's newest checkpoint, if it has one.
+// widest is the largest set of lanes that the trainer must handle, including the lanes of other ranks that it
+// recomputes for verification.
+//
+// A training state that is already in memory is kept. Otherwise fitReplica loads this worker's newest checkpoint, if it
+// has one.
 func (a *agent) fitReplica(j *assigned, lanes, widest []int, log *zap.Logger) error {
 	// A trainer that has lost its state and has freed its initial weights cannot start over, so replace it.
 	if r := j.replica; r != nil && !r.held && r.spent {
@@ -97,9 +100,9 @@ func (a *agent) restoreDurable(ctx context.Context, j *assigned, want *pb.Assign
 // keep writes a checkpoint to disk and, on rank 0, queues it for upload. If the write fails, a copy in memory is
 // uploaded instead, provided that there is enough memory for it.
 func (a *agent) keep(j *assigned, t *task, s *checkpoint.State, written func()) (checkpoint.Entry, error) {
-	// Training normally resumes before the file is synced. Some file systems report errors only when syncing, however,
-	// and by then the state can no longer be copied. So if the previous checkpoint failed, training also waits for the
-	// sync.
+	// Training normally resumes before the file is synced to disk. However, some file systems report errors only during
+	// the sync. By then training has changed the state, so it can no longer be uploaded from memory instead. If the
+	// previous checkpoint failed, training therefore waits for the sync too.
 	released := false
 	entry, err := a.save(j.id, t.checkpointKeep, s, func() {
 		released = !j.saveFailed
@@ -117,8 +120,10 @@ func (a *agent) keep(j *assigned, t *task, s *checkpoint.State, written func()) 
 	return entry, err
 }
 
-// replicate queues the checkpoint that was just saved for upload. It does nothing except on rank 0. If the checkpoint
-// could not be written to disk, replicate uploads the copy that inMemory returns, unless that is nil.
+// replicate queues the checkpoint that was just saved for upload. It does nothing except on rank 0.
+//
+// If the checkpoint could not be written to disk, replicate calls inMemory to get a copy of the state, and uploads that
+// instead. inMemory may return nil, in which case nothing is uploaded.
 func (a *agent) replicate(j *assigned, t *task, at checkpoint.Cursor, entry checkpoint.Entry, inMemory func() *checkpoint.State) {
 	if !j.first.Load() {
 		return

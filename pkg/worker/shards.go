@@ -46,8 +46,8 @@ type jobShards struct {
 	preshuffleHelps bool
 }
 
-// shardsOf returns the source of the job's shards, which the caller must close. Downloads report their progress to
-// work.
+// shardsOf returns the source of the job's shards, which the caller must close. Downloads report their progress to the
+// given activity, so that the watchdog does not mistake them for a hang.
 func (w *worker) shardsOf(a *pb.Assignment, work *activity) *jobShards {
 	s := &jobShards{work: work}
 	s.generation.Store(new(context.Background()))

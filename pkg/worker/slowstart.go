@@ -19,15 +19,15 @@ type slowStart struct {
 	tuner   *congestion.Tuner
 	warning *session.Warning
 
-	// trip is the round-trip time of a ring connection that the operating system would not let the worker tune. It is 0
-	// if there is no such connection.
+	// trip is the round-trip time of a ring connection for which the worker was not allowed to change the TCP settings.
+	// It is 0 if there is no such connection.
 	trip time.Duration
 	// last holds the timeline's totals after the previous step.
 	last timeline.Totals
 }
 
-// connecting must be called before the worker connects to a new ring, and the returned function afterwards. Together
-// they ensure that only this ring's connections are considered, because earlier connections may lead to other machines.
+// connecting restricts the slow-start warning to the connections of a new ring, because earlier connections may lead to
+// other machines. Call it before the worker connects to the ring, and call the returned function afterwards.
 func (s *slowStart) connecting(job string) (connected func()) {
 	if s == nil {
 		return func() {}

@@ -32,8 +32,10 @@ type stepper struct {
 	fed      *fedLoader
 	pipeline *overlap.Pipeline // nil on a worker that trains alone
 
-	// These fields describe the update in progress.
-	// batch is kept so that the step can be repeated. It is nil if the job uses local steps.
+	// These fields describe the parameter update that is in progress.
+	//
+	// batch is the current step's batch, which is kept so that the step can be repeated. It is nil if the job uses
+	// local steps.
 	batch   *nn.Batch
 	records int
 }
@@ -139,8 +141,8 @@ func (s *stepper) step() (err error) {
 	return s.afterStep(s.ctx, steps)
 }
 
-// update computes and applies one parameter update. A result that is not finite ends the job, but a faulty machine may
-// have caused it. update therefore first repeats such a step with verification.
+// update computes and applies one parameter update. A NaN or infinite result ends the job. Because a faulty machine may
+// have caused such a result, update first repeats the step with a second rank verifying it.
 func (s *stepper) update(steps int) (nn.Outcome, error) {
 	verified := s.verifies(steps)
 	outcome, err := s.attempts(steps, verified)
@@ -155,8 +157,9 @@ func (s *stepper) update(steps int) (nn.Outcome, error) {
 	return outcome, err
 }
 
-// attempts repeats an update until the trainer commits it. Each repetition changes the scale of the integer gradients,
-// which is part of the training state, so the replica's position counts the repetitions.
+// attempts repeats a parameter update until the trainer commits it, for example after an integer gradient has
+// overflowed. Each repetition changes the scale of the integer gradients. The scale is part of the training state, so
+// the repetitions are counted in position.Attempt.
 func (s *stepper) attempts(steps int, verified bool) (nn.Outcome, error) {
 	passes := steps * len(s.sources)
 	if verified {
@@ -219,8 +222,8 @@ func (s *stepper) read(lanes []int, step int) (batch *nn.Batch, err error) {
 	}
 	s.times.Enter(timeline.Forward)
 	s.records += batch.Len()
-	// Exclude probes, which only estimate the gradient's scale, from the speed measurement. Most ranks compute nothing
-	// in a probe, and would appear to be very fast.
+	// Exclude an attempt that only estimates the gradient's scale (a probe) from the speed measurement. Most ranks
+	// compute nothing in a probe, and would appear to be very fast.
 	if !s.loop.Probing() {
 		work := s.task.work(batch)
 		s.worked += work

@@ -32,8 +32,8 @@ const maxClientSilence = 10 * time.Minute
 // These are the values that the ranks all-gather while a job waits for its client's decision.
 const (
 	undecided = iota
-	// clientLives means that there is no decision yet, but the client has polled, or no leader is available to forward
-	// its polls.
+	// clientLives means that the client has not decided yet, but is presumed to be alive. Either it has polled
+	// recently, or there is no leader through which it could poll.
 	clientLives
 	goOn
 	halt
@@ -49,7 +49,7 @@ type supervision struct {
 	mu sync.Mutex // guards the fields below
 	// last is the poll with the client's latest decision, or nil.
 	last *pb.PollEpochRequest
-	// polled is true if a poll has arrived since decision last checked.
+	// polled is true if the client has polled since the last time that supervision.decision checked.
 	polled bool
 	job    string
 	// waiting is the result that awaits the client's decision, or nil.
@@ -117,9 +117,11 @@ func (s *supervision) Poll(ctx context.Context, r *pb.PollEpochRequest) (*pb.Pol
 	return answer, nil
 }
 
-// decisionOn returns the decision that poll r makes about the result e: undecided, goOn or halt.
+// decisionOn returns what the client's poll has decided about a given epoch or step result: to continue (goOn), to stop
+// (halt), or nothing yet (undecided).
 func decisionOn(r *pb.PollEpochRequest, e *pb.EpochResult) uint64 {
-	// Compute the values of Decided and DecidedStep that a poll has if it decides on exactly this result.
+	// A poll identifies the result that it answers by its fields Decided and DecidedStep. Compute the values that
+	// identify this result, so that they can be compared with the poll's.
 	epochs, step := e.Epoch+1, int64(0)
 	if e.Partial {
 		epochs, step = e.Epoch, e.GlobalStep
@@ -134,8 +136,9 @@ func decisionOn(r *pb.PollEpochRequest, e *pb.EpochResult) uint64 {
 	return goOn
 }
 
-// decision waits up to pollInterval for the client to decide on the published result. It returns goOn or halt if the
-// client has decided, and otherwise clientLives or undecided.
+// decision waits up to pollInterval for the client to decide whether the paused job continues. It returns goOn or halt
+// if the client has decided. Otherwise it returns clientLives if the client seems to be alive, and undecided if it has
+// been silent.
 func (s *supervision) decision(ctx context.Context) (word uint64) {
 	s.await(ctx, func() bool {
 		if s.last.GetJobId() != s.job {
@@ -229,8 +232,8 @@ func (g *generation) showEpoch(result *pb.EpochResult) (withdraw func()) {
 }
 
 // showTensors offers a result and tensors to the client until withdraw is called. The leader downloads the tensors with
-// the same RPC that ranks use to copy a training state. They are published under generation number 0, which no ring
-// uses.
+// the same RPC that ranks use to copy a training state. That RPC takes a generation (ring) number, so the tensors are
+// published under the number 0, which no ring uses.
 func (g *generation) showTensors(result *pb.EpochResult, tensors []nn.Tensor) (withdraw func()) {
 	at := &pb.Cursor{Epoch: result.Epoch}
 	if result.Partial {

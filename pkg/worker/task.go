@@ -36,8 +36,8 @@ type learner interface {
 	// Predict returns the model's first output for the records in b, which must all belong to one lane (slice of the
 	// global batch).
 	Predict(b *nn.Batch, rows int) ([]float32, error)
-	// Evaluated records an evaluation result in the training state. The verdict states whether the current parameters
-	// are kept as the best so far, and whether training should stop.
+	// Evaluated records an evaluation result in the training state. The returned Verdict states whether the current
+	// parameters are kept as the best so far, and whether training should stop.
 	Evaluated(loss float64, metrics []float64) nn.Verdict
 	// OnModel calls do. During the call, evaluations use the parameters of the final model, which with early stopping
 	// may be older than the current ones.
@@ -47,8 +47,12 @@ type learner interface {
 	AtTemperature(temperature float64, do func() error) error
 
 	// Checkpoint returns the tensors of the training state without copying them. Frozen parameters are represented by a
-	// hash. SetState replaces the state with a copy of from, and changes nothing if it returns an error. ParamTensors
-	// returns the tensors for the model file.
+	// hash.
+	//
+	// SetState replaces the training state with a copy of the given tensors, and changes nothing if it returns an
+	// error.
+	//
+	// ParamTensors returns the tensors for the model file.
 	Checkpoint() []nn.Tensor
 	SetState(from []nn.Tensor) error
 	ParamTensors() []nn.Tensor
@@ -116,9 +120,11 @@ type task struct {
 	// digestEvery is the number of steps between checks that all ranks have the same state.
 	digestEvery int
 
-	// newLearner returns a trainer that can compute the given lanes (slices of the global batch). The trainer takes
-	// over the memory and the training state of old. Afterwards old may be used only if newLearner failed with a
-	// localError. If old is nil, the new trainer's state is uninitialized.
+	// newLearner returns a trainer that can compute the given lanes (slices of the global batch).
+	//
+	// If an old trainer is passed, the new one takes over its memory and its training state. The old trainer must not
+	// be used afterwards, unless newLearner failed with a localError. Without an old trainer, the new trainer's state
+	// is uninitialized.
 	newLearner func(lanes []int, old learner) (learner, error)
 	// replicas returns the part of a trainer that runs local steps. It is required only if localSteps is positive.
 	replicas func(l learner) replicas
@@ -149,8 +155,9 @@ type task struct {
 	// epochEnd is evaluated after each epoch: the validation data, or the test data if there
 	// is no validation data, or nil if there is neither.
 	epochEnd *measured
-	// evaluatesStart is true if the start weights are evaluated on epochEnd before the first step. If judgesStart is
-	// also true, early stopping and the learning rate schedule take that result into account.
+	// evaluatesStart is true if the job's initial weights are evaluated before the first step, on the same data as
+	// after each epoch. If judgesStart is also true, early stopping and the learning rate schedule take that result
+	// into account.
 	evaluatesStart, judgesStart bool
 	// jobEnd is the test data if the job also has validation data, and nil otherwise. It is evaluated only once, on the
 	// finished model. Test results would be too optimistic if they had influenced the choice of the model.
@@ -165,8 +172,8 @@ type task struct {
 	temperature func(heldout.Sum) (*heldout.Temperature, error)
 	// refit supplies the data for the final retraining on all records. It is nil unless the job sets data.refit.
 	refit *refitData
-	// saveModel writes the model file to this worker's disk and returns a handle for uploading it. learned is the
-	// result of study, and is stored in the file.
+	// saveModel writes the model file to this worker's disk and returns a handle for uploading it. The argument learned
+	// holds what was derived from the held-out records, such as a threshold, and is stored in the file.
 	saveModel func(r *replica, learned *heldout.Result) (finished, error)
 	// saveOptimizer returns a function that uploads the given optimizer state to the coordinators.
 	saveOptimizer func(slots []nn.Tensor) func(context.Context) error

@@ -10,8 +10,8 @@ import (
 // throughputInterval is the time between two reports of a worker's throughput.
 const throughputInterval = 5 * time.Second
 
-// effort is an amount of training data together with the time spent computing it. The data are measured in records of
-// mean length.
+// effort is a number of training records together with the time spent computing them. Each text is weighted by its
+// length relative to the mean length.
 type effort struct{ records, seconds float64 }
 
 func (e effort) plus(o effort) effort  { return effort{e.records + o.records, e.seconds + o.seconds} }

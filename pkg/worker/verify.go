@@ -30,9 +30,12 @@ func (s *sampler) due(fraction float64) bool {
 	return true
 }
 
-// verifies reports whether the next update, which has the given number of steps, is recomputed by a second rank. A job
-// that verifies its work on several workers always verifies two updates in addition to its regular sample. They are the
-// first on a new ring, to catch a faulty new worker before it does harm, and the last of the job.
+// verifies reports whether the next parameter update, which spans the given number of steps, is recomputed by a second
+// rank.
+//
+// Normally only a sample of the updates is verified. If verification is on and the job has several workers, two more
+// updates are always verified. One is the first update on a new ring, to catch a faulty new worker before it does harm.
+// The other is the job's last update.
 func (g *generation) verifies(steps int) bool {
 	v := &g.verifier
 	first, last := !v.started, g.span().globalStep(g.replica.at)+steps >= g.span().Steps
@@ -40,8 +43,8 @@ func (g *generation) verifies(steps int) bool {
 	return v.steps.due(g.task.verify) || g.task.verify > 0 && len(g.members) > 1 && (first || last)
 }
 
-// widest returns the largest set of lanes (slices of the global batch) that this rank may have to compute at once. With
-// verification, that may be the set of one of the next two ranks.
+// widest returns the largest set of lanes (slices of the global batch) that this rank may have to compute at once. If
+// the job verifies its work, this rank may also recompute the lanes of the next two ranks, so their sets count too.
 func (g *generation) widest() []int {
 	if g.task.verify == 0 {
 		return g.lanes()

@@ -7,22 +7,24 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// pass accumulates the digest and the checksum of what this rank computes while it does one rank's work, either its own
-// or a neighbor's.
+// pass accumulates a digest and a checksum of the results while this rank computes one rank's share of a step. That
+// share is either its own, or a neighbor's that it recomputes for verification.
 type pass struct {
 	digest uint64
 	// parts lists the buffers that the ring overwrites with the results of its all-reduce or all-gather.
 	parts [][]int32
-	// sent is the checksum of the data that this rank contributes to those results.
+	// sent is the checksum of the data that this rank contributes to the all-reduces and all-gathers.
 	sent uint32
 }
 
 // exchanges records the all-reduces that happen in the middle of the verified work, such as the batch statistics of
 // batch_norm.
 //
-// These all-reduces would spread one rank's error into the digests of all ranks. Therefore only the first pass over the
-// work really communicates. Later passes replay the recorded results, so that every pass sees the same inputs. The
-// recorded results were correct if the ranks agree on what each contributed, and the checksums add up.
+// These all-reduces would spread one rank's error into the digests of all ranks. A rank therefore communicates only the
+// first time that it does the work. When it does the work again for another rank, it replays the recorded results, so
+// that every repetition sees the same inputs.
+//
+// The recorded results were correct if the ranks agree on what each contributed, and the checksums add up.
 type exchanges struct {
 	replays bool
 	// recorded holds the results of the all-reduces in the first pass.
@@ -39,8 +41,9 @@ func (v *Verifier) endPass() uint64 {
 	return digest
 }
 
-// Sharing wraps sum, which all-reduces a vector, for use with [nn.Trainer.ShareWith]. During a verification, the
-// returned function calls sum only in the first pass over the work, and replays the recorded results in later passes.
+// Sharing wraps an all-reduce function for use with [nn.Trainer.ShareWith]. During a verification, a rank does the work
+// of several ranks in turn. The returned function performs the all-reduce only the first time, and replays the recorded
+// results afterwards.
 func (v *Verifier) Sharing(sum func(words []int32) error) func(words []int32) error {
 	return func(words []int32) error {
 		if !v.open {
@@ -71,7 +74,8 @@ func (v *Verifier) Bucket(b *nn.Bucket) {
 	}
 }
 
-// Stats adds the statistics to the digest, before they are all-reduced. It must be the last data that the work adds.
+// Stats adds the statistics of a step or an evaluation, such as the loss, to the digest. Call it before they are
+// all-reduced, and after all other results have been added.
 //
 // If the results are not finite, the digest is set to a constant, because even healthy machines produce NaNs with
 // different bit patterns.
@@ -85,7 +89,7 @@ func (v *Verifier) Stats(words []int32, finite bool) {
 // Gathered records a finished all-gather, to which this rank contributed parts[own].
 func (v *Verifier) Gathered(parts [][]int32, own int) { v.contribute(parts[own], parts...) }
 
-// contribute adds words, which this rank sends to the other ranks, to the digest and the checksum. It remembers the
+// contribute adds data that this rank sends to the other ranks to the digest and the checksum. It also remembers the
 // buffers that receive the results, so that Compare can check them.
 func (v *Verifier) contribute(words []int32, results ...[]int32) {
 	if v.open {

@@ -27,8 +27,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/perf/timeline"
 )
 
-// Verifier checks one rank's results against those that another rank computes from the same inputs. The exported fields
-// need to be set only if Begin is ever called with due set to true.
+// Verifier checks one rank's results against those that another rank computes from the same inputs. If no work is ever
+// verified, the exported fields may stay unset.
 type Verifier struct {
 	// AllGather exchanges values among all ranks. In the result, element [i][r] is the i-th value of rank r.
 	AllGather func(values ...uint64) ([][]uint64, error)
@@ -61,8 +61,10 @@ type Mismatch struct {
 // Error implements error.
 func (m *Mismatch) Error() string { return fmt.Sprintf("ranks %v disagree on %s", m.Ranks, m.What) }
 
-// Begin starts a verification if due is true, by doing the work of the next rank in the ring. The caller then does its
-// own work and calls Compare, or Close after an error. If due is false, the other methods have no effect.
+// Begin starts a verification by recomputing the work of the next rank in the ring. The caller then does its own work
+// and calls Compare, or Close after an error.
+//
+// If the flag due is false, this work is not verified: Begin does nothing, and the other methods have no effect.
 func (v *Verifier) Begin(due bool, work Work) (err error) {
 	v.open = due
 	if due {
@@ -89,8 +91,8 @@ func (v *Verifier) recompute(work Work, offset int) (uint64, error) {
 }
 
 // Compare ends the verification by exchanging digests with the other ranks. It returns a [Mismatch] if two ranks got
-// different results for the same work, or if the all-reduce produced a wrong sum. what describes the work in that
-// error.
+// different results for the same work, or if the all-reduce produced a wrong sum. The first argument describes the work
+// in that error, for example "the gradient".
 func (v *Verifier) Compare(what string, work Work) error {
 	if !v.open {
 		return nil
@@ -117,8 +119,8 @@ func (v *Verifier) Compare(what string, work Work) error {
 	return nil
 }
 
-// byOwner takes digests in which element r is rank r's result for the work of rank r+offset. It rotates them so that
-// element r is the result for rank r's own work.
+// byOwner reorders digests by the rank whose work they cover. In the input, element r is the digest that rank r
+// computed for the work of rank r+offset. In the result, element r is the digest of rank r's work.
 func byOwner(digests []uint64, offset int) []uint64 {
 	cut := len(digests) - offset%len(digests)
 	return slices.Concat(digests[cut:], digests[:cut])
@@ -143,8 +145,9 @@ func (v *Verifier) blame(what string, first, second []uint64, work Work) error {
 		all, err = v.AllGather(third, repeated)
 	}
 	if err != nil && v.Always {
-		// Return the plain error. Every step of this job is verified, so nothing wrong has been committed, and the step
-		// is verified again when the ring has been rebuilt.
+		// The tie could not be broken, but no rollback is needed, so return the error instead of a Mismatch. Every step
+		// of this job is verified, so nothing wrong has been committed. The step is verified again when the ring has
+		// been rebuilt.
 		return err
 	}
 	// A rank is a suspect if its digest differs from a neighbor's digest of the same work. It is faulty if it

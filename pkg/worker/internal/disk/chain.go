@@ -10,12 +10,13 @@ import (
 // to the coordinators.
 const maxUpstream = 3
 
-// upstream returns the workers from which worker self should try to download the job's uploaded files, in order of
-// preference.
+// upstream returns the other workers from which this worker should try to download the job's uploaded files, in order
+// of preference. self is this worker's id.
 //
-// The files travel along a chain that starts at a coordinator and continues through the ring's members and then the
-// invited workers. The chain branches where two workers could connect only through a coordinator's relay. Of the
-// earlier machines that it can reach directly, each worker downloads from the one that serves the fewest others.
+// The files travel along a chain that starts at a coordinator, and continues through the job's workers and then the
+// workers that are invited to join. Each worker downloads from an earlier machine in that order. It considers only
+// machines that it can reach without a relay, and picks the one that serves the fewest other workers. The chain
+// therefore branches where two neighbors cannot connect directly.
 func upstream(a *pb.Assignment, self string) (nearest []*pb.Member) {
 	all := slices.Concat([]*pb.Member{{}}, a.Members, a.Newcomers) // The empty first element represents the coordinators.
 	own := slices.IndexFunc(all, func(m *pb.Member) bool { return m.WorkerId == self })

@@ -33,8 +33,8 @@ func (d *outputs) warn(job string, skipped []checkpoint.Skipped) {
 	}
 }
 
-// Save writes a checkpoint, and then deletes the job's older checkpoints so that at most keep remain. It calls written
-// as soon as the tensors of s may change again (see [checkpoint.SaveLive]).
+// Save writes a checkpoint, and then deletes the job's oldest checkpoints so that no more than the given number remain.
+// It calls the function written as soon as training may modify the state's tensors again (see [checkpoint.SaveLive]).
 func (d *outputs) Save(job string, keep int, s *checkpoint.State, written func()) (checkpoint.Entry, error) {
 	began := time.Now()
 	if d.conf.CheckpointDir == "" {
@@ -129,8 +129,8 @@ func (d *outputs) dropDeletedLocked() {
 	}
 }
 
-// HandOver handles the leader's request to upload the newest checkpoint of a job that is waiting for workers. It queues
-// the upload, or reports to the leader that the checkpoint no longer exists.
+// HandOver handles the leader's request to upload the newest checkpoint of a job that currently has no workers. It
+// queues the upload, or reports to the leader that the checkpoint no longer exists.
 func (d *outputs) HandOver(r *pb.Release) {
 	entry := d.entryOf(r.JobId)
 	if entry.Path == "" {

@@ -57,15 +57,17 @@ type output struct {
 	content blobstore.Content
 }
 
-// store uploads a file and returns once a quorum of the coordinators has it. The file is the job's checkpoint at
-// position at, or the job's model if at is nil.
+// store uploads a job's checkpoint or model, and returns once a quorum of the coordinators has it. For a checkpoint,
+// the argument at is its training position. For a model, at is nil.
 func (c coordinators) store(ctx context.Context, job string, at *pb.Cursor, f blobstore.File, content blobstore.Content) error {
 	return c.commit(ctx, &pb.CommitRequest{JobId: job, File: f.Part(), Cursor: at}, output{f, content})
 }
 
-// commit uploads to one coordinator whichever of the files it lacks, and then sends request to have them stored on a
-// quorum. If that fails, it tries the next coordinator. It returns blobstore.ErrFull only if so many coordinators are
-// out of space that the rest cannot form a quorum.
+// commit stores files on a quorum of the coordinators. It picks one coordinator, uploads the files that it lacks, and
+// sends it the CommitRequest. If that fails, it tries the next coordinator.
+//
+// commit returns blobstore.ErrFull only if so many coordinators are out of disk space that the rest cannot form a
+// quorum.
 func (c coordinators) commit(ctx context.Context, request *pb.CommitRequest, files ...output) error {
 	var full []fullError
 	err := c.inTurn(func(to blobstore.Source) error {
@@ -98,8 +100,8 @@ func (c coordinators) commit(ctx context.Context, request *pb.CommitRequest, fil
 	return err
 }
 
-// storeCheckpoint uploads a checkpoint to the coordinators, from its file or from memory. It is the Send function of
-// the Stores replicator.
+// storeCheckpoint uploads a checkpoint to the coordinators, from its file or from memory. The background uploader
+// outputs.Stores calls it for each queued checkpoint.
 func (c coordinators) storeCheckpoint(ctx context.Context, job string, u Upload) error {
 	if u.State == nil {
 		// Open the file once and keep it open for all attempts, because it may be deleted as soon as a newer checkpoint
@@ -129,11 +131,11 @@ func (c coordinators) load(ctx context.Context, f blobstore.File, use func(io.Re
 	return c.inTurn(func(from blobstore.Source) error { return from.Read(ctx, f, use) })
 }
 
-// checkStored asks the coordinators whether they still depend on this worker's copy of a file, by committing the file
-// without uploading it. It returns nil if a quorum has the file or if the job no longer needs it.
+// checkStored asks the coordinators whether they still depend on this worker's copy of a file. It does so by sending a
+// commit request without uploading the file. It returns nil if a quorum has the file or if the job no longer needs it.
 //
-// For the model of an unknown job, checkStored returns an error, so that the model is kept. The job may be in a backup that
-// has not been restored yet.
+// For the model of a job that the coordinators do not know, checkStored returns an error, so that the model is kept.
+// The job may be in a backup that has not been restored yet.
 func (c coordinators) checkStored(ctx context.Context, d unconfirmedFile) (err error) {
 	f := blobstore.File{SHA256: d.file.SHA256, Size: d.file.Bytes}
 	if f.SHA256 == "" {

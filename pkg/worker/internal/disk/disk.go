@@ -71,7 +71,7 @@ type outputs struct {
 
 	conf   Config
 	budget *cachebudget.Budget
-	// trim wakes up Evict. It has a buffer of one.
+	// trim signals the Evict goroutine to check the cache sizes. It has a buffer of one.
 	trim chan struct{}
 
 	mu    sync.Mutex // guards the fields below
@@ -138,9 +138,10 @@ func (d *Disk) openStore(name string, limit int64) (*blobstore.Store, error) {
 	return s, nil
 }
 
-// Watch returns a function that reports whether cached uploads or shards have been deleted from outside this process
-// since Watch was called. If so, work that has failed in the meantime is worth retrying. Prepared datasets are not
-// watched, because their readers keep the files open.
+// Watch starts watching the caches of uploads and shards. The returned function reports whether another process has
+// deleted files from them since then. If so, work that has failed in the meantime is worth retrying.
+//
+// Prepared datasets are not watched, because their readers keep the files open.
 func (d *Disk) Watch() (deleted func() bool) {
 	count := func() int { return d.sent.Deletions() + d.shards.Deletions() }
 	before := count()

@@ -19,8 +19,8 @@ import (
 
 const (
 	trimEvery = 10 * time.Minute
-	// askAfter is how long the worker waits after a job before it asks the coordinators whether they still depend on
-	// its copies of the job's files. It repeats the question with exponential backoff, up to maxAskPause.
+	// askAfter and maxAskPause bound the exponential backoff between checks of whether the coordinators still need this
+	// worker's copies of a job's files. The first check comes askAfter after the worker has left the job.
 	askAfter, maxAskPause = 5 * time.Minute, 24 * time.Hour
 	// sharedUse is how long a file in the machine's shared dataset cache is treated as in use after its last access,
 	// because another process may still need it.
@@ -43,8 +43,8 @@ func (d *Disk) sharedCached(since time.Time) []cachebudget.File {
 	_, here := d.conf.Faults.DiskSpace(d.conf.DataDir)
 	_, there := d.conf.Faults.DiskSpace(d.conf.ImageCache)
 	for i := range files {
-		// Guess from their total sizes whether the two directories are on different disks. Mistaking two disks of equal
-		// size for one only causes extra evictions.
+		// Assume that the data directory and the shared cache are on different disks if the disks' total sizes differ.
+		// Two disks of equal size are mistaken for one, which only causes extra evictions.
 		files[i].OtherDisk = here != there
 	}
 	return files
@@ -82,8 +82,8 @@ type unconfirmedFile struct {
 	model bool
 }
 
-// unconfirmedFiles returns the files for which it is time to ask the coordinators whether they depend on this worker's
-// copy. It returns at most maxJobs files, and schedules the next question for each job.
+// unconfirmedFiles returns the models and checkpoints that are due for a check of whether the coordinators still need
+// this worker's copy. It returns at most maxJobs files, and schedules the next check for each job.
 func (d *outputs) unconfirmedFiles() (files []unconfirmedFile) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

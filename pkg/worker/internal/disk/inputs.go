@@ -105,8 +105,8 @@ type filesServer struct {
 	shards blobstore.Server
 }
 
-// Fetch sends the requested files from the shard cache and from the upload cache. A request with Follow, which also
-// streams files that are still arriving, is served only from the upload cache.
+// Fetch sends the requested files from the shard cache and from the cache of user uploads. If the request sets Follow,
+// to also stream files that are still arriving, only the cache of user uploads is used.
 func (s *filesServer) Fetch(r *pb.FetchRequest, stream pb.Files_FetchServer) error {
 	if r.GetFollow() {
 		return s.Server.Fetch(r, stream)

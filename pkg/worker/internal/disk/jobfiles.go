@@ -39,7 +39,7 @@ const maxJobs = 64
 const forever = 100 * 365 * 24 * time.Hour
 
 // copySuffix is appended to a model's path to form the name of an empty marker file. The marker means that the model is
-// only a copy, which may be evicted once the job has succeeded. A model without the marker may be the only copy,
+// only a cached copy, which may be evicted once the job has succeeded. A model without the marker may be the only copy,
 // because releases up to 0.2 stored models only on workers.
 const copySuffix = ".copy"
 
@@ -47,7 +47,8 @@ const copySuffix = ".copy"
 type jobFiles struct {
 	// newest is the job's newest intact checkpoint. Its Path is empty if there is no checkpoint.
 	newest checkpoint.Entry
-	// used is when the current use of the job's files began or, if they are not in use, when the last use ended.
+	// used is the time at which the worker began using the job's files, if they are in use now. Otherwise it is the
+	// time at which it last stopped using them.
 	used  time.Time
 	users int
 
@@ -55,14 +56,15 @@ type jobFiles struct {
 	ended, succeeded bool
 	// durable is true if the coordinators have the newest checkpoint or no longer need it.
 	durable bool
-	// askAt is when to ask the coordinators next whether they depend on these files. pause is the current backoff,
-	// which doubles after each question.
+	// askAt is the time of the next check whether the coordinators still need this worker's copies of the job's files.
+	// pause is the current interval between checks, which doubles after each one.
 	askAt time.Time
 	pause time.Duration
 }
 
-// order returns the time by which the job's files are sorted for eviction within their class, oldest first. In the
-// class Unique, the files of jobs that have ended come before all others.
+// order returns the sort key for evicting the job's files: within an eviction class, the earliest time goes first. It
+// is normally the time of the last use. Among files that may have no other copy (cachebudget.Unique), those of jobs
+// that have ended go before all others.
 func (j *jobFiles) order(class cachebudget.Class) time.Time {
 	if class == cachebudget.Unique && j.ended {
 		return j.used.Add(-forever)
@@ -119,8 +121,9 @@ func (d *outputs) Released(r *pb.Release) {
 	}
 }
 
-// inUseSince returns the earliest start time of the jobs that are in use. Cached files that were accessed since then
-// may belong to running work. If no job is in use, it returns a time in the far future.
+// inUseSince returns the earliest time at which the worker began using any job whose files are still in use. Cached
+// files that were accessed since then may belong to running work. If no job is in use, it returns a time in the far
+// future.
 func (d *outputs) inUseSince() time.Time {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -202,8 +205,8 @@ func (d *outputs) jobsCached() (files []cachebudget.File) {
 	return files
 }
 
-// evictFile deletes one of a job's files and reports whether it did. was is the job's status when the file was selected
-// for eviction. If the job has been used since then, the file is kept.
+// evictFile deletes one of a job's files and reports whether it did. The argument was is a copy of the job's record
+// from when the file was selected for eviction. If the job has been used since then, the file is kept.
 func (d *outputs) evictFile(job string, was jobFiles, path string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -220,8 +223,8 @@ func (d *outputs) evictFile(job string, was jobFiles, path string) bool {
 	return true
 }
 
-// tidy deletes the checkpoints of jobs that have succeeded. If more than maxJobs jobs have evictable files, it also
-// deletes all files of the excess jobs, in eviction order.
+// tidy deletes the checkpoints of jobs that have succeeded. It also limits the number of jobs with evictable files to
+// maxJobs, by deleting all files of the jobs that come first in eviction order.
 func (d *outputs) tidy() {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -58,7 +58,7 @@ func (m *machines) SetMembers(members []*pb.Member) {
 	m.hangUp(func(key machineKey) bool { return key.id != "" && !present[key] })
 }
 
-// hangUp closes the connection to every machine for which on returns true.
+// hangUp closes the connection to every machine that matches the given predicate.
 func (m *machines) hangUp(on func(machineKey) bool) {
 	closing := map[machineKey]*grpc.ClientConn{}
 	m.mu.Lock()

@@ -29,11 +29,11 @@ const maxMemos = 4
 type Memos struct {
 	path string
 	log  *zap.Logger
-	// changed wakes up Save. It has a buffer of one.
+	// changed signals the Save goroutine that the memos must be written to disk. It has a buffer of one.
 	changed chan struct{}
-	// room is the largest size that the file has had. It counts towards the size limit of the caches.
+	// room is the largest size, in bytes, that the memo file has had. It counts towards the size limit of the caches.
 	room atomic.Int64
-	// grown is called whenever room increases.
+	// grown is called whenever the memo file reaches a new maximum size.
 	grown func()
 
 	mu  sync.Mutex // guards the field below
@@ -96,8 +96,8 @@ func (m *Memos) Save(ctx context.Context) error {
 // of the job that produced the model.
 func receiptOf(model string) string { return model[:len(model)-len(filepath.Ext(model))] + ".receipt" }
 
-// keepReceipt saves the leader's record of a successful job (the receipt) beside the job's model. It does nothing if r
-// has no receipt or this worker does not have the model.
+// keepReceipt saves the leader's record of a successful job (the receipt) beside the job's model. It does nothing if
+// the leader's message contains no receipt, or if this worker does not have the model.
 func (d *outputs) keepReceipt(r *pb.Release) {
 	if len(r.Receipt) == 0 {
 		return

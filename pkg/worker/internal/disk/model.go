@@ -106,8 +106,10 @@ func (d *Disk) SaveModel(id string, metadata map[string]string, tensors []safete
 }
 
 // offer registers a model file in the machine's shared cache, so that other local processes can copy it instead of
-// downloading it. If the file is a delta against pretrained weights, split describes it, and a process that wants the
-// whole model adds the pretrained weights itself. Otherwise split is nil.
+// downloading it.
+//
+// The argument split is nil if the file holds the whole model. Otherwise the file is a delta against pretrained
+// weights, and a process that wants the whole model adds the pretrained weights itself.
 func (d *Disk) offer(path string, model digest.Sum, split *splitModel) {
 	cache := datacache.Dir(d.conf.ImageCache)
 	path, err := filepath.Abs(path)

@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	// These constants rate-limit checkpoint uploads. After an upload, the job's next upload waits throttleFactor times
-	// as long as that upload took, so that uploads run for about 3% of the time. The wait is at least minUploadGap. It
-	// is at most maxUploadGap, because a longer wait would put too much training at risk.
+	// These constants rate-limit checkpoint uploads. After each upload, the job's next upload is delayed by
+	// throttleFactor times the duration of the finished one, so that uploads run for about 3% of the time. The delay is
+	// at least minUploadGap. It is at most maxUploadGap, because a longer delay would put too much training at risk.
 	throttleFactor = 33
 	maxUploadGap   = 5 * time.Minute
 	minUploadGap   = 2 * time.Second
@@ -34,8 +34,10 @@ const (
 	drainRetries = 5 * time.Second
 )
 
-// Upload describes a queued upload for a job. After the file has been uploaded to S3, all but the job's newest Keep
-// files there are deleted. If Keep is 0, nothing is uploaded and all of the job's files there are deleted.
+// Upload describes a checkpoint or model that is queued for upload.
+//
+// The field Keep applies to uploads to S3. It is the number of the job's newest files to keep there; older files are
+// deleted after the upload. If Keep is 0, nothing is uploaded and all of the job's files in S3 are deleted.
 type Upload struct {
 	Entry checkpoint.Entry
 	State *checkpoint.State // State, if not nil, is uploaded from memory instead of the file in Entry.
@@ -56,7 +58,7 @@ type Replicator struct {
 	destination string
 	warning     *session.Warning
 	log         *zap.Logger
-	// wake signals run that the queue has changed. It has a buffer of one.
+	// wake signals the upload goroutine that the queue has changed. It has a buffer of one.
 	wake chan struct{}
 
 	mu     sync.Mutex        // guards the fields below
@@ -105,8 +107,8 @@ func (r *Replicator) pending(job string) bool {
 	return queued || r.busy == job
 }
 
-// Forget forgets that a job has a warning about failed uploads, without notifying the leader. A later failure raises
-// the warning again.
+// Forget clears the local record that a job has a warning about failed uploads, without notifying the leader. A later
+// failure then raises the warning again.
 func (r *Replicator) Forget(job string) {
 	if r != nil {
 		r.warning.Forget(job)
@@ -260,8 +262,8 @@ func (d *Disk) Replicate(run func() error) error {
 	}
 	err := run()
 	for _, r := range all {
-		// With Config.CheckpointDir, do not wait for uploads to the coordinators, because that directory outlives the
-		// coordinators.
+		// If checkpoints are saved in Config.CheckpointDir, do not wait for their upload to the coordinators. That
+		// directory outlives the coordinators' copies.
 		if r != d.Stores || d.conf.CheckpointDir == "" {
 			draining.Go(r.drain)
 		}

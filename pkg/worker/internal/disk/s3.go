@@ -44,10 +44,11 @@ func (b *bucket) try(ctx context.Context, worker string) {
 }
 
 // send uploads a checkpoint or model to S3 and deletes the job's old checkpoints there. If u.Keep is 0, it deletes all
-// of the job's files instead. It is the Send function of the Copies replicator.
+// of the job's files instead. The background uploader outputs.Copies calls it for each queued upload.
 func (b *bucket) send(ctx context.Context, job string, u Upload) error {
 	if u.Keep == 0 {
-		// Drop the report of any upload that was still in progress when the job was deleted.
+		// The job has been deleted. An upload that was in progress at that time may have queued a report for the leader
+		// since, so drop that report.
 		b.outbox.Forget(job, factCopied)
 		return errors.Join(b.to.Prune(ctx, job, 0), b.to.Prune(ctx, modelSeries(job), 0))
 	}

@@ -15,8 +15,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 )
 
-// saveFunc writes a checkpoint. The tensors of s do not change until the function calls written or returns. It may call
-// written as soon as it no longer reads the tensors, so that training can resume.
+// saveFunc writes a checkpoint of the given state. Training is paused, so that the tensors do not change, until the
+// function returns or calls the callback written. It may call written as soon as it no longer reads the tensors.
 type saveFunc func(s *checkpoint.State, written func()) (checkpoint.Entry, error)
 
 // Saver writes the checkpoints of one job while the job trains. Training pauses only until the data have been handed to
@@ -32,13 +32,13 @@ type Saver struct {
 
 	// idle is a semaphore that holds a token while no checkpoint is being written.
 	idle chan struct{}
-	// at is the training position of the newest checkpoint, or nil. Only the goroutine that holds the idle token may
-	// access at, path and err.
+	// at is the training position of the newest checkpoint, or nil if there is none. The fields at, path and err are
+	// guarded by the semaphore idle.
 	at   fmt.Stringer
 	path string
 	err  error // the result of the last write
 
-	// sealing is the time.Duration that writing and hashing the newest checkpoint took.
+	// sealing holds the time that it took to write and hash the newest checkpoint, as a time.Duration.
 	sealing atomic.Int64
 	failed  atomic.Bool
 }
@@ -50,9 +50,10 @@ func NewSaver(job string, save saveFunc, out *session.Outbox, log *zap.Logger) *
 	return s
 }
 
-// Start begins to write a checkpoint of the state that view returns, and returns as soon as training may modify that
-// state again. at identifies the state. Start writes nothing if the checkpoint for at is already on disk, or if view
-// returns nil.
+// Start begins to write a checkpoint, and returns as soon as training may modify the state again. The function view
+// supplies the training state, and the argument at is its position.
+//
+// Start writes nothing if a checkpoint for that position is already on disk, or if view returns nil.
 func (s *Saver) Start(ctx context.Context, at fmt.Stringer, view func() (*checkpoint.State, error)) error {
 	select {
 	case <-s.idle:

@@ -11,9 +11,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 )
 
-// Spool buffers an incoming checkpoint in a temporary file, verifies it, and then passes the file's contents to use. If
-// the disk fails, use receives the checkpoint without prior verification. Even then Spool reads the input only once,
-// because a worker that is forwarding the checkpoint cannot send it again.
+// Spool buffers an incoming checkpoint in a temporary file, verifies it, and then passes the file's contents to the
+// callback. If the disk fails, the callback receives the checkpoint without prior verification. Even then Spool reads
+// the input only once, because a worker that is forwarding the checkpoint cannot send it again.
 func (d *Disk) Spool(job string, from io.Reader, use func(io.Reader) error) error {
 	d.budget.MakeRoom(d.entryOf(job).Bytes)
 	file, err := os.Create(d.path("incoming"))
