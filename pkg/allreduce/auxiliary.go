@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// The ranks wait for extra connections (auxiliary rings) for at most auxiliaryTimeout plus auxiliaryTrips round trips.
-// Giving up is safe, because the extra connections only make sums faster. The round trips are added because they can
-// take a long time on a saturated link.
+// The ranks wait a limited time for the extra connections that faster algorithms need. The limit is auxiliaryTimeout,
+// plus the duration of auxiliaryTrips network round trips. Giving up is safe, because the extra connections only make
+// sums faster. The limit includes round trips because they can take a long time on a saturated link.
 const auxiliaryTimeout, auxiliaryTrips = 3 * time.Second, 8
 
 // joinAuxiliary opens the extra connections that a faster algorithm needs, by joining one auxiliary ring for each of
@@ -23,10 +23,11 @@ func (c *Conn) joinAuxiliary(ctx context.Context, r *Ring, rings []Membership) (
 	if far, err := r.anyRank(ctx, !r.Near()); err != nil || !far {
 		return nil, err
 	}
-	// Use the duration of the vote above to estimate the latency of one round trip.
+	// The collective call to anyRank has just gone around the ring. Use its duration to estimate the latency of one
+	// round trip.
 	trip := time.Since(began) / time.Duration(r.size-1)
 	conns, ok := c.joinAll(ctx, rings, auxiliaryTimeout+auxiliaryTrips*trip)
-	// Vote again, so that all ranks drop their connections if any rank has failed.
+	// Ask all ranks whether they have connected, so that all of them drop their new connections if any rank has failed.
 	if failed, err := r.anyRank(ctx, !ok); err != nil || failed {
 		return nil, errors.Join(err, closeAll(conns))
 	}

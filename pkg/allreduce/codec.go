@@ -134,8 +134,8 @@ func copyPrefix(dst []byte, data mem.BufferSlice) int {
 // bufferPool recycles the buffers of outgoing frames. gRPC calls Put when it has finished with a buffer.
 type bufferPool struct{ free sync.Pool }
 
-// minBuffer is the smallest capacity of a buffer, in bytes. It is above the threshold below which gRPC's mem package
-// does not return buffers to their pool.
+// minBuffer is the smallest capacity of a buffer, in bytes. gRPC's mem package does not return small buffers to their
+// pool, so every buffer must be above its threshold.
 const minBuffer = 4 << 10
 
 // Get implements mem.BufferPool.

@@ -29,7 +29,7 @@ import (
 type Conn struct {
 	m      Membership
 	linger time.Duration
-	// join opens another Conn with the same hub and dial settings as this Conn.
+	// join opens an additional ring connection, with the same hub and dial settings as this Conn.
 	join func(ctx context.Context, m Membership) (*Conn, error)
 	hub  *Hub
 	// spin is how long Recv busy-polls shared memory before it sleeps. Polling pays off because a wakeup takes longer
@@ -64,7 +64,7 @@ type Conn struct {
 	leftAttached bool         // leftAttached is true once a left neighbour has been admitted.
 	auxiliary    []*Conn      // auxiliary holds the extra connections that break and close together with this Conn.
 	notified     chan<- error // notified, if not nil, receives the error that breaks the connection.
-	activeSend   send         // activeSend describes the Send call in progress, if there is one.
+	activeSend   send         // activeSend holds the context and the deadline of the Send call in progress, if there is one.
 }
 
 // send holds the context and the deadline of a Send call in progress. The zero value means that no Send is running.
@@ -203,7 +203,7 @@ func (c *Conn) Recv(ctx context.Context, wait time.Duration) (*Segment, error) {
 		if err != nil || s.Header.Kind != 0 {
 			return s, err
 		}
-		s.Free() // This message had no data and only woke us up, so check shared memory again.
+		s.Free() // This message was only a wakeup signal without data, so check shared memory again.
 	}
 }
 

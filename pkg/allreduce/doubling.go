@@ -10,16 +10,20 @@ import (
 const maxDoublingLen = 2048
 
 // doublingRound describes one round of an all-reduce by recursive doubling. In each round, a rank sends whole vectors
-// to the rank that is distance positions to its right.
+// to a peer further along the ring. The field distance is the number of positions between the two.
 //
-// Before the round, a rank's vector holds the sum over distance consecutive ranks, ending with the rank itself. If the
-// size of the ring is not a power of two, the rank also keeps a second vector, the remainder, which holds the sum over
-// the last (size mod distance) ranks. The remainder that a rank receives covers the ranks just before those in its own
-// vector, so in the last round it completes the sum.
+// Before the round, a rank's vector holds the sum over a window of consecutive ranks that ends with the rank itself.
+// The window is distance ranks long. If the size of the ring is not a power of two, the rank also keeps a second
+// partial sum, the remainder, whose window is (size mod distance) ranks long. The remainder that a rank receives covers
+// the ranks just before its own window, so in the last round it completes the sum.
 type doublingRound struct {
-	distance          int
-	vector, remainder bool // These flags select whether the vector and the remainder are exchanged in this round.
-	extends           bool // If extends is true, the new remainder is the vector from before this round plus the received remainder.
+	distance int
+	// These flags select which partial sums are exchanged in this round: the main vector, and the remainder, a second
+	// sum that is needed if the ring's size is not a power of two.
+	vector, remainder bool
+	// extends is true if this round replaces the remainder (the second partial sum). Its new value is the received
+	// remainder, plus the main vector as it was before the round.
+	extends bool
 }
 
 // doublingRoundAt returns the round of recursive doubling for the given distance, which must be a power of two below
@@ -71,8 +75,8 @@ func (s *route) exchangeWhole(ctx context.Context, r *Ring, v []int32, l doublin
 		}
 		r.sent += int64(h.Bytes)
 	}
-	// Choose where the received remainder is added: to the new remainder, which starts as a copy of v, or else directly
-	// to v.
+	// If this round builds a new remainder (the second partial sum), start it as a copy of v, to which the received
+	// remainder is then added. Otherwise add the received remainder directly to v.
 	if l.extends {
 		copy(parts[1], v)
 	} else {

@@ -33,24 +33,28 @@ func (r *Ring) Gather(ctx context.Context, parts [][]int32) error {
 	return choose(ctx, r, r.selector.gatherTrials, g.elements, func(algorithm int) error { return g.run(ctx, routes[algorithm]) })
 }
 
-// gather holds the state of one Gather call. It reuses the second half of the rounds of an all-reduce.
+// gather holds the state of one all-gather, in which each rank contributes one part of the data. It runs the same
+// rounds as the second half of an all-reduce.
 //
-// Every part is split into the same number of slices, and a message carries one slice of each part that is sent in its
-// round. The slices are grouped into blocks of at most Options.Window slices. One block goes through all rounds
-// together, and the next block follows without a pause.
+// Every part is split into the same number of slices. If a round forwards several parts, each of its messages carries
+// one slice of each part. The slices are grouped into blocks of at most Options.Window slices. One block goes through
+// all rounds together, and the next block follows without a pause.
 type gather struct {
 	*Ring
 	parts             [][]int32
 	elements, longest int
 
-	by               *route
-	rounds           []fold
-	blocks, segments int // These are the number of blocks, and the number of slices of each part in one block.
+	by     *route
+	rounds []fold
+	// The data is pipelined in blocks. blocks is their number, and segments is the number of slices that each rank's
+	// data contributes to one block.
+	blocks, segments int
 }
 
 func (g *gather) run(ctx context.Context, by *route) (err error) {
 	g.by, g.rounds = by, by.folds[len(by.folds)/2:]
-	// Choose the number of slices so that the round with the most parts still fits one slice of each into a segment.
+	// A message carries one slice from each of the parts that its round forwards. Cut the parts finely enough that this
+	// fits the maximum message size, even in the round with the most parts.
 	widest := 0
 	for _, f := range g.rounds {
 		widest = max(widest, f.chunks)
@@ -75,8 +79,8 @@ func (g *gather) run(ctx context.Context, by *route) (err error) {
 	return err
 }
 
-// message returns the header (with Bytes unset), the link and the round for message number t. In a full mesh a round
-// involves several peers, and leg selects one of them.
+// message returns the header, the link and the round of the all-gather's t-th message. The header's Bytes field is left
+// unset. In a full mesh a round involves several peers, and leg is the index of the peer.
 func (g *gather) message(t, leg int) (Header, Link, fold) {
 	h := Header{Generation: g.opts.Generation, Operation: g.done, Elements: uint64(g.elements), Kind: Gathered,
 		Block: uint32(t / g.segments / len(g.rounds)), Round: uint32(t / g.segments % len(g.rounds)), Segment: uint32(t % g.segments)}
@@ -84,8 +88,9 @@ func (g *gather) message(t, leg int) (Header, Link, fold) {
 	return h, link, f
 }
 
-// slice returns the bytes that the message with header h carries for the given chunk. The rounds refer to chunk
-// numbers, so slice maps them to parts: the chunk that a rank sends first stands for that rank's own part.
+// slice returns the bytes of one rank's data that the message with header h carries. The schedule of the all-gather
+// identifies that data by a chunk number, which slice converts to a rank. The first chunk that a rank sends is its own
+// data.
 func (g *gather) slice(h Header, chunk int) []byte {
 	p := g.parts[mod(chunk-g.rounds[0].send+g.rank, g.size)]
 	lo, hi := part(0, len(p), g.blocks*g.segments, int(h.Block)*g.segments+int(h.Segment))

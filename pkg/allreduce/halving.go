@@ -5,9 +5,9 @@ import (
 	"math/bits"
 )
 
-// fold describes one round of an all-reduce for one rank. The rank sends a range of chunks to the rank that is distance
-// positions to its right, and receives the same number of chunks from the rank that is distance positions to its left.
-// Chunk numbers wrap around modulo the size of the ring.
+// fold describes one round of an all-reduce for one rank. The vector is split into one chunk per rank. In the round,
+// the rank sends a range of chunks to a peer on its right, and receives as many chunks from a peer on its left. The
+// field distance is the number of ring positions to each peer. Chunk numbers wrap around modulo the size of the ring.
 type fold struct {
 	distance   int
 	send, recv int  // These are the indexes of the first chunk to send and the first chunk to receive.
@@ -18,8 +18,8 @@ type fold struct {
 // folds returns the rounds that one rank runs in an all-reduce by recursive halving.
 //
 // The first half of the rounds is a reduce-scatter. In each round the rank sends away about half of the partial sums
-// that it still holds, until it is left with the complete sum of chunk number rank. The second half is an all-gather,
-// in which the number of finished chunks that the rank holds doubles in each round.
+// that it still holds. In the end, rank r holds the complete sum of chunk r of the vector. The second half is an
+// all-gather, in which the number of finished chunks that the rank holds doubles in each round.
 func folds(rank, size int) []fold {
 	var all []fold
 	for d, held := 1<<(bits.Len(uint(size-1))-1), size; d >= 1; d, held = d/2, d {
@@ -98,8 +98,8 @@ func (s *route) exchange(ctx context.Context, r *Ring, v []int32, round int, f f
 	return nil
 }
 
-// merge receives one segment and checks its header against want. It adds the payload to part if reduce is true, and
-// otherwise overwrites part with the payload.
+// merge receives one message and checks that it has the expected header. If reduce is true, it adds the payload to the
+// given part of the vector. Otherwise it overwrites that part with the payload.
 func (r *Ring) merge(ctx context.Context, link Link, want Header, part []int32, reduce bool) error {
 	s, err := link.Recv(ctx, r.opts.StepTimeout)
 	if err != nil {
@@ -117,8 +117,9 @@ func (r *Ring) merge(ctx context.Context, link Link, want Header, part []int32, 
 	return nil
 }
 
-// runs splits v into size chunks and returns n consecutive chunks, starting at index first. If the range wraps around
-// the end of v, the result has two slices. Otherwise the second slice is nil.
+// runs returns a range of consecutive chunks of v, which is split into one chunk per rank. The range has n chunks, and
+// first is the index at which it starts. If the range wraps around the end of v, the result has two slices. Otherwise
+// the second slice is nil.
 func runs(v []int32, size, first, n int) [2][]int32 {
 	from, _ := part(0, len(v), size, first)
 	_, to := part(0, len(v), size, mod(first+n-1, size))

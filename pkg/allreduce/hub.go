@@ -227,9 +227,9 @@ func (h *Hub) awaitConn(ctx context.Context, who caller) (*Conn, error) {
 	}
 }
 
-// attachLeft admits the caller as the left neighbour of its job's Conn, and returns that Conn. If this process has not
-// joined the caller's generation yet, attachLeft instead returns a channel that is closed when it is worth trying
-// again.
+// attachLeft admits the calling worker as this rank's left neighbour (its predecessor in the ring), and returns the
+// ring's Conn. This process may not have joined the caller's version (generation) of the ring yet. In that case,
+// attachLeft instead returns a channel that is closed when it is worth trying again.
 func (h *Hub) attachLeft(who caller) (*Conn, <-chan struct{}, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

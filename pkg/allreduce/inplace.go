@@ -23,7 +23,7 @@ type inPlace struct {
 	// held is a lock that guards the fields below. It is a channel and not a sync.Mutex because the reader holds it
 	// while waiting for the network, and a goroutine that blocks on a mutex stops the fake clock of testing/synctest.
 	held     chan struct{}
-	vector   []byte // nil between operations
+	vector   []byte // vector is the memory of the vector that is being summed. It is nil between operations.
 	schedule Schedule
 	id       Header // id holds the Generation, Operation and Kind that the current operation expects.
 	piece    []byte

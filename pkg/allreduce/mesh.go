@@ -26,9 +26,10 @@ func (f fold) legs(size int) int {
 	return 1
 }
 
-// leg returns the link to the i-th peer of round f, and a fold that describes the chunks exchanged over that link. Only
-// the rounds of a full mesh have more than one peer. In the first round of a mesh, a rank sends each chunk directly to
-// the rank that sums it. In the second round, it sends its own finished chunk to all ranks.
+// leg returns the link to the i-th peer of round f, and a description of the chunks that are exchanged with that peer.
+// A round has more than one peer only if the ranks form a full mesh. In the first round of a mesh, a rank sends each
+// chunk of the vector directly to the rank that sums it. In the second round, it sends its own finished chunk to all
+// ranks.
 func (s *route) leg(f fold, i int) (Link, fold) {
 	if f.distance != everyRank {
 		return s.links[bits.TrailingZeros(uint(f.distance))], f
@@ -52,7 +53,8 @@ func (w *selector) connectMesh(ctx context.Context, r *Ring) error {
 	if distant, err := w.distant(ctx, r); err != nil || !distant {
 		return err
 	}
-	// The distances that are powers of two already have links, so connect only the others.
+	// Links to the peers whose distance in the ring is a power of two already exist, so connect only to the other
+	// peers.
 	var rings []Membership
 	for d := 1; d < r.size; d++ {
 		if d&(d-1) != 0 {

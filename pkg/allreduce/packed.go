@@ -21,8 +21,8 @@ func (r *Ring) SumPacked(ctx context.Context, v []int32, width int) error {
 	return r.SumPackedWith(ctx, v, width, nil)
 }
 
-// SumPackedWith is like [Ring.SumPacked], but also sums the vector exact, without rounding it. Both vectors are sent in
-// the same messages, so the network latency is paid only once.
+// SumPackedWith is like [Ring.SumPacked], but also sums a second vector, the argument exact, without rounding it. Both
+// vectors are sent in the same messages, so the network latency is paid only once.
 func (r *Ring) SumPackedWith(ctx context.Context, v []int32, width int, exact []int32) error {
 	if err := r.start(ctx, operands{v, width, exact}); err != nil {
 		return err
@@ -39,8 +39,9 @@ func (r *Ring) StartPacked(ctx context.Context, v []int32, width int) error {
 	return r.start(ctx, operands{v: v, width: width})
 }
 
-// operands holds the inputs of a packed sum: v, which is rounded to width bits, and exact, which is not rounded. They
-// are sent as one concatenated vector, in which exact starts at a bit-packing block boundary.
+// operands holds the two vectors of a bit-packed all-reduce. The sum of the vector v is rounded to the given bit width,
+// and the sum of the vector named exact is not rounded. The two are sent as one concatenated vector, in which the
+// second starts at a bit-packing block boundary.
 type operands struct {
 	v     []int32
 	width int
@@ -54,8 +55,8 @@ func (o operands) len() int {
 	return ceilDiv(len(o.v), bitpack.Block)*bitpack.Block + len(o.exact)
 }
 
-// slice takes the n elements at offset from in the concatenated vector, and returns the parts of v and of exact that
-// fall into that range.
+// slice selects n elements, at the given offset, in the concatenation of the two vectors. It returns the part of each
+// vector that falls into this range: first that of the rounded vector, and then that of the exact vector.
 func (o operands) slice(from, n int) [2][]int32 {
 	clip := func(v []int32, from int) []int32 { return v[min(max(from, 0), len(v)):min(max(from+n, 0), len(v))] }
 	return [2][]int32{clip(o.v, from), clip(o.exact, from-(o.len()-len(o.exact)))}
@@ -80,8 +81,8 @@ const (
 	// minPiece is the smallest number of elements that is worth a separate message. Below it, the overhead of a message
 	// outweighs the gain from pipelining.
 	minPiece = 1 << 14
-	// maxPacked is the number of integers that fit into one message even if each needs all 32 bits. It includes a
-	// margin, because the length of the pieces in a message is rounded up.
+	// maxPacked is the number of integers that fit into one bit-packed message, even if each needs all 32 bits. It
+	// leaves a margin, because the pieces that make up a message are rounded up in length.
 	maxPacked = MaxSegmentBytes / (2 + 4*bitpack.Block) * (bitpack.Block - 1)
 )
 
@@ -100,22 +101,24 @@ const (
 type wave struct {
 	route
 	operands
-	// header is the template for the wave's messages. Block is the index of the wave, and Round, Segment and Bytes are
-	// unset.
+	// header is the template for the headers of the messages that carry this part of the vector. Its Block field is the
+	// index of the part, and its Round, Segment and Bytes fields are unset.
 	header   Header
 	segments int
-	rows     int // rows is the number of rows in a segment.
+	rows     int // rows is the number of pieces that each chunk has within one segment.
 	// length is the number of elements in a piece, a multiple of bitpack.Block. The last pieces of the vector may be
 	// shorter or empty.
 	length int
 	round  int // round is the current round: this rank has sent its messages, but not yet received any.
 }
 
-// cut decides how to split the vector into waves. It sets w.segments, w.rows and w.length, and returns the number of
-// waves. A wave uses at most half of the window, because two waves are in flight at once.
+// cut decides how to split the vector into waves, the parts that are pipelined through the all-reduce one after
+// another. It sets w.segments, w.rows and w.length, and returns the number of waves. Two waves are in flight at once,
+// so each may use only half of the window of messages in flight.
 func (w *wave) cut(size, window int) (waves int) {
 	const block = bitpack.Block
-	chunks, widest := 0, 0 // These count the chunks sent in all rounds together, and in the largest round.
+	// chunks is the total number of chunks sent in all rounds, and widest is the largest number sent in one round.
+	chunks, widest := 0, 0
 	for _, f := range w.folds {
 		chunks, widest = chunks+f.chunks, max(widest, f.chunks)
 	}
@@ -128,8 +131,9 @@ func (w *wave) cut(size, window int) (waves int) {
 	return waves
 }
 
-// piece returns the i-th piece of a message, as a part of v and a part of exact. The message belongs to the given
-// segment, and carries the given number of consecutive chunks, starting at index first.
+// piece returns the i-th piece of the data that a message carries, as one slice of the rounded vector and one slice of
+// the exact vector. The message is identified by its segment and by its range of chunks: first is the index of the
+// first chunk, and chunks is their number.
 func (w *wave) piece(size, segment, first, chunks, i int) [2][]int32 {
 	row := (int(w.header.Block)*w.segments+segment)*w.rows + i/chunks
 	return w.slice((row*size+mod(first+i%chunks, size))*w.length, w.length)
@@ -150,8 +154,9 @@ func (r *Ring) startPacked(ctx context.Context, by *route, o operands) error {
 	if err := r.finishStriped(ctx); err != nil {
 		return err
 	}
-	// If the previous sum's route has more rounds than this one, finish that sum first. Otherwise, on a link that both
-	// routes share, the end of its all-gather would arrive after the start of this sum's all-gather.
+	// If the previous sum is unfinished and uses an algorithm with more rounds than this sum does, finish it first.
+	// Otherwise the last messages of the previous all-gather could arrive after the first messages of this one, on a
+	// link that both algorithms use.
 	if len(r.gathering.folds) > len(by.folds) {
 		if err := r.finishPacked(ctx); err != nil {
 			return err
@@ -164,7 +169,7 @@ func (r *Ring) startPacked(ctx context.Context, by *route, o operands) error {
 		if err := r.overlapWaves(ctx, w); err != nil {
 			return err
 		}
-		if r.opts.Window == 1 { // Waves cannot overlap if only one segment may be in flight.
+		if r.opts.Window == 1 { // Only one message may be in flight, so consecutive parts of the vector cannot overlap.
 			if err := r.finishPacked(ctx); err != nil {
 				return err
 			}
@@ -182,9 +187,9 @@ func (r *Ring) finishPacked(ctx context.Context) error {
 	return r.overlapWaves(ctx, wave{})
 }
 
-// overlapWaves runs the all-gather of the previous wave and the reduce-scatter of the next wave, alternating between
-// their rounds. This cannot deadlock, because all ranks receive in the order in which they send, and no rank is more
-// than one window of segments ahead.
+// overlapWaves pipelines two consecutive waves (parts of the vector). It runs the all-gather of the previous wave and
+// the reduce-scatter of the next wave, alternating between their rounds. This cannot deadlock, because all ranks
+// receive in the order in which they send, and no rank is more than Options.Window messages ahead.
 func (r *Ring) overlapWaves(ctx context.Context, next wave) (err error) {
 	last, half := r.gathering, len(next.folds)/2
 	r.gathering = wave{}
@@ -244,7 +249,8 @@ func (r *Ring) sendPacked(ctx context.Context, w *wave, round, segment int) erro
 	return nil
 }
 
-// pack encodes the chunks of a segment that are sent in round f, and stores the message in r.packed.
+// pack bit-packs one outgoing message into r.packed. The message holds one segment of the chunks that the given round
+// sends.
 func (r *Ring) pack(w *wave, round, segment int, f fold) {
 	defer r.timePacking(time.Now())
 	r.packed = r.packed[:0]

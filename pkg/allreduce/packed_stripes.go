@@ -26,8 +26,8 @@ const (
 // parts consist of whole bit-packing blocks, and each block is rounded independently.
 type striping struct {
 	probes int // probes counts the sums that have been timed so far, up to rateProbes.
-	// cpuBound is true if the CPU may be this rank's bottleneck. After the last probe, it is true if that holds for any
-	// rank.
+	// cpuBound is true if the CPU, and not the network, may limit this rank's speed. Once all timing measurements are
+	// done, the ranks combine their results, and it is then true if the CPU may limit any rank.
 	cpuBound bool
 	trials   map[int]*trial // trials holds the timings with and without stripes, keyed by vector length.
 }
@@ -41,8 +41,9 @@ func (r *Ring) AllowPackedStripes() {
 	}
 }
 
-// startPacked starts a packed sum, either in parallel stripes or on a single goroutine. It considers stripes only after
-// startUnstriped has settled on its fastest route, so that the stripes are compared with that route.
+// startPacked starts a bit-packed all-reduce, either on a single goroutine or split into stripes that run in parallel.
+// It tries stripes only after the fastest single-goroutine algorithm has been found, so that they are compared with
+// that algorithm.
 func (w *selector) startPacked(ctx context.Context, r *Ring, o operands) error {
 	s := w.striping
 	routed := w.meshAsked && (w.shortcuts == nil || w.packedTrials[o.len()].decided())
@@ -84,8 +85,8 @@ func (w *selector) probeRate(ctx context.Context, r *Ring, o operands) error {
 		return nil
 	}
 
-	// A yes from any single rank decides the vote, because only the last rank to arrive measures its true speed. The
-	// times of the other ranks include waiting for it.
+	// Treat the CPU as the bottleneck if any single rank has found it to be. Only the last rank to start a sum measures
+	// its true speed, because the times of the other ranks include waiting for it.
 	s.cpuBound, r.broken = r.anyRank(ctx, s.cpuBound)
 	if r.broken == nil && s.cpuBound && !w.long.asked {
 		w.long.asked = true

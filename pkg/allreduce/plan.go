@@ -60,8 +60,8 @@ type layout struct {
 	segments int // number of segments per chunk
 }
 
-// newLayout splits a vector of n > 0 elements for a ring of size ranks. No segment has more than per elements, and no
-// chunk has more than window segments.
+// newLayout splits a vector of n > 0 elements into messages, for a ring with the given number of ranks. The argument
+// per limits the number of elements in a segment (one message), and window limits the number of segments in a chunk.
 func newLayout(n, size, per, window int) layout {
 	total := ceilDiv(ceilDiv(n, size), per)
 	blocks := ceilDiv(total, window)

@@ -88,12 +88,15 @@ type Ring struct {
 	broken     error          // broken is the error that made the ring unusable, or nil.
 	// selector picks the fastest algorithm. It is nil if there is only one rank, or if the Ring was not created by
 	// Conn.Ring.
-	selector  *selector
-	plain     route         // plain is the basic ring algorithm in the form that packed sums and all-gathers use.
-	gathering wave          // gathering is the last part of a packed sum whose all-gather has not finished yet.
-	striped   *stripes      // striped is not nil while an unfinished packed sum is running on parallel connections.
-	packed    []byte        // packed is a scratch buffer for one message of a packed sum or an all-gather.
-	packing   time.Duration // packing is the total time spent rounding, packing and unpacking integers.
+	selector *selector
+	// plain holds the rounds and the link of the basic ring algorithm, for use by bit-packed sums and all-gathers.
+	plain     route
+	gathering wave // gathering is the last part of a packed sum whose all-gather has not finished yet.
+	// striped refers to the parallel connections on which an unfinished bit-packed sum is still running. It is nil if
+	// there is no such sum.
+	striped *stripes
+	packed  []byte        // packed is a scratch buffer for one message of a packed sum or an all-gather.
+	packing time.Duration // packing is the total time spent rounding, packing and unpacking integers.
 }
 
 // New returns the Ring for the given rank in a ring of size ranks. The link may be nil if size is 1.

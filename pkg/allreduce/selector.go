@@ -16,9 +16,11 @@ type selector struct {
 	conn        *Conn // conn is the connection of the main ring.
 	short, long alternative
 	// shortcuts holds the extra links for recursive halving. It is nil unless all ranks have connected them.
-	shortcuts            *route
-	stripes              *stripes       // stripes holds the parallel rings for long vectors. It is nil unless all ranks have connected them.
-	striping             *striping      // striping is nil until Ring.AllowPackedStripes is called.
+	shortcuts *route
+	stripes   *stripes // stripes holds the parallel rings for long vectors. It is nil unless all ranks have connected them.
+	// striping holds the measurements that decide whether bit-packed sums are split over parallel connections. It is
+	// nil until Ring.AllowPackedStripes is called.
+	striping             *striping
 	meshAsked            bool           // meshAsked is true once the ranks have decided whether to build a full mesh.
 	trials, packedTrials map[int]*trial // These hold the timings of plain sums and of packed sums, keyed by vector length.
 	gatherTrials         map[int]*trial
@@ -33,7 +35,7 @@ type alternative struct {
 
 // trial compares the speed of the plain ring with that of an alternative algorithm, for vectors of one length.
 type trial struct {
-	sums      int              // sums counts the timed sums, in which the two algorithms take turns.
+	sums      int              // sums is the number of all-reduces that have been timed so far. The two algorithms take turns.
 	best      [2]time.Duration // best is the shortest time measured for each algorithm.
 	over      bool
 	algorithm int // algorithm is the winner, byRing or byAlternative. It is valid once over is true.
@@ -101,8 +103,9 @@ func (w *selector) startUnstriped(ctx context.Context, r *Ring, o operands) erro
 	return choosePacked(ctx, r, w.packedTrials, o.len(), func(algorithm int) error { return r.startPacked(ctx, routes[algorithm], o) })
 }
 
-// choosePacked calls start with the fastest algorithm for packed sums of n numbers. While the algorithms are still
-// being timed, it runs each sum to completion, so that overlapping sums do not distort the measurement.
+// choosePacked runs a bit-packed all-reduce of n numbers with the fastest algorithm, by passing that algorithm to the
+// callback start. While the algorithms are still being timed, it runs each sum to completion, so that overlapping sums
+// do not distort the measurement.
 func choosePacked(ctx context.Context, r *Ring, byLength map[int]*trial, n int, start func(algorithm int) error) error {
 	if t := byLength[n]; t.decided() {
 		return start(t.algorithm)
@@ -118,8 +121,9 @@ func choosePacked(ctx context.Context, r *Ring, byLength map[int]*trial, n int, 
 	})
 }
 
-// choose calls sum with the algorithm that has proved fastest for vectors of n numbers. Until there is a winner, it
-// alternates between the two algorithms and times each call.
+// choose runs an all-reduce of n numbers with the algorithm that has proved fastest for that length, by passing the
+// algorithm to the callback sum. Until there is a winner, it alternates between the two candidate algorithms and times
+// each call.
 func choose(ctx context.Context, r *Ring, byLength map[int]*trial, n int, sum func(algorithm int) error) error {
 	t := byLength[n]
 	if t == nil {
@@ -141,8 +145,9 @@ func choose(ctx context.Context, r *Ring, byLength map[int]*trial, n int, sum fu
 	return err
 }
 
-// first handles the ring's first short vector or first long vector. It sums v with the plain ring algorithm, and then
-// opens the extra connections that the alternative algorithm for that length needs.
+// first sums v with the plain ring algorithm, and then opens the extra connections of a potentially faster algorithm:
+// recursive halving if v is short, and parallel stripes if v is long. It is called for the first short vector and for
+// the first long vector that a ring sums.
 func (w *selector) first(ctx context.Context, r *Ring, v []int32) error {
 	began, before := time.Now(), r.sent
 	if err := sum(ctx, r, v, Int32); err != nil {

@@ -7,7 +7,9 @@ import (
 
 // route describes an all-reduce algorithm as a list of rounds, together with the links that the rounds use.
 type route struct {
-	links []Link // links lead to the ranks at the distances 1, 2, 4 …, or at the distances 1, 2, 3 … in a full mesh.
+	// links holds the connections to the peers that are 1, 2, 4 … positions away in the ring. In a full mesh, it holds
+	// those to the peers that are 1, 2, 3 … positions away.
+	links []Link
 	folds []fold
 
 	remainder []int32 // remainder is a scratch vector for recursive doubling; see doublingRound.
@@ -40,8 +42,8 @@ func (w *selector) connectShortcuts(ctx context.Context, r *Ring) error {
 	return nil
 }
 
-// skip returns the ring that is formed by starting at this member and repeatedly moving distance ranks to the right.
-// The member with the lowest rank becomes rank 0 of the new ring.
+// skip returns the membership of a secondary ring, which starts at this member and repeatedly jumps the given distance
+// along the main ring. The member with the lowest rank becomes rank 0 of the new ring.
 func (m Membership) skip(distance int) Membership {
 	size := len(m.Members)
 	first := m.Rank

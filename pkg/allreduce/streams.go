@@ -22,9 +22,9 @@ const redialBackoff = 50 * time.Millisecond
 
 var errNotTaken = errors.New("it answered without taking the stream")
 
-// dialRight opens the stream to the right neighbour, and starts the goroutines that monitor and close it. It gives up
-// if there is no network connection after the duration reach. Once connected, it waits until the neighbour accepts the
-// stream or ctx ends.
+// dialRight opens the stream to the right neighbour, and starts the goroutines that monitor and close it. The argument
+// reach is the time limit for establishing a network connection. Once connected, dialRight waits until the neighbour
+// accepts the stream or ctx ends.
 func (c *Conn) dialRight(ctx context.Context, reach time.Duration, d dialer) error {
 	c.dialer = d
 	ctx, giveUp := context.WithCancelCause(ctx)
@@ -92,8 +92,8 @@ func (c *Conn) watch() {
 	c.fail(c.blameRight(fmt.Errorf("lost: %w", err)))
 }
 
-// takeLeft reserves this connection for an incoming left neighbour, and fails if it already has one or has ended. On
-// success, the caller must call c.work.Done when it has finished.
+// takeLeft registers an incoming stream from the left neighbour, the previous rank in the ring. It fails if the Conn
+// already has such a stream, or has ended. On success, the caller must call c.work.Done when it has finished.
 func (c *Conn) takeLeft() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -30,7 +30,8 @@ func Stripes(n int) int {
 type stripes struct {
 	conn  *Conn // conn is the connection of the main ring.
 	rings [stripeCount]*Ring
-	// parts[i] runs stripe i. The closures are created only once, to avoid allocating in every sum.
+	// parts holds one function for each parallel connection, which processes that connection's part of the vector. The
+	// closures are created only once, to avoid allocating in every sum.
 	parts [stripeCount]func()
 	ended chan error // ended receives the result of each stripe when it finishes.
 	// broken receives an error as soon as a stripe's connection breaks, even if that stripe's goroutine is still

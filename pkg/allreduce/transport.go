@@ -39,15 +39,16 @@ type rightStream interface {
 type leftStream interface {
 	// accept notifies the neighbour that its stream has been accepted.
 	accept() error
-	// take polls shared memory for up to spin and returns the next segment. It returns nil if there is no segment in
-	// shared memory. The caller must then wait for recv, which delivers either the segment itself or a doorbell, a
-	// message that means that take should be called again.
+	// take returns the next segment from shared memory, polling for at most the duration spin. It returns nil if none
+	// arrives. The caller must then wait for recv, which delivers either the segment itself or a wakeup message (a
+	// doorbell), after which take should be called again.
 	take(spin time.Duration) (*Segment, error)
 	// near reports whether the neighbour sends its segments through shared memory.
 	near() bool
 	// recv returns the next message from the network stream, or io.EOF if the neighbour has left cleanly. The message
-	// is either a segment or a doorbell, which has Kind 0 and signals new data in shared memory. If possible, recv uses
-	// into to write the payload directly into the vector.
+	// is either a segment or a wakeup message (a doorbell), which has Kind 0 and signals new data in shared memory. If
+	// possible, recv writes the payload directly into the vector that is being summed, which its argument gives access
+	// to.
 	recv(into *inPlace) (*Segment, error)
 	// release frees the stream's memory as soon as all received segments have been freed. It must be called only after
 	// the last receive has returned.

@@ -182,7 +182,8 @@ func (l *wireLeft) recv(into *inPlace) (*Segment, error) {
 	if err != nil {
 		return nil, err
 	}
-	// A doorbell carries no data. Return it as a segment with an empty header, to wake the receiver.
+	// A doorbell is a wakeup message without data. Return it as a segment with an empty header, so that the receiver
+	// checks shared memory again.
 	if l.memory != nil && n == doorbellSize {
 		s := l.segment()
 		s.Header = Header{}
@@ -280,7 +281,7 @@ type inSegment struct {
 	pieces [1][]byte   // pieces is the backing array of Payload.
 	memory []byte      // memory is the segment's own buffer.
 	from   *shm.Region // from is the shared memory region that holds the payload, or nil.
-	slot   uint32      // slot is the index of the payload's slot in that region.
+	slot   uint32      // slot is the index of the shared memory slot that holds the payload.
 }
 
 // own points the payload at n bytes of the segment's own buffer, and returns them for the caller to fill.

@@ -87,8 +87,9 @@ type sealer struct {
 	err  error
 }
 
-// follow starts a goroutine that hashes the file as it grows. The writer reports the file's current size to grown,
-// which never blocks. Calling stop ends the goroutine and waits for it to exit.
+// follow starts a goroutine that hashes the file as it grows, and returns two functions. The writer calls the first
+// one, which never blocks, to report the file's current size. The second one ends the goroutine and waits for it to
+// exit.
 func (z *sealer) follow() (grown func(size int64), stop func()) {
 	sizes, told := make(chan int64, 1), int64(0)
 	var hashing sync.WaitGroup
@@ -116,8 +117,9 @@ func (z *sealer) hashTo(size int64) {
 	}
 }
 
-// seal hashes the rest of the file's first size bytes, checks that their CRC equals crc, and writes their SHA-256 after
-// them. It returns the hex SHA-256 of the whole file, including that checksum.
+// seal completes a checkpoint file by appending its SHA-256 checksum. The arguments are the length and the CRC of the
+// data that was written. seal finishes reading that data back, and returns an error if its CRC differs. It returns the
+// hex SHA-256 of the whole file, including the appended checksum.
 func (z *sealer) seal(size int64, crc uint32) (digest string, err error) {
 	z.hashTo(size)
 	if z.err != nil {

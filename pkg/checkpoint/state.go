@@ -218,7 +218,9 @@ func (s *State) setMetadata(metadata map[string]string) error {
 type sealReader struct {
 	r    io.Reader
 	hash hash.Hash
-	tail []byte // tail holds the last sha256.Size bytes read, at most, which have not been hashed yet.
+	// tail holds the most recently read bytes, at most sha256.Size of them. They are not hashed yet, because they may
+	// turn out to be the checksum.
+	tail []byte
 }
 
 func (s *sealReader) Read(p []byte) (int, error) {

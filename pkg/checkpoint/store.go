@@ -48,7 +48,8 @@ func SaveLive(dir, job string, s *State, written func()) (Entry, error) {
 	return save(dir, job, s, func(w io.Writer) io.Writer { return w }, written)
 }
 
-// save implements SaveLive. The function through wraps the file's writer, so that tests can inject write errors.
+// save implements SaveLive. Its extra argument, through, wraps the file's writer, so that tests can inject write
+// errors.
 func save(dir, job string, s *State, through func(io.Writer) io.Writer, written func()) (Entry, error) {
 	if err := checkJob(job); err != nil {
 		return Entry{}, err
@@ -73,7 +74,8 @@ func save(dir, job string, s *State, through func(io.Writer) io.Writer, written 
 	return e, nil
 }
 
-// makeDir creates the directory home inside dir if it does not exist, and syncs dir so that the new entry is durable.
+// makeDir creates a job's directory (home) inside the checkpoint directory (dir), if it does not exist yet. It then
+// syncs dir, so that the new entry is durable.
 func makeDir(dir, home string) error {
 	if _, err := os.Stat(home); err == nil {
 		return nil

@@ -100,7 +100,7 @@ type Client struct {
 
 	mu     sync.Mutex // mu guards the fields below.
 	use    int        // index of the connection to try first
-	probed bool       // probed is true if the connection at index use has reached a leader and has not failed since.
+	probed bool       // probed is true if the preferred connection, conns[use], has reached a leader and has not failed since.
 }
 
 // New returns a Client, which the caller must Close. New does not connect to the cluster yet, so an error always means

@@ -13,8 +13,9 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Progress is a callback that reports the progress of an upload. The argument doing is "reading" while local files are
-// read, and "sending" while they are uploaded. The argument done is the number of bytes so far, out of a total of all.
+// Progress is a callback that reports the progress of an upload. Its first argument is the phase: "reading" while local
+// files are read, and "sending" while they are uploaded. The other two arguments are the number of bytes processed so
+// far, and the total number of bytes.
 type Progress func(doing string, done, all int64)
 
 // of returns a callback that reports progress for the given phase. If p is nil, the callback does nothing.
@@ -64,8 +65,8 @@ func (c *Client) SendFiles(ctx context.Context, root string, paths []string, mod
 func (c *Client) MaySubmit(ctx context.Context, r *pb.SubmitRequest) error {
 	job := &pb.SubmitRequest{JobYaml: r.JobYaml, FileName: r.FileName, Overrides: r.Overrides, AttachKey: r.AttachKey}
 	_, err := c.announce(ctx, &pb.AnnounceRequest{Job: job})
-	// Release 0.9 has no Announce RPC. Submit the job without data instead, because the quotas are checked before the
-	// data.
+	// Coordinators of release 0.9 do not implement the Announce call. Check the quotas by submitting the job without
+	// its data instead, which works because the quotas are checked before the data.
 	if hasCode(err, codes.Unimplemented) {
 		job.DataRoot, job.Feeds = blobstore.Unsent, r.Feeds || r.ValidateOnly
 		_, err = c.Submit(ctx, job)
@@ -80,8 +81,8 @@ func (c *Client) MaySubmit(ctx context.Context, r *pb.SubmitRequest) error {
 // space. Sending a smaller upload costs no more than asking.
 const minChecked = 1 << 20
 
-// minCheckedFiles is the number of files from which the client checks the cluster's disk space even for a small upload,
-// because that many files may exhaust the inodes.
+// minCheckedFiles is a threshold on the number of files in an upload. From this number on, the client checks the
+// cluster's disk space even if the upload is small, because so many files may exhaust the inodes.
 const minCheckedFiles = 256
 
 // checkRoom returns an error if the cluster does not have enough disk space for an upload. It ignores other reasons for
@@ -98,8 +99,9 @@ func (c *Client) checkRoom(ctx context.Context, p *blobstore.Upload) error {
 		request.RequestId, request.AttachKey = r.RequestId, r.AttachKey
 		request.ValidateOnly, request.Detach = r.ValidateOnly, true
 	}
-	// Estimating the size of a table's shards requires reading the table, so first ask without the estimate.
-	// Skip that for uploads of very many files, because their check evicts other files as soon as it passes.
+	// A table needs additional disk space once it is preprocessed, but estimating that requires reading the table. So
+	// first ask without the estimate, and repeat the check only if space is scarce. Uploads of very many files skip
+	// this first check, because for them a successful check already evicts other files.
 	if p.Files < blobstore.MaxAnnounced {
 		scarce, err := c.askForRoom(ctx, p, request)
 		if !scarce || blobstore.TableBytes(ctx) == 0 {
@@ -112,8 +114,8 @@ func (c *Client) checkRoom(ctx context.Context, p *blobstore.Upload) error {
 }
 
 // askForRoom asks the cluster whether it has enough disk space for an upload, and returns an error if it does not. The
-// result scarce is true if space is tight or insufficient. It is then worth asking again with an estimate of the size
-// of the table's shards.
+// result scarce is true if space is tight or insufficient. If the upload is a table, the caller should then ask again,
+// with an estimate of its size after preprocessing.
 func (c *Client) askForRoom(ctx context.Context, p *blobstore.Upload, request *pb.SubmitRequest) (scarce bool, err error) {
 	err = c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
 		worked, err := p.SendList(ctx, conn)

@@ -91,9 +91,10 @@ func otherCluster(err error) bool {
 	return ok
 }
 
-// acceptOtherCluster prepares for restoring a backup into a different cluster. The coordinators of a different cluster
-// reject the client's probes, but do accept a restore. If that is how the probes fail, acceptOtherCluster selects such
-// a coordinator anyway, so that the next call skips probing.
+// acceptOtherCluster lets the client restore a backup into a cluster other than the one that it belongs to. The
+// coordinators of such a cluster accept a restore, but reject the probes with which the client selects a coordinator.
+// If the probes fail for that reason, acceptOtherCluster selects one of these coordinators anyway, so that the next
+// call skips probing.
 func (c *Client) acceptOtherCluster(ctx context.Context) {
 	if n, _, err := c.choose(ctx, time.Now()); otherCluster(err) {
 		c.mu.Lock()

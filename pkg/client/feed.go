@@ -15,9 +15,9 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// PollFeed returns the range of batches that a fed job is ready to accept. A fed job has the feed field, and receives
-// its training batches from a client while it trains. If the job accepts no batches at the moment, PollFeed waits
-// briefly before returning.
+// PollFeed returns the range of training batches that a job is ready to accept. It applies to jobs that receive their
+// batches from a client while they train, which a job file requests with the "feed" field. If the job accepts no
+// batches at the moment, PollFeed waits briefly before returning.
 func (c *Client) PollFeed(ctx context.Context, id string) (wanted *pb.PollFeedResponse, err error) {
 	err = c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (_ bool, err error) {
 		wanted, err = pb.NewFeedClient(conn).Poll(ctx, &pb.PollFeedRequest{JobId: c.known.of(id), Lease: c.lease(id)})

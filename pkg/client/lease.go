@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// watchDeadline is the deadline of each Watch stream of a client that holds a job's lease. Opening the next stream
-	// shows the cluster that the client is still awake.
+	// watchDeadline limits how long a Watch stream stays open if this client controls the job. The client then opens a
+	// new stream, which shows the cluster that the client's machine has not gone to sleep.
 	watchDeadline = 25 * time.Second
 	// maxEmptyStreams is the number of consecutive Watch streams that may time out without a message before the client
 	// gives up. The timeout doubles after each, to allow for slow links.
@@ -35,8 +35,8 @@ var ErrReplaced = errors.New("another client has taken the job over")
 type ownership struct {
 	attends bool
 	lease   uint64 // lease is the token that identifies this client as the one in control of the job, or 0 if there is none.
-	// If renews is true, Watch must reconnect periodically to show that the client is awake, because the client may
-	// make no other calls.
+	// renews is true if Watch must reconnect periodically, as a heartbeat. The client may make no other calls that
+	// would show the cluster that it is still alive.
 	renews bool
 }
 
@@ -48,8 +48,8 @@ func watchWithDeadlines(ctx context.Context, watch func(context.Context) (worked
 	for worked, empty := false, 0; ; {
 		attempt, cancel := context.WithTimeout(ctx, watchDeadline<<empty)
 		received, err := watch(attempt)
-		// Check the status code as well as the local deadline, because the leader's clock keeps running while this
-		// machine sleeps.
+		// The leader may end the stream before the local deadline expires, because the leader's clock keeps running
+		// while this machine sleeps. So check the status code as well as the local deadline.
 		code := status.Code(err)
 		expired := attempt.Err() != nil || code == codes.DeadlineExceeded || code == codes.Canceled
 		cancel()

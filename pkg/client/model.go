@@ -90,7 +90,9 @@ func (c *Client) modelHash(ctx context.Context, id string) (hash string, err err
 // download holds the state of a model download across retries.
 type download struct {
 	request *pb.DownloadRequest
-	sha256  string // sha256 is the hash announced by the coordinator. It is empty when downloading the self-contained model.
+	// sha256 is the file's hash, as announced by the coordinator. The coordinator announces none for a complete model,
+	// whose hash is recorded in the job.
+	sha256  string
 	to      io.Writer
 	written int64
 }

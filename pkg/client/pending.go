@@ -73,8 +73,8 @@ func (c *Client) Announce(ctx context.Context, r *pb.SubmitRequest, submit func(
 	detaches := r.Detach && !r.ValidateOnly
 	var helpers sync.WaitGroup
 	var refusal error
-	// The context of submit does not inherit the cancellation of ctx, so that an upload can outlive ctx briefly. One
-	// goroutine cancels it if the cluster rejects the job, and the other when ctx ends.
+	// Give submit a context that is not cancelled together with ctx, so that a nearly complete upload can still finish.
+	// Two goroutines cancel that context: the first if the cluster rejects the job, and the second once ctx has ended.
 	announced, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	helpers.Go(func() {
 		refusal = side.keepAnnouncing(announced, a, job)
@@ -102,7 +102,8 @@ func (c *Client) Announce(ctx context.Context, r *pb.SubmitRequest, submit func(
 	}
 
 	goesOn, answered := side.withdraw(ctx, r.RequestId)
-	// A job without Detach needs no warning, because the cluster drops it once its heartbeats stop.
+	// If the cluster did not respond to the withdrawal, warn that a detached job may keep running. Other jobs need no
+	// warning, because the cluster drops them once their heartbeats stop.
 	if !answered && detaches && ctx.Err() != nil {
 		err = fmt.Errorf("%w; the job may go on, because %w", err, ErrUnreachable)
 	}
@@ -113,8 +114,9 @@ func (c *Client) Announce(ctx context.Context, r *pb.SubmitRequest, submit func(
 // is preparing the job. It returns immediately if too many bytes remain.
 func (c *Client) awaitHandover(ctx context.Context, a *announcement, requestID string) {
 	const (
-		maxRest = 32 << 20        // bytes
-		maxWait = 7 * time.Second // Together with withdrawTimeout, this fits the 10 s that Docker allows after SIGTERM.
+		maxRest = 32 << 20 // maxRest is the largest number of unsent bytes for which it is worth waiting.
+		// maxWait limits the wait. Together with withdrawTimeout, it fits the 10 s that Docker allows after SIGTERM.
+		maxWait = 7 * time.Second
 	)
 	ctx, cancel := context.WithTimeout(ctx, maxWait)
 	defer cancel()
@@ -149,8 +151,9 @@ type announcementKey struct{}
 // it. The methods alsoTo and pause may be called on a nil announcement.
 type announcement struct {
 	request *pb.SubmitRequest
-	// lookedUp is true once hasResult has run. Only the first upload may be skipped, because a second upload means that
-	// the cluster does need the files.
+	// lookedUp is true once the client has asked the cluster whether it already has the job's result, in which case the
+	// upload is skipped. The client asks only before the first upload, because a second upload means that the cluster
+	// does need the files.
 	lookedUp bool
 
 	progress atomic.Pointer[pb.SubmissionProgressResponse]
@@ -171,7 +174,8 @@ func (a *announcement) report(doing string, done, total int64) {
 	}
 }
 
-// alsoTo returns a Progress callback that records the progress for the heartbeats and also passes it on to show.
+// alsoTo returns a callback that records the upload's progress for the heartbeats, and also forwards it to the given
+// callback.
 func (a *announcement) alsoTo(show Progress) Progress {
 	if a == nil {
 		return show
@@ -217,8 +221,8 @@ func (c *Client) keepAnnouncing(ctx context.Context, a *announcement, job *pb.Su
 	return nil
 }
 
-// hasResult reports whether the cluster already has a finished job for the announced request and the files of dataRoot,
-// whose result has not been collected. In that case the upload can be skipped.
+// hasResult reports whether the upload can be skipped, because the cluster has already finished the same job on the
+// same files, and no client has collected the result yet. dataRoot identifies the files.
 func (c *Client) hasResult(ctx context.Context, dataRoot string) bool {
 	a := announcementIn(ctx)
 	if a == nil || a.lookedUp || a.request.AttachKey == "" {

@@ -5,8 +5,8 @@ import (
 	"sync"
 )
 
-// maxReferences is the minimum number of recent jobs and searches that a client remembers. Older entries are dropped to
-// bound its memory.
+// maxReferences bounds the memory that a client uses to remember jobs and searches. The client keeps at least this many
+// of the most recent entries, and drops older ones.
 const maxReferences = 50_000
 
 // byID is a map of bounded size that is keyed by job or search ID. It keeps at least the maxReferences most recent

@@ -45,7 +45,9 @@ func (c *Client) retryFor(ctx context.Context, limit time.Duration, do func(cont
 	var err error
 	for {
 		probeFor := c.patienceAfter(err, limit) - time.Since(since)
-		if probeFor > defaultPatience { // Interrupt a long probe early, so that the outage can be reported.
+		// If much time is left, limit this search for a coordinator to a few seconds, so that an outage can be reported
+		// in between.
+		if probeFor > defaultPatience {
 			probeFor = outageAfter
 		}
 
@@ -70,7 +72,8 @@ func (c *Client) retryFor(ctx context.Context, limit time.Duration, do func(cont
 			since, reported = time.Now(), false
 		}
 		switch silence := time.Since(since); {
-		// Do not give up yet, because the other coordinators have not been probed.
+		// The failed attempt reused the previous connection without trying the other coordinators, so do not give up
+		// yet.
 		case cached:
 		case silence > patience:
 			return fmt.Errorf("%w: tried %s for %s: %w", ErrUnreachable, strings.Join(c.addresses, ", "), patience, fromStatus(err))
@@ -85,9 +88,9 @@ func (c *Client) retryFor(ctx context.Context, limit time.Duration, do func(cont
 	}
 }
 
-// patienceAfter returns how long to keep retrying a call whose last error was failure, which is nil before the first
-// attempt. The result is normally limit. It is Config.Patience if the cluster has never responded, and at most
-// Config.Patience if the cluster rejected the TLS handshake.
+// patienceAfter returns how long to keep retrying a call. The argument failure is the call's last error, or nil before
+// the first attempt. The result is normally the given limit. It is Config.Patience if the cluster has never responded,
+// and at most Config.Patience if the cluster rejected the TLS handshake.
 func (c *Client) patienceAfter(failure error, limit time.Duration) time.Duration {
 	if !c.contact.reached.Load() {
 		limit = c.patience

@@ -11,8 +11,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// each calls f with every message of a stream until the stream ends or f returns an error. The result worked is true if
-// at least one message was received.
+// each passes every message of a stream to the callback f, until the stream ends or f returns an error. The boolean
+// result is true if at least one message was received.
 func each[M any](stream grpc.ServerStreamingClient[M], f func(*M) error) (worked bool, err error) {
 	for {
 		m, err := stream.Recv()

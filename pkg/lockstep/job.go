@@ -82,7 +82,8 @@ func (j Job) locate(f *jobfile.File, err error) error {
 	return locatedError{message, err}
 }
 
-// isIncomplete reports whether the job that f generates from its data has a problem in a field that no override sets.
+// isIncomplete reports whether the job that is generated automatically from the data in f has a problem that does not
+// come from one of the caller's overrides.
 func isIncomplete(f *jobfile.File) bool {
 	_, _, err := f.Decode()
 	problems, _ := errors.AsType[job.Problems](err)
@@ -94,9 +95,11 @@ func isIncomplete(f *jobfile.File) bool {
 // cross-validation or a search has written the override into the file's text.
 var layerProblem = regexp.MustCompile(`(?m)^(?:Job\.\w+|.+?:\d+:\d+): ([\w.]+(?:\[\d+\]\.\w+)?)(.*)(?:\n *\d+ \| .*\n +\| [ \t]*\^)?`)
 
-// locateLayers rewrites the locations in an error message for Go callers. It replaces the command-line override set
-// with field, the name of the Job field that the override came from. It replaces the location of each layer with the
-// layer's Path, in which package op has recorded the line of Go code that created the layer.
+// locateLayers rewrites the locations in an error message, so that they make sense to Go callers.
+//
+// The argument set is an override of the form "path=value", and field is the name of the Job field that it was made
+// from. References to the override are replaced with that name. The location of each layer is replaced with the layer's
+// Path, in which package op has recorded the line of Go code that created the layer.
 func locateLayers(message, set, field string, layers []nn.Node) string {
 	message = strings.ReplaceAll(message, "--set "+set+": ", field+": ")
 	return layerProblem.ReplaceAllStringFunc(message, func(problem string) string {

@@ -20,8 +20,8 @@ import (
 )
 
 // callJob is like call, but also handles a job with in-memory data. It writes j.Train and j.Test to temporary files,
-// and passes do a job that reads those files. The files always have the same names, so that the resulting model file is
-// reproducible.
+// and runs the callback on a version of the job that reads those files. The files always have the same names, so that
+// the resulting model file is reproducible.
 func callJob[T any](ctx context.Context, j Job, o Options, do func(Job, runner.Target, runner.Observer) (T, error)) (T, error) {
 	return call(ctx, o, func(on runner.Target, observe runner.Observer) (result T, err error) {
 		switch {

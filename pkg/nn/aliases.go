@@ -400,7 +400,8 @@ type Group = schema.Group
 //		// Name lets other nodes refer to this one. It may be empty.
 //		Name string
 //		// From lists the inputs of a layer by name. Each is an earlier layer or a feature of the record. If the record has
-//		// only one feature, its name is "input". If From is empty, the layer reads the output of the previous layer.
+//		// only one feature, the name "input" also refers to it. If From is empty, the layer reads the output of the
+//		// previous layer.
 //		From []string
 //		// Fields holds the fields that were given. A value is an int64, float64, bool or string, or an []any of these. A
 //		// field that refers to other catalogue entries holds a Node or a []Node.
@@ -455,7 +456,8 @@ type Choice = exec.Choice
 //	type Targets struct {
 //		Classes []int32
 //		Y       []float32
-//		// Shares and Others describe the records that mixup has blended, as in Batch. They are nil if no records are mixed.
+//		// Shares and Others describe mixup, which blends each record with another one. They have the same meaning as the
+//		// fields of Batch with these names, and are nil if no records are blended.
 //		Shares []float32
 //		Others []int32
 //		// Mask holds the weights of the targets in the loss, as in Column.Mask. It may be nil.
@@ -474,14 +476,14 @@ type Targets = exec.Targets
 //	}
 type ClassRates = graph.ClassRates
 
-// Confusion is the confusion matrix of an evaluation. It counts how often each class was predicted as each other class.
+// Confusion is the confusion matrix of an evaluation. For every pair of classes, it counts how often a record of the
+// first class was predicted as the second.
 //
 //	type Confusion struct {
 //		// Classes is the number of classes.
 //		Classes int
-//		// Weights (Classes, Classes) holds, in row i and column j, the total weight of the
-//		// records of class i that were predicted as class j. Without weights that is their
-//		// number.
+//		// Weights is the confusion matrix, of size Classes×Classes. Row i and column j hold the total weight of the records
+//		// of class i that were predicted as class j. If records are unweighted, this is the number of such records.
 //		Weights []float64
 //	}
 //
@@ -511,9 +513,9 @@ type NetworkSpec = graph.NetworkSpec
 // Stream reads the elements of a tensor from a file. Several goroutines may use it at once.
 //
 //	type Stream interface {
-//		// Pieces calls each for consecutive pieces of n elements, of which the last may be shorter. A piece is passed in
-//		// the slice that matches the tensor's type, and is valid only during the call. If Pieces returns an error, none of
-//		// the pieces may be used.
+//		// Pieces reads the tensor in consecutive pieces of n elements, and passes every piece to the callback. The last
+//		// piece may be shorter. A piece is passed in the slice that matches the tensor's type, and is valid only during the
+//		// callback. If Pieces returns an error, none of the pieces may be used.
 //		Pieces(n int, each func(f32 []float32, bf16 []uint16) error) error
 //		// Checksum returns a checksum of the elements. It guards against accidental changes, but not against deliberate
 //		// ones.
@@ -541,8 +543,8 @@ type Stream = graph.Stream
 //	// Load returns the tensor with its elements in memory.
 //	func (t Tensor) Load() (Tensor, error)
 //
-//	// Widen converts a bfloat16 tensor to a new float32 tensor with the same values. It returns any other tensor unchanged.
-//	// A tensor with a Stream must be loaded first.
+//	// Widen converts a bfloat16 tensor to a new float32 tensor with the same values. It returns any other tensor unchanged,
+//	// and also one whose elements are still in a file (see Load).
 //	func (t Tensor) Widen() Tensor
 type Tensor = graph.Tensor
 
@@ -550,8 +552,8 @@ type Tensor = graph.Tensor
 // Float is set.
 //
 //	type Bucket struct {
-//		Int   []int32   // used in exact arithmetic
-//		Float []float32 // used in fast arithmetic
+//		Int   []int32   // the sums, if the job adds gradients as integers (exact arithmetic)
+//		Float []float32 // the sums, if the job adds gradients as floats (fast arithmetic)
 //		// Sparse marks the bucket that holds the gradients of the embedding rows that the step looks up. The length of this
 //		// bucket changes from step to step, but it is always the same on all ranks.
 //		Sparse bool

@@ -18,9 +18,11 @@ import (
 type Decoder struct {
 	sampler exec.Sampler
 	exec    *Executor
-	cache   *KVCache // nil if every token takes a pass over the window
-	text    []int32  // the tokens that the model sees
-	window  int      // the fixed length of the model's input, or 0
+	// cache is nil if decoding cannot use a KV cache. The model then rereads its whole input for every new token.
+	cache *KVCache
+	text  []int32 // the tokens that the model sees
+	// window is the number of tokens that a model with a fixed input length reads. It is 0 if the length is variable.
+	window int
 }
 
 var errNoRoom = errors.New("nn: a decoder needs a text, and room for a token")
@@ -65,7 +67,8 @@ func (p *Plan) DecoderMemory(text, tokens int) (float64, error) {
 		return 0, errNoRoom
 	}
 	if !p.g.Features[0].Variable {
-		return 2*p.PredictMemory(1) + p.ThreadMemory(), nil // One executor works with a KV cache, and one without.
+		// A model with a fixed input length needs two executors: one with a KV cache, and one without.
+		return 2*p.PredictMemory(1) + p.ThreadMemory(), nil
 	}
 	p, err := p.withLength(text + tokens - 1)
 	if err != nil {

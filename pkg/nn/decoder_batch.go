@@ -89,9 +89,11 @@ type batchDecoder struct {
 // openText is a text that DecodeAll is still generating.
 type openText struct {
 	number, limit int
-	cache         *exec.KVCache // at first the cache of the shared prefix, then the text's own copy
-	capacity      int           // of the text's own cache, in tokens
-	unread        []int32
+	// cache is the text's KV cache. It starts out as the cache of the prefix that all prompts share, and is later
+	// replaced by a private copy.
+	cache    *exec.KVCache
+	capacity int // capacity is the number of tokens that the text's private KV cache can hold.
+	unread   []int32
 }
 
 func newBatchDecoder(eng *tensor.Engine, params *Parameters, prompts []Prompt) (*batchDecoder, error) {

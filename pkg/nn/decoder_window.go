@@ -88,8 +88,9 @@ func (d *Decoder) checkCausal() error {
 	return nil
 }
 
-// tryCache tries to speed up a decoder for a fixed window with a KVCache. It fits the same layers to texts of variable
-// length. The decoder switches to them only if they accept a cache and give a bit-identical output with it.
+// tryCache tries to add a KV cache to a decoder whose model has a fixed input length. A cache requires inputs of
+// variable length, so tryCache rebuilds the model for such inputs. The decoder switches to the rebuilt model only if it
+// accepts a cache and gives bit-identical output.
 func (d *Decoder) tryCache() {
 	p := d.exec.of
 	f, t := p.g.Features[0], p.g.Targets[0]

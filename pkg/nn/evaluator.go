@@ -16,8 +16,10 @@ var ErrNoRecords = errors.New("no records to evaluate: all have weight 0 in the 
 type Evaluator struct {
 	exec *Executor
 	sums graph.Accumulator
-	out  []int32                   // (lanes, Layout.Totals) float64s, each stored as two words
-	sum  func(words []int32) error // sums its argument over all ranks; nil if there is only one rank
+	// out is the buffer that Stats returns. It holds Layout.Totals float64 totals for each lane (a slice of the batch).
+	// Each float64 is encoded as two int32s.
+	out []int32
+	sum func(words []int32) error // sums its argument over all ranks; nil if there is only one rank
 }
 
 // NewEvaluator returns an Evaluator that uses e and has seen no records yet.

@@ -51,8 +51,8 @@ func (e *Executor) Decode(z []float32, rows int) ([]float32, error) {
 }
 
 // Reconstruct runs an autoencoder on a batch of records, in the same way as an evaluation does. The batch needs no
-// targets. seen is the model's input, which includes the added noise for a denoising autoencoder, and made is the
-// model's output. Both belong to the executor, and are valid until the next call.
+// targets. It returns the model's input (seen) and the model's output (made). For a denoising autoencoder, the input
+// includes the added noise. Both slices belong to the executor, and are valid until the next call.
 func (e *Executor) Reconstruct(b *Batch) (seen, made []float32, err error) {
 	return e.run.Reconstruct(b)
 }

@@ -11,8 +11,8 @@ import (
 
 //go:generate go run ../../internal/gen/aliasgen internal/record:Batch,Column,Feature,Input,Padding,Target,TargetKind,Value internal/schema:Args,Entry,Error,Errors,Field,Group,Node,Output internal/exec:Choice,Targets internal/graph:ClassRates,Confusion,NetworkSpec,Stream,Tensor internal/training:Bucket,Verdict internal/layer:Buffer,CommitPass,Committer,Fitted,Init,Layer,LayerKind,Param,Pass,SequenceMode,Site internal/objective:Loss,LossPass,LossSite
 
-// InputName is the name by which the field from of a layer refers to the record's input, if that input has no name of
-// its own.
+// InputName is the default name of a record's input. If the input has no other name, a layer reads it by listing
+// InputName in its "from" field.
 const InputName = record.InputName
 
 // The kinds of targets.
@@ -38,8 +38,9 @@ const (
 	TypeMap      = schema.TypeMap      // a mapping from arbitrary keys to strings
 	TypeTextsMap = schema.TypeTextsMap // a mapping from arbitrary keys to one string or a list
 	TypeMapping  = schema.TypeMapping  // a mapping with the keys of Field.Fields
-	TypeMappings = schema.TypeMappings // a list of such mappings
-	// a mapping whose key "format" selects a catalogue entry; the other keys are that entry's fields
+	TypeMappings = schema.TypeMappings // a list of mappings, each with the keys of Field.Fields
+	// TypeFormat is a mapping that describes a data format. Its key "format" selects the format from the catalogue, and
+	// the other keys are that format's settings.
 	TypeFormat        = schema.TypeFormat
 	TypeLoss          = schema.TypeLoss
 	TypeOptimizer     = schema.TypeOptimizer
@@ -127,9 +128,11 @@ const (
 // layer to each position as if that position were a record, so it suits layers that never mix positions.
 func Positionwise(k LayerKind) LayerKind { return layer.Positionwise(k) }
 
-// FitLayer fits a single layer of the Catalogue to its inputs in, of which there must be at least one. input describes
-// the input of the whole network. FitLayer reads only Kind, Fields and Path of n. It returns the layer's fields with
-// defaults filled in, and the fitted layer. Mistakes are returned as Errors.
+// FitLayer builds a single layer of the Catalogue for the given input shapes. The argument in describes the layer's own
+// inputs, of which there must be at least one. The argument input describes the input of the whole network. Only the
+// Kind, Fields and Path of the node are read.
+//
+// FitLayer returns the layer's fields with defaults filled in, and the built layer. Mistakes are returned as Errors.
 func FitLayer(n Node, input Value, in ...Value) (Args, Fitted, error) {
 	args, f, errs := layer.Fit(n, input, in)
 	if len(errs) > 0 {

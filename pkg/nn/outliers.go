@@ -30,8 +30,8 @@ func (s *Parameters) chooseOutliers(eng *tensor.Engine) (graph.Channels, error) 
 	squares := graph.NewInputSquares(s.of.g)
 	e.run.Mem.Room.WatchInput = squares.Add
 	for i := range randomRecords {
-		// Ignore the error: a layer may reject random inputs. The layers after it then get their first channels as
-		// outliers, which only costs accuracy.
+		// Ignore the error, because a layer may reject random inputs. Nothing is then measured for the later layers, so
+		// their lowest-numbered channels are chosen as outliers. That only costs accuracy.
 		_, _ = e.Predict(e.of.randomRecord(i), 1)
 	}
 

@@ -18,8 +18,8 @@ type Plan struct {
 	batchValues func() (perRow, perLane float64)
 }
 
-// NewPlan fits the network of spec to the records that in describes. It reports all mistakes at once as Errors, each
-// with the path of the offending node in the job.
+// NewPlan builds the network of spec, and infers its shapes from the description of the dataset's records. It reports
+// all mistakes at once as Errors, each with the path of the offending node in the job.
 func NewPlan(spec Spec, in Input) (*Plan, error) {
 	var errs Errors
 	spec.Model, errs = schema.Expand(spec.Model)
@@ -62,13 +62,13 @@ func (p *Plan) PredictMemory(maxRows int) float64 { return p.g.Footprint().Predi
 // Memory does not include it.
 func (p *Plan) ThreadMemory() float64 { return p.g.Footprint().ThreadMemory() }
 
-// WholeBatch describes the part of the network that must see all of a worker's records at once, such as batch_norm over
-// the batch. It returns "" if there is none. A trainer can then compute its lanes (slices of the batch) one after the
-// other, and needs memory for only one of them.
+// WholeBatch returns a description of the layer or loss that must process all of a worker's records at once, such as
+// batch_norm. It returns "" if the network has no such part. In that case a trainer can compute its lanes (slices of
+// the batch) one after the other, and needs memory for only one lane.
 func (p *Plan) WholeBatch() string { return p.g.WholeBatch() }
 
-// Ends returns the names of the tensors at the two ends of the model. input lists those of the first layers with
-// parameters after the model's input, and output lists those of the last layers with parameters before its output.
+// Ends returns the tensor names of the model's input layers and of its output layers. The input layers are the first
+// layers that have parameters, and the output layers are the last layers that have parameters.
 func (p *Plan) Ends() (input, output []string) { return p.g.Ends() }
 
 // Updated returns the largest number of parameters that one step can change. That equals Trained, unless a lazy

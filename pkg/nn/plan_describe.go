@@ -134,26 +134,29 @@ func (p *Plan) Graph() ([]Value, []GraphNode) {
 
 // ModelOutput describes one output of a model.
 type ModelOutput struct {
-	// Name is the value of Output.From, and Layer is the name of the layer that computes the output. They differ if
-	// From refers to a block. Both are empty if the job does not list its outputs.
+	// Name is the name by which the job refers to the output (Output.From). Layer is the name of the layer that
+	// computes the output. The two differ if the job refers to a block of layers. Both are empty if the job does not
+	// list its outputs.
 	Name, Layer string
 	Value
-	// Kind is the kind of the layer that computes the output, such as dense or softmax. Loss is the kind of the loss,
-	// or the name of a custom loss. BaseLoss is the built-in loss whose form of outputs and targets it has.
+	// Kind is the type of the layer that computes the output, such as dense or softmax. Loss is the name of the
+	// output's built-in or custom loss. BaseLoss is the built-in loss that takes outputs and targets of the same form
+	// as Loss does.
 	Kind, Loss, BaseLoss string
 	// InLoss means that the layer is an activation which the loss computes itself, such as softmax before
 	// cross_entropy. The loss reads the layer's input.
 	InLoss bool
 	// Target describes what the output predicts; it is the zero Target if the model generates records.
 	Target Target
-	// Quantiles holds the levels of the quantile loss, and is nil for other losses. For each number of the target, the
-	// output contains these quantiles next to each other.
+	// Quantiles holds the quantile levels if the output is trained with the quantile loss, and is nil otherwise. The
+	// predicted quantiles of each regression target are adjacent in the output.
 	Quantiles []float64
-	// Mean reports that the output also predicts the mean of each number of the target, right after its quantiles.
+	// Mean reports that the output also predicts the mean of each regression target. The mean directly follows that
+	// target's quantiles.
 	Mean bool
-	// Predicts is set if a custom loss reads several outputs for each number of the target, such as an estimate and its
-	// scale. It lists their meanings, as given in the loss's field "predicts". The output holds the first quantity for
-	// all numbers of the target, then the second quantity, and so on.
+	// Predicts names the quantities that the model predicts for each regression target, such as an estimate and its
+	// scale. It is set only for a custom loss that reads several quantities, and comes from the loss's "predicts"
+	// field. The output holds the first quantity for all targets, then the second quantity for all targets, and so on.
 	Predicts []string
 }
 

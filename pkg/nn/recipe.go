@@ -97,8 +97,8 @@ type FittedRecipe struct {
 	Drawn bool
 	// OwnTarget means that every record is its own target.
 	OwnTarget bool
-	// Output, if not nil, is a shape with the number of elements that the model's output must have. If it is nil, the
-	// loss checks the output.
+	// Output is the shape that the recipe requires of the model's output. Only the number of elements has to match. If
+	// Output is nil, the loss checks the model's output instead.
 	Output []int
 	// Networks lists the networks that are trained in addition to the model, such as a discriminator. The loss reads
 	// the output of the last network.

@@ -55,7 +55,8 @@ func fitAutoencoder(s *RecipeSite, a autoencoder) FittedRecipe {
 	return f
 }
 
-// ownTarget fits a recipe whose records are their own targets.
+// ownTarget returns the requirements of an autoencoder recipe, in which each record is both the model's input and its
+// target.
 func (s *RecipeSite) ownTarget(r Recipe) FittedRecipe {
 	shape := s.numbers("an autoencoder")
 	return FittedRecipe{Recipe: r, Input: Value{Shape: shape}, Target: Target{Kind: TargetValue, Shape: shape}, OwnTarget: true}

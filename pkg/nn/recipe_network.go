@@ -19,8 +19,8 @@ type Network struct {
 // last network of a recipe may call Loss.
 func (n *Network) Loss(y Targets) { n.LossFor(n, y) }
 
-// LossFor is like Loss, but credits the result to the total loss of the network of. A GAN uses it to compute the
-// generator's loss from the discriminator's output.
+// LossFor is like Loss, but adds the result to the total loss of the network that is passed as the first argument. A
+// GAN uses it to compute the generator's loss from the discriminator's output.
 func (n *Network) LossFor(of *Network, y Targets) {
 	if n.net.Number != len(n.net.S.Nets)-1 {
 		n.net.S.Fail("network %d has a loss, but the job's loss reads the output of the last network, %d", n.net.Number, len(n.net.S.Nets)-1)
@@ -70,7 +70,9 @@ func (n *Network) Forward(x []float32) []float32 {
 		return nil // The logits of a large vocabulary are computed in chunks, and never exist as a whole.
 	}
 	if root := e.Plan.Values[net.Logits].Root; s.Err != nil && e.Plan.Values[root].Node < 0 {
-		return nil // The network's output is its reshaped input, which may not have been set because of the error.
+		// The network only reshapes its input, and after an error that input may be unset, so there is no output to
+		// return.
+		return nil
 	}
 	return e.Activation(net.Logits, s.Batch)
 }

@@ -45,7 +45,8 @@ func (s *Step) Updates(i int) bool { return s.state.E.Back == nil || s.state.E.B
 // Network returns network i of the recipe. Network 0 is the model, and those of FittedRecipe.Networks follow.
 func (s *Step) Network(i int) *Network { return &s.networks[i] }
 
-// Keep returns the recipe's scratch buffer i, which has FittedRecipe.Keep[i] elements for each record.
+// Keep returns the i-th scratch buffer that the recipe requested in FittedRecipe.Keep. The buffer has the requested
+// number of elements for each record of the batch.
 func (s *Step) Keep(i int) []float32 { return s.state.Keep[i][:s.Rows()*s.state.E.Plan.Recipe.Keep[i]] }
 
 // Normal fills dst with standard normal random numbers. dst must have the same number of elements for each record. use
@@ -69,8 +70,9 @@ func (s *Step) lane(x []float32, i int) []float32 {
 	return x[s.state.Batch.Rows[i]*each : s.state.Batch.Rows[i+1]*each]
 }
 
-// Stream returns a random stream for lane i of this worker's batch. It depends on the seed, the step and the lane, but
-// not on the worker. use must be below 2^16, and different values give independent streams.
+// Stream returns a random number stream for the i-th of this worker's lanes (slices of the batch). The stream depends
+// on the seed, the step and the lane, but not on the worker. Different values of the argument use, which must be below
+// 2^16, select independent streams.
 func (s *Step) Stream(i, use int) philox.Stream {
 	b := s.state.Batch
 	return philox.New(s.state.E.Plan.Spec.Seed, philox.Noise+philox.Purpose(use), b.Epoch+b.EpochOffset, b.Step+b.StepOffset, b.Lanes[i])

@@ -27,12 +27,15 @@ type Trainer struct {
 	eval     *Evaluator
 	monitor  *training.Monitor
 	frozen   frozenHash
-	replicas *Replicas // nil without local steps
+	replicas *Replicas // replicas holds the state for training with local steps (DiLoCo). It is nil for other jobs.
 	norm     float64   // the norm of the gradient that Settle accepted, or 0 if it was not measured
 	division division
-	outliers graph.Channels // the outlier channels that were chosen for the initial weights
+	// outliers lists the input channels that int8 layers compute in float32, as chosen for the initial weights.
+	outliers graph.Channels
 
-	calibration *calibration // nil unless the moving average has running statistics
+	// calibration maintains separate running statistics, such as those of batch_norm, for the moving average of the
+	// weights. It is nil if the job needs none.
+	calibration *calibration
 	scaled      *graph.Store // the temperature-scaled model during AtTemperature; otherwise nil
 }
 
@@ -180,8 +183,8 @@ func (t *Trainer) Finite() bool {
 }
 
 // ShareWith sets the all-reduce that the trainer calls when it needs data from other ranks in the middle of a
-// computation. sum must replace words by their sum over all ranks. A trainer that computes all lanes itself does not
-// need it.
+// computation. The function sum must replace the contents of its argument by their element-wise sum over all ranks. A
+// trainer that computes the whole batch itself needs no such function.
 //
 // Gradient calls sum for batch_norm, Spec.Outputs, sparse gradients and the contrastive loss. Evaluate calls it for the
 // contrastive loss, and EvalResult calls it for roc_auc. Every rank makes the same number of calls in a step, and in

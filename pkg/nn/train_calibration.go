@@ -29,9 +29,11 @@ func (c *calibration) measure(b *Batch) error {
 	return err
 }
 
-// commit updates the running statistics of the averaged model after update t. Averaged weights change slowly, so their
-// statistics can cover more batches, which makes them less noisy. They cover up to a twentieth of the moving average's
-// horizon, and up to a quarter of the training so far.
+// commit updates the running statistics of the averaged model after update number t.
+//
+// Averaged weights change slowly, so their statistics can be smoothed over more batches, which reduces noise. The
+// smoothing window is at most a twentieth of the window of the weight average, and at most a quarter of the updates so
+// far.
 func (c *calibration) commit(t int) {
 	c.layers.Run(max(20*(1-c.exec.run.Plan.Nets[0].Training.EMA), 4/float64(t)))
 }

@@ -11,8 +11,9 @@ type Outcome struct {
 	// Probe means that the step was a trial run on a few records, to estimate the scale of the gradients. See
 	// Trainer.Probing.
 	Probe bool
-	// LocalRepeats is set only after a round of local steps. It is the largest number of steps that any lane had to
-	// repeat because its gradient overflowed.
+	// LocalRepeats is set only when training with local steps, where each lane (a slice of the batch) takes several
+	// steps on its own. It is the largest number of steps that any lane had to repeat in this round because its
+	// gradient overflowed.
 	LocalRepeats int
 	// Loss is the mean loss over the records of all lanes. Metrics holds the metrics in the order of Plan.MetricNames,
 	// and is valid until the next call. Both were measured before the update. An undefined metric is NaN.
@@ -72,14 +73,16 @@ func (t *Trainer) measure() (o Outcome, err error) {
 	return o, err
 }
 
-// completeSums checks the all-reduced gradient and statistics, and prepares them for the update. If the step was a
-// probe or a sum has overflowed, it adjusts the exponents and sets Outcome.Repeat instead.
+// completeSums checks the all-reduced gradient and statistics, and prepares them for the update. The step must be
+// repeated if it was only a trial run to estimate the gradient's scale, or if an integer sum has overflowed.
+// completeSums then adjusts the fixed-point scales and sets Outcome.Repeat.
 func (t *Trainer) completeSums() (Outcome, error) {
 	if t.Probing() {
 		return t.commitProbe(), nil
 	}
 	p, s := t.plan, t.stats
-	// Compact statistics are integer sums too, so they can overflow like the gradient.
+	// If the losses and metrics were exchanged in compact form, they were summed as integers, so they may have
+	// overflowed like the gradient.
 	statsOverflowed := s.Brief != nil && s.Brief.Read(s.Words, p.g.Spec.Lanes)
 	if err := s.CheckFinite(); err != nil {
 		return Outcome{Repeat: statsOverflowed}, err
@@ -114,7 +117,9 @@ func (t *Trainer) Apply() (Outcome, error) {
 		s.Brief.Follow(p.g.Spec.Lanes, int(t.opt.Updates[0]))
 	}
 	s.TakeRanked(func(lane int) []int32 { return s.LaneWords(lane)[p.g.Layout.Ranked:] })
-	if t.replicas == nil { // With local steps, Replicas.Commit adds the statistics of the whole round instead.
+	// Add the step's statistics to those of the epoch. With local steps, Replicas.Commit does that once per round
+	// instead.
+	if t.replicas == nil {
 		t.epoch.Add(&s.Accumulator)
 	}
 	loss, metrics := s.Results()

@@ -107,8 +107,8 @@ func (t *Trainer) legacyHash() []int32 {
 	})
 }
 
-// hashFrozen calls add for the initial value of each frozen parameter, and returns the SHA-256 of everything that add
-// writes to h.
+// hashFrozen returns a SHA-256 over the initial values of all frozen parameters. The callback add writes the values of
+// one parameter to the hash, and thereby determines their encoding.
 func (t *Trainer) hashFrozen(add func(h hash.Hash, initial Tensor, size int)) (words []int32) {
 	h := sha256.New()
 	for j, p := range t.plan.g.Params {

@@ -60,8 +60,8 @@ func (t *Trainer) Evaluated(loss float64, metrics []float64) Verdict {
 	return t.monitor.Record(loss, metrics, t.opt.Model())
 }
 
-// OnModel calls do while the trainer's executor uses the parameters that ParamTensors returns. With early stopping,
-// these may be the best parameters instead of the latest ones.
+// OnModel switches the trainer's executor to the parameters that would be saved as the model (see ParamTensors), runs
+// the callback, and switches back. With early stopping, these may be the best parameters instead of the latest ones.
 func (t *Trainer) OnModel(do func() error) error {
 	e := t.exec
 	params, cached := e.run.Params, e.run.Cache.Test

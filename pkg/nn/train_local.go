@@ -34,20 +34,26 @@ type Replicas struct {
 	steps int // the number of non-empty steps that the current lane has taken
 	idle  idleRows
 
-	velocity  []float32     // the momentum of the outer optimizer
-	lanes     []int         // the lanes that this rank has trained in the current round
-	moves     [][]float32   // per local lane: the starting parameters minus the lane's final parameters
-	outer     Bucket        // the outer gradient, which is the sum of the moves
-	outerSums []tensor.Grad // the part of outer that belongs to each parameter
+	velocity []float32 // the momentum of the outer optimizer
+	lanes    []int     // the lanes that this rank has trained in the current round
+	// moves holds the parameter change of each replica that this rank has trained in the round: the starting parameters
+	// minus the replica's final parameters.
+	moves     [][]float32
+	outer     Bucket        // outer is the gradient of the outer optimizer, which is the sum of the parameter changes of all replicas.
+	outerSums []tensor.Grad // outerSums holds each parameter's part of the outer optimizer's gradient.
 	state     *meanState
 	streams   []philox.Stream // the random numbers for stochastic rounding, per local lane
-	// largest holds, for each lane, the magnitude of each parameter's move and of each part of the optimizer state. The
-	// entries are the bits of float32s.
-	largest    []int32
-	stats      []int32     // (lanes, words per lane)
-	laneTotals []float64   // (lanes, Layout.Totals)
+	// largest holds the magnitudes from which the ranks choose the scales of their integer sums. Each replica has one
+	// entry for the change of each parameter, and one for each part of the optimizer state. The entries are float32 bit
+	// patterns.
+	largest []int32
+	// stats is the buffer that Stats returns. It has one row of statistics for each lane (a slice of the batch).
+	stats []int32
+	// laneTotals accumulates the losses and metrics of the round. It has one row of Layout.Totals numbers for each lane
+	// (a slice of the batch).
+	laneTotals []float64
 	sums       []float64   // the running statistics, summed over all lanes
-	sum        tensor.Grad // a temporary of add, kept here to avoid an allocation
+	sum        tensor.Grad // sum is a temporary variable of the method add. It is kept here to avoid an allocation.
 	rounding   tensor.Rounding
 	rounder    quant.Rounder
 	share      func(words []int32) error
@@ -108,7 +114,7 @@ func (r *Replicas) Step(b *Batch) error {
 			return err
 		}
 	}
-	if b.Len() == 0 { // At the end of an epoch, some lanes may have no records left. The update is counted all the same.
+	if b.Len() == 0 { // At the end of an epoch, a lane may have no records left. The empty step still counts as an update.
 		t.opt.Updates[0]++
 		return nil
 	}

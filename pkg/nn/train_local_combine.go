@@ -20,9 +20,9 @@ func (r *Replicas) largestOf(lane int) []int32 {
 	return r.largest[lane*n:][:n]
 }
 
-// unit returns the real value that the integer 1 represents in a sum over all lanes, for a sum of the given bit width.
-// i selects the tensor, and is an index into largestOf. The unit is derived from the largest magnitude in any lane, so
-// all ranks get the same value.
+// unit returns the quantization step for summing one tensor over all replicas, as integers of the given bit width. i is
+// the tensor's index in the result of largestOf. The step is derived from the tensor's largest magnitude in any
+// replica, so all ranks get the same value.
 func (r *Replicas) unit(i, bits int) (float64, error) {
 	var largest int32
 	for lane := range r.t.plan.g.Spec.Lanes {
@@ -38,8 +38,11 @@ func (r *Replicas) unit(i, bits int) (float64, error) {
 	return quant.Unit(max(float64(top), math.Ldexp(1, training.LowestExponent)), bits, r.t.plan.g.Spec.Lanes), nil
 }
 
-// add adds one tensor of each local lane to the sum to, converting it to integers in exact arithmetic. The tensor
-// begins at element from of each slice in lanes, and i is the index of its magnitude in largestOf.
+// add sums one tensor over the replicas that this rank has trained, and adds the result to the accumulator to. In exact
+// arithmetic, it first converts each replica's values to integers.
+//
+// lanes holds one array for each replica, and the tensor begins at offset from in each array. i is the tensor's index
+// in the result of largestOf.
 func (r *Replicas) add(to tensor.Grad, i, bits int, lanes [][]float32, from int) error {
 	unit, err := r.unit(i, bits)
 	if err != nil {
@@ -58,8 +61,8 @@ func (r *Replicas) add(to tensor.Grad, i, bits int, lanes [][]float32, from int)
 	return nil
 }
 
-// mean converts sums back to float32, and stores the mean over all lanes in dst. sums must hold the result of add for
-// the same i and bits, summed over all ranks.
+// mean converts the integer sums of one tensor back to float32, and stores the mean over all replicas in dst. The sums
+// must come from the method add, called with the same tensor index and bit width, and must have been all-reduced.
 func (r *Replicas) mean(dst []float32, sums []int32, i, bits int) error {
 	unit, err := r.unit(i, bits)
 	if err == nil {
@@ -203,7 +206,8 @@ func (r *Replicas) update() error {
 		prm := &p.g.Params[j]
 		g, w := r.outerSums[j].Float, t.params.Flat[prm.Offset:][:prm.Size()]
 		if p.g.Spec.Exact {
-			g = r.moves[0][:prm.Size()] // The first lane's move is no longer needed, so reuse its memory.
+			// The parameter change of the first replica is no longer needed, so reuse its memory for the mean gradient.
+			g = r.moves[0][:prm.Size()]
 			if err := r.mean(g, r.outerSums[j].Int, j, p.g.Spec.SumBits()); err != nil {
 				return err
 			}

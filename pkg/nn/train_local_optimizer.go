@@ -22,10 +22,12 @@ import (
 // With Local.Restart, those factors are the only optimizer state that survives a round. Every lane then computes its
 // second moments from them, and sets the rest of its optimizer state to zero.
 type meanState struct {
-	t       *Trainer
-	parts   []graph.StatePart
-	roots   []float32   // the averaged factors of the second moments; nil unless optimizers restart
-	lanes   [][]float32 // per local lane: its optimizer state at the end of its round
+	t     *Trainer
+	parts []graph.StatePart
+	// roots holds the optimizer's second moments, averaged over the replicas and compressed to row and column factors.
+	// It is nil unless the optimizer restarts in every round.
+	roots   []float32
+	lanes   [][]float32 // lanes holds the final optimizer state of each replica that this rank has trained in the round.
 	buckets []Bucket
 	slots   [][]float32 // a buffer for the result of slotsOf
 }
@@ -91,8 +93,8 @@ func (m *meanState) slotsOf(j int) [][]float32 {
 	return m.slots
 }
 
-// keep saves the optimizer's current state as the result of local lane i. Unless optimizers restart, it normalizes that
-// state in place, so the caller must restore the optimizer afterwards.
+// keep saves the optimizer's current state as the final state of this rank's i-th replica. Unless the optimizer
+// restarts in every round, keep normalizes the state in place, so the caller must restore the optimizer afterwards.
 func (m *meanState) keep(i int) {
 	plan := m.t.plan.g
 	for _, j := range plan.Order {
@@ -109,7 +111,8 @@ func (m *meanState) keep(i int) {
 	}
 }
 
-// measure writes the magnitude of each part of the optimizer state of local lane i to ranges, as the bits of a float32.
+// measure computes the magnitude of each part of the optimizer state of this rank's i-th replica. It stores the
+// magnitudes in ranges, as float32 bit patterns.
 func (m *meanState) measure(i int, ranges []int32) {
 	for k, p := range m.parts {
 		top := quant.Range(m.t.grad.Eng, m.lanes[i][p.At:][:len(p.Sums)], p.Width, m.t.plan.g.Spec.Lanes)

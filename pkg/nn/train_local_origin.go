@@ -43,7 +43,7 @@ type idleRows []idleTable
 type idleTable struct {
 	number int
 	param  *graph.Param
-	used   []bool // per row
+	used   []bool // used marks the rows of the table that have been looked up.
 }
 
 // newIdleRows returns a tracker for the plan's sparse embedding tables. It tracks no tables unless the optimizer

@@ -43,8 +43,8 @@ func (t *Trainer) refreshDerived(channels graph.Channels) error {
 	return err
 }
 
-// load copies the tensors from into the views to, which include the frozen parameters, and then refreshes the data
-// derived from those.
+// load copies a set of tensors into the trainer's own tensors, which must include the frozen parameters. It then
+// rebuilds the data that are derived from the frozen parameters, such as their int8 form.
 func (t *Trainer) load(to, from []Tensor) error {
 	channels, err := t.plan.g.Precision().ReadChannels(from)
 	if err != nil {
@@ -132,7 +132,8 @@ func (t *Trainer) state(frozen bool) []Tensor {
 // RestoreBuffers returns views of the state, so that a checkpoint can be read directly into them and passed to SetState
 // without a second copy in memory. The state is undefined from this call until SetState has succeeded.
 func (t *Trainer) RestoreBuffers() []Tensor {
-	// Call Init now if it is needed. Otherwise SetState would call it, and overwrite what was read into the views.
+	// If the frozen parameters must be reset, call Init now. Otherwise SetState would call Init later, and overwrite
+	// the checkpoint that the caller has read into the returned tensors.
 	if !t.frozen.initial {
 		t.Init()
 	}
@@ -176,8 +177,8 @@ func (t *Trainer) SetState(from []Tensor) error {
 	return err
 }
 
-// setState loads a training state that either includes the frozen parameters, or has their hash in their place. In the
-// second case, the hash must match this plan's frozen parameters.
+// setState loads a training state. The state either includes the frozen parameters, or only a hash of them. A hash must
+// match the frozen parameters of this trainer's plan.
 func (t *Trainer) setState(from []Tensor) error {
 	i := slices.IndexFunc(from, func(f Tensor) bool { return f.Name == frozenName })
 	if i < 0 {

@@ -17,8 +17,8 @@ import (
 // above a third, because a third of an attention layer's bias has a gradient of 0, apart from rounding errors.
 const maxUnderflow = 0.5
 
-// smallRow selects the rows that the underflow check ignores in a parameter with one row per token: those below this
-// fraction of the largest gradient.
+// smallRow is a threshold for parameters that have one row per token. The underflow check ignores a row whose gradient
+// is below this fraction of the parameter's largest gradient.
 //
 // The gradient of a token other than the target is proportional to the token's probability. Most rows of a trained
 // language model therefore underflow, but they have nothing to learn from the batch anyway. Badly scaled inputs are
@@ -44,7 +44,7 @@ func (t *Trainer) Underflow(b *Batch) (string, error) {
 		g := views[j].Float
 		top := t.grad.Eng.MaxAbs(g)
 		if !graph.Finite(top) {
-			return "", nil // Commit will report the gradient that is not finite.
+			return "", nil // Do not warn about a NaN or infinite gradient here, because Commit will report it as an error.
 		}
 		// Rounding to nearest loses every element below half of the integer step size. Stochastic rounding preserves
 		// small elements on average, but an element that is rounded to 0 in 63 of 64 steps is mostly noise.

@@ -202,7 +202,7 @@ func sumOnce(ctx context.Context, r *allreduce.Ring, n int) error {
 	if err := r.SumFloat32(ctx, floats); err != nil {
 		return err
 	}
-	ranks := r.Size() * (r.Size() + 1) / 2 // 1 + 2 + … + size
+	ranks := r.Size() * (r.Size() + 1) / 2 // Compute the sum 1 + 2 + … + n, where n is the number of ranks.
 	for i := range n {
 		if want := int32(ranks * (i + 1)); ints[i] != want || floats[i] != float32(want) {
 			return fmt.Errorf("element %d is %d and %g, want %d", i, ints[i], floats[i], want)

@@ -89,8 +89,9 @@ func (x *Revocation) GetKeepSerial() string {
 	return ""
 }
 
-// RevokeRequest revokes the certificates with the common name in name, except for the certificate with the serial
-// number keep_serial. It replaces any earlier revocation of the same name.
+// RevokeRequest revokes all certificates of one user or machine, which is identified by the certificates' common name
+// (CN). One certificate can be exempted through keep_serial. The request replaces any earlier revocation of the same
+// name.
 type RevokeRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`

@@ -29,7 +29,8 @@ type AddDataRequest struct {
 	// The name of the dataset. It has 1 to 63 characters from a-z, 0-9, '-', '_' and '.', and starts with a letter or
 	// digit.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// The ID of a file list that the Go client (pkg/client) has uploaded. Other clients set upload instead.
+	// The ID of the list of files that the Go client (pkg/client) has uploaded. Other clients list their files in the
+	// "upload" field instead.
 	DataRoot string `protobuf:"bytes,2,opt,name=data_root,json=dataRoot,proto3" json:"data_root,omitempty"`
 	// The uploaded files, with their paths within the dataset.
 	Upload *Upload `protobuf:"bytes,3,opt,name=upload,proto3" json:"upload,omitempty"`

@@ -76,13 +76,14 @@ func (x *PollFeedRequest) GetLease() uint64 {
 
 type PollFeedResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The job accepts the batches for the steps from next to until - 1. The value of next decreases if the job returns to
-	// an earlier step.
+	// The first step for which the job needs a batch. The job accepts the batches for the half-open range of steps [next,
+	// until). The value decreases if the job returns to an earlier step.
 	Next  int64 `protobuf:"varint,1,opt,name=next,proto3" json:"next,omitempty"`
 	Until int64 `protobuf:"varint,2,opt,name=until,proto3" json:"until,omitempty"`
-	// The hex digest of the batch for step next - 1. It is empty if next is 0.
+	// The hex digest of the batch that precedes the requested range of steps. It is empty if the range starts at step 0.
 	LastSha256 string `protobuf:"bytes,3,opt,name=last_sha256,json=lastSha256,proto3" json:"last_sha256,omitempty"`
-	// The hex hash chain over all batches before step next. It is empty if next is 0, or if the chain is unknown.
+	// A running hash, in hex, over all batches that precede the requested range of steps. It is empty if the range starts
+	// at step 0, or if the hash is unknown.
 	BatchesSha256 string `protobuf:"bytes,4,opt,name=batches_sha256,json=batchesSha256,proto3" json:"batches_sha256,omitempty"`
 	// The free space in the job's batch buffer. While fewer bytes than this are in flight, the client may start another
 	// Append without waiting for the earlier calls to return. Coordinators of release 0.8 send 0.
@@ -179,8 +180,8 @@ type AppendBatchesRequest struct {
 	Data       []byte `protobuf:"bytes,6,opt,name=data,proto3" json:"data,omitempty"`
 	// The lease from SubmitResponse, a token that identifies the caller as the client that controls the job.
 	Lease uint64 `protobuf:"varint,7,opt,name=lease,proto3" json:"lease,omitempty"`
-	// The hex hash chain over all batches up to and including the shard's last batch. It is empty if the chain is
-	// unknown.
+	// A running hash, in hex, over all of the job's batches up to and including the last one in this upload. It is empty
+	// if the hash is unknown.
 	BatchesSha256 string `protobuf:"bytes,8,opt,name=batches_sha256,json=batchesSha256,proto3" json:"batches_sha256,omitempty"`
 	// The CRC-32C of the shard. It is used if file.sha256 is empty.
 	Crc32C        uint32 `protobuf:"fixed32,9,opt,name=crc32c,proto3" json:"crc32c,omitempty"`
@@ -329,7 +330,7 @@ type AwaitBatchesRequest struct {
 	Saving bool `protobuf:"varint,5,opt,name=saving,proto3" json:"saving,omitempty"`
 	// How many milliseconds the calling worker has spent waiting for Feed.Read since its last call.
 	ReadWaitMs int64 `protobuf:"varint,6,opt,name=read_wait_ms,json=readWaitMs,proto3" json:"read_wait_ms,omitempty"`
-	// The hex hash chain over all batches before step.
+	// A running hash, in hex, over the batches of all steps that the workers have already run.
 	BatchesSha256 string `protobuf:"bytes,7,opt,name=batches_sha256,json=batchesSha256,proto3" json:"batches_sha256,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -416,9 +417,9 @@ func (x *AwaitBatchesRequest) GetBatchesSha256() string {
 
 type AwaitBatchesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The batches of all steps before this step are stored and can be read.
+	// The first step whose batch has not been stored yet. The batches of all earlier steps can be read.
 	Stored int64 `protobuf:"varint,1,opt,name=stored,proto3" json:"stored,omitempty"`
-	// The workers must call Await again before they run this step. It is at most stored.
+	// The first step that the workers may not run without calling Await again. It never exceeds the "stored" field.
 	Until int64 `protobuf:"varint,2,opt,name=until,proto3" json:"until,omitempty"`
 	// True if the workers must save a durable checkpoint, so that used batches can be deleted to free space for new ones.
 	Checkpoint    bool `protobuf:"varint,3,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`

@@ -40,11 +40,11 @@ type FeedClient interface {
 	// Poll returns the range of batches that the client should send next. If the job accepts no batches at the moment, it
 	// waits briefly before returning. Call it at least every ten seconds, or the client is considered disconnected.
 	Poll(ctx context.Context, in *PollFeedRequest, opts ...grpc.CallOption) (*PollFeedResponse, error)
-	// Append stores a shard of consecutive batches on a quorum of the coordinators. Shards are committed in the order of
-	// their steps.
+	// Append stores a shard (a file of consecutive batches) on a quorum of the coordinators. Shards are committed in the
+	// order of their steps.
 	//
-	// If it returns ABORTED, call Poll again. It also returns ABORTED while the coordinators' blob stores are full, which
-	// Job.wait then shows.
+	// If Append returns ABORTED, call Poll again. One cause of ABORTED is that the coordinators' blob stores are full, in
+	// which case Job.wait reports that the job is waiting for disk space.
 	Append(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[AppendBatchesRequest, AppendBatchesResponse], error)
 	// Await returns the step up to which the workers may train. The worker of rank 0 calls it. If the next batch has not
 	// arrived yet, it waits briefly before returning.
@@ -133,11 +133,11 @@ type FeedServer interface {
 	// Poll returns the range of batches that the client should send next. If the job accepts no batches at the moment, it
 	// waits briefly before returning. Call it at least every ten seconds, or the client is considered disconnected.
 	Poll(context.Context, *PollFeedRequest) (*PollFeedResponse, error)
-	// Append stores a shard of consecutive batches on a quorum of the coordinators. Shards are committed in the order of
-	// their steps.
+	// Append stores a shard (a file of consecutive batches) on a quorum of the coordinators. Shards are committed in the
+	// order of their steps.
 	//
-	// If it returns ABORTED, call Poll again. It also returns ABORTED while the coordinators' blob stores are full, which
-	// Job.wait then shows.
+	// If Append returns ABORTED, call Poll again. One cause of ABORTED is that the coordinators' blob stores are full, in
+	// which case Job.wait reports that the job is waiting for disk space.
 	Append(grpc.ClientStreamingServer[AppendBatchesRequest, AppendBatchesResponse]) error
 	// Await returns the step up to which the workers may train. The worker of rank 0 calls it. If the next batch has not
 	// arrived yet, it waits briefly before returning.

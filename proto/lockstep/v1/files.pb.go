@@ -164,8 +164,8 @@ type MissingRequest struct {
 	// True if the files are checkpoints or models. A coordinator accepts these even if it does not accept uploads of
 	// data.
 	Output bool `protobuf:"varint,2,opt,name=output,proto3" json:"output,omitempty"`
-	// True if the caller will repeat the upload should a later call fail with DataMissing. The coordinator can then
-	// postpone verifying the files that it already has until it uses them.
+	// True if the caller promises to upload the files again whenever a later call reports them as missing (DataMissing).
+	// The coordinator then need not verify its existing copies now, and can postpone that until it uses them.
 	Resends       bool `protobuf:"varint,3,opt,name=resends,proto3" json:"resends,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -304,8 +304,9 @@ func (*SendResponse) Descriptor() ([]byte, []int) {
 
 type CheckRoomResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// True if there is so much free disk space that the preprocessed shards of a table of this size will almost certainly
-	// fit. The client then need not read the table to estimate SubmitRequest.table_bytes.
+	// True if disk space is so plentiful that an uploaded table will almost certainly also fit once it has been
+	// preprocessed. The client then need not read the table to estimate its preprocessed size
+	// (SubmitRequest.table_bytes).
 	Ample         bool `protobuf:"varint,1,opt,name=ample,proto3" json:"ample,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -350,7 +351,8 @@ func (x *CheckRoomResponse) GetAmple() bool {
 
 type FetchRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The files to download. Each file is sent starting at the byte offset in its have field.
+	// The files to download. Each file is sent from the byte offset FilePart.have on, so that an interrupted download can
+	// resume.
 	Files []*FilePart `protobuf:"bytes,1,rep,name=files,proto3" json:"files,omitempty"`
 	// If true, the server also sends files that it is still receiving, and waits for their remaining bytes. The caller
 	// must verify such files itself. ABORTED means that the bytes sent so far were wrong, and that the server is
@@ -410,11 +412,13 @@ type Upload struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The uploaded files, in any order.
 	Files []*UploadFile `protobuf:"bytes,1,rep,name=files,proto3" json:"files,omitempty"`
-	// The absolute directory that relative paths start from, both in files and in the job file. The default is "/". It
-	// matters only if some paths are absolute or begin with "..". It must be empty for a dataset.
+	// The absolute directory against which relative paths are resolved, both in this message's list of files and in the
+	// job file. The default is "/". It matters only if some paths are absolute or begin with "..". It must be empty for a
+	// dataset.
 	Root string `protobuf:"bytes,2,opt,name=root,proto3" json:"root,omitempty"`
-	// An alternative to files for a list that is too large for one message. It identifies an uploaded file that contains
-	// a JSON array. Each element has the fields of UploadFile, with sha256 in hex.
+	// If the list of files is too large for one message, upload the list as a JSON file, and identify that file here
+	// instead of setting the "files" field. The JSON is an array whose elements have the fields of UploadFile, with
+	// sha256 in hex.
 	List          *FilePart `protobuf:"bytes,3,opt,name=list,proto3" json:"list,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -293,9 +293,9 @@ func (x *RemoveResponse) GetUnaware() bool {
 
 type BackupRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// True if the caller ignores unknown fields when it parses the backup. If false, the backup uses a form that strict
-	// parsers of earlier releases can read: the gzip content is only an index of the jobs, and the full state is stored
-	// in the gzip headers. Restore accepts both forms.
+	// True if the caller's parser ignores unknown fields in the backup. If false, the backup is written so that the
+	// strict parsers of earlier releases can read it: the compressed content is only an index of the jobs, and the full
+	// state is stored in the gzip headers. Restore accepts both forms.
 	IgnoresUnknownFields bool `protobuf:"varint,1,opt,name=ignores_unknown_fields,json=ignoresUnknownFields,proto3" json:"ignores_unknown_fields,omitempty"`
 	unknownFields        protoimpl.UnknownFields
 	sizeCache            protoimpl.SizeCache
@@ -755,7 +755,8 @@ func (x *StateRequest) GetDigest() bool {
 type StateResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// The coordinator's protocol version, in the same form as Hello.edition.
+	// The version of the protocol between coordinators and workers that this coordinator uses. Workers report the same
+	// kind of number in Hello.edition.
 	Edition uint32 `protobuf:"varint,2,opt,name=edition,proto3" json:"edition,omitempty"`
 	// The index of the last Raft log entry that the coordinator has applied.
 	Applied uint64 `protobuf:"varint,3,opt,name=applied,proto3" json:"applied,omitempty"`
@@ -780,10 +781,11 @@ type StateResponse struct {
 	Backlog *Backlog `protobuf:"bytes,13,opt,name=backlog,proto3" json:"backlog,omitempty"`
 	// The ID of the coordinator's cluster. It is empty until the coordinator has learned the ID.
 	ClusterId string `protobuf:"bytes,14,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	// The newest version of the Raft log format that this coordinator can read. A value of 0 means the same as
-	// log_version.
+	// The newest version of the Raft log format that this coordinator can read. If it is 0, assume the version in the
+	// "log_version" field.
 	NewestLogVersion uint32 `protobuf:"varint,15,opt,name=newest_log_version,json=newestLogVersion,proto3" json:"newest_log_version,omitempty"`
-	// True if failure describes a stalled loop in the coordinator, rather than a problem with writing the log.
+	// True if the problem reported in the "failure" field is that one of the coordinator's loops has stalled, and not
+	// that the Raft log cannot be written.
 	Stalled       bool `protobuf:"varint,16,opt,name=stalled,proto3" json:"stalled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -393,7 +393,7 @@ type AnnounceResponse struct {
 	// True if an earlier submission of the same request with the same files has a result that was not collected yet. In
 	// that case, skip the upload and call Jobs.Submit directly.
 	HasResult bool `protobuf:"varint,2,opt,name=has_result,json=hasResult,proto3" json:"has_result,omitempty"`
-	// True if the job's files have arrived and the cluster has started to prepare the job that Jobs.Submit sent.
+	// True if the upload is complete, and the cluster has started to preprocess the job's data.
 	Preparing     bool `protobuf:"varint,3,opt,name=preparing,proto3" json:"preparing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -454,7 +454,7 @@ type WithdrawRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The request_id of the SubmitRequest.
 	RequestId string `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
-	// If true, a job that was submitted with detach is not withdrawn once all of its files have arrived.
+	// If true, a job that was submitted with SubmitRequest.detach is withdrawn only while its upload is incomplete.
 	OnlyUpload    bool `protobuf:"varint,2,opt,name=only_upload,json=onlyUpload,proto3" json:"only_upload,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -814,9 +814,11 @@ type SubmitRequest struct {
 	// A low estimate of the size of the job's table after preprocessing, or 0 if it is unknown. Uploads.CheckRoom uses it
 	// to estimate the disk space that the job needs.
 	TableBytes int64 `protobuf:"varint,61,opt,name=table_bytes,json=tableBytes,proto3" json:"table_bytes,omitempty"`
-	// If true, the cluster prepares and queues the job even if this call ends first. In a request to Uploads.CheckRoom,
-	// it means that the client calls Pending.Announce, which then keeps the disk space reserved. Coordinators of release
-	// 0.9 ignore this field.
+	// If true, the cluster prepares and queues the job even if the client disconnects before this call returns.
+	//
+	// The field has a different meaning in a request to Uploads.CheckRoom. There it promises that the client sends
+	// heartbeats with Pending.Announce, which keep the disk space reserved. Coordinators of release 0.9 ignore this
+	// field.
 	Detach bool `protobuf:"varint,62,opt,name=detach,proto3" json:"detach,omitempty"`
 	// If true, the job pauses after each epoch until its owner decides whether to continue. See the Supervision service.
 	Supervised    bool           `protobuf:"varint,30,opt,name=supervised,proto3" json:"supervised,omitempty"`
@@ -824,21 +826,23 @@ type SubmitRequest struct {
 	// A key that lets a restarted client get its job back. If it is set, the request attaches to a matching unfinished
 	// job instead of queueing a new one.
 	//
-	// A job matches if it has the same owner, attach_key, data and value of supervised, and the same job file after
-	// overrides and defaults have been applied. Only workers.min, workers.max and workers.prefer may differ. The job must
-	// also have lost its client; see WatchRequest.attends.
+	// A job matches if it has the same owner, the same data, the same values in the "attach_key" and "supervised" fields,
+	// and the same job file after overrides and defaults have been applied. Only workers.min, workers.max and
+	// workers.prefer may differ. The job must also have lost its client; see WatchRequest.attends.
 	//
-	// A job no longer matches once there is a later job for the same request that has been collected, or that has a
-	// different scaling plan or a different value of supervised.
+	// A job stops matching once the same request has queued a later job, if that job's result has been collected, or if
+	// that job differs in its scaling plan or in the "supervised" field.
 	AttachKey string `protobuf:"bytes,31,opt,name=attach_key,json=attachKey,proto3" json:"attach_key,omitempty"`
-	// If true, and the newest job that matches attach_key was cancelled, that job is resumed from its checkpoint. The
-	// resumed job uses this request's value of supervised.
+	// If true, and the newest job that matches this request's attach_key was cancelled, that job is resumed from its
+	// checkpoint. Whether the resumed job pauses for callbacks is decided by this request's "supervised" field.
 	ResumeCancelled bool `protobuf:"varint,32,opt,name=resume_cancelled,json=resumeCancelled,proto3" json:"resume_cancelled,omitempty"`
 	// If true, the client can fetch the optimizer's state, and Supervision.Weights includes it.
 	//
-	// A job that is not supervised then waits after its last epoch and offers only the optimizer's state. It ends once
-	// the owner has sent a decision or has not polled for 30 seconds. If the client has a lease, the job stores the state
-	// instead of waiting (see Job.optimizer_sha256), unless one of its workers runs release 0.8.
+	// A job without callbacks (see the "supervised" field) then pauses after its last epoch, so that the client can
+	// download the optimizer's state. The job ends once the client has sent a decision or has not polled for 30 seconds.
+	//
+	// If the client has a lease (see wants_lease), the job stores the state instead of pausing, unless one of its workers
+	// runs release 0.8. See Job.optimizer_sha256.
 	WithOptimizer bool `protobuf:"varint,40,opt,name=with_optimizer,json=withOptimizer,proto3" json:"with_optimizer,omitempty"`
 	// True if the caller will stream the training batches through the Feed service. A job file with the feed field is
 	// rejected unless this is set.
@@ -849,15 +853,18 @@ type SubmitRequest struct {
 	// If set, the job runs only its first few steps, to measure its speed. Coordinators of release 0.8 ignore this field
 	// and do not set SubmitResponse.benchmark.
 	Benchmark *Benchmark `protobuf:"bytes,50,opt,name=benchmark,proto3" json:"benchmark,omitempty"`
-	// If true, the response includes a lease. The caller must send that lease with later requests for the job, and call
-	// Calls.Collect once it has saved the result. With attach_key, the request can then also attach to a job that has
-	// succeeded but has not been collected.
+	// If true, the response includes a lease, a token that identifies the caller as the client that controls the job. The
+	// caller must send the lease with later requests for the job, and call Calls.Collect once it has saved the result. If
+	// attach_key is set too, the request can also attach to a job that has succeeded but whose result has not been
+	// collected.
 	WantsLease bool `protobuf:"varint,34,opt,name=wants_lease,json=wantsLease,proto3" json:"wants_lease,omitempty"`
-	// A digest of the job as it was before the caller replaced "machines: all" with a concrete number of machines. Set it
-	// together with attach_key, so that a repeated request can find this job even if the cluster has changed. See
+	// A job can ask for all available machines with "machines: all", which the client replaces by a concrete number
+	// before it submits the job. This field is a digest of the job before that replacement. Set it together with
+	// attach_key, so that a repeated request can find this job even if the cluster's size has changed. See
 	// SurveyRequest.call_digest.
 	CallDigest string `protobuf:"bytes,35,opt,name=call_digest,json=callDigest,proto3" json:"call_digest,omitempty"`
-	// The override with which the caller replaced "machines: all". It is set together with call_digest.
+	// The override, of the form "path=value", with which the client replaced the job's "machines: all" by a concrete
+	// number. It is set together with call_digest.
 	ScaleOverride string `protobuf:"bytes,36,opt,name=scale_override,json=scaleOverride,proto3" json:"scale_override,omitempty"`
 	// If set, this job continues the training of an earlier job.
 	Follows       *Follows `protobuf:"bytes,38,opt,name=follows,proto3" json:"follows,omitempty"`
@@ -1066,7 +1073,7 @@ func (x *SubmitRequest) GetFollows() *Follows {
 // ended more than an hour ago.
 type Follows struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The earlier job's Job.reference.
+	// The unique identifier of the earlier job, from its Job.reference field.
 	Reference string `protobuf:"bytes,1,opt,name=reference,proto3" json:"reference,omitempty"`
 	// The number of complete epochs that were trained before the new job.
 	Epochs int32 `protobuf:"varint,2,opt,name=epochs,proto3" json:"epochs,omitempty"`
@@ -1259,8 +1266,8 @@ type SubmitResponse struct {
 	Lease uint64 `protobuf:"varint,5,opt,name=lease,proto3" json:"lease,omitempty"`
 	// True if the request has attached to a job that has already succeeded.
 	Finished bool `protobuf:"varint,6,opt,name=finished,proto3" json:"finished,omitempty"`
-	// True if the cluster has honored SubmitRequest.follows and StepCallbacks.scaled. These fields require all
-	// coordinators to run release 0.10 or newer.
+	// True if the cluster supports the request fields SubmitRequest.follows and StepCallbacks.scaled, and so has not
+	// ignored them. That requires all coordinators to run release 0.10 or newer.
 	KnowsFollows  bool `protobuf:"varint,7,opt,name=knows_follows,json=knowsFollows,proto3" json:"knows_follows,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1354,10 +1361,10 @@ func (x *SubmitResponse) GetKnowsFollows() bool {
 
 type ListRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// If true, the response may hold only the oldest jobs, and next points to the following page. Use this for clusters
-	// with a long history, whose jobs do not fit into one message.
+	// If true, the response may be only one page of the job list, oldest jobs first. ListResponse.next then points to the
+	// following page. Use this for clusters with a long history, whose jobs do not fit into one message.
 	Paged bool `protobuf:"varint,1,opt,name=paged,proto3" json:"paged,omitempty"`
-	// The value of next from the previous response, or 0 to start with the oldest job.
+	// The page token from the previous response (ListResponse.next), or 0 to start with the oldest job.
 	After uint64 `protobuf:"varint,2,opt,name=after,proto3" json:"after,omitempty"`
 	// If true, archived jobs are left out.
 	Recent bool `protobuf:"varint,3,opt,name=recent,proto3" json:"recent,omitempty"`
@@ -1428,7 +1435,7 @@ func (x *ListRequest) GetWithoutSpec() bool {
 type ListResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Jobs  []*Job                 `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"`
-	// The value to pass as after in order to get the next page, or 0 if there are no more jobs.
+	// The token for the next page, to be passed as ListRequest.after. It is 0 if there are no more jobs.
 	Next uint64 `protobuf:"varint,2,opt,name=next,proto3" json:"next,omitempty"`
 	// The number of archived jobs in the cluster.
 	Archived      int64 `protobuf:"varint,3,opt,name=archived,proto3" json:"archived,omitempty"`
@@ -1862,7 +1869,8 @@ type WatchRequest struct {
 	JobId string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	// Only the metrics of steps after this global step are sent. If it is 0, all stored steps are sent.
 	AfterStep int64 `protobuf:"varint,2,opt,name=after_step,json=afterStep,proto3" json:"after_step,omitempty"`
-	// The number of entries of Job.rollbacks that the caller had already seen when it computed after_step.
+	// The number of rollbacks (entries of Job.rollbacks) that the caller has already seen and accounted for in
+	// after_step.
 	Rollbacks int32 `protobuf:"varint,3,opt,name=rollbacks,proto3" json:"rollbacks,omitempty"`
 	// If true, Job.spec_yaml is left out.
 	WithoutSpec bool `protobuf:"varint,4,opt,name=without_spec,json=withoutSpec,proto3" json:"without_spec,omitempty"`
@@ -2296,8 +2304,8 @@ type DownloadResponse struct {
 	// The length of the whole file in bytes. It is set only in the first message that has data. Empty messages may
 	// precede that message while the coordinator verifies the model.
 	TotalBytes int64 `protobuf:"varint,2,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"`
-	// The hex SHA-256 of the file, sent together with total_bytes. It is empty for the complete, self-contained model,
-	// whose hash is Job.weights_sha256.
+	// The hex SHA-256 of the file, sent in the same message as total_bytes. It is empty if the file is the complete
+	// model, because that hash is already available as Job.weights_sha256.
 	Sha256        string `protobuf:"bytes,3,opt,name=sha256,proto3" json:"sha256,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2406,7 +2414,7 @@ type DescribeResponse struct {
 	// An evaluation of the model on the test data, as the JSON form of the Go type model.Examination. It is empty unless
 	// the job has succeeded.
 	Examination []byte `protobuf:"bytes,2,opt,name=examination,proto3" json:"examination,omitempty"`
-	// The reason why examination is empty even though the job has succeeded.
+	// If the job has succeeded but the response contains no evaluation of its model, the reason why.
 	Problem       string `protobuf:"bytes,3,opt,name=problem,proto3" json:"problem,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2617,8 +2625,8 @@ type Job struct {
 	Baseline map[string]float64 `protobuf:"bytes,34,rep,name=baseline,proto3" json:"baseline,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
 	// The labels that a worker must have to train this job. They include the labels that its named dataset requires.
 	Labels []string `protobuf:"bytes,35,rep,name=labels,proto3" json:"labels,omitempty"`
-	// True if the job succeeded long ago and has been archived. Its history then has only the epochs that describe its
-	// model.
+	// True if the job succeeded long ago and has been archived. The results of most epochs are then dropped from the
+	// "history" field, which keeps only the epochs that describe the final model.
 	Archived bool `protobuf:"varint,36,opt,name=archived,proto3" json:"archived,omitempty"`
 	// An identifier that requests accept instead of the job's ID. An ID may be reused if the cluster is restored to a
 	// state from before this job was submitted. A request with the reference then fails with NOT_FOUND instead of
@@ -2627,10 +2635,11 @@ type Job struct {
 	// For a running job whose client streams its batches, a description of the bottleneck, such as "waits 40% of the time
 	// for the loader".
 	FeedLimit string `protobuf:"bytes,38,opt,name=feed_limit,json=feedLimit,proto3" json:"feed_limit,omitempty"`
-	// What the job is waiting for, if it is one of the kinds in Wait.Kind. Coordinators of release 0.8 set only reason.
+	// What the job is waiting for, in machine-readable form. It is set only for the causes that Wait.Kind lists.
+	// Coordinators of release 0.8 do not set it, and give only the text in the "reason" field.
 	Wait *Wait `protobuf:"bytes,39,opt,name=wait,proto3" json:"wait,omitempty"`
-	// True if another client has taken over the job from the caller. It is set only by Jobs.Watch, and only if the
-	// request has attends.
+	// True if another client has taken over the job from the caller. Only Jobs.Watch sets it, and only for a caller that
+	// has set WatchRequest.attends.
 	Replaced bool `protobuf:"varint,40,opt,name=replaced,proto3" json:"replaced,omitempty"`
 	// The hex SHA-256 of the optimizer's final state, a safetensors file. It is set if the job has succeeded and the
 	// coordinators store that state, which requires SubmitRequest.with_optimizer and SubmitRequest.wants_lease.
@@ -2641,9 +2650,9 @@ type Job struct {
 	// The losses and metrics of the trained model. For a succeeded job, they are those of the last epoch, or of the best
 	// epoch if the job restores the best weights. The epoch is -1 if the model kept its initial weights.
 	//
-	// Until the job has succeeded, this is the epoch that would provide the model if the job ended now, and it is not set
-	// before the first epoch has finished. Unlike the entries of history, it always includes the job's refit_steps.
-	// Leaders of release 0.9 or older do not set this field.
+	// Until the job has succeeded, this is the epoch that would provide the model if the job ended now. It is not set
+	// before the first epoch has finished. Its refit_steps field is always filled in, which is not so for the entries of
+	// Job.history. Leaders of release 0.9 or older do not set this field.
 	Result *EpochResult `protobuf:"bytes,43,opt,name=result,proto3" json:"result,omitempty"`
 	// True if the client that submitted the job has confirmed that it has saved the result, or if another job continues
 	// the training. A plain download does not set it. Leaders of release 0.10 or older do not set it either.

@@ -193,8 +193,8 @@ type ExamineRequest struct {
 	ModelSha256 string `protobuf:"bytes,3,opt,name=model_sha256,json=modelSha256,proto3" json:"model_sha256,omitempty"`
 	// The length of the model file in bytes, or 0 if the coordinators do not have the file.
 	ModelBytes int64 `protobuf:"varint,4,opt,name=model_bytes,json=modelBytes,proto3" json:"model_bytes,omitempty"`
-	// If the coordinators store the model without the frozen weights of its base model, the smaller file that they have
-	// instead.
+	// The coordinators may store a fine-tuned model without the frozen weights of its base model. This field then
+	// identifies that smaller file.
 	Delta         *FilePart `protobuf:"bytes,5,opt,name=delta,proto3" json:"delta,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -90,8 +90,9 @@ type SurveyRequest struct {
 	// If true, the speed of the network links is measured, unless that was done within the last hour. Measuring takes up
 	// to 15 seconds.
 	Probe bool `protobuf:"varint,3,opt,name=probe,proto3" json:"probe,omitempty"`
-	// Set attach_key, call_digest and resume_cancelled to the values of the SubmitRequest that will follow. If that
-	// request could attach to an existing job with the same call_digest, the response returns that job in earlier_job_id.
+	// These three fields let a restarted client find its earlier job. Set attach_key, call_digest and resume_cancelled to
+	// the same values as in the SubmitRequest that will follow. If that request could attach to an existing job with the
+	// same call_digest, SurveyResponse.earlier_job_id identifies the job.
 	AttachKey       string `protobuf:"bytes,4,opt,name=attach_key,json=attachKey,proto3" json:"attach_key,omitempty"`
 	CallDigest      string `protobuf:"bytes,5,opt,name=call_digest,json=callDigest,proto3" json:"call_digest,omitempty"`
 	ResumeCancelled bool   `protobuf:"varint,6,opt,name=resume_cancelled,json=resumeCancelled,proto3" json:"resume_cancelled,omitempty"`
@@ -177,7 +178,7 @@ type SurveyResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The memory of each worker, or 0 where it is unknown.
 	MemoryBytes []int64 `protobuf:"varint,1,rep,packed,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
-	// The median number of threads per worker, not counting the workers listed in slow.
+	// The median number of threads per worker. Workers that are much slower than the others are not counted.
 	Cores int32 `protobuf:"varint,2,opt,name=cores,proto3" json:"cores,omitempty"`
 	// The bandwidth of the slowest link between the workers.
 	BitsPerSecond int64 `protobuf:"varint,3,opt,name=bits_per_second,json=bitsPerSecond,proto3" json:"bits_per_second,omitempty"`
@@ -187,13 +188,14 @@ type SurveyResponse struct {
 	LatencyNanos int64 `protobuf:"varint,5,opt,name=latency_nanos,json=latencyNanos,proto3" json:"latency_nanos,omitempty"`
 	// The workers that compute much more slowly than the others, fastest first.
 	Slow []*SurveyResponse_SlowWorker `protobuf:"bytes,6,rep,name=slow,proto3" json:"slow,omitempty"`
-	// The ID of an existing job that the caller's request could attach to. If it is set, only scale_override is set
-	// besides it.
+	// The ID of an existing job that the caller's request could attach to. If there is such a job, the response contains
+	// only this field and scale_override.
 	EarlierJobId string `protobuf:"bytes,7,opt,name=earlier_job_id,json=earlierJobId,proto3" json:"earlier_job_id,omitempty"`
-	// The SubmitRequest.scale_override of the job in earlier_job_id. Submit with the same override to attach to that job.
+	// The override that fixed the number of machines of the existing job (see SubmitRequest.scale_override). Submit with
+	// the same override to attach to that job.
 	ScaleOverride string `protobuf:"bytes,8,opt,name=scale_override,json=scaleOverride,proto3" json:"scale_override,omitempty"`
-	// The speed of each worker in operations per second and core, fastest first. The values are normalized as if every
-	// worker had the number of cores given in cores.
+	// The per-core speed of each worker, in operations per second, fastest first. The values are scaled as if every
+	// worker had the median number of cores, which the "cores" field reports.
 	Speeds        []float64 `protobuf:"fixed64,9,rep,packed,name=speeds,proto3" json:"speeds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -461,8 +461,8 @@ func (x *Ready) GetJobId() string {
 	return ""
 }
 
-// Vacated is a worker's response to a Release that has save set. It means that the worker has left the job and has
-// reported the checkpoint that it saved.
+// Vacated confirms that a worker has saved a checkpoint, reported it to the leader, and left the job. The worker sends
+// it when the leader suspends the job (see Release.save).
 type Vacated struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
@@ -546,28 +546,29 @@ type Hello struct {
 	Reachability *Reachability `protobuf:"bytes,12,opt,name=reachability,proto3" json:"reachability,omitempty"`
 	// The worker's labels, sorted and separated by commas.
 	Labels string `protobuf:"bytes,13,opt,name=labels,proto3" json:"labels,omitempty"`
-	// How many times faster than speed the worker multiplies matrices with frozen int8 weights, or 0 if unknown.
+	// The speedup of matrix multiplications with frozen int8 weights, relative to the "speed" field. It is 0 if unknown.
 	Int8Speedup float64 `protobuf:"fixed64,15,opt,name=int8_speedup,json=int8Speedup,proto3" json:"int8_speedup,omitempty"`
-	// How many times faster than speed the worker multiplies matrices in mixed precision, or 0 if unknown.
+	// The speedup of matrix multiplications in mixed precision, relative to the "speed" field. It is 0 if unknown.
 	MixedSpeedup float64 `protobuf:"fixed64,16,opt,name=mixed_speedup,json=mixedSpeedup,proto3" json:"mixed_speedup,omitempty"`
-	// How many times faster than speed the worker multiplies matrices with frozen int8 weights in mixed-precision
-	// training, or 0 if unknown.
+	// The speedup of matrix multiplications with frozen int8 weights during mixed-precision training, relative to the
+	// "speed" field. It is 0 if unknown.
 	Int8MixedSpeedup float64 `protobuf:"fixed64,17,opt,name=int8_mixed_speedup,json=int8MixedSpeedup,proto3" json:"int8_mixed_speedup,omitempty"`
-	// The number of threads with which the worker preprocesses data for the leader. If it is 0, the value of threads
-	// applies.
+	// The number of threads with which the worker preprocesses data for the leader. If it is 0, the worker uses as many
+	// as it does for training.
 	EncodingThreads int32 `protobuf:"varint,18,opt,name=encoding_threads,json=encodingThreads,proto3" json:"encoding_threads,omitempty"`
 	// The latest recovery data (see Memo) from each cluster that the worker has recently worked for.
 	Memos []*Memo `protobuf:"bytes,19,rep,name=memos,proto3" json:"memos,omitempty"`
-	// True if the worker helps a restored cluster to recover. Such a worker stores each Memo and each Release.receipt,
-	// and lists its finished models in held.
+	// True if the worker can help a cluster to recover after it has been restored to an earlier state. Such a worker
+	// stores the recovery data (Memo) and the job records (Release.receipt) that the leader sends, and lists its finished
+	// models in the "held" field.
 	Remembers bool `protobuf:"varint,20,opt,name=remembers,proto3" json:"remembers,omitempty"`
 	// The newest edition (version of lockstep's numerics) that the worker can compute. A value of 0 means 9.
 	NewestEdition uint32 `protobuf:"varint,21,opt,name=newest_edition,json=newestEdition,proto3" json:"newest_edition,omitempty"`
-	// The memory that the process holds or could allocate now, like Load.available_memory_bytes. It applies until the
-	// first heartbeat.
+	// The amount of memory that is available to the worker: what its process already uses, plus what it could allocate
+	// now. The first heartbeat replaces it with Load.available_memory_bytes.
 	AvailableMemoryBytes int64 `protobuf:"varint,22,opt,name=available_memory_bytes,json=availableMemoryBytes,proto3" json:"available_memory_bytes,omitempty"`
-	// The fraction of time for which a CPU quota throttles the worker's threads. The value of speed already accounts for
-	// it.
+	// The fraction of time for which a CPU quota throttles the worker's threads. The reported "speed" already accounts
+	// for this throttling.
 	Throttled     float64 `protobuf:"fixed64,23,opt,name=throttled,proto3" json:"throttled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -923,7 +924,7 @@ type Held struct {
 	Generation uint64 `protobuf:"varint,3,opt,name=generation,proto3" json:"generation,omitempty"`
 	// The path of the job's finished model on the worker, or empty if the worker does not have it.
 	ModelPath string `protobuf:"bytes,4,opt,name=model_path,json=modelPath,proto3" json:"model_path,omitempty"`
-	// True if the worker stores the job's record next to that model. See Release.receipt.
+	// True if the worker has stored the leader's record of the job next to the finished model. See Release.receipt.
 	Receipt       bool `protobuf:"varint,5,opt,name=receipt,proto3" json:"receipt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1953,8 +1954,9 @@ type Assignment struct {
 	// True if the previous ring is still intact. Its members then finish their current step before they switch to the new
 	// ring.
 	Orderly bool `protobuf:"varint,12,opt,name=orderly,proto3" json:"orderly,omitempty"`
-	// The ID of the file list that contains the manifests' shards, for use with Files.Fetch. It is empty if the
-	// coordinators do not have the shards. The worker then preprocesses the dataset from the source files itself.
+	// The ID of the list of preprocessed data files (shards) that the worker should download with Files.Fetch. It is
+	// empty if the coordinators do not have the shards. The worker then preprocesses the dataset from the source files
+	// itself.
 	Shards string `protobuf:"bytes,13,opt,name=shards,proto3" json:"shards,omitempty"`
 	// The version of the rules by which the data was read (the job field data.rules). It is 0 if the data format has no
 	// versions, or if the job was queued by a release before 0.5.
@@ -1962,7 +1964,8 @@ type Assignment struct {
 	// True if the coordinators read the pretrained base model from the same location as the worker, so that it does not
 	// need to be transferred.
 	BaseInPlace bool `protobuf:"varint,15,opt,name=base_in_place,json=baseInPlace,proto3" json:"base_in_place,omitempty"`
-	// In an invitation, the invited workers up to the receiver. They relay the job's files to each other in this order.
+	// If this assignment is an invitation to a running job, the list of invited workers, ending with the receiver. The
+	// workers relay the job's files to each other in this order.
 	Newcomers []*Member `protobuf:"bytes,16,rep,name=newcomers,proto3" json:"newcomers,omitempty"`
 	// True if the job pauses after each epoch for its client's decision. See the Supervision service.
 	Supervised bool `protobuf:"varint,30,opt,name=supervised,proto3" json:"supervised,omitempty"`

@@ -239,10 +239,11 @@ type ReplicateRequest struct {
 	File *FilePart `protobuf:"bytes,2,opt,name=file,proto3" json:"file,omitempty"`
 	// The ID of the job that the checkpoint or model belongs to.
 	JobId string `protobuf:"bytes,3,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
-	// If the model is stored in several files, the files to fetch instead of file. See CommitRequest.parts.
+	// If the model is stored in several files, those files. They are then fetched instead of the one in the "file" field.
+	// See CommitRequest.parts.
 	Parts []*FilePart `protobuf:"bytes,4,rep,name=parts,proto3" json:"parts,omitempty"`
 	// If positive, the call fetches nothing and only checks disk space. It fails unless this many more bytes fit into the
-	// blob store without evicting the files of held_lists.
+	// blob store. The check assumes that the files of the uploads listed in held_lists cannot be evicted.
 	RoomBytes     int64    `protobuf:"varint,5,opt,name=room_bytes,json=roomBytes,proto3" json:"room_bytes,omitempty"`
 	HeldLists     []string `protobuf:"bytes,6,rep,name=held_lists,json=heldLists,proto3" json:"held_lists,omitempty"`
 	unknownFields protoimpl.UnknownFields

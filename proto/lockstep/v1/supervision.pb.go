@@ -26,15 +26,16 @@ type PollEpochRequest struct {
 	JobId string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	// The number of epochs for which the caller has made a decision.
 	Decided int32 `protobuf:"varint,2,opt,name=decided,proto3" json:"decided,omitempty"`
-	// If true, the job ends after the last decided epoch, or after decided_step if that is set.
+	// If true, training ends at the point of the caller's latest decision. That is the end of an epoch, or the step in
+	// decided_step if that field is set.
 	Stop bool `protobuf:"varint,3,opt,name=stop,proto3" json:"stop,omitempty"`
 	// True while the caller is still working on a decision, and false if it is ready for the next epoch. Clients of
 	// release 0.7 do not set it. Such a client is considered ready if it repeats its call immediately.
 	Busy *bool `protobuf:"varint,4,opt,name=busy,proto3,oneof" json:"busy,omitempty"`
 	// The lease from SubmitResponse, a token that identifies the caller as the client that controls the job.
 	Lease uint64 `protobuf:"varint,5,opt,name=lease,proto3" json:"lease,omitempty"`
-	// If the last decision was made in the middle of an epoch, the global_step at which it was made, and otherwise 0.
-	// When it is set, decided counts only the complete epochs before that step.
+	// If the caller's latest decision was made in the middle of an epoch, the global step at which it was made. Otherwise
+	// it is 0. If it is set, the "decided" field counts only the complete epochs before that step.
 	DecidedStep   int64 `protobuf:"varint,6,opt,name=decided_step,json=decidedStep,proto3" json:"decided_step,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

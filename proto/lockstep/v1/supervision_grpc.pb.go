@@ -38,8 +38,8 @@ type SupervisionClient interface {
 	// Poll delivers the caller's latest decision, and waits briefly for the next epoch to finish.
 	//
 	// The cluster does not store decisions, so keep calling Poll until the job ends. Call it every ten seconds while you
-	// are working on a decision, and otherwise call it again as soon as it returns. A job that is waiting may be
-	// suspended. A call with busy = false wakes it up.
+	// are working on a decision, and otherwise call it again as soon as it returns. The cluster may suspend a job while
+	// it waits for a decision. A call with busy = false resumes such a job.
 	Poll(ctx context.Context, in *PollEpochRequest, opts ...grpc.CallOption) (*PollEpochResponse, error)
 	// Weights streams the trained parameters and the buffers of the paused job as a safetensors file. If it returns
 	// ABORTED, call Poll again.
@@ -98,8 +98,8 @@ type SupervisionServer interface {
 	// Poll delivers the caller's latest decision, and waits briefly for the next epoch to finish.
 	//
 	// The cluster does not store decisions, so keep calling Poll until the job ends. Call it every ten seconds while you
-	// are working on a decision, and otherwise call it again as soon as it returns. A job that is waiting may be
-	// suspended. A call with busy = false wakes it up.
+	// are working on a decision, and otherwise call it again as soon as it returns. The cluster may suspend a job while
+	// it waits for a decision. A call with busy = false resumes such a job.
 	Poll(context.Context, *PollEpochRequest) (*PollEpochResponse, error)
 	// Weights streams the trained parameters and the buffers of the paused job as a safetensors file. If it returns
 	// ABORTED, call Poll again.

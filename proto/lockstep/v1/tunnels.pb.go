@@ -158,8 +158,8 @@ func (x *TunnelData) GetData() []byte {
 	return nil
 }
 
-// Callback asks a worker that cannot accept connections to open a tunnel by calling Tunnels.Answer. The worker calls
-// the caller directly if it can, and otherwise calls the leader.
+// Callback asks a worker that cannot accept connections to open a tunnel by calling Tunnels.Answer. If possible, the
+// worker makes that call directly to the peer that wants to reach it. Otherwise it calls the leader.
 type Callback struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Ticket string                 `protobuf:"bytes,1,opt,name=ticket,proto3" json:"ticket,omitempty"`

@@ -46,9 +46,9 @@ type TunnelsClient interface {
 	// The caller sets this metadata: lockstep-ticket is a random value that identifies the tunnel, lockstep-callee-bin
 	// and lockstep-caller-bin are the two worker IDs, and lockstep-incarnation identifies the caller's process.
 	Open(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[TunnelData, TunnelData], error)
-	// Answer is called by a worker that has received a Callback. It connects that worker to the worker or coordinator
-	// that is waiting for the ticket in the metadata lockstep-ticket. A server that is not waiting for that ticket
-	// returns NOT_FOUND.
+	// Answer completes a tunnel. A worker calls it after the leader has asked it to open a connection (see Callback). The
+	// metadata lockstep-ticket identifies the tunnel, and the server connects the stream to the worker or coordinator
+	// that is waiting for that tunnel. It returns NOT_FOUND if nobody is waiting.
 	Answer(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[TunnelData, TunnelData], error)
 }
 
@@ -115,9 +115,9 @@ type TunnelsServer interface {
 	// The caller sets this metadata: lockstep-ticket is a random value that identifies the tunnel, lockstep-callee-bin
 	// and lockstep-caller-bin are the two worker IDs, and lockstep-incarnation identifies the caller's process.
 	Open(grpc.BidiStreamingServer[TunnelData, TunnelData]) error
-	// Answer is called by a worker that has received a Callback. It connects that worker to the worker or coordinator
-	// that is waiting for the ticket in the metadata lockstep-ticket. A server that is not waiting for that ticket
-	// returns NOT_FOUND.
+	// Answer completes a tunnel. A worker calls it after the leader has asked it to open a connection (see Callback). The
+	// metadata lockstep-ticket identifies the tunnel, and the server connects the stream to the worker or coordinator
+	// that is waiting for that tunnel. It returns NOT_FOUND if nobody is waiting.
 	Answer(grpc.BidiStreamingServer[TunnelData, TunnelData]) error
 	mustEmbedUnimplementedTunnelsServer()
 }

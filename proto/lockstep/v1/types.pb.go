@@ -88,9 +88,9 @@ func (JobState) EnumDescriptor() ([]byte, []int) {
 	return file_lockstep_v1_types_proto_rawDescGZIP(), []int{0}
 }
 
-// Cursor records how far a job has come. All epochs before epoch are done, and step is the number of steps that are
-// done in the current epoch. If step equals the number of steps per epoch, only the epoch's evaluation remains. In a
-// finished job, epoch is the number of epochs and step is 0.
+// Cursor records how far a job has come, as the number of completed epochs and the number of completed steps in the
+// current epoch. If all steps of the epoch are complete, only its evaluation remains. A finished job has completed all
+// of its epochs, and its step is 0.
 type Cursor struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Epoch         int32                  `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
@@ -339,12 +339,12 @@ type EpochResult struct {
 	// The mean loss on the validation records after the epoch. It is not set if the job has no validation records.
 	ValidationLoss    *float64           `protobuf:"fixed64,9,opt,name=validation_loss,json=validationLoss,proto3,oneof" json:"validation_loss,omitempty"`
 	ValidationMetrics map[string]float64 `protobuf:"bytes,10,rep,name=validation_metrics,json=validationMetrics,proto3" json:"validation_metrics,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
-	// The evaluation of the job's initial weights before the first step. It has epoch -1 and no training results. It is
-	// included in the first epoch, and in the last epoch of a succeeded job. If it has kept set and no epoch does, the
-	// model has the initial weights.
+	// The evaluation of the job's initial weights, before the first step. It has the epoch number -1 and no training
+	// results. It is included in the result of the first epoch, and in that of the last epoch of a succeeded job. If it
+	// is the only result whose "kept" flag is set, no epoch improved on the initial weights, and they became the model.
 	Start *EpochResult `protobuf:"bytes,11,opt,name=start,proto3" json:"start,omitempty"`
-	// True if this is the evaluation of initial weights (see start) that may already have been trained on the evaluated
-	// records. Its results then cannot be compared with those of the epochs.
+	// True if this result evaluates the job's initial weights, and those weights may already have been trained on the
+	// evaluated records. It then cannot be compared with the results of the epochs.
 	Seen bool `protobuf:"varint,12,opt,name=seen,proto3" json:"seen,omitempty"`
 	// The number of times since the job began that a step was recomputed because a gradient overflowed the integer range
 	// in which gradients are summed. With local_steps, each synchronization round counts the repeats of the lane (batch
@@ -521,9 +521,9 @@ func (x *EpochResult) GetPoints() []*StepPoint {
 // on the trained model. It is ignored if any coordinator of the cluster, or any worker of the job, runs release 0.8.
 type StepCallbacks struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Up to eight callback intervals, in steps. A supervised job also pauses after each step whose number plus offset is
-	// a multiple of one of the intervals. A job with local_steps pauses at the end of the synchronization round that
-	// contains the step.
+	// Up to eight callback intervals, in steps. A job with callbacks (SubmitRequest.supervised) also pauses after step s
+	// if s + offset is a multiple of one of the intervals. A job with local_steps pauses at the end of the
+	// synchronization round that contains the step.
 	Every  []int64 `protobuf:"varint,1,rep,packed,name=every,proto3" json:"every,omitempty"`
 	Offset int64   `protobuf:"varint,2,opt,name=offset,proto3" json:"offset,omitempty"`
 	// If true, Jobs.Watch sends the metrics of every step, even for a long job, as long as the caller keeps up with the
@@ -533,9 +533,9 @@ type StepCallbacks struct {
 	// the training records of the epoch's remaining steps, by their positions in the data files. It is not available for
 	// jobs whose client streams the batches.
 	WithOrder bool `protobuf:"varint,4,opt,name=with_order,json=withOrder,proto3" json:"with_order,omitempty"`
-	// Additional callback intervals that scale with the length of the job, for jobs whose scaling plan chooses the number
-	// of steps. They are given for a job of scaled_from steps. The coordinator multiplies each interval by the job's
-	// actual steps divided by scaled_from, rounds up, and appends the result to every.
+	// Additional callback intervals, for jobs whose number of steps is chosen by the cluster's scaling plan. The
+	// intervals are stated for a reference length, the number of steps in scaled_from. The coordinator scales them in
+	// proportion to the job's actual length, rounds up, and appends them to the "every" field.
 	Scaled        []int64 `protobuf:"varint,5,rep,packed,name=scaled,proto3" json:"scaled,omitempty"`
 	ScaledFrom    int64   `protobuf:"varint,6,opt,name=scaled_from,json=scaledFrom,proto3" json:"scaled_from,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -718,7 +718,8 @@ type Load struct {
 	// The rate at which the worker sends data to the next worker in the ring during an all-reduce.
 	RingBytesPerSecond float64 `protobuf:"fixed64,4,opt,name=ring_bytes_per_second,json=ringBytesPerSecond,proto3" json:"ring_bytes_per_second,omitempty"`
 	Disk               *Disk   `protobuf:"bytes,5,opt,name=disk,proto3" json:"disk,omitempty"`
-	// The memory that the process holds or could allocate now, given what other programs use. It is 0 if unknown.
+	// The amount of memory that is available to the worker: what its process already uses, plus what it could allocate
+	// now, given the usage of other programs. It is 0 if unknown.
 	AvailableMemoryBytes int64 `protobuf:"varint,6,opt,name=available_memory_bytes,json=availableMemoryBytes,proto3" json:"available_memory_bytes,omitempty"`
 	unknownFields        protoimpl.UnknownFields
 	sizeCache            protoimpl.SizeCache

@@ -32,7 +32,8 @@ type DescribeUploadRequest struct {
 	// given, the last column is used.
 	Target string `protobuf:"bytes,2,opt,name=target,proto3" json:"target,omitempty"`
 	// The file, folder or glob pattern within the upload that contains the data. The default is the whole upload. It is
-	// required if test is set. Leaders of release 0.9 ignore this field and all fields below it.
+	// required if the request specifies separate test data. Leaders of release 0.9 ignore this field and all fields below
+	// it.
 	Path string `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
 	// This field and all fields below it correspond to the `lockstep submit` flags of the same names, which
 	// docs/reference/commands.md describes.
@@ -41,7 +42,8 @@ type DescribeUploadRequest struct {
 	SplitTime  string    `protobuf:"bytes,6,opt,name=split_time,json=splitTime,proto3" json:"split_time,omitempty"`
 	Quantiles  []float64 `protobuf:"fixed64,7,rep,packed,name=quantiles,proto3" json:"quantiles,omitempty"`
 	Anomalies  bool      `protobuf:"varint,8,opt,name=anomalies,proto3" json:"anomalies,omitempty"`
-	// The following fields configure time-series forecasts. For a recommender, time also sets the order of the rows.
+	// The following fields configure time-series forecasts. The "time" field also applies to a recommender, where it sets
+	// the order of the rows.
 	Time    string `protobuf:"bytes,9,opt,name=time,proto3" json:"time,omitempty"`
 	By      string `protobuf:"bytes,10,opt,name=by,proto3" json:"by,omitempty"`
 	Known   string `protobuf:"bytes,11,opt,name=known,proto3" json:"known,omitempty"`

@@ -47,7 +47,7 @@ func Offer() (m *Region, offer string, withdraw func(), err error) {
 		return nil, "", nil, err
 	}
 	secret := region[:secretSize]
-	rand.Read(secret) // never fails
+	rand.Read(secret) // crypto/rand.Read never returns an error.
 	return newRegion(region), fmt.Sprintf("%d/%d/%s", os.Getpid(), fd, hex.EncodeToString(secret)), closeFD, nil
 }
 
@@ -59,8 +59,8 @@ func Accept(offer string) (*Region, error) {
 	if _, err := fmt.Sscanf(strings.ReplaceAll(offer, "/", " "), "%d %d %s", &pid, &fd, &secret); err != nil {
 		return nil, fmt.Errorf("offer of memory %q: %w", offer, err)
 	}
-	// The offer may come from another machine, where the same numbers refer to an unrelated file. Check the file's
-	// name, seals, size and secret before using it.
+	// The offer may come from another machine, in which case its process ID and file descriptor refer to an unrelated
+	// file here. Check the file's name, seals, size and secret before using it.
 	path := fmt.Sprintf("/proc/%d/fd/%d", pid, fd)
 	if name, err := os.Readlink(path); err != nil || !strings.HasPrefix(name, "/memfd:"+memoryName) {
 		return nil, fmt.Errorf("offer of memory: %s is %q: %w", path, name, errors.Join(err, os.ErrNotExist))

@@ -35,8 +35,10 @@ const (
 	sleepingOffset = 512
 	queueOffset    = 4 << 10
 	slotsOffset    = queueOffset + QueueLen*(HeaderSize+16) // The slots start at a page boundary.
-	slots          = 32                                     // A ring needs ranks*window slots to be sure that no payload falls back to the network.
-	regionSize     = slotsOffset + slots*SlotSize
+	// slots is the number of payload buffers in a region. To be sure that no payload falls back to the network, an
+	// all-reduce needs as many slots as the number of ranks times the number of messages that each may have in flight.
+	slots      = 32
+	regionSize = slotsOffset + slots*SlotSize
 )
 
 // ErrCorrupt means that the sender wrote an invalid descriptor. The receiver should close the connection.

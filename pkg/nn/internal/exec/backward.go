@@ -17,21 +17,28 @@ type backprop struct {
 	Grad  *training.Gradient
 	stats *training.Stats
 
-	Share     func(words []int32) error // sums its argument over all ranks; nil if there is only one rank
-	shared    []int32                   // (lanes, words per lane); the buffer for the exchanges of layers such as batch_norm
-	Postponed Pass                      // the pass whose weight gradient CatchUp must compute; its N is nil if there is none
-	Watch     func(running bool)        // called when a backward pass begins and ends; may be nil
-	Progress  func(done float64) error  // called before each layer with the fraction of the work that is done; may be nil
+	Share func(words []int32) error // sums its argument over all ranks; nil if there is only one rank
+	// shared is the buffer in which layers such as batch_norm exchange statistics with other ranks. It has one row for
+	// each lane (a slice of the batch).
+	shared []int32
+	// Postponed is the backward pass of the layer whose weight gradient has been postponed, and which CatchUp must
+	// finish. Postponed.N is nil if there is no such layer.
+	Postponed Pass
+	Watch     func(running bool)       // called when a backward pass begins and ends; may be nil
+	Progress  func(done float64) error // called before each layer with the fraction of the work that is done; may be nil
 
-	head window // the batch that Executor.Head returns
+	head window // head holds the first few records of the batch, which Executor.Head selects for a trial run.
 
-	counts []int32   // (lanes, outputs) float64s: the number of terms of each loss in each lane
+	// counts holds the number of loss terms for each lane (a slice of the batch) and each model output. Each count is a
+	// float64, encoded as two int32s.
+	counts []int32
 	scales []float32 // per output: the factor by which the gradient of its loss is multiplied
 
 	ready    func(bucket int) // called for each bucket of the gradient once it is final; may be nil
 	lastTurn bool             // true while the last lanes of the batch are being computed
-	// These count the parameters whose gradients are final, the elements of those gradients, and the buckets that were
-	// passed to ready.
+	// These counters track the progress of the backward pass. params counts the parameters whose gradients are final,
+	// and elements is the total size of those gradients. buckets counts the gradient buckets that have been passed to
+	// the ready callback.
 	params, elements, buckets int
 }
 
@@ -141,8 +148,8 @@ func (k *backprop) announce(s *Step, net, i int) {
 	}
 }
 
-// flush calls ready for each remaining bucket that lies entirely within the given number of leading elements of the
-// gradient.
+// flush passes completed gradient buckets to the ready callback. The argument is the number of elements, counted from
+// the start of the gradient, that are final. Buckets that were already reported are skipped.
 func (k *backprop) flush(elements int) {
 	for ; k.buckets < len(k.Grad.Ends) && k.Grad.Ends[k.buckets] <= elements; k.buckets++ {
 		if k.ready != nil {

@@ -12,9 +12,11 @@ import (
 // window is a view of some lanes (slices) of a Batch. Its row numbers and offsets are rebased to begin at 0.
 type window struct {
 	record.Batch
-	offsets [][]int // per input: the memory behind Column.Offsets
-	bounds  [][]int // per input: the lane boundaries of Batch.Rows, counted in positions instead of records
-	lane    [1]int  // the memory behind Batch.Lanes for predictions, which use only lane 0
+	offsets [][]int // offsets holds the backing array of Column.Offsets for each input.
+	// bounds holds, for each input, the sequence positions at which the lanes begin and end. Batch.Rows holds the same
+	// boundaries, counted in records.
+	bounds [][]int
+	lane   [1]int // lane is the backing array of Batch.Lanes during predictions, which treat the whole batch as lane 0.
 }
 
 func (w *window) allocate(p *graph.Plan, rows, lanes int) {
@@ -53,8 +55,9 @@ func (w *window) cut(p *graph.Plan, b *record.Batch, from, to int) {
 	}
 }
 
-// maskWidth returns the number of entries that Column.Mask has for each record or position, given that it has width
-// targets. That is 1, unless individual class labels can be masked.
+// maskWidth returns the number of entries that the loss mask (Column.Mask) has for each record or position. That is 1,
+// unless class labels can be masked individually. In that case it is width, the number of labels for each record or
+// position.
 func maskWidth(t record.Target, width int) int {
 	if record.MasksClasses(t) {
 		return width

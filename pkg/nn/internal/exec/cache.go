@@ -12,13 +12,13 @@ import (
 type featureCache struct {
 	train, Test *featureStore // the caches for training and for evaluation; each may be nil
 	missing     []int         // the rows of the current batch whose features are not cached
-	missed      record.Batch  // a batch of only those records
+	missed      record.Batch  // a batch of only the records whose features are not cached
 }
 
 // featureStore holds the cached features of either the training or the test records.
 type featureStore struct {
 	slot  map[int64]int
-	data  []float32 // (slots, Plan.FeatureSize)
+	data  []float32 // data holds the cached features, as one row of Plan.FeatureSize elements for each cached record.
 	slots int
 }
 
@@ -110,7 +110,7 @@ func (n *Network) Run(x []float32, whole bool) {
 		n.apply(n.Plan().From, whole, fixedLayers)
 		n.Pass.Batch = b
 		e.bind(b)
-		if n.S.Err != nil { // layers may have been skipped
+		if n.S.Err != nil { // After an error, some layers may have been skipped, so their output must not be cached.
 			return
 		}
 		store.keep(e, b)

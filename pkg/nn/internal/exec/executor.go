@@ -18,7 +18,9 @@ type Executor struct {
 	Part   window // the lanes of the batch that are currently being computed
 	Step   Step
 	Cache  featureCache
-	Back   *backprop // nil unless the executor belongs to a Trainer
+	// Back holds the state that only training needs, such as the gradient. It is nil unless the executor belongs to a
+	// Trainer.
+	Back   *backprop
 	joined joined
 }
 
@@ -65,13 +67,14 @@ func (e *Executor) Output(i int) record.Column {
 	return record.Column{F32: e.Activation(v, &e.Part.Batch), Offsets: e.Plan.Values[v].Offsets(&e.Part.Batch, nil)}
 }
 
-// infer runs the model in inference mode, starting at the node with index from, and returns its first output. texts
-// holds the KV caches when text is being generated, and is otherwise nil.
+// infer runs the model in inference mode, and returns its first output. The argument from is the index of the first
+// node to run. texts holds the KV caches when text is being generated, and is otherwise nil.
 func (e *Executor) infer(from int, texts *joined) ([]float32, error) {
 	model := &e.Step.Nets[0]
 	e.Step.Err = nil
 	model.Pass = Pass{E: e, Net: model, Batch: &e.Part.Batch, Params: e.Params, texts: texts, predicts: true}
-	// Training never stores all logits, and trainers seldom predict, so this buffer is allocated on first use.
+	// Training computes the logits of a large vocabulary in chunks, and has no buffer for all of them. Trainers seldom
+	// predict, so allocate the full buffer on first use.
 	if c := e.Plan.Chunked; c != nil && e.Mem.Acts[c.Node.OutValue] == nil {
 		e.Mem.Acts[c.Node.OutValue] = e.Mem.Arena.Float32(e.Mem.maxRows * e.Plan.Values[c.Node.OutValue].Size)
 	}

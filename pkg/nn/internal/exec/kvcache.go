@@ -14,7 +14,7 @@ import (
 type KVCache struct {
 	Plan   *graph.Plan
 	Length int
-	layers [][]float32 // per node
+	layers [][]float32 // the cached data of each layer, indexed by node
 }
 
 // NewKVCache returns an empty cache, or an error if the model cannot use one.

@@ -7,9 +7,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/objective"
 )
 
-// Score computes the loss and the metrics of the output with index head, and adds them to the step's totals. The loss
-// is credited to the total with index to. layerLoss, which may be nil, holds additional per-record losses from layers,
-// and is added to the same total.
+// Score computes the loss and the metrics for one output of the model, and adds them to the step's totals. head is the
+// index of the output, and to is the index of the loss total that receives the result. layerLoss, which may be nil,
+// holds additional per-record losses from layers, which are added to the same total.
 func (n *Network) Score(head int, y Targets, to int, layerLoss []float32) {
 	e, p := n.S.E, &n.Pass
 	h := &e.Plan.Heads[head]

@@ -10,7 +10,9 @@ import "github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
 // Forward runs the forward pass of the current layer.
 func (p *Pass) Forward() {
 	if p.E.Plan.IsChunked(p.N) && !p.predicts {
-		return // A chunked head is computed together with its loss.
+		// The last layer of a language model may be computed in chunks, together with its loss. There is nothing to do
+		// here in that case.
+		return
 	}
 	if p.texts != nil && p.N.Sequence != layer.PerPosition {
 		p.texts.forward(p)

@@ -15,30 +15,33 @@ type Workspace struct {
 	Chunk             int  // Chunk, if not 0, restricts the workspace to text generation with at most that many positions per pass.
 
 	Shared []float32 // the arena in which all blocks of the MemoryPlan lie
-	// These hold the activations, their recomputed copies and their gradients, indexed by root value. An entry is nil
-	// if the value has no such buffer.
+	// These slices hold the activations, their recomputed copies and their gradients. They are indexed by
+	// graph.Value.Root. An entry is nil if the value has no such buffer.
 	Acts, recomputed, gradients [][]float32
 
-	Units   []nodeMemory
-	Room    layer.Room
-	words   []int32 // a dummy destination for the batch statistics that layers write outside of training
-	loss    lossMemory
-	chunker *chunker // nil without a ChunkedHead
+	Units []nodeMemory
+	Room  layer.Room
+	words []int32 // a dummy destination for the batch statistics that layers write outside of training
+	loss  lossMemory
+	// chunker computes the logits of a large vocabulary in chunks. It is nil if the plan does not chunk them.
+	chunker *chunker
 }
 
 // nodeMemory holds the buffers of one node.
 type nodeMemory struct {
 	graph.NodeBlocks
 	node  layer.Node
-	sinks []sink // per input
+	sinks []sink // the destination of the gradient of each input
 }
 
 // sink is the buffer to which a node writes the gradient with respect to one of its inputs. If several nodes read the
 // same value, the first of them in the backward pass writes its gradient directly, and the gradients of the others are
 // added to it.
 type sink struct {
-	buf []float32 // nil if the gradient is not needed
-	sum []float32 // the gradient to which buf is added afterwards; nil if buf is that gradient itself
+	buf []float32 // buf receives the gradient that the node computes. It is nil if the gradient is not needed.
+	// sum is the input's accumulated gradient, to which buf is added afterwards. It is nil if the node writes the
+	// accumulated gradient directly.
+	sum []float32
 }
 
 // lossMemory holds the buffers for computing a loss. If the model has several outputs, they use the same buffers one

@@ -29,8 +29,9 @@ func (n *Network) ReadsBatch() bool {
 	return n.Plan().Input.Tokens > 0 || n.Number == 0 && n.Plan().Input.Shape == nil
 }
 
-// apply runs the forward pass of the layers that part selects, starting at the node with index from. If whole is false,
-// it skips final activations that the loss computes itself.
+// apply runs the forward pass of some of the network's layers. The argument from is the index of the first node to run,
+// and part selects which kinds of layers run. If whole is false, apply skips final activations that the loss computes
+// itself.
 func (n *Network) apply(from int, whole bool, part layerPart) {
 	p := n.S.E.Plan
 	for i := from; i < n.Plan().To; i++ {
@@ -107,8 +108,9 @@ func (n *Network) Backward(params bool) {
 			}
 		}
 		if n.S.E.Mem.Units[i].Pending {
-			// A postponed weight gradient may be outstanding, so announce no bucket yet. A rank without records waits
-			// too, because all ranks must announce a bucket between the same two exchanges.
+			// Do not hand any gradient bucket to the all-reduce yet, because a postponed weight gradient may still be
+			// missing. This also holds for a rank without records, because all ranks must start their collective
+			// operations in the same order.
 			continue
 		}
 		k.CatchUp()

@@ -14,7 +14,7 @@ type Pass struct {
 	Net      *Network
 	Params   *graph.Store
 	Batch    *record.Batch
-	texts    *joined   // nil unless text is being generated with KV caches
+	texts    *joined   // texts holds the texts that are being generated, with their KV caches. It is nil in all other passes.
 	Mask     []float32 // per position: 0 if the network's output is not needed there; may be nil
 	Train    bool
 	Draws    bool // whether layers such as gaussian_sample draw random numbers; false in predictions
@@ -46,8 +46,8 @@ func (p *Pass) Enter(i int, unsaved layer.Saved) {
 	for j, in := range n.In {
 		u.node.X[j] = p.activation(in, unsaved&layer.SavesInput(j))
 	}
-	// Set these in the forward pass too. A layer may check them to decide whether it must save anything for the
-	// backward pass.
+	// Provide the buffers for the input gradients even in the forward pass. A layer may check whether they are nil, to
+	// decide whether it must save anything for the backward pass.
 	for j, sink := range u.sinks {
 		u.node.DX[j] = cut(sink.buf, e.Plan.Values[n.In[j]].Elements(p.Batch))
 	}

@@ -44,7 +44,8 @@ func (s *Step) allocate(e *Executor) {
 type Targets struct {
 	Classes []int32
 	Y       []float32
-	// Shares and Others describe the records that mixup has blended, as in Batch. They are nil if no records are mixed.
+	// Shares and Others describe mixup, which blends each record with another one. They have the same meaning as the
+	// fields of Batch with these names, and are nil if no records are blended.
 	Shares []float32
 	Others []int32
 	// Mask holds the weights of the targets in the loss, as in Column.Mask. It may be nil.

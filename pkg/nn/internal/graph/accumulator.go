@@ -19,8 +19,10 @@ import (
 //	totals[numbers…] the total weight and the weighted sum of each metric that the recipe reports
 //	totals[metric…]  the statistics of the job's metrics; r2 comes last, because its statistics are not sums
 type Accumulator struct {
-	Plan       *Plan
-	LaneTotals []float64 // (lanes, Layout.Totals); zero for the lanes of other ranks
+	Plan *Plan
+	// LaneTotals has one row of Layout.Totals sums for each lane (a slice of the batch). The rows of lanes that other
+	// ranks compute are zero.
+	LaneTotals []float64
 	Rankings   []ranking // the samples of each roc_auc metric, in the order of Layout.Ranking
 	Confusion  *Confusion
 	Total      []float64 // the totals over all lanes, which Combine computes
@@ -105,8 +107,9 @@ func (a *Accumulator) Combine(words []int32, stride int) {
 	}
 }
 
-// TakeRanked collects the roc_auc samples of all lanes. words must return the encoded samples of a lane for one or more
-// steps. Each step has the layout of a lane's statistics from Layout.Ranked on.
+// TakeRanked collects the scores and labels for roc_auc from all lanes (slices of the batch). The callback returns the
+// encoded samples of one lane, for one or more consecutive steps. The samples of each step are laid out like the part
+// of a lane's statistics that begins at Layout.Ranked.
 func (a *Accumulator) TakeRanked(words func(lane int) []int32) {
 	l := &a.Plan.Layout
 	for i, slot := range l.Ranking {
@@ -141,11 +144,13 @@ func (a *Accumulator) Results() (loss float64, metrics []float64) {
 	return a.Plan.Results(a.Metrics, a.Total, func(i int) float64 { return a.Rankings[i].All.AUC() }), a.Metrics
 }
 
-// Results computes the metrics from totals, stores them in metrics, and returns the mean loss. The value of a roc_auc
-// metric is not part of the totals, so auc must return it, given its index in Layout.Ranking.
+// Results computes the metrics from the accumulated totals, stores them in metrics, and returns the mean loss. ROC AUC
+// cannot be computed from the totals, so the callback auc must supply it. The callback's argument is the metric's index
+// in Layout.Ranking.
 func (p *Plan) Results(metrics, totals []float64, auc func(i int) float64) (loss float64) {
 	meanLoss := func(n int) float64 {
-		// The divisors of a custom loss can add up to 0. The loss is then left undivided, like its gradient.
+		// A custom loss is normalized by a sum of divisors, which may be 0. In that case, leave the loss unnormalized,
+		// as its gradient is.
 		if sum := totals[1+2*n]; sum != 0 && totals[2+2*n] == 0 && p.HasRawLoss() {
 			return sum
 		}

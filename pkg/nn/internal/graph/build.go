@@ -8,8 +8,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// fitter holds a plan under construction, and collects the mistakes found in its job. The three types below are based
-// on it. Each of them builds one part of the plan, and runs once.
+// fitter holds a plan under construction, and collects the mistakes found in its job. It is the basis of layerFitter,
+// headFitter and trainingFitter, each of which runs once and builds one part of the plan.
 type fitter struct {
 	*Plan
 	errs *schema.Errors
@@ -19,8 +19,10 @@ type (
 	// layerFitter adds the networks, with their nodes, values and parameters.
 	layerFitter struct {
 		fitter
-		valueNames  map[string]int // the index of each named value of the network being fitted
-		tensorNames map[string]int // the index of each tensor in Params, or aBuffer if it is a buffer
+		valueNames map[string]int // the index of each named value of the network being fitted
+		// tensorNames maps the name of each parameter to its index in Params. The name of a buffer maps to the constant
+		// aBuffer.
+		tensorNames map[string]int
 	}
 	// headFitter pairs the outputs with their targets, losses and metrics.
 	headFitter fitter
@@ -32,8 +34,8 @@ type (
 // parameters and statistics lie in memory. It never finds mistakes in the job.
 type compiler struct{ *Plan }
 
-// New builds the plan of a network for the records that in describes. It returns any mistakes in the spec as
-// schema.Errors.
+// New builds the plan of a network from its spec, its training recipe and a description of the dataset's records. It
+// returns any mistakes in the spec as schema.Errors.
 func New(spec Spec, recipe Recipe, in record.Input) (*Plan, error) {
 	p, err := build(spec, recipe, in, false)
 	if err != nil {
@@ -91,8 +93,8 @@ func (p compiler) compile(trainedInInt8 bool) {
 	p.Layout = p.newLayout()
 }
 
-// WithInt8 rebuilds the plan without mixed precision. If frozen is set, its frozen weights are stored in int8. If
-// trained is set as well, so are its trained weights.
+// WithInt8 rebuilds the plan with mixed precision turned off. The argument frozen selects whether the frozen weights
+// are stored in int8. If both arguments are true, the trained weights are stored in int8 too.
 func (p *Plan) WithInt8(frozen, trained bool) (*Plan, error) {
 	spec := p.Spec
 	spec.Int8, spec.Mixed = frozen, false

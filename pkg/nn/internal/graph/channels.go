@@ -26,8 +26,9 @@ import (
 type regions struct {
 	plan   *Plan
 	parent []int
-	// Both slices are indexed by the root of a region. gains is true if an adjacent convolution is faster with
-	// channels-last. pinned is true if something needs the region in its logical order, channels first.
+	// These flags describe each region, which is a set of tensors that must have the same memory layout. They are
+	// indexed by the region's root in the disjoint-set forest. gains is true if an adjacent convolution is faster with
+	// channels-last. pinned is true if the region must stay channels-first.
 	gains, pinned []bool
 }
 

@@ -14,7 +14,8 @@ func (p compiler) markFirstOnly() {
 		return
 	}
 
-	// whole is indexed by root value, and is true if something reads more than the value's first position.
+	// whole marks the sequences of which something reads more than the first position. Values that share memory use the
+	// entry of their owner, Value.Root.
 	whole := make([]bool, len(p.Values))
 	for _, h := range p.Heads {
 		whole[p.Values[h.Value].Root] = true

@@ -14,7 +14,8 @@ func (p compiler) findFixed() {
 		return
 	}
 	p.Fixed = make([]bool, net.To)
-	fixed := make([]bool, len(p.Values)) // indexed by root value
+	// fixed marks the values that are the same in every epoch. It is indexed by Value.Root.
+	fixed := make([]bool, len(p.Values))
 	for v := range p.Features {
 		fixed[v] = true
 	}

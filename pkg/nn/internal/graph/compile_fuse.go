@@ -76,7 +76,7 @@ func (p compiler) join(n, producer *Node) {
 	p.moveRoot(n.OutValue, producer.OutValue)
 }
 
-// moveRoot makes the value from, and all of its aliases, share the memory of the value to.
+// moveRoot makes one value of the graph (from), together with all its aliases, use the memory of another value (to).
 func (p compiler) moveRoot(from, to int) {
 	moved := append(p.Values[from].aliases, from)
 	for _, v := range moved {

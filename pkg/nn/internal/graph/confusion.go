@@ -10,9 +10,8 @@ const MaxConfused = 1000
 type Confusion struct {
 	// Classes is the number of classes.
 	Classes int
-	// Weights (Classes, Classes) holds, in row i and column j, the total weight of the
-	// records of class i that were predicted as class j. Without weights that is their
-	// number.
+	// Weights is the confusion matrix, of size Classes×Classes. Row i and column j hold the total weight of the records
+	// of class i that were predicted as class j. If records are unweighted, this is the number of such records.
 	Weights []float64
 }
 

@@ -90,9 +90,11 @@ func (p costModel) fill(v int) float64 {
 	return 1
 }
 
-// multiplied returns the mean fraction of its input's maximum length that a layer actually multiplies by its weights.
-// Without SkipUnreadPositions, a layer that computes only the first position is counted as if it computed all. The
-// defaults that earlier releases chose for their jobs depend on that count.
+// multiplied returns how many positions of a sequence a layer multiplies by its weights on average, as a fraction of
+// the maximum length.
+//
+// Unless Spec.SkipUnreadPositions is set, a layer that computes only the first position is counted as if it computed
+// all positions. Earlier releases counted that way, and the defaults that they chose for jobs depend on it.
 func (p costModel) multiplied(n *Node) float64 {
 	if n.FirstOnly && p.Spec.SkipUnreadPositions {
 		return 1 / float64(p.Values[n.In[0]].Shape[0])
@@ -126,19 +128,21 @@ func (p costModel) nodeCost(n *Node) (forward, backward float64) {
 	return float64(passes * (product + elements)), float64(passes * (float64(gradients*product) + elements))
 }
 
-// weightProducts returns the operations of a node's matrix products with its weights, which are the part of nodeCost
-// that int8 speeds up. It counts the given number of products, and one more if the node's input needs a gradient.
+// weightProducts returns the number of operations that a node spends multiplying by its weights, which is the part of
+// its cost that int8 speeds up. The argument products is the number of matrix products to count. One more product is
+// counted if the node's input needs a gradient.
 func (p costModel) weightProducts(n *Node, products int) float64 {
 	if p.Values[p.Values[n.In[0]].Root].Grad {
 		products++
 	}
 	macs := float64(n.MACs)
 	switch l := n.Layer.(type) {
-	// Only the projections of attention use int8. The products between them stay in float32.
+	// In an attention layer, only the projections use int8. Subtract the work of the attention itself, which stays in
+	// float32.
 	case interface{ Inner() layer.SDPA }:
 		macs -= float64(2 * l.Inner().Steps * p.Values[n.OutValue].Size)
-	// The LoRA adapter stays in float32. It needs three products for every two of the main weight, and nodeCost does
-	// not count it separately.
+	// Discount the share of the LoRA adapter, which stays in float32 and which nodeCost does not count separately. The
+	// adapter needs three matrix products where the frozen weight needs two, hence the factor 1.5.
 	case layer.LoRA:
 		adapter := 0
 		for _, j := range n.ParamIndices[len(n.ParamIndices)-2:] {
@@ -173,8 +177,8 @@ func (p costModel) perMixedWeight() float64 {
 	return cost.PerMixedWeight07
 }
 
-// mixedProducts returns the operations that a mixed-precision node runs in int8. factor is the time that such an
-// operation takes in this node, relative to the reference layer with which speedups are measured.
+// mixedProducts returns the number of operations that a mixed-precision node runs in int8. It also returns the time per
+// operation as a factor, where 1 stands for the reference layer on which the speedup of int8 is measured.
 func (p costModel) mixedProducts(n *Node) (products, factor float64) {
 	prm := &p.Params[n.ParamIndices[0]]
 	products = p.weightProducts(n, 1)
@@ -260,7 +264,7 @@ func (p costModel) addRoundCost(c *cost.Network) {
 	moments, roots := p.Rounds().exchangedState()
 	sent, l := float64(p.Trained+moments), p.Local
 	c.PerLane += c.Update
-	// In this exchange, each lane reports the magnitudes of its parameter changes and of its optimizer state.
+	// The ranks first exchange the magnitudes of each replica's parameter changes and optimizer state.
 	c.Exchanges, c.ExchangeBytes = 1, float64(4*p.Spec.Lanes*2*len(p.Params))
 	// The optimizer state may have to be sent separately from the parameter changes.
 	if !l.Restart || p.Rounds().RoundBits() == 0 {

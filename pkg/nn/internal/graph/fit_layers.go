@@ -69,9 +69,9 @@ func (p layerFitter) fitNetwork(spec NetworkSpec) {
 	p.checkUsed(last)
 }
 
-// modelInputs returns the inputs that the model reads. If records have a single feature of fixed size, the recipe
-// determines the model's input, which is then also the second result. Otherwise the model reads the features of the
-// batch directly.
+// modelInputs returns the inputs that the model reads. If records have a single feature of fixed size, the training
+// recipe determines the model's input, and the second result describes that input. Otherwise the model reads the
+// features of the batch directly, and the second result is empty.
 func (p layerFitter) modelInputs() ([]record.Feature, record.Value) {
 	f, ok := Single(p.Features)
 	in := p.Recipe.Input
@@ -171,7 +171,9 @@ func (p layerFitter) inputs(net *Network, n schema.Node) []int {
 	var ins []int
 	for _, from := range n.From {
 		v := p.named(net, from, n.Path+".from")
-		if v < 0 { // Stop at the first unknown name, because each error searches all names for a suggestion.
+		// Stop at the first unknown name. Reporting each one would be slow, because it searches all names for a
+		// spelling suggestion.
+		if v < 0 {
 			break
 		}
 		ins = append(ins, v)

@@ -47,8 +47,8 @@ func (n *Network) fitOptimizer(errs *schema.Errors) {
 	}
 }
 
-// warnOfAverage warns if the job is so short that the initial parameters still make up more than a tenth of the moving
-// average at its end.
+// warnOfAverage warns if the job is too short for its exponential moving average of the weights. That is the case if
+// the initial weights still make up more than a tenth of the average when training ends.
 func (p trainingFitter) warnOfAverage(net *Network) {
 	steps := p.Spec.Total()
 	if left := detmath.Power(net.Training.EMA, steps); steps > 0 && left > 0.1 {
@@ -102,7 +102,8 @@ func (p trainingFitter) fitEarlyStop() {
 	}
 }
 
-// fitWatch creates the watch for early stopping or for the plateau schedule, and looks up the metric that it tracks.
+// fitWatch creates a watch, which detects that a metric has stopped improving, for early stopping or for the plateau
+// schedule. It also looks up the metric to track.
 func (p trainingFitter) fitWatch(a schema.Args, path string) *watch {
 	w := &watch{name: a.Text("metric"), metric: -1, delta: a.Float("min_delta"), patience: a.Int("patience")}
 	if !p.Spec.Tested {

@@ -96,8 +96,9 @@ func (p Footprint) stateValues() float64 {
 	return total
 }
 
-// gradientScratch returns the number of floats of scratch memory for processing gradients. They serve to update
-// parameters on one thread, to quantize the gradient of one lane, and to hold Muon's orthogonalized updates.
+// gradientScratch returns the size, in floats, of the scratch memory for processing gradients. This memory is used to
+// update parameters on one thread, to quantize the gradient of one lane (a slice of the batch), and to hold Muon's
+// orthogonalized updates.
 func (p Footprint) gradientScratch() float64 {
 	update, lane := 0, 0
 	for _, j := range p.Order {
@@ -204,9 +205,12 @@ func (p Footprint) chunkValues(records int) float64 {
 	return float64(2*rows*(p.Chunked.In+p.Chunked.Out) + lane)
 }
 
-// mixedScratch returns upper bounds on the floats that an engine keeps for mixed-precision products. lane covers the
-// gradient of one lane and a reordered copy of it. perRow covers the reordered images of one record, and perThread the
-// scratch memory of one thread.
+// mixedScratch returns upper bounds, in floats, on three kinds of scratch memory that mixed-precision matrix products
+// need:
+//
+//   - lane is for the weight gradient of one lane (a slice of the batch), and for a reordered copy of that gradient.
+//   - perRow is for the reordered images of one record.
+//   - perThread is for the working memory of one thread.
 func (p Footprint) mixedScratch() (lane, perRow, perThread float64) {
 	for i := range p.Nodes {
 		n := &p.Nodes[i]
@@ -241,8 +245,9 @@ func (p Footprint) weightBytes(prm *Param) (bytes float64) {
 	return bytes + float64(4*float64(prm.Size()))
 }
 
-// replicaValues returns the number of additional 4-byte values that local steps need, once and for each lane. slots is
-// the size of the optimizer state.
+// replicaValues returns the additional memory that training with local steps needs, in 4-byte values. The result
+// consists of a fixed amount and an amount for each lane (a slice of the batch). The argument slots is the size of the
+// optimizer state.
 func (p Footprint) replicaValues(slots float64) (fixed, perLane float64) {
 	moments, roots := p.Rounds().exchangedState()
 	size, sums := float64(p.Trained), float64(p.Trained+moments+roots)

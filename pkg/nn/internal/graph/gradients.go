@@ -7,7 +7,7 @@ type writeMode int
 
 const (
 	writeNone   writeMode = iota // The gradient is not needed.
-	WriteFirst                   // The node is the first to write it, and overwrites the buffer.
+	WriteFirst                   // The node is the first to write the input's gradient, so it overwrites the buffer.
 	WritePassed                  // The input takes over the buffer that holds the output's gradient.
 	WriteAdd                     // The node adds to what the buffer already holds.
 	WriteSum                     // The node writes to a temporary buffer, which is added afterwards.
@@ -27,9 +27,9 @@ func (m *MemoryPlan) addLossGradients(net *Network) {
 	}
 }
 
-// addGradients reserves memory for the gradients that the backward pass of node i reads and writes. It returns the node
-// during whose backward pass node i finishes its work. That is i itself, unless the node postpones its weight gradient
-// (see layer.Postponer).
+// addGradients reserves memory for the gradients that the backward pass of node i reads and writes. Normally it returns
+// i. If the node postpones its weight gradient (see layer.Postponer), it returns the index of the node during whose
+// backward pass the postponed work is done.
 func (m *MemoryPlan) addGradients(i int) (until int) {
 	p, n, blocks, now := m.Plan, &m.Plan.Nodes[i], &m.Nodes[i], m.backwardTime(i)
 	blocks.How, blocks.Sums = make([]writeMode, len(n.In)), make([]*Block, len(n.In))
@@ -49,8 +49,8 @@ func (m *MemoryPlan) addGradients(i int) (until int) {
 	if dy == nil {
 		return i
 	}
-	// Postpone work only if no other value shares the block of the output's gradient. A shared block would be
-	// overwritten before the postponed work reads it.
+	// Postpone the weight gradient only if the output's gradient has its buffer to itself. A buffer that is shared with
+	// another gradient would be overwritten before the postponed work reads it.
 	until = i
 	dy.holders--
 	if dy.holders == 0 {
@@ -89,9 +89,9 @@ func (m *MemoryPlan) write(n *Node, input int) writeMode {
 	return WriteSum
 }
 
-// mayPass reports whether an input of n can take over the block that holds the gradient of n's output, which saves a
-// copy. The block must not hold any other gradient. As an exception, two inputs can share the block if the gradient of
-// one has been read for the last time, unchanged, before anything is added to the other.
+// mayPass reports whether the gradient of one of n's inputs can reuse the buffer that holds the gradient of n's output,
+// which saves a copy. Normally that requires that no other gradient lives in the buffer. As an exception, two inputs
+// can both reuse it, if the first gradient is no longer needed by the time that the second is modified.
 func (m *MemoryPlan) mayPass(n *Node, input int) bool {
 	l, ok := n.Layer.(layer.Passer)
 	if !ok || !l.Passes(input) {
@@ -137,9 +137,11 @@ func (p *Plan) Backward(i int) bool {
 	return p.Values[p.Values[p.Nodes[i].OutValue].Root].Grad && !p.Nodes[i].InLoss
 }
 
-// PostponedUntil finds an idle time in which node i can compute its weight gradient. Layers such as batch_norm wait for
-// other ranks during the backward pass, and PostponedUntil returns the index of the next such layer. It returns i if
-// the gradient cannot be postponed. Only the last layer with postponable work before each wait gets to use it.
+// PostponedUntil finds idle time in the backward pass in which node i can compute its weight gradient. Layers such as
+// batch_norm sit idle while they wait for other ranks, so it returns the index of the next such layer.
+//
+// It returns i if the gradient cannot be postponed. Each wait takes the work of only one node: the closest one before
+// it that can postpone its gradient.
 func (p *Plan) PostponedUntil(i int) int {
 	if !p.Nodes[i].Postpones() {
 		return i

@@ -17,14 +17,16 @@ import (
 //   - the batch statistics of layers
 //   - the samples for roc_auc
 type layout struct {
-	// Totals is the number of float64 totals.
-	Totals  int
-	Sums    int // the number of leading totals that are combined by addition
+	// Totals is the number of float64 accumulators, for losses and metrics, that each lane has.
+	Totals int
+	// Sums is the number of accumulators that are combined across lanes by plain addition. They precede all other
+	// accumulators.
+	Sums    int
 	Numbers int
-	Metric  []int // the index of each metric's first total
+	Metric  []int // Metric holds, for each metric, the index of its first accumulator.
 	Ranking []rankingSlot
-	Layer   []int // the index of each node's first word
-	Ranked  int   // the index of the first word of the roc_auc samples
+	Layer   []int // Layer holds, for each node, the offset at which its batch statistics begin among the int32s of a lane.
+	Ranked  int   // Ranked is the offset at which the scores and labels for roc_auc begin among the int32s of a lane.
 	Words   int
 
 	// Pooled statistics are those that layers compute over the whole batch. They belong to no lane, and are stored in a
@@ -36,8 +38,8 @@ type layout struct {
 // rankingSlot locates the samples of one roc_auc metric among the words of a lane.
 type rankingSlot struct {
 	Metric  int // an index into Plan.Metrics
-	Offset  int // in words, relative to Layout.Ranked
-	samples int // the largest number of samples; each takes two words
+	Offset  int // Offset is where the metric's samples begin, counted in int32s from Layout.Ranked.
+	samples int // samples is the largest number of samples. Each sample takes two int32s.
 }
 
 func (p compiler) newLayout() layout {
@@ -57,7 +59,8 @@ func (p compiler) newLayout() layout {
 	sets := p.parameterSets()
 	for _, n := range p.Nodes {
 		l.Layer, l.Pooled = append(l.Layer, l.Words), append(l.Pooled, l.PooledSize)
-		if n.Factor > 0 { // A frozen layer does not update its running statistics, so it needs no words.
+		// A frozen layer does not update its running statistics, so reserve space only for the other layers.
+		if n.Factor > 0 {
 			passes := p.Nets[n.Net].Runs() * sets
 			l.Words, l.PooledSize = l.Words+passes*n.Words, l.PooledSize+passes*layer.Pooled(&n.Fitted)
 		}

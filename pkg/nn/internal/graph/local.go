@@ -11,8 +11,8 @@ type localSteps struct {
 	Steps int // the largest number of steps in a round; 0 if the lanes are combined in every step
 	// LR and Momentum configure the outer optimizer, which combines the lanes.
 	LR, Momentum float64
-	// Restart resets the lanes' optimizers in every round. They keep only the row and column factors of their second
-	// moments.
+	// Restart resets the optimizer of every replica at the start of each round. Only a compressed form of the second
+	// moments survives: their row and column factors.
 	Restart bool
 }
 
@@ -46,8 +46,9 @@ type StatePart struct {
 	Width   int
 }
 
-// StateParts lists the optimizer's state arrays that hold second moments if second is set, and all other arrays if it
-// is not. With factored, second moments are reduced to row and column factors. size is the total number of elements.
+// StateParts lists some of the optimizer's state arrays, and returns their total number of elements. If second is true,
+// it lists the arrays that hold second moments, and otherwise all other arrays. If factored is true, the second moments
+// are compressed to row and column factors.
 func (p Rounds) StateParts(second, factored bool) (parts []StatePart, size int) {
 	for _, j := range p.Order {
 		prm, rule := &p.Params[j], p.Rule(j)
@@ -77,8 +78,8 @@ func (p Rounds) ExchangedParts(second bool) (parts []StatePart, size int) {
 // Factored reports whether lanes exchange the optimizer's second moments as row and column factors instead of in full.
 func (p Rounds) Factored() bool { return p.Local.Restart || p.Spec.Quantized() }
 
-// RoundBits returns Bucket.Bits for the parameter-sized sums that lanes exchange after a round of local steps. It is
-// nonzero if packing those sums saves traffic.
+// RoundBits returns the bit width in which the parameter changes are packed for the all-reduce after a round of local
+// steps (see Bucket.Bits). It returns 0 if packing would not save traffic.
 func (p Rounds) RoundBits() int {
 	if p.Spec.Quantized() || p.Spec.Exact && p.Local.Restart && p.Updates().SparseSize() > 0 {
 		return p.Spec.SumBits()

@@ -20,12 +20,14 @@ import (
 type MemoryPlan struct {
 	Plan   *Plan
 	Blocks []*Block
-	Size   int // of the arena, in elements per record
+	Size   int // Size is the total size of the arena, in elements per record.
 	budget int // how many more elements per record may be recomputed instead of kept
-	// products allows the outputs of int8 layers with LoRA to be recomputed too. They do not count against the budget.
+	// products allows the backward pass to also recompute the outputs of int8 layers with LoRA, instead of keeping
+	// them. These outputs do not count against the budget for recomputation.
 	products bool
 
-	// The next three slices are indexed by root value. An entry is nil if the value needs no such block.
+	// Values, Recomputed and Gradients hold the memory blocks of each activation, indexed by Value.Root. An entry is
+	// nil if the activation needs no block of that kind.
 	Values     []*Block
 	Recomputed []*Block // the recomputed copy of the value, which the backward pass reads
 	Gradients  []*Block
@@ -43,14 +45,15 @@ type Block struct {
 // NodeBlocks is the part of a MemoryPlan that belongs to one node.
 type NodeBlocks struct {
 	Keep      []*Block
-	Scratch   [2]*Block // of the forward and the backward pass
+	Scratch   [2]*Block // Scratch holds the node's scratch memory for the forward pass and for the backward pass.
 	Saved     layer.Saved
 	Recompute []int // Recompute lists, in order, the nodes whose output must be recomputed before this node's backward pass.
 
-	How     []writeMode // per input: how its gradient is stored
-	Sums    []*Block    // per input: the temporary buffer for WriteSum
+	How     []writeMode // How specifies, for each input of the node, how the backward pass stores that input's gradient.
+	Sums    []*Block    // Sums holds a temporary gradient buffer for each input whose mode is WriteSum.
 	Pending bool        // a postponed weight gradient may still be outstanding after this node's backward pass
-	ZeroDY  bool        // no reader of the output writes its gradient, so that gradient must be zeroed
+	// ZeroDY means that the gradient of the node's output must be zeroed, because no later layer or loss writes it.
+	ZeroDY bool
 }
 
 // blockAlignment is the size of a cache line, in float32 elements.
@@ -64,9 +67,9 @@ const (
 	// macsPerRecomputed is the number of multiply-adds that a network must have for each element that it recomputes. It
 	// limits the cost of recomputing to a few percent of a step.
 	macsPerRecomputed = 256
-	// recomputeProductsAbove is the size of the live activations, in elements per record, above which they would cancel
-	// the memory that int8 saves. Matrix products are then recomputed too. For a transformer, that shrinks the
-	// activations to a fifth, and adds a third to the operations.
+	// recomputeProductsAbove is a threshold on the size of the live activations, in elements per record. Above it, the
+	// activations would use up the memory that int8 weights save, so the backward pass recomputes the results of matrix
+	// products too. For a transformer, that shrinks the activations to a fifth, and adds a third to the operations.
 	recomputeProductsAbove = 1 << 28
 )
 
@@ -117,8 +120,8 @@ func (m *MemoryPlan) findLifetimes(train bool, chunk int) *MemoryPlan {
 		for i := range p.Nets {
 			m.addBackward(&p.Nets[i])
 		}
-		// When the outputs of the leading frozen layers are cached, those layers run before all others, or not at all.
-		// The lifetimes above assume the usual order, so the cached values cannot share memory.
+		// The cached outputs of the leading frozen layers cannot share memory. With the cache, those layers run before
+		// all others or not at all, whereas the lifetimes of the blocks assume the usual order of layers.
 		for _, v := range p.Edges {
 			m.Values[v].Pin()
 		}
@@ -246,8 +249,8 @@ func (m *MemoryPlan) addBackward(net *Network) {
 	}
 }
 
-// save makes the selected inputs and the Keep buffers of node i available to the backward pass. They are needed from
-// the backward pass of node reader up to the time until.
+// save makes the selected inputs and the Keep buffers of node i available to the backward pass. The argument reader is
+// the index of the node whose backward pass first needs them, and until is the last time at which they are needed.
 func (m *MemoryPlan) save(i int, inputs layer.Saved, reader, until int) {
 	n := &m.Plan.Nodes[i]
 	for j, v := range n.In {
@@ -260,11 +263,12 @@ func (m *MemoryPlan) save(i int, inputs layer.Saved, reader, until int) {
 	}
 }
 
-// restore makes value v available from the backward pass of node reader up to the time until. It either extends the
-// lifetime of the value, or schedules the value to be recomputed.
+// restore makes activation v available to the backward pass, either by extending its lifetime or by scheduling it to be
+// recomputed. The argument reader is the index of the node whose backward pass first needs it, and until is the last
+// time at which it is needed.
 //
-// Recomputing a value may in turn recompute its inputs, such as a whole chain of residual sums. The chain then takes
-// memory only from the backward pass of its last sum on.
+// Recomputing a value may in turn recompute its inputs, such as a whole chain of residual sums. The chain then takes no
+// memory until the backward pass reaches its last sum.
 func (m *MemoryPlan) restore(v, reader, until int) {
 	p := m.Plan
 	root := p.Values[v].Root

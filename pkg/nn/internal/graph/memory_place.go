@@ -34,16 +34,17 @@ func (m *MemoryPlan) Place() {
 // occupancy is a segment tree over time that records which addresses are in use. With it, a block is checked against a
 // logarithmic number of time periods instead of against all other blocks.
 type occupancy struct {
-	periods []period // in preorder
-	// These are the results of visit: the address sets that the block must avoid, and the sets to which its own
-	// addresses must be added.
+	periods []period // periods holds the nodes of the segment tree, in preorder.
+	// The method visit collects these sets of addresses for the block that is being placed. The block must not overlap
+	// any set in conflicts. Its own addresses must afterwards be added to every set in updates.
 	conflicts []extents
 	updates   []*extents
 }
 
-// period is a node of the segment tree, and stands for an interval of time. whole holds the addresses of the blocks
-// that live throughout this interval, but not throughout its parent's. some also includes the addresses of the blocks
-// that are stored further down, which live for only a part of the interval.
+// period is a node of the segment tree, and stands for an interval of time. It records two sets of memory addresses.
+// The field whole covers the blocks that are live during the entire interval, but not during the entire interval of the
+// parent node. The field some covers those blocks and also the blocks in descendant nodes, which are live for only a
+// part of the interval.
 type period struct{ whole, some extents }
 
 // visit descends into period i, which spans the times first to last inclusive, and collects the conflicts and updates

@@ -11,8 +11,11 @@ import (
 // A mixed-precision product quantizes both of its operands. That pays off only if each quantized element is used often
 // enough, so a layer must reach these sizes.
 const (
-	minMixedWidth = 128 // the number of inputs and of outputs of the layer
-	minMixedRows  = 128 // the rows in a step over all lanes, with sequences at their maximum length
+	// minMixedWidth is the smallest number of inputs, and also of outputs, that a mixed-precision layer must have.
+	minMixedWidth = 128
+	// minMixedRows is the smallest number of rows that a mixed-precision layer must process in a step, over the whole
+	// batch. Sequences count with their maximum length.
+	minMixedRows = 128
 	// minMixedLane is the number of rows that each lane needs for an int8 weight gradient. With fewer rows, rescaling
 	// the gradient of each lane costs more than int8 saves.
 	minMixedLane = 32

@@ -6,13 +6,13 @@ import "github.com/lockstep-ml/lockstep/pkg/nn/internal/optim"
 // recipe, such as a GAN's discriminator. Its trained parameters are contiguous in the flat parameter array.
 type Network struct {
 	NetworkSpec
-	InputValue int // the index of its first input in Plan.Values
-	From, To   int // its nodes are Plan.Nodes[From:To]
-	Output     int // the index of its first output in Plan.Values
-	Logits     int // the index of the value that the loss of the first output reads
+	InputValue int // the index of the network's first input in Plan.Values
+	From, To   int // the network's nodes are Plan.Nodes[From:To]
+	Output     int // the index of the network's first output in Plan.Values
+	Logits     int // Logits is the index in Plan.Values of the tensor that the loss reads for the network's first output.
 	Begin, End int // the range of its trained parameters in the flat parameter array
-	// Rule updates the parameters that Muon does not orthogonalize. If the network uses Muon, the state arrays of Rule
-	// begin with those that Muon needs.
+	// Rule is the optimizer's update rule, such as Adam. If the network uses Muon, Rule updates only the parameters
+	// that Muon does not orthogonalize, and its first state arrays are the ones that Muon needs.
 	Rule     optim.Rule
 	Muon     *optim.Muon // nil unless the optimizer is muon
 	Training training

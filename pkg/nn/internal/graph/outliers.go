@@ -15,8 +15,9 @@ import (
 //
 // Changing these constants would change the results of training, and the format of model files.
 const (
-	// OutlierTensor is the name of the tensor that lists the outlier channels. It has one row for each wide matrix, and
-	// outlierChannels columns.
+	// OutlierTensor is the name of the tensor that lists the input channels which int8 layers compute in float32. It
+	// has one row for each weight matrix that is large enough to have such channels. Each row holds outlierChannels
+	// channel numbers.
 	OutlierTensor   = "lockstep.outlier_channels"
 	outlierChannels = 16
 	// minOutlierInputs is the smallest number of inputs for which a matrix gets outlier channels. With fewer, the

@@ -12,10 +12,14 @@ import (
 // Head is an output of the last network, together with its target and its loss.
 type Head struct {
 	schema.Output
-	Layer     string // the name of the layer that computes the output; From may name its block instead
-	Value     int    // the index of the output in Plan.Values
-	Logits    int    // the index of the value that the loss reads: the output, or the input of its activation
-	Column    int    // the index of the target in Plan.Targets
+	// Layer is the name of the layer that computes the output. It differs from Output.From if the job refers to the
+	// output by the name of a block.
+	Layer string
+	Value int // the index of the output in Plan.Values
+	// Logits is the index in Plan.Values of the tensor that the loss reads. That is either the output itself, or the
+	// input of the final activation.
+	Logits    int
+	Column    int // the index of the target in Plan.Targets
 	Truth     record.Target
 	Objective objective.Loss
 	Factor    float64

@@ -13,53 +13,66 @@ import (
 
 // Plan is a network whose shapes have been fitted to a dataset. It is immutable once it has been built.
 type Plan struct {
-	Spec        Spec
-	In          record.Input
-	Features    []record.Feature
-	Targets     []record.Target
-	Recipe      Recipe
-	Nets        []Network // the model, followed by the additional networks of the recipe
-	Values      []Value   // grouped by network; each network's inputs come first
-	Nodes       []Node    // in order of computation
-	Params      []Param   // in order of the model
-	Buffers     []planBuffer
-	Order       []int // the indices of the trained Params, in the order in which their gradients become final
-	Size        int   // the number of elements in all parameters
-	Trained     int   // the number of elements in the trained parameters, which are stored first
-	Dense       int   // the number of elements in the gradient, without sparse embedding tables
-	shared      int   // the number of elements in parameters with Param.Shared, which are stored last
-	BufferSize  int   // the number of elements in all buffers
+	Spec     Spec
+	In       record.Input
+	Features []record.Feature
+	Targets  []record.Target
+	Recipe   Recipe
+	Nets     []Network // the model, followed by the additional networks of the recipe
+	Values   []Value   // Values holds the edges of the graph, grouped by network. Each network's inputs come first.
+	Nodes    []Node    // in order of computation
+	Params   []Param   // the parameters, in the order of the model's layers
+	Buffers  []planBuffer
+	Order    []int // the indices of the trained Params, in the order in which their gradients become final
+	Size     int   // the number of elements in all parameters
+	Trained  int   // the number of elements in the trained parameters, which are stored first
+	Dense    int   // the number of elements in the gradient, without sparse embedding tables
+	// shared is the number of elements in the frozen parameters that trainers share (see Param.Shared). These
+	// parameters come last in the flat parameter array.
+	shared      int
+	BufferSize  int // the number of elements in all buffers
 	Heads       []Head
 	Chunked     *ChunkedHead // nil unless the logits are computed in chunks
 	TowerInputs []int        // with the contrastive loss: the input feature that each copy of the model reads
 	Warnings    schema.Errors
 	Sched       schedule
-	Plateau     plateau // valid only if Slow is not nil
-	Slow, Stop  *watch  // the watches of the plateau schedule and of early stopping; each may be nil
-	KeepBest    bool    // whether the parameters with the best evaluation become the model
-	Local       localSteps
-	Metrics     []planMetric
-	Layout      layout
-	Start       map[string]Tensor // the initial tensors that StartFrom was given, by name
-	IsOutline   bool              // true if the tensors in Start have shapes but no data
-	Fixed       []bool            // per node of the model: whether its output for a record is the same in every epoch
-	Edges       []int             // the outputs of Fixed nodes that the rest of the model reads, and that can be cached
-	FeatureSize int               // the number of elements per record in all Edges
+	Plateau     plateau // Plateau holds the settings of the reduce-on-plateau schedule. It is valid only if Slow is not nil.
+	// Slow and Stop detect that a metric has stopped improving. Slow serves the reduce-on-plateau schedule, and Stop
+	// serves early stopping. Each is nil if the job does not use that feature.
+	Slow, Stop *watch
+	KeepBest   bool // whether the parameters with the best evaluation become the model
+	Local      localSteps
+	Metrics    []planMetric
+	Layout     layout
+	Start      map[string]Tensor // the initial tensors that StartFrom was given, by name
+	IsOutline  bool              // true if the tensors in Start have shapes but no data
+	// Fixed marks the nodes of the model whose output for a record is the same in every epoch, such as the leading
+	// frozen layers.
+	Fixed []bool
+	// Edges lists the values that can be cached between epochs. They are the outputs of Fixed nodes that the rest of
+	// the model reads.
+	Edges []int
+	// FeatureSize is the number of elements per record that can be cached between epochs, summed over all Edges.
+	FeatureSize int
 
-	OptimizerStart []OptimizerStart // per parameter; nil if the optimizer starts afresh
+	// OptimizerStart holds each parameter's optimizer state from an earlier training. It is nil if the optimizer starts
+	// afresh.
+	OptimizerStart []OptimizerStart
 }
 
 // Value is the data on one edge of the graph. Values that share memory, such as a tensor and its reshaped form, have
 // the same Root.
 type Value struct {
 	record.Value
-	Size  int // elements per record
-	Root  int // the value that owns the memory
-	Node  int // the node that computes it; -1 for the input of a network
-	Grad  bool
-	users int // for a root value: the number of nodes that read it or one of its aliases
+	Size int // elements per record
+	Root int // Root is the index of the value that owns this value's memory.
+	Node int // Node is the index of the node that computes the value, or -1 for the input of a network.
+	Grad bool
+	// users is the number of nodes that read this value or one of its aliases. It is maintained only for values that
+	// own their memory.
+	users int
 	named string
-	// aliases are the other values that have this one as their root.
+	// aliases lists the other values that use this value's memory.
 	aliases []int
 	// Feature is the index of the record's input from which this value gets its tokens or its sequence lengths.
 	Feature int
@@ -119,15 +132,17 @@ func (v *Value) Elements(b *record.Batch) int {
 // Node is one layer of the graph, together with its inputs and its output.
 type Node struct {
 	layer.Fitted
-	Number        int // the node's index in Plan.Nodes
-	Net           int // the network that it belongs to
-	index         int // the node's index among the layers of its network
-	name          string
-	Kind          string
-	path          string
-	custom        bool // true for a layer that the user's program implements
-	In            []int
-	Extra         int // the number of inputs at the end of In that belong to a fused addition
+	Number int // the node's index in Plan.Nodes
+	Net    int // the index of the node's network in Plan.Nets
+	index  int // the node's index among the layers of its network
+	name   string
+	Kind   string
+	path   string
+	custom bool // true for a layer that the user's program implements
+	In     []int
+	// Extra is the number of additional inputs that the node got when an addition was fused into it. They are the last
+	// entries of In.
+	Extra         int
 	OutValue      int
 	ParamIndices  []int
 	BufferIndices []int
@@ -137,37 +152,47 @@ type Node struct {
 	Masked        bool    // the layer skips the positions that the target's mask excludes
 	FirstOnly     bool    // the layer is a dense layer that computes only the first position
 	Mixed         bool    // in training, the layer multiplies by its weights in mixed precision
-	MixedLanes    bool    // with Mixed: a dense weight's gradient is computed in mixed precision too
-	InLoss        bool    // the layer is a final activation that only a loss reads, and that the loss computes itself
+	// MixedLanes means that a dense weight's gradient is computed in mixed precision too. It applies only if Mixed is
+	// set.
+	MixedLanes bool
+	InLoss     bool // the layer is a final activation that only a loss reads, and that the loss computes itself
 }
 
 // Param is one parameter tensor of a plan, together with its position in the flat parameter array.
 type Param struct {
 	layer.Param
-	FullName   string  // the name in a model file, such as "0.weight"
-	Offset     int     // in the flat parameter array
-	Node       int     // the first node that uses it
-	Factor     float64 // multiplies the learning rate; 0 if the parameter is frozen
-	Decay      float64 // multiplies the weight decay
-	bf16       bool    // all layers that use it can read it as bfloat16
-	multiplied bool    // some layer uses it in a matrix product, and does not just look up rows
-	filters    bool    // all layers that use it are convolutions that can read it as int8
-	Int8       bool    // layers read it as a tensor.Int8Matrix
+	FullName string  // the name in a model file, such as "0.weight"
+	Offset   int     // the parameter's offset in the flat parameter array
+	Node     int     // the index of the first node that uses the parameter
+	Factor   float64 // multiplies the learning rate; 0 if the parameter is frozen
+	Decay    float64 // multiplies the weight decay
+	bf16     bool    // bf16 is true if all layers that use the parameter can read it as bfloat16.
+	// multiplied is true if some layer uses the parameter in a matrix product, and does not just look up its rows.
+	multiplied bool
+	filters    bool // filters is true if only convolutions use the parameter, and all of them can read it as int8.
+	Int8       bool // Int8 is true if layers read the parameter in quantized form, as a tensor.Int8Matrix.
 	// Shared means that the parameter is frozen and was given to StartFrom. Trainers read that tensor directly instead
 	// of copying it.
 	Shared bool
 
-	DenseAt int // its offset in the dense gradient array, unless its gradient is sparse
+	// DenseAt is the parameter's offset in the dense gradient array. It does not apply to a parameter with a sparse
+	// gradient.
+	DenseAt int
 	// Lookups is the largest number of rows that one lane looks up in a step, if the parameter is an embedding table
 	// with a sparse gradient. Otherwise it is 0.
 	Lookups int
-	Lazy    bool // a step updates only the rows that it looks up
+	Lazy    bool // Lazy is true for an embedding table in which each step updates only the rows that the batch looks up.
 
-	Matrices int // the number of stacked matrices that Muon orthogonalizes; 0 if another rule updates it
+	// Matrices is the number of matrices, stacked in this parameter, that the Muon optimizer orthogonalizes. It is 0 if
+	// Muon does not update the parameter.
+	Matrices int
 
-	group    *schema.Group // its parameter group; may be nil
-	rule     optim.Rule    // nil unless its group overrides optimizer settings
-	schedule schedule      // nil unless its group has its own schedule
+	group *schema.Group // the parameter group that the parameter belongs to, or nil
+	// rule is the update rule of the parameter's group. It is nil unless the group overrides optimizer settings.
+	rule optim.Rule
+	// schedule is the learning rate schedule of the parameter's group. It is nil unless the group has a schedule of its
+	// own.
+	schedule schedule
 }
 
 // Tensor returns a tensor with the parameter's shape whose elements are the start of data. Its name is the parameter's

@@ -11,10 +11,12 @@ import (
 // rateTable is a schedule that is given as a table. It divides the training into equal parts, so it fits a job of any
 // length. It lists the learning rate factors of some parts, and interpolates linearly between them.
 type rateTable struct {
-	length   int
-	at       []int
-	factors  []float64
-	momentum []float64 // may be nil
+	length  int
+	at      []int
+	factors []float64
+	// momentum holds the optimizer's momentum for each entry of the table. It is nil if the schedule does not set the
+	// momentum.
+	momentum []float64
 }
 
 func tableKind() scheduleKind {

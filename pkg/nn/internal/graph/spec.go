@@ -6,8 +6,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/schema"
 )
 
-// Spec holds the fields of nn.Spec that a plan is built from, and is documented there. It has no recipes, and the
-// blocks of its model are already expanded to plain layers.
+// Spec is the part of nn.Spec that a plan is built from. See nn.Spec for the meaning of the fields. Unlike nn.Spec, it
+// has no training recipe, and the blocks of its model are already expanded to plain layers.
 type Spec struct {
 	Model                     []schema.Node
 	Custom                    []layer.LayerKind

@@ -7,8 +7,8 @@ import (
 	"slices"
 )
 
-// stepsSlot is the middle part of tensor names such as optimizer.steps.0.weight, which hold the number of updates that
-// a parameter had in an earlier training.
+// stepsSlot appears in tensor names such as optimizer.steps.0.weight. Such a tensor holds the number of updates that a
+// parameter had in an earlier training.
 const stepsSlot = "steps"
 
 // maxEarlierSteps limits the number of updates from an earlier training, so that the count still fits 32 bits after

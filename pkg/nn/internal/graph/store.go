@@ -19,10 +19,12 @@ type Store struct {
 
 	// Int8 holds the quantized form of each parameter that is stored in int8. Layers read it instead of the values.
 	// Quantize computes it.
-	Int8     []*tensor.Int8Matrix
-	Outliers []tensor.Outliers // per parameter; shared with the stores that Variant returns
-	initial  []quantized       // per parameter: the cached int8 form of its tensor in Plan.Start
-	streams  []Stream          // per parameter: the source of its values, if they stay in a file
+	Int8 []*tensor.Int8Matrix
+	// Outliers holds, for each parameter, the weights of the input channels that int8 products compute in float32.
+	// Stores that are derived with Variant share this slice.
+	Outliers []tensor.Outliers
+	initial  []quantized // initial caches, for each parameter, the int8 form of its initial weights (Plan.Start).
+	streams  []Stream    // streams holds, for each parameter whose values stay in a file, the reader of those values.
 
 	// Packed holds, for some parameters, a copy of the values in the layout that the forward matrix product reads. The
 	// other entries are nil.
@@ -58,8 +60,8 @@ func NewStore(plan *Plan, tensors []Tensor) (*Store, error) {
 	return s, nil
 }
 
-// For returns a store that shares the tensors of s, for a newly built plan with the same layers but different inputs.
-// It modifies that plan, so that the same parameters are in int8 as in s.
+// For returns a store that shares the tensors of s, but belongs to the given plan. That plan must be newly built, with
+// the same layers but different inputs. For modifies the plan, so that it stores the same parameters in int8 as s does.
 func (s *Store) For(plan *Plan) (*Store, error) {
 	for j := range min(len(plan.Params), len(s.Int8)) {
 		plan.Params[j].Int8 = s.Plan.Params[j].Int8
@@ -158,9 +160,9 @@ func (s *Store) UseFrozen(base *Store) {
 	}
 }
 
-// share sets the frozen parameters that are shared with the plan to the values in from. It never writes to the plan's
-// tensors. The store refers to the plan's tensor if that already has the same values, and otherwise to a new float32
-// copy.
+// share loads new values for the frozen parameters whose tensors are shared with the plan. Those tensors are never
+// written. If a parameter's new values equal the plan's tensor, the store refers to that tensor. Otherwise it makes a
+// private float32 copy of the new values.
 func (s *Store) share(from map[string]Tensor) {
 	for j, p := range s.Plan.Params {
 		given, ok := from[p.FullName]
@@ -211,9 +213,11 @@ func (p *Plan) InitParam(eng *tensor.Engine, j int, dst []float32) {
 	}
 }
 
-// Load copies the tensors from into the views to, which must have the same names and shapes. If it returns an error, it
-// has changed nothing. The views of frozen parameters that are shared with the plan are never written. If their values
-// change, the store switches to a new copy instead.
+// Load copies a set of source tensors (from) into views of the store (to), which must have the same names and shapes.
+// If it returns an error, it has changed nothing.
+//
+// Frozen parameters that are shared with the plan are never overwritten. If their values change, the store switches to
+// a private copy instead.
 func (s *Store) Load(to, from []Tensor) error {
 	found, err := MatchTensors(to, from)
 	if err != nil {

@@ -26,9 +26,9 @@ type Tensor struct {
 
 // Stream reads the elements of a tensor from a file. Several goroutines may use it at once.
 type Stream interface {
-	// Pieces calls each for consecutive pieces of n elements, of which the last may be shorter. A piece is passed in
-	// the slice that matches the tensor's type, and is valid only during the call. If Pieces returns an error, none of
-	// the pieces may be used.
+	// Pieces reads the tensor in consecutive pieces of n elements, and passes every piece to the callback. The last
+	// piece may be shorter. A piece is passed in the slice that matches the tensor's type, and is valid only during the
+	// callback. If Pieces returns an error, none of the pieces may be used.
 	Pieces(n int, each func(f32 []float32, bf16 []uint16) error) error
 	// Checksum returns a checksum of the elements. It guards against accidental changes, but not against deliberate
 	// ones.
@@ -53,7 +53,8 @@ func (t Tensor) Load() (Tensor, error) {
 	return loaded, err
 }
 
-// pieces calls each for consecutive pieces of n elements of t, converted to float32. The last piece may be shorter.
+// pieces passes the elements of t to the callback in consecutive pieces of n elements, converted to float32. The last
+// piece may be shorter.
 func pieces(t Tensor, n int, each func([]float32)) error {
 	wide := make([]float32, n)
 	widen := func(f32 []float32, bf16 []uint16) error {

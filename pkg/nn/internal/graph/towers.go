@@ -137,8 +137,8 @@ func (p layerFitter) withTowers() []schema.Node {
 	return append(model, join)
 }
 
-// original applies to the contrastive loss, whose plan has a copy of the model for each input. If the next layer to be
-// fitted belongs to a copy, original returns the corresponding layer of the first copy. Otherwise it returns nil.
+// original returns the layer of which the next layer to be added is a copy, or nil if that layer is not a copy. Copies
+// arise with the contrastive loss, where the plan repeats the model for each input of a record.
 func (p layerFitter) original() *Node {
 	each := len(p.Spec.Model) + 1
 	if len(p.TowerInputs) < 2 || len(p.Nodes) < each {
@@ -147,8 +147,8 @@ func (p layerFitter) original() *Node {
 	return &p.Nodes[len(p.Nodes)%each]
 }
 
-// shareWith checks that f, a copy of this node for another input, can share the node's parameters, and returns their
-// indices.
+// shareWith checks that a copy of this layer, which the contrastive loss applies to another input, can share the
+// layer's parameters. It returns the indices of those parameters.
 func (original *Node) shareWith(s *layer.Site, f layer.Fitted) []int {
 	switch {
 	case len(f.Buffers) > 0:

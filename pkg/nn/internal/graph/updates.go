@@ -16,8 +16,9 @@ const (
 	// MinSparse is the smallest number of elements for which a table gets a sparse gradient. For smaller tables, the
 	// savings are not worth the two additional all-reduces.
 	MinSparse = quant.BucketSize
-	// minPerLookup is the smallest number of table elements per looked-up id of a batch for which a table gets a sparse
-	// gradient. It ensures that exchanging the ids costs much less than a dense gradient would.
+	// minPerLookup decides whether an embedding table is large enough for a sparse gradient. The table must have at
+	// least this many elements for each id that a batch looks up. Exchanging the ids then costs much less than
+	// exchanging a dense gradient.
 	minPerLookup = 16
 )
 

@@ -12,13 +12,13 @@ import (
 type watch struct {
 	name     string
 	metric   int  // index in Plan.Metrics; -1 for the loss
-	Higher   bool // higher is better
+	Higher   bool // whether a higher value of the metric is better
 	delta    float64
 	patience int
 }
 
-// watchFields returns the job file fields that early stopping and the plateau schedule have in common. then describes,
-// for the documentation, what happens when patience runs out.
+// watchFields returns the job file fields that early stopping and the plateau schedule have in common. The second
+// argument is text for their documentation, and describes what happens when patience runs out.
 func watchFields(patience int, then string) []schema.Field {
 	return []schema.Field{
 		{Name: "metric", Type: schema.TypeText, Default: "loss", Summary: "the metric to watch: the loss or one of the job's metrics, on the validation data or, without them, on the test data"},

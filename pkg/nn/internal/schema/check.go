@@ -37,10 +37,12 @@ type checker struct {
 	catalogue []Entry
 	errs      Errors
 
-	variables map[string]variable // the $NAME variables of the enclosing repeat stages; nil outside of stages
-	depth     int                 // number of enclosing lists of layers
-	inBlocks  int                 // number of layers read inside blocks
-	tooLarge  bool                // set once the blocks have exceeded their limits, so that this is reported only once
+	// variables holds the values of the $NAME variables that the stages of the enclosing repeat blocks define. It is
+	// nil outside of such stages.
+	variables map[string]variable
+	depth     int  // number of enclosing lists of layers
+	inBlocks  int  // number of layers read inside blocks
+	tooLarge  bool // set once the blocks have exceeded their limits, so that this is reported only once
 }
 
 // maxErrors is the number of mistakes after which a check stops looking for more. A generated job may have millions,
@@ -149,8 +151,8 @@ func (c *checker) value(path string, v any, f Field) any {
 	return c.mismatch(path, v, f, Field.expected)
 }
 
-// mismatch reports that field f does not accept the value v, and returns nil. expected describes the valid values. It
-// is Field.expected, or Field.expectedOne if v is an element of a list or a map.
+// mismatch reports that field f does not accept the value v, and returns nil. The function expected describes the valid
+// values for the message. Callers pass Field.expected, or Field.expectedOne if v is an element of a list or a map.
 func (c *checker) mismatch(path string, v any, f Field, expected func(Field) string) any {
 	if c.full() {
 		return nil

@@ -27,7 +27,7 @@ func (c *checker) layers(path string, items []any) []Node {
 	switch {
 	case c.tooLarge:
 		return nil
-	// The limit is doubled because inBlocks counts nested blocks as well as layers.
+	// Allow twice the limit on layers here, because inBlocks counts nested blocks as well as layers.
 	case c.depth > maxBlockDepth || c.inBlocks > 2*maxExpandedLayers:
 		c.tooLarge = true
 		c.errs.Addf(path, "the blocks expand to more than %d layers or %d levels; use fewer", maxExpandedLayers, maxBlockDepth)

@@ -61,7 +61,8 @@ func (c *checker) components(path string, v any, f Field, class string) any {
 	case !ok && class != ClassLayer:
 		node, _ := c.component(path, v, class).(Node)
 		return []Node{node}
-	// An empty list is valid only for augmentations, where it turns off those that the job would inherit.
+	// An empty list is an error, except for data augmentations. There it turns off the augmentations that the job would
+	// otherwise inherit.
 	case len(items) == 0 && f.Type != TypeAugmentations:
 		return c.mismatch(path, v, f, Field.expected)
 	case class == ClassLayer:
@@ -183,7 +184,7 @@ func (c *checker) format(path string, v any) any {
 }
 
 // find returns the catalogue entry with the given name and class. If there is none, it reports a mistake at path. isKey
-// tells whether the name was written as a key of the mapping at path, or as the value there.
+// is true if the job file has the name as a mapping key, and false if it has the name as a value.
 func (c *checker) find(path, name, class string, isKey bool) (Entry, bool) {
 	other := ""
 	for _, e := range c.catalogue {

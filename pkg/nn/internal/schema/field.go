@@ -21,10 +21,12 @@ const (
 	TypeMap      = "map"          // a mapping from arbitrary keys to strings
 	TypeTextsMap = "map of texts" // a mapping from arbitrary keys to one string or a list
 	TypeMapping  = "mapping"      // a mapping with the keys of Field.Fields
-	TypeMappings = "mappings"     // a list of such mappings
+	TypeMappings = "mappings"     // a list of mappings, each with the keys of Field.Fields
 
 	// Fields of the following types refer to entries of the catalogue, such as layers and losses.
-	TypeFormat        = "format" // a mapping whose key "format" selects the entry; the other keys are its fields
+	// TypeFormat is a mapping that describes a data format. Its key "format" selects the format from the catalogue, and
+	// the other keys are that format's settings.
+	TypeFormat        = "format"
 	TypeLoss          = "loss"
 	TypeOptimizer     = "optimizer"
 	TypeSchedule      = "schedule"

@@ -24,10 +24,13 @@ type briefStats struct {
 	words       []int32 // the buffer that ranks exchange: marks, then sums, then rest
 	marks, sums []int32
 	rest        []int32
-	params      int // the number of parameters, whose marks come first in each lane
-	merged      int // the number of words of the totals that cannot be summed, which are those of r2
-	restWords   int // the number of words per lane in rest
-	shift       int // a total x is stored as the integer round(x * 2^(shift-e))
+	params      int // params is the number of parameter tensors. The marks of each lane begin with one byte for each of them.
+	// merged is the number of int32s taken by the statistics of the r2 metric, which cannot be combined by summing.
+	merged    int
+	restWords int // restWords is the number of int32s that each lane has in the array rest.
+	// shift sets the fixed-point scale of the sums. A loss or metric total x with the exponent e is stored as the
+	// integer round(x * 2^(shift-e)).
+	shift int
 }
 
 // newBriefStats returns the compact statistics for a plan, or nil if its ranks exchange the full statistics.
@@ -96,14 +99,14 @@ func (b *briefStats) write(lane int, totals []float64, full []int32) {
 	}
 }
 
-// place locates mark i of a lane. Four marks are packed into each word, so it returns the word and the bit offset of
-// the mark within it.
+// place locates the i-th mark of a lane, where a mark is a one-byte binary exponent. Four marks are packed into each
+// int32, so place returns the int32 and the bit offset of the mark within it.
 func (b *briefStats) place(lane, i int) (word *int32, shift int) {
 	at := lane*(b.params+len(b.Exponents)) + i
 	return &b.marks[at/4], at % 4 * 8
 }
 
-// notFinite is the mark that stands for infinity and NaN.
+// notFinite is the value of a one-byte exponent that stands for infinity or NaN.
 const notFinite = 255
 
 // mark stores the binary exponent of x in one byte, as mark i of the lane. x must not be negative.
@@ -118,7 +121,8 @@ func (b *briefStats) mark(lane, i int, x float64) {
 	*word |= int32(uint32(m) << shift)
 }
 
-// marked decodes mark i of a lane. The result is the original number, rounded down to a power of two.
+// marked decodes the i-th one-byte exponent of a lane. The result is the number that the method mark was given, rounded
+// down to a power of two.
 func (b *briefStats) marked(lane, i int) float64 {
 	word, shift := b.place(lane, i)
 	switch m := int(uint32(*word) >> shift & 255); m {
@@ -178,9 +182,9 @@ func (b *briefStats) Read(stats []int32, lanes int) (repeat bool) {
 	return repeat
 }
 
-// Estimate chooses an exponent for each total that has none yet, from the magnitudes measured in a probe (a trial run
-// on a few records). No exponent is set below what the number of records or loss terms needs, because a count such as
-// the number of hits may soon grow that large.
+// Estimate chooses a fixed-point exponent for each loss or metric total that has none yet. It uses the magnitudes
+// measured in a trial run on a few records. Every exponent is high enough to represent the number of records or loss
+// terms, because a count such as the number of correct predictions may soon grow that large.
 func (b *briefStats) Estimate(lanes int) {
 	count := max(b.largest(0, lanes), b.largest(2, lanes))
 	for k, e := range b.Exponents {

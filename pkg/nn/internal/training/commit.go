@@ -9,7 +9,7 @@ import (
 // are the buffers of a parameter store.
 type Committer struct {
 	stats *Stats
-	set   int // 1 for the moving average of the parameters, otherwise 0
+	set   int // set selects the running statistics to update: 0 for the trained parameters, and 1 for their moving average.
 	view  layer.CommitView
 	pass  *layer.CommitPass
 }

@@ -10,7 +10,7 @@ import (
 
 // EpochStats accumulates the losses and metrics of all steps of an epoch. It is identical on all ranks.
 type EpochStats struct {
-	Total      []float64           // has the layout of Accumulator.Total
+	Total      []float64           // Total holds the epoch's sums of losses and metrics, in the same layout as Accumulator.Total.
 	Histograms []*metric.Histogram // one for each roc_auc metric, in the order of Layout.Ranking
 }
 

@@ -29,8 +29,8 @@ const (
 	LowestExponent = -64
 	// highestExponent keeps the scale of a quantized gradient within the range of float32.
 	highestExponent = 128
-	// probed is the exponent of a parameter whose gradient was zero in the probe of the current step. It differs from
-	// LowestExponent so that the step does not begin with another probe.
+	// probed is a special exponent for a parameter whose gradient was zero in the current step's probe (a trial run on
+	// a few records). It differs from LowestExponent, which would trigger another probe.
 	probed = LowestExponent + 1
 
 	// probeUpdates is the number of initial updates that may begin with a probe. One probe is not always enough: a
@@ -42,15 +42,15 @@ const (
 	// probeMargin is the number of extra bits of headroom, on top of FixedPoint.Margin, for an exponent that was
 	// estimated from only a few records.
 	probeMargin = 3
-	// smallTensor is the largest size of a parameter whose whole gradient may cancel to zero by chance in a probe. That
-	// happens to the bias of two balanced classes, for example.
+	// smallTensor is the size, in elements, up to which a parameter's whole gradient may cancel to zero by chance in a
+	// trial run on a few records. That happens, for example, to the bias of a classifier with two balanced classes.
 	smallTensor = 8
 
 	// holdUpdates is the number of updates after which an exponent may fall by one. Exponents fall slowly because a
 	// trained network has small gradients on most batches, but large ones on a few.
 	holdUpdates = 16
-	// maxSlack is the number of bits by which an exponent may exceed what the last step needed. An exponent that is
-	// higher still falls by one in every update, so that little precision is wasted.
+	// maxSlack limits the precision that a too high gradient exponent can waste. If an exponent is more than this many
+	// bits above what the last step needed, it falls by one in every update.
 	maxSlack = 5
 
 	// capacity is the largest magnitude that a sum of scaled gradients may have. It is slightly less than the range of
@@ -80,8 +80,8 @@ func (g *Gradient) Reset() {
 func (g *Gradient) NeedsProbe(o *Optimizer) bool {
 	for _, j := range g.Plan.Order {
 		if n := g.net(j); g.Exponents[j] == LowestExponent && g.Plan.Spec.Exact && o.Due(n) && o.updatesOf(n) < probeUpdates {
-			// A loss of the whole batch may be undefined for a few records, so it cannot be probed. Its first step
-			// overflows instead, and is repeated with suitable exponents.
+			// A loss that is a function of the whole batch may be undefined for a few records, so it gets no trial run.
+			// Instead, its first step overflows, and is then repeated with suitable exponents.
 			return !g.Plan.HasBatchLoss()
 		}
 	}
@@ -108,8 +108,8 @@ func (g *Gradient) Estimate(s *Stats) {
 			continue
 		}
 		largest, _ := s.largest(j)
-		// If this parameter's gradient may have cancelled in the probe, use the largest gradient of the whole layer
-		// instead.
+		// This parameter's gradient may have cancelled to zero over the few records of the trial run. In that case, use
+		// the largest gradient of the whole layer instead.
 		if mayCancel(p, j) {
 			for _, k := range p.Nodes[p.Params[j].Node].ParamIndices {
 				other, _ := s.largest(k)
@@ -197,8 +197,9 @@ func mayFall(update int) bool {
 	return update%holdUpdates == 0 || update < holdUpdates && update&(update-1) == 0
 }
 
-// nextExponent returns the next value of exponent e, where wanted is the exponent that would have suited the last step.
-// The exponent rises to wanted at once, but falls by at most one.
+// nextExponent returns a gradient's exponent for the next step, given its current exponent e and the exponent that
+// would have suited the last step (wanted). An exponent rises to the wanted value at once, but falls by at most one per
+// step.
 func nextExponent(e int32, wanted int, fall bool) int32 {
 	if fall || int(e) > wanted+maxSlack {
 		e--

@@ -83,8 +83,8 @@ import (
 // Bucket is a contiguous part of the gradient that is passed to the all-reduce in one piece. Exactly one of Int and
 // Float is set.
 type Bucket struct {
-	Int   []int32   // used in exact arithmetic
-	Float []float32 // used in fast arithmetic
+	Int   []int32   // the sums, if the job adds gradients as integers (exact arithmetic)
+	Float []float32 // the sums, if the job adds gradients as floats (fast arithmetic)
 	// Sparse marks the bucket that holds the gradients of the embedding rows that the step looks up. The length of this
 	// bucket changes from step to step, but it is always the same on all ranks.
 	Sparse bool
@@ -114,19 +114,22 @@ type Gradient struct {
 	Ints   []int32
 	Floats []float32
 	Zeroed bool        // true if all dense sums are known to be 0
-	Sparse *sparseSums // nil if no embedding table has a sparse gradient
+	Sparse *sparseSums // Sparse holds the gradients of large embedding tables. It is nil if no table has a sparse gradient.
 	// Views holds, for each parameter, its part of the sums and its scale. Layers add their gradients through these
 	// views. The views of frozen parameters are empty.
 	Views []tensor.Grad
-	// Maxima (params, MaxLanes) holds the largest absolute gradient of each parameter in each local lane, before
-	// scaling. The ranks exchange these maxima to detect overflow and to choose the next exponents.
+	// Maxima holds the largest absolute gradient, before scaling, of each parameter in each of this rank's lanes. It
+	// has one row of MaxLanes entries for each parameter. The ranks exchange these maxima to detect overflow and to
+	// choose the next exponents.
 	Maxima     []float32
 	meanFactor []float64 // per network: the factor that turns a sum into a mean
 	Buckets    []Bucket
 	// Ends holds the offset in the dense sums at which each bucket ends. For the sparse bucket it holds Plan.Trained,
 	// so that this bucket is complete only after the whole backward pass.
-	Ends      []int
-	Quantizer *quantizer // nil unless the gradient of every step is quantized to fewer than 32 bits
+	Ends []int
+	// Quantizer reduces the gradient of every step to fewer than 32 bits. It is nil if the job does not quantize each
+	// step.
+	Quantizer *quantizer
 }
 
 // skew returns the offset from the start of a cache line, in elements, at which the dense sums should begin. It picks
@@ -270,8 +273,8 @@ func (g *Gradient) Average(n int, s *Stats) {
 		g.meanFactor[n] = 1
 	case s.Terms(n) > 0:
 		g.meanFactor[n] = 1 / s.Terms(n)
-	// The divisors of a custom loss can add up to 0 although the loss is not 0. Leave the gradient undivided in that
-	// case.
+	// A custom loss is normalized by a sum of divisors, which may be 0 even though the loss is not. Leave the gradient
+	// unnormalized in that case.
 	case g.Plan.HasRawLoss():
 		g.meanFactor[n] = 1
 	default:
@@ -279,8 +282,8 @@ func (g *Gradient) Average(n int, s *Stats) {
 	}
 }
 
-// Mean converts the sums of parameter j to the mean gradient in float32. It fills dst with the elements from index from
-// on.
+// Mean converts the gradient sums of parameter j to the mean gradient in float32, and stores it in dst. The argument
+// from is the index of the first element to convert.
 func (g *Gradient) Mean(eng *tensor.Engine, dst []float32, j, from int) {
 	if g.Plan.Spec.Exact {
 		eng.Dequantise(dst, g.Views[j].Int[from:], g.unit(j))
@@ -320,8 +323,9 @@ func (g *Gradient) touched(j, from, to int) (first, end int) {
 	return first, end
 }
 
-// Expand is like Mean for a table with a sparse gradient. It fills dst with whole rows of the mean gradient, beginning
-// at element from of the table. Rows that the step has not looked up are set to zero.
+// Expand is like Mean, but for an embedding table with a sparse gradient. It fills dst with whole rows of the mean
+// gradient. The argument from is the index in the table of the first element to write. Rows that the step has not
+// looked up are set to zero.
 func (g *Gradient) Expand(eng *tensor.Engine, dst []float32, j, from int) {
 	rows, columns := g.Views[j].Rows, g.Plan.Params[j].Columns()
 	clear(dst)

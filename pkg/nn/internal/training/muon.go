@@ -23,29 +23,30 @@ type Directions struct {
 	opt    *Optimizer
 	plan   graph.Directions
 	net    int
-	all    []*direction // sorted by decreasing work
+	all    []*direction // all holds the updates of all parameters that Muon orthogonalizes, the most expensive first.
 	packed []int32
-	own    [][]*direction // the directions that each rank computes, sorted by decreasing work
+	own    [][]*direction // own holds, for each rank, the updates that it computes, the most expensive first.
 	parts  [][]int32      // the part of packed that each rank fills
-	tasks  []*direction   // the directions that the current Compute gives to single threads
+	tasks  []*direction   // tasks holds the updates that the current call of Compute assigns to one thread each.
 
 	mu      sync.Mutex   // guards the fields below, and direction.done
-	pending []*direction // the directions of the current Compute, from the first unfinished one on
-	final   int          // the number of packed words that precede the pending directions
+	pending []*direction // pending holds the updates of the current call of Compute, without the finished ones at the front.
+	final   int          // final is the number of int32s at the start of this rank's packed results that are complete.
 }
 
 // direction is the orthogonalized update of one parameter under the Muon optimizer.
 type direction struct {
 	param  int
 	work   float64
-	packed []int32 // its part of Directions.packed
+	packed []int32 // packed holds the quantized and packed update. It is a slice of Directions.packed.
 	done   bool
 
 	plan *graph.Plan
 
 	// The remaining fields are temporary values. Keeping them here avoids allocations in every step.
-	args          optim.Update
-	x, scratch    []float32 // set only while the direction is being packed
+	args optim.Update
+	// x is the update in float32, and scratch is working memory. Both are set only while the update is being packed.
+	x, scratch    []float32
 	pieces, tasks int
 	product       optim.Symmetric
 	packers       []packer
@@ -207,8 +208,8 @@ type packer struct {
 // packWork is the cost of packing one element, measured in multiply-adds.
 const packWork = 64
 
-// Run implements tensor.Tasks. Each task rounds a range of the pieces of x to a few bits, and packs them. The unused
-// bytes at the end of each packed piece are set to zero.
+// Run implements tensor.Tasks. The orthogonalized update is divided into pieces, and each task quantizes and packs a
+// range of these pieces. The unused bytes at the end of each packed piece are set to zero.
 func (one *direction) Run(eng *tensor.Engine, task int) {
 	plan, p := one.plan.Directions(), &one.packers[task]
 	size, words := one.plan.Updates().PieceSize(one.param), plan.PieceWords(one.param)
@@ -228,8 +229,8 @@ func (one *direction) Run(eng *tensor.Engine, task int) {
 func (one *direction) unpack(eng *tensor.Engine, plan *graph.Plan, p piece, scratch []float32) []float32 {
 	n, words := p.to-p.from, plan.Directions().PieceWords(p.param)
 	x, ints := scratch[:n], as[int32](scratch[n:][:n])
-	// Only a faulty machine produces bytes that cannot be decoded. Treat them like any other wrong direction, and make
-	// sure that all ranks use the same one.
+	// Only a faulty machine produces bytes that cannot be decoded. Like any other wrong Muon update, they cause no
+	// error here. Use zeros, so that all ranks still apply the same update.
 	if _, err := bitpack.Decode(ints, as[byte](one.packed[p.from/plan.Updates().PieceSize(p.param)*words:][:words])); err != nil {
 		clear(ints)
 	}

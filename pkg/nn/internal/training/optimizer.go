@@ -23,7 +23,7 @@ type Optimizer struct {
 	passes  *updater
 	clip    []float32 // per network: the factor by which clip_norm scales the current gradient
 
-	slotsOf     [][][]float32 // per parameter: its part of each of the Slots
+	slotsOf     [][][]float32 // slotsOf holds the optimizer's state arrays for each parameter. They are slices of Slots.
 	directions  []*Directions // per network: its Muon updates, or nil
 	directionOf []*direction  // per parameter: its Muon update, or nil
 	// Pending is the gradient that Measure has accepted and Apply has not used yet. It is nil at other times.
@@ -165,8 +165,8 @@ func (o *Optimizer) Apply(factor float64) {
 			o.passes.update(g, &o.Plan.Nets[n], o.updatesOf(n)+1, factor, o.clip[n])
 		}
 	}
-	// The update has zeroed the sums of the networks that were due, and the other networks had no gradient in this
-	// step.
+	// All gradient sums are now zero. The update has cleared the sums of the networks that it changed, and the other
+	// networks had no gradient in this step.
 	g.Zeroed = true
 	o.Updates[0]++
 	o.Pending = nil

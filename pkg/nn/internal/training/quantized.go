@@ -17,10 +17,12 @@ import (
 // step.
 type quantizer struct {
 	g        *Gradient
-	rounding []tensor.Rounding // per parameter
+	rounding []tensor.Rounding // the settings for the stochastic rounding of each parameter
 	streams  []philox.Stream   // the random numbers for stochastic rounding, per local lane
-	excess   []float64         // per parameter: by how many bits its last sums were too wide
-	sums     quant.Rounder
+	// excess holds, for each parameter, the number of bits by which its last gradient sums exceeded the job's bit
+	// width.
+	excess []float64
+	sums   quant.Rounder
 }
 
 func newQuantizer(g *Gradient) *quantizer {

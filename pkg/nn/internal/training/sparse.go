@@ -27,16 +27,18 @@ type sparseSums struct {
 	ids    []int32
 	// The sums are resliced to the length that the current step needs. Their capacity is enough for the largest
 	// possible step.
-	ints   []int32   // used in exact arithmetic
-	floats []float32 // used in fast arithmetic
+	ints   []int32   // the sums, if the job adds gradients as integers (exact arithmetic)
+	floats []float32 // the sums, if the job adds gradients as floats (fast arithmetic)
 }
 
 // sparseTable is an embedding table whose gradient holds only the rows that a batch looks up.
 type sparseTable struct {
 	param   int
 	readers []*graph.Node // the embedding layers that use the table
-	ids     []int32       // (lanes, lookups per lane); a part of sparseSums.ids
-	rows    []int32       // the distinct rows that ids refers to, in ascending order
+	// ids holds the ids that the batch looks up in this table, with a fixed number of entries for each lane (a slice of
+	// the batch). It is a part of sparseSums.ids.
+	ids  []int32
+	rows []int32 // the distinct rows that ids refers to, in ascending order
 }
 
 // newSparseSums allocates the sparse gradients of a plan. It returns nil if no table has a sparse gradient.
@@ -98,8 +100,8 @@ func (s *sparseSums) collect(b *record.Batch, share func(words []int32) error) e
 	return share(s.ids)
 }
 
-// write stores the ids that the records [first, end) of b look up. It uses the entries of s.ids that belong to the
-// lanes [lane, lane+lanes).
+// write stores the embedding ids that the records [first, end) of b look up. It writes them to the part of s.ids that
+// is reserved for the lanes [lane, lane+lanes).
 func (s *sparseSums) write(b *record.Batch, first, end, lane, lanes int) error {
 	if most := lanes * s.plan.LaneRecords(); end-first > most {
 		return fmt.Errorf("nn: a batch has %d records where Spec.GlobalBatch allows %d", end-first, most)

@@ -17,9 +17,12 @@ import (
 // zero. Summing the array over the ranks therefore gathers the values of all lanes without changing a bit.
 type Stats struct {
 	graph.Accumulator
-	Words       []int32     // (lanes, Layout.Words)
-	pooled      []float64   // the statistics of layers over the whole batch; see LayerPooled
-	Brief       *briefStats // the compact form; nil if the ranks exchange Words in full
+	// Words holds the encoded statistics, as one row of Layout.Words int32s for each lane (a slice of the batch).
+	Words  []int32
+	pooled []float64 // the statistics of layers over the whole batch; see LayerPooled
+	// Brief is a compact form of the statistics that saves traffic. It is nil if the ranks exchange the full
+	// statistics.
+	Brief       *briefStats
 	Epoch, Step int
 }
 
@@ -43,14 +46,16 @@ func (s *Stats) LaneWords(lane int) []int32 {
 	return s.Words[lane*s.Plan.Layout.Words:][:s.Plan.Layout.Words]
 }
 
-// LayerWords locates the statistics that node n writes in forward pass nth of its network, counted from 0. The returned
-// slice begins with the node's statistics in lane 0. Those of each further lane follow stride words later.
+// LayerWords locates the batch statistics that node n writes during a step. A network may run several forward passes in
+// a step, and nth selects the pass, counted from 0. The returned slice begins with the statistics for lane 0, and
+// stride is the distance from one lane's statistics to the next.
 func (s *Stats) LayerWords(n *graph.Node, nth int) (words []int32, stride int) {
 	return s.Words[s.Plan.Layout.Layer[n.Number]+nth*n.Words:], s.Plan.Layout.Words
 }
 
-// LayerPooled returns the statistics over the whole batch that node n computes in forward pass nth of its network.
-// Every rank computes the same values during the step, so they are not exchanged with the other statistics.
+// LayerPooled returns the statistics that node n computes over the whole batch. nth selects the forward pass of the
+// node's network within the step. Every rank computes the same values, so they are not exchanged with the other
+// statistics.
 func (s *Stats) LayerPooled(n *graph.Node, nth int) []float64 {
 	size := layer.Pooled(&n.Fitted)
 	return s.pooled[s.Plan.Layout.Pooled[n.Number]+nth*size:][:size]

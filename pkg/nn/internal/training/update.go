@@ -46,8 +46,8 @@ type updateTask struct {
 	eng    *tensor.Engine
 	index  int // the index of param in Plan.Params
 	param  *graph.Param
-	arrays [][]float32 // the weights of param, followed by its optimizer state arrays
-	parts  [][]float32 // the current piece of each of the arrays
+	arrays [][]float32 // arrays holds the weights of the current parameter, followed by its optimizer state arrays.
+	parts  [][]float32 // parts holds the piece that is currently being updated, as one slice of each entry of arrays.
 	args   optim.Update
 
 	direction []float32 // the orthogonalized update of the current piece, if Muon updates it
@@ -186,7 +186,8 @@ func (t *updateTask) updateRange(p piece, g []float32) {
 		t.parts = append(t.parts, a[p.from:p.to])
 	}
 	switch {
-	// Without clip_value, the factor of clip_norm can be applied while the sums are converted.
+	// If the job does not clip individual elements (clip_value), clipping by norm can be folded into the conversion of
+	// the sums to float32.
 	case !t.param.Sparse() && t.net.Training.ClipValue == 0:
 		t.grad.take(t.eng, g, p.param, p.from, t.clipScale)
 		t.apply(g, 1)
