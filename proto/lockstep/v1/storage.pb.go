@@ -243,7 +243,7 @@ type ReplicateRequest struct {
 	// See CommitRequest.parts.
 	Parts []*FilePart `protobuf:"bytes,4,rep,name=parts,proto3" json:"parts,omitempty"`
 	// If positive, the call fetches nothing and only checks disk space. It fails unless this many more bytes fit into the
-	// blob store. The check assumes that the files of the uploads listed in held_lists cannot be evicted.
+	// blob store. The "held_lists" field identifies lists of files that must not be evicted to make that space.
 	RoomBytes     int64    `protobuf:"varint,5,opt,name=room_bytes,json=roomBytes,proto3" json:"room_bytes,omitempty"`
 	HeldLists     []string `protobuf:"bytes,6,rep,name=held_lists,json=heldLists,proto3" json:"held_lists,omitempty"`
 	unknownFields protoimpl.UnknownFields

@@ -533,7 +533,7 @@ type StepCallbacks struct {
 	// the training records of the epoch's remaining steps, by their positions in the data files. It is not available for
 	// jobs whose client streams the batches.
 	WithOrder bool `protobuf:"varint,4,opt,name=with_order,json=withOrder,proto3" json:"with_order,omitempty"`
-	// Additional callback intervals, for jobs whose number of steps is chosen by the cluster's scaling plan. The
+	// Additional callback intervals, for jobs whose number of steps is chosen automatically by their scaling plan. The
 	// intervals are stated for a reference length, the number of steps in scaled_from. The coordinator scales them in
 	// proportion to the job's actual length, rounds up, and appends them to the "every" field.
 	Scaled        []int64 `protobuf:"varint,5,rep,packed,name=scaled,proto3" json:"scaled,omitempty"`
