@@ -18,9 +18,9 @@ type Auto struct {
 	// Such a job gets additional defaults, such as data.refit and data.smoothing. Other jobs do not get these defaults,
 	// because they would change the meaning of existing job files.
 	OneLine bool
-	// Finetune is the name of a pretrained model to fine-tune, as given by the flag --model, or "". When package
-	// prepare completes the job, this model becomes the text encoder or the image encoder, unless it already is one of
-	// them. The job then gets the default settings for that pretrained model.
+	// Finetune is the name of the pretrained model to fine-tune, as given by the flag --model. It is "" if there is
+	// none. Package prepare makes this model the text encoder or the image encoder, unless it already is one of them,
+	// and gives the job the default settings for that model.
 	Finetune string
 }
 

@@ -167,7 +167,8 @@ func (d *decoder) spec() *Spec {
 	}
 	s.Net.Model, s.Pretrained = d.model()
 	if hasTrainingDefaults(d.root) && d.root.field("lanes") == nil {
-		// This number of lanes is provisional. The final number is chosen when the job is resolved.
+		// Until the job is resolved, use a provisional number of lanes (slices of the global batch) that is consistent
+		// with the job's limits on workers and its batch size.
 		s.Lanes = min(max(s.Lanes, s.Workers.Min, s.Workers.Max), cmp.Or(s.GlobalBatch, math.MaxInt))
 	}
 	s.Data.Preshuffle = d.preshuffle(s)

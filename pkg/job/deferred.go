@@ -62,7 +62,8 @@ func (r Reader) needsDefault(root *node, path []seg) bool {
 	index := slices.IndexFunc(path, func(s seg) bool { return s.index >= 0 })
 	n := root
 	for _, s := range path[:max(index, 0)] {
-		// The value is in an abbreviated form, which may itself be the list that the path indexes.
+		// This value is written in short form, so it may itself be the list that the path indexes. The list is then not
+		// missing, and the override need not wait.
 		if n.kind != mappingKind {
 			return false
 		}
@@ -125,14 +126,14 @@ func takeIncomplete(root *node) (deferred []entry) {
 	return deferred
 }
 
-// withoutReplaced drops the deferred overrides that the later override replaces, which are those with the same path or
-// a path below it. Overrides that remove list elements are cumulative, so one removal does not replace another.
+// withoutReplaced removes the deferred overrides that a later override makes obsolete, because it sets the same path or
+// a parent of their path. Overrides that remove list elements are cumulative, so one removal does not replace another.
 func withoutReplaced(deferred []entry, later entry) []entry {
 	for i, e := range slices.Backward(deferred) {
 		rest, below := strings.CutPrefix(e.key, later.key)
 		if e.value.isNull() && strings.HasSuffix(e.key, "]") && strings.Contains(later.key, "[") {
-			// Removing a list element shifts the indexes, so earlier overrides with the same index refer to other
-			// elements.
+			// Stop at an override that removes a list element. The removal shifts the indexes, so the same index in an
+			// earlier override refers to a different element.
 			break
 		}
 		if below && (rest == "" || rest[0] == '.' || rest[0] == '[') {

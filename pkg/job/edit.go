@@ -19,8 +19,8 @@ type Setting struct {
 // columns of the original job file.
 func (s *Spec) With(settings ...Setting) (*Spec, error) {
 	from := *s.source
-	// This key stores the record of which defaults were applied. The record is not a field of the job, so there is
-	// nothing to decode again.
+	// The special path defaults.Key holds the record of which defaults were applied to the job. That record is not a
+	// field of the job file, so changing it does not require validating the job again.
 	if len(settings) == 1 && settings[0].Path == defaults.Key {
 		from.record, _ = settings[0].Value.(defaults.Record)
 		recorded := *s
@@ -33,7 +33,8 @@ func (s *Spec) With(settings ...Setting) (*Spec, error) {
 	deferred := takePaths(from.root)
 	for _, set := range settings {
 		i := slices.IndexFunc(deferred, func(e entry) bool { return e.key == set.Path })
-		// The setting removes an override that is still waiting to be applied, rather than a field.
+		// If an override for this path is still waiting for a default to be chosen, a nil value cancels the override
+		// instead of removing a field.
 		if i >= 0 && set.Value == nil {
 			deferred = slices.Delete(deferred, i, i+1)
 			continue

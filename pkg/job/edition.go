@@ -42,12 +42,13 @@ func (d *decoder) edition() int {
 	if stated == edition.First {
 		d.fail("edition", "is %d, but %s needs edition %d; remove one of them", stated, field, needed)
 	}
-	// Raising the stated edition is safe here, because editions 10 to 12 compute the same results.
+	// The job may state a lower edition than its fields need. Using the higher one is safe, because editions 10 to 12
+	// compute the same results.
 	return max(stated, needed)
 }
 
-// fieldOfEdition12 returns the name of a field in the job that needs edition 12 because release 0.9 does not support
-// it. It returns "" if there is no such field.
+// fieldOfEdition12 returns the name of a field in the job that release 0.9 does not support, or "" if there is none. A
+// job with such a field needs workers that support edition 12 of the numerics.
 func (d *decoder) fieldOfEdition12() string {
 	data, start := d.root.field("data"), d.root.field("start")
 	for _, name := range []string{"zones", "compact", "other_columns", "other_type"} {
@@ -73,8 +74,8 @@ func (d *decoder) fieldOfEdition12() string {
 	return ""
 }
 
-// fieldOfEdition11 returns the name of a field in the job that needs edition 11 because release 0.8 does not support
-// it. It returns "" if there is no such field.
+// fieldOfEdition11 returns the name of a field in the job that release 0.8 does not support, or "" if there is none. A
+// job with such a field needs workers that support edition 11 of the numerics.
 func (d *decoder) fieldOfEdition11() string {
 	if d.root.field("preshuffle") != nil {
 		return "preshuffle"
@@ -91,8 +92,8 @@ func (d *decoder) fieldOfEdition11() string {
 	return ""
 }
 
-// fieldOfEdition10 returns the name of a field in the job that needs edition 10 because release 0.7 does not support
-// it. It returns "" if there is no such field.
+// fieldOfEdition10 returns the name of a field in the job that release 0.7 does not support, or "" if there is none. A
+// job with such a field needs workers that support edition 10 of the numerics.
 func (d *decoder) fieldOfEdition10() string {
 	if d.root.field("feed") != nil {
 		return "feed"

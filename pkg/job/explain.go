@@ -27,9 +27,8 @@ type FieldError interface {
 	FieldPath() (path, message string)
 }
 
-// Explain adds the line, column and source text of the job file to each error in err that refers to a field, which
-// means each nn.Error and FieldError. The result then has the type Problems. If err contains no such error, Explain
-// returns it unchanged.
+// Explain adds the job file's line, column and source text to each nn.Error and FieldError in err, and returns the
+// result as Problems. If err contains neither type of error, Explain returns it unchanged.
 func (s *Spec) Explain(err error) error {
 	ps := newProblems(s.source.file, s.source.text)
 	if err == nil || !explain(err, s.source.root, ps) {
@@ -58,8 +57,9 @@ func (s *Spec) CheckInput(in nn.Input, stepsPerEpoch int) (*nn.Plan, error) {
 	return plan, nil
 }
 
-// explain walks the error tree of err, and adds each error that refers to a field to ps. It reports whether it found
-// any. Other errors that were joined with such an error are added too, without a position of their own.
+// explain walks the error tree of err, and adds each error that refers to a job field to the problem list ps. It
+// reports whether it found such an error. If it did, unrelated errors that were joined with that error are added too,
+// at the position of the root node.
 func explain(err error, root *node, ps *problems) bool {
 	switch e := err.(type) {
 	case nn.Error:

@@ -9,9 +9,9 @@ import (
 
 // markFinite records which inputs of the data format "arrays" must not contain -inf.
 //
-// An input may legitimately contain -inf if it is an additive mask. But layers such as dense or batch_norm turn -inf
-// into NaN. markFinite therefore follows each input through the layers that pass -inf on, and marks the input if it
-// reaches such a layer.
+// An input may legitimately contain -inf if it is an additive attention mask. But layers such as dense or batch_norm
+// turn -inf into NaN. markFinite therefore follows each input through the layers that preserve -inf, and marks the
+// input if it reaches a layer that would produce NaN.
 func markFinite(s *Spec) {
 	arrays, ok := s.Data.Options.(*dataset.Arrays)
 	if !ok {

@@ -60,8 +60,10 @@ func searchField() nn.Field {
 
 // schemaGenerator translates field descriptions into JSON Schema. It handles the same field types as nn.Check.
 type schemaGenerator struct {
-	catalogue   []nn.Entry
-	definitions jsonSchema // keyed by catalogue class, such as "layer"
+	catalogue []nn.Entry
+	// definitions holds the shared schemas that $ref points to. Its keys are catalogue classes, such as "layer", and
+	// data formats, such as "data-table".
+	definitions jsonSchema
 }
 
 func anyOf(forms ...jsonSchema) jsonSchema {
@@ -237,7 +239,8 @@ func (g *schemaGenerator) class(class string) jsonSchema {
 // model returns the schema of the field "model", which holds a list of layers, "auto", or a pretrained model.
 func (g *schemaGenerator) model() jsonSchema {
 	fields := slices.Concat(pretrainedEntry().Fields, nn.LayerFields())
-	inline := slices.Clone(fields) // as in "model: {pretrained: NAME, mode: lora}"
+	// inline describes the form "model: {pretrained: NAME, mode: lora}", in which the options stand next to the name.
+	inline := slices.Clone(fields)
 	inline[slices.IndexFunc(inline, func(f nn.Field) bool { return f.Short })].Name = kindPretrained
 	var names []string
 	for _, e := range g.catalogue {
@@ -286,7 +289,8 @@ func (g *schemaGenerator) data() jsonSchema {
 func formatIs(name string) jsonSchema { return fieldIs("format", jsonSchema{"const": name}) }
 
 // withoutDefaults returns a schema with the extra requirements for a job that lists its own layers and uses no
-// pretrained model. Such a job gets no defaults, so it must state its loss, its data format and its training settings.
+// pretrained model. Such a job must state its loss and its data format. It must also state its training settings,
+// unless it has the field scale.
 func (g *schemaGenerator) withoutDefaults(fields []nn.Field) jsonSchema {
 	var formats []jsonSchema
 	for _, e := range g.entries(nn.TypeFormat) {

@@ -62,8 +62,8 @@ func dropModelFile(root *node, file string) {
 	}
 }
 
-// onlyFiles reduces the data section in fields to its name and its file paths. The other data settings cannot be
-// validated until the model file has been read.
+// onlyFiles removes everything from the job's data section except its name and its file paths. The other data settings
+// cannot be validated until the model file has been read.
 func onlyFiles(fields map[string]any) {
 	given, ok := fields["data"].(map[string]any)
 	if !ok {

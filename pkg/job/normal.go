@@ -122,7 +122,8 @@ func (z normalizer) mustKeepSpelling(path string, n *node) bool {
 	switch path {
 	case "data.horizon": // In an automatic job, "horizon: 3" means [1, 2, 3], so [3] must not be shortened to 3.
 		return z.spec.Auto != nil && len(n.items) == 1
-	// The order of the columns determines the order of a text pair, until resolving lists the pair in data.inputs.
+	// The order of the columns determines which text of a pair comes first. The columns must therefore not be sorted
+	// until the job has been resolved, which records the pair in data.inputs.
 	case "data.columns":
 		return !z.spec.Pinned()
 	}
@@ -143,7 +144,7 @@ func (z normalizer) component(path string, n *node, fieldType string, short bool
 	}
 }
 
-// parts normalizes a mapping that may also be written in short form, as "adam: 0.01" is for "adam: {lr: 0.01}". If
+// parts normalizes a mapping that also has a short form. For example, "adam: 0.01" is short for "adam: {lr: 0.01}". If
 // short is true, the result uses the short form where possible.
 func (z normalizer) parts(path string, n *node, fields []nn.Field, short bool) {
 	name := shortField(nn.Field{Type: nn.TypeMapping, Fields: fields}).Name
@@ -187,8 +188,8 @@ func (z normalizer) mapping(path string, n *node, fields []nn.Field) {
 }
 
 // keyOrder returns the order of keys in the normal form of the mapping at path. "*" stands for all unlisted keys, in
-// alphabetical order. The keys after "*" come last so that they can be appended to a job that is already in normal
-// form.
+// alphabetical order. Keys such as edition and sha256 come last, so that appending them to a normalized job leaves it
+// in normal form.
 func keyOrder(path string) []string {
 	switch path {
 	case "":
@@ -234,7 +235,7 @@ func (z normalizer) defaultOf(path string, f nn.Field) any {
 		return []any{}
 	case "data.image", "data.columns", "data.template_arguments":
 		return map[string]any{}
-	case "data.normalise_target": // The default depends on the loss, as in decoder.data.
+	case "data.normalise_target": // The default depends on the loss, and must match what decoder.data chooses.
 		if needsUnscaled(z.spec.Net.Loss) {
 			return "none"
 		}

@@ -101,8 +101,8 @@ func (r Reader) override(root *node, overrides []string, ps *problems) {
 		deferred = withoutReplaced(deferred, e)
 
 		path := longPath(root, overridePath(e.key))
-		// There is nothing to remove. Applying the override would create an empty section, which would suppress the
-		// default.
+		// The override removes a field from a section that the job does not have, so skip it. Applying it would create
+		// an empty section, which would keep the job from getting the default for that section.
 		if e.value.isNull() && lacksSection(root, path) {
 			continue
 		}

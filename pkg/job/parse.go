@@ -32,8 +32,10 @@ func CheckSyntax(file string, text []byte) error {
 	return ps.err()
 }
 
-// parse parses one YAML document into a tree. On failure it adds the error to ps and returns nil. If the text is the
-// value of an override, set is that whole override. For the job file itself, set is empty.
+// parse parses one YAML document into a tree. On failure it adds the error to ps and returns nil.
+//
+// When the text is the value of a "path=value" override, the argument set holds the whole override for use in error
+// messages. It is empty when the text is the job file.
 func parse(text []byte, set string, ps *problems) *node {
 	return (&yamlParser{set: set, problems: ps}).parse(text)
 }
@@ -68,8 +70,8 @@ type yamlParser struct {
 	set      string
 	problems *problems
 	refused  bool // true if the document uses an unsupported YAML feature
-	// cut is the number of lines that parseJob removed from the text after line cutAt. It is added to later line
-	// numbers, so that they match the original file.
+	// cut is the number of lines that parseJob removed from the text, starting after line number cutAt. The parser adds
+	// cut to later line numbers, so that they match the original file.
 	cutAt, cut int
 }
 
@@ -137,8 +139,8 @@ func (p *yamlParser) document(text []byte) (root *node) {
 	return nil
 }
 
-// tooDeep returns the first token that is nested more than maxDepth levels deep, or nil. In block style each level
-// needs at least one more column of indentation, so tooDeep limits the indentation too.
+// tooDeep returns the first token that is nested more than maxDepth levels deep, or nil if there is none. In YAML's
+// block style, nesting is expressed by indentation, so tooDeep also limits how far a line is indented.
 func tooDeep(tokens token.Tokens) *token.Token {
 	flow, dashes, line := 0, 0, 0
 	for _, tk := range tokens {

@@ -67,8 +67,9 @@ func parseJob(text []byte, ps *problems) *node {
 	return root
 }
 
-// checkStoredSize records an error if the job's canonical YAML exceeds maxLongBytes. The canonical text can be longer
-// than the original file. It is what workers receive and model files store, so an oversized job could not be read back.
+// checkStoredSize records an error if the job's canonical YAML exceeds maxLongBytes. Workers receive the canonical text
+// and model files store it, so it must be small enough to be parsed again. It needs its own check because it can be
+// longer than the original file.
 func checkStoredSize(root *node, size int, ps *problems) {
 	if size <= maxBytes {
 		return
@@ -125,7 +126,8 @@ func (r *flowReader) endLine(n *node) *node {
 	return n
 }
 
-// take skips spaces, and then consumes sign if it comes next. It reports whether sign was found.
+// take skips spaces, and then consumes the given punctuation if it comes next. It reports whether the punctuation was
+// found.
 func (r *flowReader) take(sign string) bool {
 	r.skip(len(r.rest) - len(strings.TrimLeft(r.rest, " ")))
 	if !strings.HasPrefix(r.rest, sign) {

@@ -174,7 +174,7 @@ func hasTaggedWords(data *node) bool {
 func trainsOnTable(data *node) bool {
 	train := unicode15.ToLower(fmt.Sprint(plain(data.field("train"))))
 	tables := []filekind.Class{filekind.CSV, filekind.TSV, filekind.Parquet, filekind.Workbook, filekind.Array}
-	// Existing job files depend on exactly this set of extensions.
+	// Do not change this set of extensions, because the inferred format of existing job files depends on it.
 	return slices.ContainsFunc(tables, func(c filekind.Class) bool { return strings.Contains(train, c.Extension()) })
 }
 
@@ -241,7 +241,8 @@ func freeName(kind string, others []nn.Node) string {
 }
 
 func (d *decoder) pretrained(n nn.Node, earlier []Pretrained) Pretrained {
-	a, wrong := pretrainedEntry().Args(n) // nn.Check has already reported the errors in wrong.
+	// The decoder has already reported any invalid fields, so they are only used below to skip further checks.
+	a, wrong := pretrainedEntry().Args(n)
 	p := Pretrained{Model: a.Text("model"), Base: a.Text("base"), SHA256: a.Text("sha256"), Options: pretrained.Options{
 		Name: n.Name, Path: n.Path, Output: pretrained.Output(a.Text("output")), Mode: pretrained.Mode(a.Text("mode")),
 		Rank: a.Int("rank"), Alpha: cmp.Or(a.Float("alpha"), 2*float64(a.Int("rank"))), Dropout: a.Bool("dropout"),

@@ -11,11 +11,12 @@ import (
 
 // Problem is one error in a job file.
 type Problem struct {
-	File    string `json:"file"`             // the name of the file, as the user gave it
-	Line    int    `json:"line,omitempty"`   // counted from 1; 0 if an override caused the problem
-	Column  int    `json:"column,omitempty"` // in characters, counted from 1; 0 for an override
-	Set     string `json:"set,omitempty"`    // the override that caused the problem, "path=value"
-	Message string `json:"message"`          // Message describes the error, what was expected, and the closest valid spelling.
+	File string `json:"file"`           // the name of the file, as the user gave it
+	Line int    `json:"line,omitempty"` // counted from 1; 0 if an override caused the problem
+	// Column is counted in characters, starting at 1. It is 0 if an override caused the problem.
+	Column  int    `json:"column,omitempty"`
+	Set     string `json:"set,omitempty"` // the override that caused the problem, "path=value"
+	Message string `json:"message"`       // Message describes the error, what was expected, and the closest valid spelling.
 	// Source is the text of the offending line. It is empty if an override caused the problem.
 	Source string `json:"source,omitempty"`
 	// Finding describes the problem in structured form: the field concerned, the kind of problem and the suggested fix,

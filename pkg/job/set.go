@@ -14,8 +14,8 @@ func (r Reader) assign(root *node, path []seg, at place, value *node, ps *proble
 		if !n.holds(s) {
 			f := r.fieldAt(root, path[:i])
 			if last && n.value != nil && value.value != nil && s.index < 0 && s.key == shortField(f).Name {
-				// Keep an abbreviation such as "adam: 0.01" instead of expanding it, because model files record how the
-				// job was written.
+				// Keep an abbreviation such as "adam: 0.01" instead of expanding it. A model file records the job's
+				// text, so a different spelling could change that file.
 				*n = *value
 				return
 			}
@@ -59,8 +59,8 @@ func (n *node) holds(s seg) bool {
 	return n.kind == mappingKind
 }
 
-// put sets the child of n that the path segment s selects. A null value removes that child. n must already be a list or
-// mapping as s requires (see open).
+// put sets the child of n that the path segment s selects. A null value removes that child. The caller must ensure that
+// n is a list if s is an index, and a mapping if s is a key (see open).
 func (n *node) put(s seg, at place, value *node) {
 	remove := value.isNull()
 	if s.index >= 0 {

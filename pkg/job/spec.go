@@ -50,8 +50,8 @@ type Spec struct {
 	InOrder bool
 	// DropLast skips the last batch of an epoch if it is short.
 	DropLast bool
-	// Draws is the number of epochs of data that the training set holds back to back, for example as differently
-	// augmented copies. 0 means 1.
+	// Draws is the number of epochs' worth of records that the training data contains, stored one epoch after another.
+	// Each is typically a differently augmented copy of the dataset. 0 means 1.
 	Draws int
 	// FeedSteps is the number of steps per epoch for a job whose client sends the batches during training. It is 0 for
 	// other jobs.

@@ -19,7 +19,8 @@ type Start struct {
 	// Vocabulary is the path of a file that lists the token of each row of the embedding in
 	// Weights; empty if Weights has its own vocabulary or needs none.
 	Vocabulary string
-	// SHA256 is the hex checksum that the file must have. If it is empty, any file is accepted.
+	// SHA256 is the expected hex checksum of the Weights file, followed by the Vocabulary file if there is one. If it
+	// is empty, any content is accepted.
 	SHA256 string
 	// Standalone is true if the Weights file also contains the weights and tokenizers of the job's pretrained models.
 	// The original files of those models are then not read.

@@ -10,9 +10,9 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 )
 
-// recordOf returns the initial record of which defaults apply to a job file. It takes the version of the defaults from
-// a "# lockstep: defaults N" comment, if the file has one. readVersion later replaces that version if the job has the
-// field "version".
+// recordOf returns the initial record of which version of the defaults a job file uses. It takes the version from a "#
+// lockstep: defaults N" comment, if the file has one. If the job also has the field "version", readVersion later
+// overrides the comment.
 func recordOf(text []byte, root *node) defaults.Record {
 	record := defaults.Record{Mark: defaults.MarkOf(text)}
 	if record.Version != 0 || root.field("version") != nil {

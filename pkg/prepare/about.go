@@ -11,8 +11,9 @@ import (
 // About is a human-readable summary of a job's network and data. It is sent along with the job, so long lists are
 // truncated to keep it small.
 type About struct {
-	Input      []int            `json:"input"`            // the shape of a record
-	Inputs     []shard.Feature  `json:"inputs,omitempty"` // replaces Input if the inputs are named
+	Input []int `json:"input"` // the shape of a record
+	// Inputs describes each input of a model with named inputs, and is used instead of Input for such a model.
+	Inputs     []shard.Feature  `json:"inputs,omitempty"`
 	Layers     []nn.Row         `json:"layers"`
 	Parameters int              `json:"parameters"`
 	Trained    int              `json:"trained"` // number of parameters that are trained

@@ -13,8 +13,8 @@ func (j *Job) Calibrates() bool {
 	return j.Spec.Calibrate && len(outputs) == 1 && len(outputs[0].Quantiles) > 1 && (j.Test != nil || j.Validation != nil)
 }
 
-// scaling returns the view of the job from which package heldout decides whether and how to apply temperature scaling
-// to a classifier.
+// scaling returns the parts of the job that package heldout needs to decide whether and how to calibrate a classifier
+// by temperature scaling.
 func (j *Job) scaling() *heldout.Job {
 	of := &heldout.Job{Spec: j.Spec, Plan: j.Plan, Train: j.Train.Manifest}
 	if j.Validation != nil {

@@ -13,7 +13,7 @@ func (j *Job) Cost() cost.Job {
 	m := j.Train.Manifest
 	net := j.Plan.Cost(meanLengths(m))
 	steps, epochs := j.Length()
-	records := float64(j.Train.Dealer.EpochRecords()) / float64(j.StepsPerEpoch()) // per step
+	records := float64(j.Train.Dealer.EpochRecords()) / float64(j.StepsPerEpoch()) // records is the mean batch size.
 	cached := float64(records * net.Cached * j.uncachedFraction(len(j.Spec.Augment) == 0 && j.Spec.FeedSteps == 0 && j.Refit == nil, float64(steps)/float64(j.StepsPerEpoch())))
 	c := cost.Job{
 		Lanes: j.Spec.Lanes, Steps: steps + j.RefitSteps(steps), LocalSteps: min(j.Plan.LocalSteps(), j.StepsPerEpoch()),
@@ -26,7 +26,8 @@ func (j *Job) Cost() cost.Job {
 		Memory: cost.NewMemory(j.Spec.Lanes, func(lanes int) float64 { return j.MinMemory(lanes) + j.ThreadMemory(1) }, j.ThreadMemory(2)-j.ThreadMemory(1)),
 	}
 	if all := net.Cached + net.Forward + net.Backward; all > 0 && c.Forward+c.Backward > 0 {
-		// Leave out the per-lane work (PerLane), which int8 products do not speed up.
+		// Compute the fractions of the work that run in int8. Only the per-record work counts toward them, because int8
+		// products do not speed up the fixed work per lane (PerLane).
 		work := float64(records*(net.Forward+net.Backward)) + cached
 		c.Int8, c.Mixed = net.Int8/all*work/(c.Forward+c.Backward), records*net.Mixed/(c.Forward+c.Backward)
 		c.Int8Mixed = records * net.Int8Mixed / (c.Forward + c.Backward)
@@ -55,9 +56,9 @@ func (j *Job) addEvaluations(c *cost.Job, s *Split, times int) {
 	c.CachedEvaluation += cached
 }
 
-// uncachedFraction returns how much of the frozen layers' computation remains over the given number of passes, as a
-// fraction, when their output is cached. The first pass computes all records, and later passes compute only the records
-// that did not fit into the cache.
+// uncachedFraction returns the fraction of the frozen layers' forward passes that must still be computed when their
+// output is cached, averaged over the given number of passes over the data. The first pass computes all records. Later
+// passes compute only the records that did not fit into the cache.
 func (j *Job) uncachedFraction(cacheable bool, passes float64) float64 {
 	if !cacheable || passes <= 1 || j.featureBytes() == 0 {
 		return 1

@@ -39,7 +39,8 @@ func Digests(ctx context.Context, spec *job.Spec, root string) (map[string]strin
 	err = errors.Join(err, add("start.vocabulary", spec.Start.Vocabulary, func() ([]string, error) {
 		return []string{scope.Path(root, spec.Start.Vocabulary)}, nil
 	}))
-	// Pretrained models need not be hashed here, because the job already contains their checksums.
+	// Pretrained models need not be hashed again. If a model is on this machine, report the checksum that the job
+	// already contains.
 	for _, p := range spec.Pretrained {
 		if _, absent := fs.Stat(hub.LocateAdapted(scope, root, p.Model, p.Base), "config.json"); absent == nil && !spec.Start.Standalone {
 			digests[p.Path+": "+p.Model] = p.SHA256

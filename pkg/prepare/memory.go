@@ -12,8 +12,8 @@ import (
 
 // These constants are used to estimate a worker's memory. Sizes are in bytes.
 const (
-	// maxActivations is the default limit on the memory for activations. Computing a larger batch at once would hardly
-	// be faster.
+	// maxActivations is the default limit on the memory for activations. Computing more records at once than fit into
+	// this limit would hardly be faster.
 	maxActivations = 768 << 20
 	// processBytes is the memory that a worker needs in addition to its trainer. It covers the program, the buffers and
 	// shared-memory regions of the all-reduce, and uncollected garbage.
@@ -39,10 +39,13 @@ func (j *Job) Rows(lanes int) int {
 	}
 	activationLimit := float64(maxActivations)
 	if slices.ContainsFunc(j.Plan.Input().Features, func(f nn.Feature) bool { return f.Variable }) {
-		activationLimit *= 2 // Allow more, because most sequences are shorter than the maximum and use only part of their memory.
+		// Double the limit, because the memory estimate assumes the longest sequence and most sequences are shorter.
+		activationLimit *= 2
 	}
 	if s := j.Spec.Scale; s != nil && s.Planned > 1 && j.Spec.Exact && lanes < j.Spec.Lanes {
-		activationLimit *= 2 // Prefer larger groups on a cluster, because the all-reduce can only overlap with the last group.
+		// On a cluster, the gradient all-reduce can only overlap with the computation of the last group of lanes.
+		// Double the limit so that this group is larger.
+		activationLimit *= 2
 	}
 	fit := min(activationLimit/(j.Plan.Memory(lane, 1)-j.Plan.Memory(0, 1)), float64(j.Spec.Lanes))
 	return lane * min(evenGroup(j.Spec.Lanes, int(fit)), lanes)
@@ -71,8 +74,8 @@ func evenGroup(lanes, size int) int {
 	return (lanes + groups - 1) / groups
 }
 
-// laneRows returns the largest number of records that one lane (slice of the global batch) has in any step of any
-// split.
+// laneRows returns the largest number of records in a lane (a slice of the global batch), over all steps of training
+// and evaluation.
 func (j *Job) laneRows() int {
 	rows := 1
 	for _, s := range []*Split{j.Train, j.Test, j.Validation} {
@@ -131,8 +134,9 @@ func (j *Job) MemoryAdvice() string {
 	return "use more lanes, or a smaller model or global_batch"
 }
 
-// featureBytes returns the number of bytes needed to cache the output of the frozen layers for all records that are
-// read unchanged in every epoch.
+// featureBytes returns the size that a cache would need to hold the output of the frozen layers for all cacheable
+// records. These are the records evaluated after each epoch, and the training records unless they are augmented or sent
+// by a client.
 func (j *Job) featureBytes() int64 {
 	var records int64
 	if len(j.Spec.Augment) == 0 && j.Spec.FeedSteps == 0 {

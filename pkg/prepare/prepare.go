@@ -60,8 +60,9 @@ type Job struct {
 	// Test and Validation hold the records that the model is evaluated on, which are read in order. Each is nil if the
 	// job has no such split.
 	Test, Validation *Split
-	// Refit holds the records for the final training phase that data.refit enables, which includes the records that
-	// were held out before. They are reshuffled in each pass. Refit is nil if the job has no such phase.
+	// Refit holds the records for a job with data.refit, which trains again from the start after its evaluation. They
+	// are the training records together with the held-out ones, and are reshuffled in each pass. Refit is nil for other
+	// jobs.
 	Refit *Split
 	// Plan is the network to train, with its initial weights.
 	Plan *nn.Plan
@@ -79,13 +80,16 @@ type Job struct {
 	// Table holds the inferred column types if [New] chose the model for a table automatically. Otherwise it is nil.
 	Table *profile.Table
 
-	folders *folderCheck    // nil for a job created by Fit
-	planned resolve.Scaling // zero unless Resolve has planned the job for a cluster
+	// folders holds the warnings about the files of pretrained models. It is nil for a job created by Fit.
+	folders *folderCheck
+	// planned records the settings that Resolve chose for the cluster in the job's field scale. It is zero if Resolve
+	// did not plan the job for a cluster.
+	planned resolve.Scaling
 	// isolated lists the splits for which Isolated returns true. It is an array rather than a slice so that Job stays
 	// comparable.
 	isolated [3]shard.Split
 
-	resolution // zero for a job created by Fit
+	resolution // resolution records the outcome of filling in the job's open settings. It is zero for a job created by Fit.
 }
 
 // resolution is an unexported alias. Embedding it makes Job implement resolve.Resolved without adding an exported field

@@ -26,8 +26,8 @@ type Use struct {
 	// Labeled is the path of a file of labeled records on which to evaluate the model, or "". The file may give each
 	// class either by the model's label name or by its number.
 	Labeled string
-	// Overrides modify the job that is generated for this use. They have the form that job.Decode accepts, such as
-	// "model.pooling=first".
+	// Overrides are "path=value" settings, such as "model.pooling=first", that modify the job which [Published]
+	// generates. They have the same syntax as in job.Decode.
 	Overrides []string
 	Downloads Downloads
 }
@@ -71,8 +71,8 @@ func (u Use) prepare(ctx context.Context) (*Job, error) {
 		return New(ctx, spec, "")
 	}
 	if chats, ok := spec.Data.Options.(*dataset.Language); ok && u.Labeled != "" && !spec.Has("data.rules") {
-		// Set the option directly instead of setting the job field data.rules. The field would also raise the job's
-		// numerics version, which changes the results of int8 products.
+		// Read the data with the newest rules. Set the option directly rather than through the job field data.rules,
+		// because that field would also raise the job's numerics version and so change the results of int8 products.
 		chats.Rules = int(rules.Newest)
 	}
 	m, err := spec.Data.Given(nil)
@@ -83,7 +83,8 @@ func (u Use) prepare(ctx context.Context) (*Job, error) {
 	case p.Output == pretrained.Tokens, len(m.Input.Targets) > 0: // The data format already defines the target.
 	case p.Output != pretrained.Labels:
 		m.Input.Target = shard.Target{Kind: shard.Value, Shape: []int{cmp.Or(p.Network.EmbeddingSize, p.Network.Width)}}
-		// Reset the loss and the metrics, which may be those of a classifier that an override has removed.
+		// Reset the loss and the metrics. They may have been chosen for the model's classifier, which an override has
+		// since removed.
 		if spec, err = spec.With(job.Setting{Path: "loss", Value: "mse"}, job.Setting{Path: "metrics"}); err != nil {
 			return nil, err
 		}

@@ -5,8 +5,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// addRefit sets j.Refit if the job ends with a refit, which is a final training phase that includes the held-out
-// records.
+// addRefit sets j.Refit if the job ends with a refit. A refit trains the model again from the start on all records,
+// including the held-out ones.
 func (j *Job) addRefit() error {
 	spec, all := j.Spec, j.Train.Manifest.All()
 	if all == nil {
@@ -20,9 +20,9 @@ func (j *Job) addRefit() error {
 	return spec.Explain(err)
 }
 
-// RefitSteps returns the number of steps in the refit, the final training phase that includes the held-out records. The
-// refit has as many steps as the main training, but at least one pass over its records. RefitSteps returns 0 if the job
-// has no refit.
+// RefitSteps returns the number of steps in the refit, which retrains the model on all records including the held-out
+// ones. steps is the length of the main training. The refit has as many steps, but at least one pass over its records.
+// RefitSteps returns 0 if the job has no refit.
 func (j *Job) RefitSteps(steps int) int {
 	if j.Refit == nil {
 		return 0

@@ -34,8 +34,8 @@ type Downloads struct {
 // models' files: commit, checksum, configuration, output, mode and preprocessing. It also fills in the settings that
 // the job inherits from the model in start.weights.
 //
-// Pin reads the training file, if it is available, only to detect tagged words and their tags. It downloads nothing for
-// a job with a Scope, which restricts file access as on a coordinator.
+// Pin reads the training file, if it is available, only to detect tagged words and their tags. It downloads nothing if
+// the job's file access is restricted by a Scope, as it is on a coordinator.
 func Pin(ctx context.Context, spec *job.Spec, root string, downloads Downloads) (*job.Spec, error) {
 	return resolve.Pin(ctx, spec, root, resolve.Downloads(downloads))
 }
@@ -66,7 +66,7 @@ func Resolve(ctx context.Context, spec *job.Spec, root string) (*Job, error) {
 	if err != nil {
 		return nil, err
 	}
-	j := r.Estimates.(*Job) // fitVariant stored the Job in this field.
+	j := r.Estimates.(*Job) // The resolver returns the Job that fitVariant built in the field Estimates.
 	j.Root = root
 	j.Data, j.Table = r.Summary, r.Table
 	j.planned, j.resolution = r.Scaling, r.Resolution()
@@ -76,7 +76,8 @@ func Resolve(ctx context.Context, spec *job.Spec, root string) (*Job, error) {
 	return j, nil
 }
 
-// fitVariant implements resolve.Fit. The resolver calls it to build the network for a variant of the job.
+// fitVariant implements resolve.Fit. While the resolver chooses the job's settings, it calls fitVariant to build the
+// network for each candidate.
 func fitVariant(spec *job.Spec, data dataset.Manifests) (*resolve.Fitted, error) {
 	j, err := fit(spec, "", data)
 	if err != nil {
@@ -110,7 +111,8 @@ func (j *Job) PrecisionNote() string { return resolve.PrecisionNote(j.Spec, j.Pl
 func (j *Job) ScaleNote() string { return j.planned.Note() }
 
 // SuggestScale returns a message that suggests a value for the job field scale, if that would make the job finish much
-// sooner on a cluster. Otherwise it returns nil. given is the job as the user wrote it. cluster may be nil.
+// sooner on a cluster. Otherwise it returns nil. The argument given is the job as the user wrote it, before defaults
+// were filled in. cluster may be nil.
 func (j *Job) SuggestScale(given *job.Spec, cluster *job.Scale) []string {
 	return j.fitted().SuggestScale(given, cluster)
 }

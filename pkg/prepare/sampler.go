@@ -13,8 +13,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// trainingSampler returns the sampler that assigns the records in m to training steps. It is used for both the main
-// training and the final refit.
+// trainingSampler returns the sampler that assigns the records in m to training steps. It is used for the main
+// training, and also for the retraining on all records that data.refit requests.
 func trainingSampler(spec *job.Spec, m *shard.Manifest) (*shard.Sampler, error) {
 	d, err := shard.NewSampler(m, spec.Seed, spec.Lanes, spec.GlobalBatch)
 	if err != nil {
@@ -38,7 +38,8 @@ func trainingSampler(spec *job.Spec, m *shard.Manifest) (*shard.Sampler, error) 
 // moveToStart applies start.epoch and start.step to the sampler of the training records.
 func moveToStart(spec *job.Spec, d *shard.Sampler) error {
 	start := &spec.Start
-	// A client that sends the batches itself already skips the ones that were trained on.
+	// Skip the batches that an earlier job has trained on. This is not needed if a client sends the batches, because
+	// the client then sends only the remaining ones.
 	if spec.FeedSteps == 0 && start.Epoch+start.Step > 0 {
 		if err := d.StartAt(start.Epoch, start.Step); err != nil {
 			return nn.Error{Path: "start.step", Msg: err.Error() + "; lower it"}

@@ -13,9 +13,11 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 )
 
-// batch_norm gets a warning if it computes its mean and variance from this many records or fewer. The threshold is
-// higher when it normalizes per lane (slice of the global batch): lanes of 16 records cost points of accuracy, and
-// larger lanes are free. A whole batch, in contrast, may have to be small to fit into memory.
+// A batch_norm layer causes a warning if it computes its mean and variance from too few records: at most fewInLane if
+// it normalizes each lane (a slice of the global batch), or at most fewInBatch if it normalizes the whole batch.
+//
+// The threshold for lanes is higher because the problem is easy to avoid there. Lanes of 16 records lose several points
+// of accuracy, and larger lanes cost nothing. A whole batch, in contrast, may have to be small to fit into memory.
 const (
 	fewInLane  = 16
 	fewInBatch = 7
@@ -32,7 +34,8 @@ func (j *Job) Warnings() []dataset.Warning {
 	if j.Table != nil {
 		for _, w := range TableWarnings(j.Table) {
 			repeats := func(d dataset.Warning) bool { return resolve.SameWarning(w, d) }
-			// This warning summarizes the data's warnings about individual pairs of classes, so it replaces them.
+			// The table's warning about similarly spelled classes summarizes the dataset's warnings about individual
+			// pairs of classes, so drop those.
 			if w.Kind == finding.Spellings {
 				ofData = slices.DeleteFunc(ofData, repeats)
 			}

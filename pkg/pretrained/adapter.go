@@ -20,7 +20,8 @@ import (
 // These files belong to a PEFT adapter, in addition to AdapterConfig.
 const (
 	adapterWeights = "adapter_model.safetensors"
-	// adapterLabels is where lockstep's export saves the adapted model's config.json, which has the label names.
+	// adapterLabels is the file in which lockstep's export saves the config.json of the adapted model. It is read for
+	// the label names.
 	adapterLabels = "model_config.json"
 )
 
@@ -47,7 +48,8 @@ func BaseOf(files fs.FS) (name, revision string, err error) {
 		_, err := fs.Stat(files, name)
 		return !errors.Is(err, fs.ErrNotExist) // Treat other errors as an existing file. Open reports them.
 	}
-	// Some trainers save a config.json beside the adapter, without the weights.
+	// A config.json alone does not make the folder a complete model, because some trainers save one beside the adapter
+	// without any weights.
 	weights := []string{"model.safetensors.index.json", "model.safetensors", "pytorch_model.bin.index.json", "pytorch_model.bin"}
 	if has("config.json") && (!has(AdapterConfig) || slices.ContainsFunc(weights, has)) {
 		return "", "", nil
@@ -196,7 +198,7 @@ func (f *Folder) AdapterOptions() (o Options, ok bool) {
 		return o, false
 	}
 	o = Options{Mode: LoRA, Rank: a.rank, Alpha: a.scaled(a.alpha, a.rank), LoRADropout: a.dropout}
-	// Ignore an error: the caller builds the network too, and gets the same error.
+	// Ignore an error from Build, because the caller builds the network too and reports the error then.
 	if n, err := Build(f.Config, Options{Output: Hidden, Mode: Full}); err == nil {
 		o.Targets = strings.Join(n.targetsOf(func(layer string) bool { return a.key(n, layer+loraA) != "" }), " ")
 	}

@@ -25,8 +25,8 @@ func adapterKey(name string) string {
 	return textName(strings.Replace(strings.TrimPrefix(name, "base_model.model."), ".base_layer.", ".", 1))
 }
 
-// key returns the key in a.shapes of the adapter's tensor that corresponds to name, which is a Source.Name. It returns
-// "" if the adapter has no such tensor.
+// key returns the name under which the adapter stores a tensor, which is a key of a.shapes. The argument name
+// identifies the tensor as Source.Name does. key returns "" if the adapter has no such tensor.
 func (a *adapter) key(n *Network, name string) string {
 	for _, key := range []string{n.prefix + name, name, n.prefix + n.ModuleName(name), n.ModuleName(name)} {
 		if _, ok := a.shapes[key]; ok {
@@ -36,7 +36,7 @@ func (a *adapter) key(n *Network, name string) string {
 	return ""
 }
 
-// applyAdapter applies the folder's PEFT adapter to the base model's tensors in stored.
+// applyAdapter applies the folder's PEFT adapter to the base model's tensors, which it modifies in the map stored.
 //
 // If the network gives a layer a LoRA adapter with the same rank and scale, the saved matrices become that adapter's
 // initial values. For any other layer they are merged into the layer's weight. Complete tensors in the adapter, such as
@@ -110,8 +110,9 @@ func (a *adapter) check(n *Network) error {
 	return nil
 }
 
-// apply handles the adapter's LoRA matrices for one weight of shape (Out, In). It stores them as they are if the
-// network has a matching adapter on that layer, and otherwise merges them into the weight.
+// apply handles the adapter's two LoRA matrices for one dense layer, whose weight has the shape (outputs, inputs). If
+// the network gives that layer an adapter of the same rank and scale, apply stores the matrices unchanged. Otherwise it
+// merges them into the weight.
 func (a *adapter) apply(n *Network, s Source, shape []int, tensors, stored map[string]safetensors.Tensor) error {
 	layer := strings.TrimSuffix(s.Name, ".weight")
 	key := a.key(n, layer+loraA)
@@ -134,7 +135,9 @@ func (a *adapter) apply(n *Network, s Source, shape []int, tensors, stored map[s
 	if !found || !slices.Equal(w.Shape, s.Shape(shape)) || w.F32 == nil && w.BF16 == nil {
 		return nil // The caller reports a missing or mismatched weight.
 	}
-	if s.Transposed { // (B A)ᵀ = Aᵀ Bᵀ
+	// The weight is stored transposed, so the LoRA update B·A must be transposed too. Since (B·A)ᵀ = Aᵀ·Bᵀ, swap the
+	// two matrices and transpose each.
+	if s.Transposed {
 		down.F32, up.F32 = Transpose(up.F32, shape[0], rank), Transpose(down.F32, rank, shape[1])
 	}
 	stored[s.Prefix+s.Name] = w.Map(func(t safetensors.Tensor) []float32 {

@@ -29,7 +29,8 @@ type builder struct {
 
 	// last is the name of the most recent layer, and scope is the name of the most recent explicitly named layer.
 	last, scope string
-	anonymous   int // anonymous counts the unnamed layers since scope. It is used to generate their names.
+	// anonymous counts the unnamed layers since the last explicitly named one. It is used to generate their names.
+	anonymous int
 }
 
 func qualify(prefix, name string) string {
@@ -79,8 +80,8 @@ func (b *builder) weighted(kind, name string, f fields, from ...string) string {
 	return b.layer(kind, name, f, from...)
 }
 
-// source lets change modify the Source of the most recent layer, which describes how the model's files store that
-// layer's tensors.
+// source calls change to modify the Source of the most recent layer. The Source describes how the model's files store
+// that layer's tensors.
 func (b *builder) source(change func(s *Source)) {
 	name := qualify(b.options.Name, b.last)
 	s := b.sources[name]
@@ -130,8 +131,8 @@ func (b *builder) dropout(rate float64) {
 	}
 }
 
-// residual appends a residual connection, which adds the output of the layer skip to the output of the most recent
-// layer.
+// residual appends a residual connection. It adds the output of an earlier layer, named by skip, to the output of the
+// most recent layer.
 func (b *builder) residual(skip string) string { return b.layer("add", "", nil, b.last, skip) }
 
 // pool appends a layer that pools the hidden states into one vector. An empty kind selects the architecture's default
@@ -145,9 +146,9 @@ func (b *builder) pool(kind string) {
 	b.layer("sequence_pool", "pooling", fields{"kind": kind})
 }
 
-// hiddenHead appends a hidden dense layer of the head, with as many outputs as inputs. A newly created head loads this
-// layer from the model's files if they have it, and otherwise initializes it randomly. inBackbone is true if the files
-// store the layer under the backbone's prefix.
+// hiddenHead appends a hidden dense layer to the classification head, with as many outputs as inputs. Even for a new
+// head, this layer is loaded from the model's files if they contain it. Otherwise it is initialized randomly.
+// inBackbone is true if the files store the layer under the backbone's prefix.
 func (b *builder) hiddenHead(name string, inBackbone bool) {
 	b.weighted("dense", name, fields{"units": b.Width, "init": "normal"})
 	b.source(func(s *Source) {

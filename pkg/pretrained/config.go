@@ -66,7 +66,8 @@ func newValues(file string, c Config, errs *[]error) values {
 	return values{file: file, config: c, errs: errs, read: map[string]bool{}}
 }
 
-// get returns the value of key, and marks the key as read so that it is not reported as unapplied.
+// get returns the value of key. It also marks the key as read, so that the user is not warned that lockstep ignores
+// this setting.
 func (v values) get(key string) any {
 	v.read[v.path+key] = true
 	return v.config[key]
@@ -163,7 +164,8 @@ func valueOf[T any](v values, key string, def T, expected string) T {
 	return def
 }
 
-// only records an error if key has a value that is not among the implemented ones. An absent key is always accepted.
+// only checks that the setting key has one of the values that lockstep implements, and records an error otherwise. An
+// absent key is always accepted.
 func (v values) only(key string, implemented ...any) {
 	given := v.get(key)
 	if given == nil {

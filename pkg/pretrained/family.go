@@ -20,15 +20,15 @@ const (
 type family struct {
 	name string // model_type, or the architecture of a timm model
 	timm bool
-	// multimodal is the model_type of the multimodal models that contain this architecture as their text_config.
-	// textDefaults holds the default sizes that the config.json of such a model may omit.
+	// multimodal is the model_type of the multimodal models that use this architecture as their text model.
+	// textDefaults holds the default values for sizes that such a model's config.json may omit from its text_config.
 	multimodal   string
 	textDefaults fields
 	// publishedWithCode is true if the models were published with custom code in auto_map that has since become part of
 	// transformers. transformers ignores auto_map for these models, and so does lockstep.
 	publishedWithCode bool
-	// class is the prefix of the architecture's class names in transformers, such as "Bert". pooler is true if the
-	// class without a head has a layer named pooler.dense.
+	// class is the prefix of the architecture's class names in transformers, such as "Bert". pooler is true if the base
+	// class, such as BertModel, has a layer named pooler.dense.
 	class  string
 	pooler bool
 	kind   Kind

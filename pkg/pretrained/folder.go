@@ -46,9 +46,11 @@ const (
 	// DenseLabels holds id2label and problem_type for the head in DenseWeights. They are not kept in config.json, where
 	// they would make the backbone look like a transformers classifier.
 	DenseLabels = "2_Dense/labels.json"
-	// SentenceConfig holds the prompts, the similarity function and truncate_dim of a sentence-transformers model. The
-	// name is also a key in Folder.Config. The value there has the settings of this file that differ from their
-	// defaults, plus include_prompt and do_lower_case from the model's modules.
+	// SentenceConfig is the file that holds the prompts, the similarity function and truncate_dim of a
+	// sentence-transformers model.
+	//
+	// The file name is also used as a key in Folder.Config. Its value there is an object with the file's non-default
+	// settings, plus include_prompt and do_lower_case from the model's modules.
 	SentenceConfig = "config_sentence_transformers.json"
 	// AdapterConfig describes a PEFT adapter.
 	AdapterConfig = "adapter_config.json"
@@ -91,7 +93,8 @@ func Open(files fs.FS) (*Folder, error) {
 // maxJSONBytes is the maximum size of a configuration file.
 const maxJSONBytes = 64 << 20
 
-// readJSON decodes the named JSON file into to. If the file does not exist, it returns false and no error.
+// readJSON decodes the named JSON file into the value that the pointer to refers to. If the file does not exist, it
+// returns false and no error.
 func (f *Folder) readJSON(name string, to any) (found bool, err error) {
 	file, err := f.files.Open(name)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -33,8 +33,8 @@ type gemma4 struct {
 	*builder
 	activation    string
 	perLayerWidth int // the width of the per-layer embeddings; 0 if there are none
-	// shared holds the names of the layers with the most recent keys and values, for sliding-window attention (true)
-	// and for full attention (false).
+	// shared holds the names of the layers that most recently computed keys and values, so that later layers can reuse
+	// them. The map key is true for sliding-window attention and false for full attention.
 	shared map[bool][2]string
 }
 
@@ -110,8 +110,9 @@ func (g *gemma4) perLayerEmbeddings(x string, layers int) string {
 	return g.times(math.Sqrt(0.5))
 }
 
-// attention appends the self-attention of decoder layer i, with input x. If reuses is true, the layer computes no keys
-// and values. It takes them from the last layer of the same type (sliding-window or full attention) that did.
+// attention appends the self-attention of decoder layer i, with input x. If reuses is true, the layer does not compute
+// keys and values of its own. It reuses the most recent keys and values of the same attention type (sliding-window or
+// full).
 func (g *gemma4) attention(i int, name, x string, slides, reuses bool) {
 	heads, bias, keysAreValues := g.size("num_attention_heads"), g.flag("attention_bias", false), g.flag("attention_k_eq_v", false) && !slides
 	width, kvHeads := g.headSizes(i, slides, keysAreValues)
@@ -167,7 +168,7 @@ func (g *gemma4) rotary(slides bool, width int) fields {
 	if r.text("rope_type", "") != "proportional" {
 		return g.rope(r, 1e6, width)
 	}
-	const stopped = 1e300 // Dividing a frequency by this gives exactly 0 in float32.
+	const stopped = 1e300 // stopped is a divisor so large that it turns any frequency into exactly 0 in float32.
 	divisors, turning := make([]any, min(width, maxScaledWidth)/2), math.Floor(r.number("partial_rotary_factor", 1)*float64(width)/2)
 	for i := range divisors {
 		divisors[i] = r.number("factor", 1)

@@ -15,8 +15,8 @@ import (
 // token's logit.
 const headMatrix = "lm_head.weight"
 
-// eachRow looks for the named matrices in the weight files, and calls each for every row of the first one that exists.
-// It returns safetensors.ErrNoMatrix if none exists.
+// eachRow finds the first of the named matrices that exists in the weight files, and passes its rows to the callback
+// one at a time. It returns safetensors.ErrNoMatrix if none of the matrices exists.
 func (f *Folder) eachRow(matrices []string, each func(row []float32) bool) error {
 	names, err := f.backboneFiles()
 	if err != nil {
@@ -40,9 +40,9 @@ func (f *Folder) eachRow(matrices []string, each func(row []float32) bool) error
 	return safetensors.ErrNoMatrix
 }
 
-// UntieHead corrects f.Config if it ties the language model head of n to the embeddings although the weight files
-// contain a different head. transformers uses the stored head in that case. The caller must build the network again
-// afterwards.
+// UntieHead handles models whose configuration ties the language model head to the embeddings, although the weight
+// files contain a different head. transformers uses the stored head in that case, so UntieHead turns tying off in
+// f.Config. The caller must build the network again afterwards.
 func (f *Folder) UntieHead(n *Network) error {
 	if n.tiedTo == nil {
 		return nil
@@ -58,7 +58,8 @@ func (f *Folder) UntieHead(n *Network) error {
 			hash.Write(data)
 			return true
 		})
-		// Without both matrices there is nothing to compare. Weights reports a damaged file later.
+		// If either the head or the embedding matrix is missing, there is nothing to compare. A damaged file is
+		// reported later, when the weights are loaded.
 		if errors.Is(err, safetensors.ErrNoMatrix) || errors.Is(err, safetensors.ErrFormat) {
 			return nil
 		} else if err != nil {

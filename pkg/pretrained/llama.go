@@ -22,8 +22,8 @@ type llama struct {
 	centeredNorms             bool  // norms multiply by 1 + weight
 	wideMLP                   bool  // makes the MLP twice as wide as intermediate_size
 	windows                   []int // each layer's sliding window; 0 or nil means full attention
-	// rope, if not nil, returns the rotary embedding settings for the given layer. Otherwise all layers use the same
-	// settings from the configuration.
+	// rope, if not nil, returns the attention settings that configure the rotary embeddings of the given layer. If it
+	// is nil, all layers use the same settings from the configuration.
 	rope func(layer, headWidth int) fields
 
 	// These are the defaults for values that config.json omits. Zero selects Llama's default.

@@ -73,7 +73,7 @@ type Network struct {
 	Family string
 	Kind   Kind
 	// Class is the prefix of the architecture's class names in transformers, such as "Bert". It is "" for timm models.
-	// Pooler is true if the class without a head has a dense layer named pooler.dense.
+	// Pooler is true if the base class, such as BertModel, has a dense layer named pooler.dense.
 	Class  string
 	Pooler bool
 	// Pooling is the architecture's default way to pool the hidden states into one vector.
@@ -81,8 +81,8 @@ type Network struct {
 	// Width is the size of a hidden state. For text models, Vocabulary is the number of token embeddings, and MaxLength
 	// is the maximum number of input tokens.
 	Width, Vocabulary, MaxLength int
-	// EmbeddingSize is the length of the output vector for the output Embedding, after any truncation that the model
-	// applies.
+	// EmbeddingSize is the length of the embedding vector when Options.Output is Embedding, after any truncation that
+	// the model applies.
 	EmbeddingSize int
 	// ImageSize is the required height and width of an input image. It is 0 if the model accepts any size.
 	ImageSize int
@@ -90,8 +90,8 @@ type Network struct {
 	prefix string // prefix is the prefix of the backbone's tensor names in weight files that also contain a head.
 	// tiedTo lists the names under which the files may store the embedding matrix that a tied language model head uses.
 	tiedTo []string
-	// shared is the name of the embedding matrix if it is tied to the head. The files may then store it only under the
-	// head's name.
+	// shared is the name of the token embedding matrix if it is tied to the language model head, and "" otherwise. A
+	// tied matrix may be stored under the head's name only.
 	shared  string
 	sources map[string]Source // sources describes how the files store each layer's tensors, keyed by layer name.
 
@@ -119,7 +119,9 @@ type Source struct {
 	// true for tensors that are loaded if the files have them, and initialized otherwise.
 	New, Optional bool
 
-	sole bool // like Bare, but without the extra leading axis
+	// sole is true if the tensor is stored under the name of its layer, without a suffix such as ".weight". Unlike with
+	// Bare, it has no extra leading axis.
+	sole bool
 }
 
 // Shape converts the shape that the tensor has in the network to the shape that it has in the weight files.

@@ -41,9 +41,10 @@ func phi3Family() family {
 	}}
 }
 
-// phi3Rope returns an attention layer's settings for rotary embeddings. With LongRoPE, it also limits b.MaxLength to
-// the original context length. For longer inputs, transformers switches to other frequencies for all positions in the
-// batch, including the first ones.
+// phi3Rope returns an attention layer's settings for rotary embeddings.
+//
+// With LongRoPE, it also limits b.MaxLength to the original context length. Longer inputs are not supported because
+// transformers then switches to a second set of frequencies, which changes the rotation of every position in the batch.
 func phi3Rope(b *builder, width int) fields {
 	const original = "original_max_position_embeddings"
 	r := b.ropeSection()

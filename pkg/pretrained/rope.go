@@ -20,8 +20,9 @@ func (b *builder) ropeSection() values {
 // every layer stores a list with one divisor per frequency.
 const maxScaledWidth = 1 << 12
 
-// rope converts the rotary embedding section r of a configuration to settings for an attention layer whose heads have
-// the given width. theta is the base frequency to use if r has no rope_theta. b.MaxLength must already be set.
+// rope returns the rotary embedding settings for an attention layer whose heads have the given width. r is the section
+// of the configuration that describes the rotary embeddings. theta is the base to use if r has no rope_theta.
+// b.MaxLength must already be set.
 func (b *builder) rope(r values, theta float64, width int) fields {
 	b.only("partial_rotary_factor", 1)
 	r.only("partial_rotary_factor", 1)
@@ -33,8 +34,8 @@ func (b *builder) rope(r values, theta float64, width int) fields {
 func (b *builder) scaledRope(r values, theta float64, width int) fields {
 	theta, factor := r.number("rope_theta", theta), r.number("factor", 1)
 	f := fields{"rope_theta": theta}
-	// RoPE scaling blends each frequency with the same frequency divided by factor. unchanged returns the weight of the
-	// undivided frequency i in that blend.
+	// RoPE scaling replaces each frequency by a weighted mean of the original frequency and the frequency divided by
+	// factor. unchanged(i) is the weight of the original in that mean, for the i-th frequency.
 	var unchanged func(i float64) float64
 	switch kind := r.text("rope_type", r.text("type", "default")); {
 	case kind == "default":
@@ -68,8 +69,9 @@ func (b *builder) scaledRope(r values, theta float64, width int) fields {
 	return f
 }
 
-// llama3Ramp returns the weight of the unscaled frequency i in Llama 3's RoPE scaling. Only frequencies that complete
-// fewer than high_freq_factor rotations within the original context are scaled down.
+// llama3Ramp implements Llama 3's RoPE scaling. The returned function gives the weight with which the i-th frequency
+// stays unscaled. Only frequencies that complete fewer than high_freq_factor rotations within the original context
+// length are scaled down.
 func llama3Ramp(r values, theta float64, width int) func(i float64) float64 {
 	low, high, context := r.number("low_freq_factor", 1), r.number("high_freq_factor", 4), r.number("original_max_position_embeddings", 8192)
 	return func(i float64) float64 {
@@ -78,9 +80,9 @@ func llama3Ramp(r values, theta float64, width int) func(i float64) float64 {
 	}
 }
 
-// yarnRamp returns the weight of the unscaled frequency i in YaRN. The weight falls linearly from 1, at the frequency
-// that completes beta_fast rotations within the original context, to 0 at the frequency that completes beta_slow
-// rotations.
+// yarnRamp implements the frequency ramp of YaRN. The returned function gives the weight with which the i-th frequency
+// stays unscaled. The weight is 1 at the frequency that completes beta_fast rotations within the original context
+// length. It falls linearly to 0 at the frequency that completes beta_slow rotations.
 func yarnRamp(r values, theta, context float64, width int) func(i float64) float64 {
 	index := func(key string, def float64) float64 {
 		turns := cmp.Or(r.number(key, def), def)

@@ -90,8 +90,8 @@ func (f *Folder) readTransformer(v values, kept fields) {
 	text.neutral("method_output_name", "last_hidden_state", "logits")
 }
 
-// readSentenceConfig reads the settings with which a sentence-transformers model encodes text. It adds those that
-// differ from their defaults to kept, and stores kept in f.Config.
+// readSentenceConfig reads the settings with which a sentence-transformers model encodes text. It adds the non-default
+// settings to the map kept, and stores that map in f.Config under the key SentenceConfig.
 func (f *Folder) readSentenceConfig(v values, kept fields) {
 	v.neutral("model_type", "SentenceTransformer", "CrossEncoder")
 	f.readActivation(v, "activation_fn")
@@ -117,8 +117,8 @@ func (f *Folder) readSentenceConfig(v values, kept fields) {
 func (f *Folder) readPrompts(v values, kept fields) {
 	prompts, all := v.section("prompts"), map[string]string{}
 	for name, prompt := range prompts.config {
-		// Only embedding models use prompts. For other models, non-empty prompts stay unread so that they are reported
-		// as not applied.
+		// lockstep applies prompts only for embedding models. For other models, leave non-empty prompts unread, so that
+		// the user is warned that they are not applied.
 		if prompt == "" || f.Pooling != "" {
 			all[name] = prompts.text(name, "")
 		}

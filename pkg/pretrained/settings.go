@@ -25,8 +25,9 @@ const (
 		output_scores return_dict_in_generate remove_invalid_values`
 )
 
-// Check returns an error if the Python libraries would run the model in a way that lockstep does not implement.
-// [Build] does not make these checks, so models that were already trained from such a folder stay valid.
+// Check returns an error if the Python libraries would run the model in a way that lockstep does not implement. These
+// checks are in addition to those of [Build]. They are kept out of Build so that models which were already trained from
+// such a folder can still be loaded.
 func (f *Folder) Check() error {
 	var errs []error
 	kind, err := KindOf(f.Config)
@@ -49,7 +50,7 @@ func (f *Folder) Unapplied() map[string][]string {
 	config.neutral("add_cross_attention", false)
 	family, _ := findFamily(f.Config) // Ignore the error: Open has already checked the architecture.
 	config.neutral("is_causal", family.kind == LanguageModel)
-	// Build the network only to mark the keys that it reads.
+	// Build the network and discard it. Building marks the configuration keys that lockstep uses as read.
 	family.build(config, Options{Output: Labels, Mode: Full})
 	if family.kind == ImageModel {
 		_, _ = f.Preprocessing()
@@ -75,16 +76,16 @@ func (f *Folder) values(file string, c Config, errs *[]error) values {
 	return v
 }
 
-// harmless marks keys that do not affect the result as read, so that they are not reported as unapplied. Each argument
-// may hold several keys, separated by white space.
+// harmless declares that the given keys do not affect the result. It marks them as read, so that Folder.Unapplied does
+// not report them. Each argument may hold several keys, separated by white space.
 func (v values) harmless(keys ...string) {
 	for _, key := range strings.Fields(strings.Join(keys, " ")) {
 		v.get(key)
 	}
 }
 
-// neutral marks key as read if its value is one of the given values, which match what lockstep does anyway. Any other
-// value is reported as unapplied.
+// neutral accepts a setting that lockstep does not implement, provided that its value is one of those given, which
+// match lockstep's behavior anyway. It marks the key as read in that case. Folder.Unapplied reports any other value.
 func (v values) neutral(key string, like ...any) {
 	if slices.ContainsFunc(like, func(x any) bool { return fmt.Sprint(x) == fmt.Sprint(v.config[key]) }) {
 		v.get(key)

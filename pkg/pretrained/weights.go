@@ -13,9 +13,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// Weights loads the pretrained values of the tensors of n. want lists all tensors of the plan that contains n. The
-// result holds those that the model's files provide, to be passed to Plan.StartFrom. bfloat16 tensors are not converted
-// to float32. digest is the hex SHA-256 of the concatenated weight files.
+// Weights loads the pretrained weights of the network n, to be passed to Plan.StartFrom. want lists all tensors of the
+// plan that n is part of, and the result holds the ones that the model's files provide. bfloat16 tensors are not
+// converted to float32. digest is the hex SHA-256 of the concatenated weight files.
 func (f *Folder) Weights(n *Network, want []nn.Tensor) (tensors []nn.Tensor, digest string, err error) {
 	return f.weights(n, want, safetensors.ReadBF16)
 }
@@ -121,8 +121,8 @@ func (f *Folder) load(n *Network, want []nn.Tensor, read tensorReader, hash io.W
 	return tensors, nil
 }
 
-// find looks up the tensor that s describes in stored. It tries the name with and without the backbone's prefix. Tied
-// embeddings may also be stored under the name of the language model head.
+// find looks up a tensor among those that were read from the weight files. It tries the name in s with and without the
+// backbone's prefix. Tied embeddings may also be stored under the name of the language model head.
 func (n *Network) find(s Source, stored map[string]safetensors.Tensor) (t safetensors.Tensor, found bool) {
 	t, found = stored[s.Prefix+s.Name]
 	if !found {
@@ -134,7 +134,8 @@ func (n *Network) find(s Source, stored map[string]safetensors.Tensor) (t safete
 	return t, found
 }
 
-// readTensors adds the tensors of a file to stored, and copies the file to hash.
+// readTensors reads the named weight file, and adds its tensors to the map stored. It also writes the file's content to
+// hash.
 func (f *Folder) readTensors(name string, read tensorReader, hash io.Writer, stored map[string]safetensors.Tensor) error {
 	file, err := f.openWeights(name)
 	if err != nil {
@@ -166,7 +167,7 @@ func (f *Folder) readTensors(name string, read tensorReader, hash io.Writer, sto
 		return errLFSPointer
 	}
 	tensors, _, err := read(io.TeeReader(r, hash), size)
-	// Old BERT checkpoints call the parameters of LayerNorm gamma and beta.
+	// Old BERT checkpoints use the names gamma and beta for the weight and the bias of LayerNorm.
 	rename := strings.NewReplacer("LayerNorm.gamma", "LayerNorm.weight", "LayerNorm.beta", "LayerNorm.bias")
 	if strings.Contains(name, "_Dense/") {
 		rename = f.moduleNames(name)
@@ -177,8 +178,8 @@ func (f *Folder) readTensors(name string, read tensorReader, hash io.Writer, sto
 	return err
 }
 
-// convert checks the type and the shape of the stored tensor t, transposes it if necessary, and returns want with the
-// values of t.
+// convert turns a tensor from the weight files into the tensor that the network needs, which want describes. It checks
+// the type and the shape of t, and transposes it if necessary.
 func convert(t safetensors.Tensor, s Source, want nn.Tensor) (nn.Tensor, error) {
 	if t.DType() != safetensors.F32 && t.DType() != safetensors.BF16 {
 		return want, fmt.Errorf("the tensor %s is of type %s; quantized weights are not supported", t.Name, t.DType())

@@ -8,8 +8,9 @@ const (
 	slidingAttention = "sliding_attention"
 )
 
-// perLayer reads a configuration list that holds either the value yes or the value no for each layer. It returns true
-// for each layer whose value is yes. If the list is absent, def provides the result for each layer.
+// perLayer converts a configuration list with one entry per layer to booleans. Each entry must equal either the
+// argument yes, which gives true, or the argument no, which gives false. If the list is absent, def provides the result
+// for each layer.
 func (b *builder) perLayer(key string, yes, no any, def func(layer int) bool) []bool {
 	list, is := valueOf(b.values, key, []any(nil), "a list"), make([]bool, b.depth("num_hidden_layers"))
 	if list != nil && (len(list) < len(is) || slices.ContainsFunc(list, func(x any) bool { return x != yes && x != no })) {
@@ -28,8 +29,8 @@ func (b *builder) slidingLayers(def func(layer int) bool) []bool {
 	return b.perLayer("layer_types", slidingAttention, fullAttention, def)
 }
 
-// slidingWindow returns the size of the sliding attention window, or 0 if there is none. Unlike for other keys, null
-// and absent differ here: null disables the window, and an absent key means def.
+// slidingWindow returns the size of the sliding attention window, or 0 if there is none. For this key, null is not the
+// same as a missing value: null disables the window, whereas a missing key selects the default def.
 func (b *builder) slidingWindow(def int) int {
 	const key = "sliding_window"
 	if value, given := b.config[key]; value == nil && (given || def == 0) {
@@ -38,9 +39,9 @@ func (b *builder) slidingWindow(def int) int {
 	return b.sizeOr(key, def)
 }
 
-// windows returns the attention window of each layer: size for layers with sliding-window attention, and 0 for the
-// others. size is 0 if the configuration disables the window. sliding selects the layers if the configuration has no
-// layer_types.
+// windows returns the attention window size of each layer, which is 0 for a layer with full attention. The argument
+// size is the window of the sliding-window layers, or 0 if the configuration disables the window. The function sliding
+// selects those layers if the configuration has no layer_types.
 func (b *builder) windows(size int, sliding func(layer int) bool) []int {
 	layers := b.slidingLayers(func(i int) bool { return size > 0 && sliding(i) })
 	if size == 0 && slices.Contains(layers, true) {

@@ -17,8 +17,8 @@ type addedToken struct {
 	Special        bool // is omitted when Decode skips special tokens
 }
 
-// splitAdded splits the text in at the added tokens of index, preferring the leftmost and then the longest match. It
-// calls token for each added token, and between for each stretch of other text.
+// splitAdded splits a text at the added tokens that index lists, preferring the leftmost and then the longest match. It
+// calls the function token for each added token that it finds, and the function between for each stretch of other text.
 func (t *Tokenizer) splitAdded(index *prefixIndex, in text, token func(int32, Span), between func(text)) {
 	done := 0
 	for i := 0; i < len(in.s); {
@@ -49,11 +49,13 @@ func (t *Tokenizer) splitAdded(index *prefixIndex, in text, token func(int32, Sp
 	}
 }
 
-// restartOffset returns the last offset in s from which tokenization can safely be restarted, which is the start of an
-// added token, or 0. Whatever is appended to s, the tokens before that offset do not change. The text from that offset
-// onward has the same tokens alone as it has within s.
+// restartOffset returns the last offset in s from which tokenization can safely be restarted. That is the start of an
+// added token, or 0 if there is no suitable one.
+//
+// Appending text to s does not change the tokens before the offset. Tokenizing only the text from the offset onward
+// gives the same tokens that this text has within s.
 func (t *Tokenizer) restartOffset(s string) (at int) {
-	// A match that starts after this offset could still change when text is appended to s.
+	// Only consider matches that start at or before last. A later match could still change when text is appended to s.
 	last := len(s) - t.longestAdded - utf8.UTFMax
 	t.splitAdded(t.rawAdded, newText(s), func(id int32, from Span) {
 		if from.Start <= last && strings.HasPrefix(s[from.Start:], t.added[id].Content) {

@@ -40,8 +40,8 @@ type Message struct {
 // A template that asks for the current date always gets 26 July 2024, which is Llama 3's own default. The same
 // conversation therefore always has the same tokens.
 //
-// Rendering is limited in its number of steps, memory, recursion depth and output size. The limits grow with the size
-// of the conversation. Exceeding one returns [ErrTemplateLimit].
+// Rendering is limited in its number of steps, memory, recursion depth and output size. All limits except the recursion
+// depth grow with the size of the conversation. Exceeding a limit returns [ErrTemplateLimit].
 type Chat struct {
 	tokenizer *Tokenizer
 	template  *template.Template
@@ -64,7 +64,7 @@ type templateTraits struct {
 func (c *Chat) Source() string { return c.source }
 
 // Legacy returns a Chat that renders templates as lockstep 0.4 and earlier did, for models that were trained with those
-// releases. They differ from Jinja in four ways: they print nothing for a null, they ignore map('upper'), their
+// releases. That rendering differs from Jinja in four ways: it prints nothing for a null, it ignores map('upper'), its
 // dictsort is case-sensitive, and a tag can trim whitespace beyond its neighboring tags.
 func (c *Chat) Legacy() *Chat {
 	legacy, compiled := *c, *c.template

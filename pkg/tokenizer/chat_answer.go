@@ -12,8 +12,8 @@ import (
 func (c *Chat) thinking() reasoning.Marks { return reasoning.MarksIn(c.source) }
 
 var (
-	// promptThought matches a thinking block at the end of a generation prompt, which is either left open or closed
-	// while empty.
+	// promptThought matches a thinking block at the end of a generation prompt. The block has no content, and is either
+	// left open or closed immediately.
 	promptThought = regexp.MustCompile(`^(<think>|<\|channel>thought)\s*((</think>|<channel\|>)\s*)?$`)
 	emptyThought  = regexp.MustCompile(`^\s*<think>\s*</think>\s*`)
 
@@ -25,7 +25,7 @@ var (
 // generate.
 type answer struct {
 	prompt string // the earlier messages, followed by the header of the answer
-	turn   string // the text after prompt
+	turn   string // the rendered answer, which follows prompt
 	end    int    // the offset in turn just after the token that ends the answer
 }
 
@@ -62,9 +62,11 @@ func (c *Chat) lastAnswer(messages []Message) (a answer, err error) {
 	return a, err
 }
 
-// withoutTextBesideCalls returns a copy of messages in which earlier answers that call tools have no text content. This
-// is needed for Gemma 4. Its template writes such content after the tool results, and ends the turn there only when it
-// renders a prompt.
+// withoutTextBesideCalls returns a copy of messages in which the earlier answers that call tools have their text
+// content removed.
+//
+// This is needed for Gemma 4, whose template renders that text after the tool results. It ends the turn after the text
+// only when it renders a generation prompt, so the prompt would differ from the rendered conversation.
 func withoutTextBesideCalls(messages []Message) []Message {
 	messages = slices.Clone(messages)
 	for i := range messages[:len(messages)-1] {
@@ -103,8 +105,10 @@ func (c *Chat) DropsReasoning(messages []Message) bool {
 	return err == nil && strings.HasSuffix(strings.TrimSpace(prompt), marks.End)
 }
 
-// assembleTurn builds the text that the model should generate after prompt: a thinking block, followed by the rest of
-// the answer as the template renders it. Some templates need this. For example, DeepSeek-R1's template opens the
+// assembleTurn builds the text that the model should generate after the given prompt: a thinking block, followed by the
+// rest of the answer as the template renders it.
+//
+// It is used when the rendered conversation does not contain that text. For example, DeepSeek-R1's template opens the
 // thinking block in the prompt, but removes the block from all answers. If the prompt also closes the block, thinking
 // is turned off and the reasoning is left out.
 func (c *Chat) assembleTurn(prompt string, messages []Message) (string, error) {
@@ -132,16 +136,16 @@ func (c *Chat) assembleTurn(prompt string, messages []Message) (string, error) {
 	return thought + "\n" + marks.End + marks.Gap + turn, err
 }
 
-// turnAfter renders the conversation and returns the text of its last message, which starts where header ends. The
-// rendered text before that point may differ from header. For example, Mistral's template includes the system message
-// only when it renders a prompt.
+// turnAfter renders the conversation and returns the text of its last message. header is the generation prompt for that
+// message, and the message starts after the prompt's final characters. The earlier text need not match the prompt. For
+// example, Mistral's template includes the system message only when it renders a prompt.
 func (c *Chat) turnAfter(header string, messages []Message) (string, error) {
 	closed, err := c.Render(messages, false)
 	if turn, ok := strings.CutPrefix(closed, header); ok || err != nil {
 		return turn, err
 	}
-	// The text does not start with header. Find where the content begins by rendering a different answer, and then
-	// search backward from there for the last bytes of header.
+	// The rendered conversation does not start with the prompt. Find where the answer's content begins by rendering a
+	// different answer and comparing the two texts. Then search backward from there for the last bytes of the prompt.
 	other, err := c.Render(append(slices.Clone(messages[:len(messages)-1]), Message{Role: "assistant", Content: "\ue000"}), false)
 	if err != nil {
 		return "", err
@@ -156,9 +160,12 @@ func (c *Chat) turnAfter(header string, messages []Message) (string, error) {
 	return closed[at:], nil
 }
 
-// findEnd returns the offset in turn just after the token that ends the answer m. That is normally the first special
-// token after the content. Tool calls and reasoning may contain special tokens themselves. An answer with either of
-// them therefore extends to a token that stops generation or that ends a plain answer.
+// findEnd returns the offset just after the token that ends an answer. m is the answer's message, and turn is its
+// rendered text.
+//
+// The end token is normally the first special token after the content. But tool calls and reasoning may contain special
+// tokens themselves. An answer that has either therefore extends to a token that stops generation, or to the token with
+// which the template ends a plain answer.
 func (c *Chat) findEnd(turn string, m Message) (int, error) {
 	content, contentEnd := strings.TrimSpace(m.Content), 0
 	if at := strings.Index(turn, content); at >= 0 {

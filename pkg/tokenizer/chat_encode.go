@@ -89,14 +89,16 @@ func (a answer) span(loss bool) answerSpan {
 // cannot affect later tokens.
 func (c *Chat) encode(text string, answers []answerSpan) Conversation {
 	var out Conversation
-	var start, done int // the context is text[start:done]
+	// The context is the preceding text that is tokenized together with the next part. It is text[start:done].
+	var start, done int
 	var context []token // the tokens of the context
 	sameID := func(a, b token) bool { return a.id == b.id }
 
 	extend := func(end int, answer bool) {
 		all := c.tokenizer.tokenize(text[start:end])
 		part := all[min(len(context), len(all)):]
-		// A token spans the boundary, so the part has to be tokenized without its context.
+		// If the context's tokens have changed, a token spans the boundary between the context and the new part.
+		// Tokenize the part by itself in that case.
 		if !slices.EqualFunc(all[:len(all)-len(part)], context, sameID) {
 			part = c.tokenizer.tokenize(text[done:end])
 		}

@@ -29,8 +29,9 @@ const shortChat = 12
 // renders every prompt in full.
 var errNeedsHistory = errors.New("the chat template depends on the whole history")
 
-// findAnswers returns the positions of the answers that it can find in text, without marking them for training. It
-// skips any others. They are only context here, so their token boundaries need not match a prompt.
+// findAnswers returns the positions of the assistant's answers in a rendered conversation, without marking them for
+// training. It skips answers that it cannot locate. That is harmless, because these answers are only context, so their
+// token boundaries need not match a prompt.
 func (c *Chat) findAnswers(text string, messages []Message) []answerSpan {
 	// Ignore the error: only answers that are marked for training can cause one.
 	answers, _ := c.locateAnswers(text, messages, false)
@@ -53,7 +54,9 @@ type locator struct {
 	chat     *Chat
 	text     string
 	messages []Message
-	whole    int // prompts up to this message index are always rendered in full
+	// whole is the highest message index for which the prompt is always rendered from the full conversation rather than
+	// from an excerpt.
+	whole int
 
 	first    int    // index of the first answer
 	current  int    // index of the latest answer that could be rendered, or 0
@@ -109,8 +112,8 @@ func (l *locator) advance(i int) error {
 		return cmp.Or(err, errNeedsHistory)
 	}
 
-	// Compare the prompts of the current and the new answer within the excerpt, and apply the same change to the full
-	// prompt.
+	// Render the prompt of the previous answer from the same excerpt, and compare it with the new answer's prompt. The
+	// difference shows how the template changes the end of the prompt. Apply that change to the full prompt.
 	before, err := l.chat.Render(excerpt[:len(excerpt)-1-(i-l.current)], true)
 	kept := commonPrefix(before, a.prompt)
 	if err != nil || !bytes.HasSuffix(l.prompt, []byte(before[kept:])) {
@@ -126,9 +129,10 @@ func (l *locator) advance(i int) error {
 	return nil
 }
 
-// excerptStart returns the index of the answer with which the excerpt for message i begins. That answer comes before
-// the current answer. If a new question follows the current answer, the excerpt also includes the previous question,
-// because templates then drop the reasoning between the two questions.
+// excerptStart returns the index of the first message of the excerpt that is rendered for message i. The excerpt starts
+// at an assistant message before the current answer. If the user asks a new question after the current answer, the
+// excerpt also reaches back past the previous question, because templates then drop the reasoning between the two
+// questions.
 func (l *locator) excerptStart(i int) int {
 	start := l.current
 	if slices.ContainsFunc(l.messages[start:i], func(m Message) bool { return m.Role == "user" }) {

@@ -28,7 +28,8 @@ func OptionalFiles() []string { return []string{configFile, specialFile, templat
 
 // config holds the settings from a tokenizer's optional files, such as tokenizer_config.json.
 type config struct {
-	// names maps each role to its token, such as "eos_token" to "</s>". The token is "" if the file has null.
+	// names maps the role of each special token to its text, for example "eos_token" to "</s>". The text is "" if the
+	// file has null.
 	names      map[string]string
 	maxLength  int
 	template   string
@@ -145,7 +146,7 @@ func (c *config) read(data []byte) error {
 }
 
 // Special holds the ids of the special tokens. An id is -1 if the tokenizer has no such token. Pad may equal EOS, so
-// the id alone must never be used to detect padding.
+// never detect padding by comparing ids with Pad.
 type Special struct{ BOS, EOS, Pad, Unknown, Mask int32 }
 
 // Special returns the ids of the special tokens that the tokenizer's configuration defines. If the configuration does

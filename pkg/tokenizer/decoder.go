@@ -43,7 +43,8 @@ func (d *decoderSpec) build() (decoders []decoder, err error) {
 	if d == nil {
 		return []decoder{wordPieceDecoder(func(token string) string { return " " + token }, false)}, nil
 	}
-	// After Fuse or ByteLevel, the whole text counts as a single token, although a Stream still passes it in pieces.
+	// fused is true after a Fuse or ByteLevel step. From then on the whole text counts as a single token, although a
+	// Stream still passes it to later steps in pieces.
 	fused := false
 	for _, step := range d.flatten() {
 		if fused && (step.Type != "Strip" || step.Stop > 0) {

@@ -113,7 +113,8 @@ func (ids byteTokens) spell(pieces []piece, word string, start, end int) ([]piec
 // prefixIndex finds the tokens that are prefixes of a string. It uses binary search in the sorted list of tokens.
 type prefixIndex struct {
 	entries []indexEntry
-	first   [257]int // entries[first[b]:first[b+1]] start with the byte b
+	// first indexes entries by first byte. The tokens that start with the byte b are entries[first[b]:first[b+1]].
+	first [257]int
 }
 
 type indexEntry struct {

@@ -30,7 +30,8 @@ func (m *mergeSpec) UnmarshalJSON(data []byte) error {
 	return err
 }
 
-// merge is a BPE rule that replaces a pair of tokens with the token id. Rules with lower ranks are applied first.
+// merge is a BPE rule that replaces a pair of tokens with the single token whose number is id. Rules with lower ranks
+// are applied first.
 type merge struct{ rank, id int32 }
 
 // bpe is byte-pair encoding: a word starts as single runes, and neighbours are merged by rank.

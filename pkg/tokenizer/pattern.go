@@ -65,8 +65,8 @@ func (p patternSpec) compile() (pattern, error) {
 	}, nil
 }
 
-// scanner builds a pattern from the function length, which returns the length of the match at the start of s, or 0 if
-// there is no match.
+// scanner builds a pattern from a matching function. That function returns the length of the match at the start of its
+// argument, or 0 if there is no match.
 func scanner(length func(s string) int) pattern {
 	return func(s string, match func(start, end int)) {
 		for i := 0; i < len(s); {
@@ -203,8 +203,9 @@ func mayBeLower(r rune) bool {
 	return unicode15.IsLetter(r) && !unicode15.IsUpper(r) && !unicode15.IsTitle(r) || unicode15.IsMark(r)
 }
 
-// symbolsOrSpaces returns the length of the match of ` ?[symbol]+[trailing]*|\s*[\r\n]+|\s+(?!\S)|\s+` at the start of
-// s.
+// symbolsOrSpaces matches a run of symbols or of white space at the start of s, and returns its length. It implements
+// the regular expression ` ?[symbol]+[trailing]*|\s*[\r\n]+|\s+(?!\S)|\s+`, in which the arguments symbol and trailing
+// define the two character classes.
 func symbolsOrSpaces(s string, symbol, trailing func(rune) bool) int {
 	rest := strings.TrimPrefix(s, " ")
 	if n := run(rest, symbol); n > 0 {

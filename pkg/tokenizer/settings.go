@@ -10,8 +10,8 @@ import (
 // These lists hold the configuration keys that Unapplied does not report, because lockstep applies them or because they
 // do not affect the token ids. Keys that end in _token define special tokens, and are checked separately.
 const (
-	// knownSettings lists keys of tokenizer_config.json. The keys on its second line are harmless because transformers
-	// also ignores them in favor of tokenizer.json.
+	// knownSettings lists the known keys of tokenizer_config.json. lockstep can ignore the keys on the second line,
+	// from add_bos_token to from_slow, because transformers also ignores them in favor of tokenizer.json.
 	knownSettings = `model_max_length max_len chat_template tokenizer_class truncation_side
 		add_bos_token add_eos_token do_basic_tokenize never_split legacy sp_model_kwargs keep_accents use_default_system_prompt from_slow
 		backend is_local local_files_only name_or_path special_tokens_map_file tokenizer_file full_tokenizer_file init_inputs use_fast fast vocab_size

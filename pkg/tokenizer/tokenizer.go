@@ -22,10 +22,10 @@ type Tokenizer struct {
 	added                     map[int32]addedToken
 	addedIDs                  vocabulary
 	rawAdded, normalizedAdded *prefixIndex
-	longestAdded              int // the length in bytes of the longest token in rawAdded
+	longestAdded              int // the length in bytes of the longest added token that is matched before normalization
 
 	config        config
-	truncatesLeft bool // the truncation direction in tokenizer.json
+	truncatesLeft bool // true if tokenizer.json specifies truncation from the left
 }
 
 // fileSpec is the JSON structure of tokenizer.json.

@@ -63,7 +63,7 @@ func (r *Report) mergeAdapters(spec *job.Spec, file []safetensors.Tensor, metada
 		old, own := then[layer], now[strings.TrimSuffix(name, ".weight")]
 		switch {
 		case !isAdapter || w == nil || a == nil || b == nil || !inNetwork[name]:
-		// The tensor only looks like an adapter: in the network it belongs to an ordinary layer.
+		// The tensor is named like a LoRA adapter, but the network uses that name for an ordinary layer, so keep it.
 		case own == nil && inNetwork[adapter]:
 		case own != nil && (old == nil || sameAdapter(old, own)):
 		case old == nil || !fitAdapter(w, a, b, old.Int("lora_rank")):
@@ -95,8 +95,8 @@ func merge(fields nn.Args, w *safetensors.Tensor, a, b safetensors.Tensor) error
 	return cmp.Or(errA, errB)
 }
 
-// fitAdapter reports whether w, a and b are floating-point tensors with the shapes of a weight and its LoRA adapter: W
-// (Out, In), A (Rank, In) and B (Out, Rank).
+// fitAdapter reports whether w, a and b are floating-point tensors with the shapes of a dense layer's weight and its
+// LoRA matrices. For a layer with In inputs and Out outputs, these are w (Out, In), a (rank, In) and b (Out, rank).
 func fitAdapter(w, a, b *safetensors.Tensor, rank int) bool {
 	return isFloat(w) && isFloat(a) && isFloat(b) && len(w.Shape) == 2 &&
 		slices.Equal(a.Shape, []int{rank, w.Shape[1]}) && slices.Equal(b.Shape, []int{w.Shape[0], rank})

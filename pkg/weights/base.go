@@ -18,8 +18,8 @@ import (
 func Sources(spec *job.Spec, root string) delta.Sources {
 	s := delta.Sources{Scope: spec.Start.Scope}
 	for _, p := range spec.Pretrained {
-		// A standalone model file does not record where local model folders were, so only Hub models can be located for
-		// it.
+		// A job that starts from a standalone model file has no record of where its local model folders were. Only
+		// models from the Hugging Face Hub can be located for such a job.
 		if model := cmp.Or(p.Base, p.Model); p.Tie == "" && (!spec.Start.Standalone || hub.IsRef(model)) {
 			s.Files = append(s.Files, pretrainedFiles(s.Scope, root, model)...)
 		}

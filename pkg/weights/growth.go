@@ -16,7 +16,7 @@ import (
 
 // Origin describes the data on which the model in a job's start.weights file was trained.
 type Origin struct {
-	// Data describes how that data was encoded. Only its fields Input and Fit are set.
+	// Data describes how the model's training data was encoded. Only its fields Input and Fit are set.
 	Data  *shard.Manifest
 	names []string // the file's tensor names, after the job's rename rules
 }
@@ -64,8 +64,9 @@ func OriginOf(s *job.Start, root string) (*Origin, error) {
 	return &o, nil
 }
 
-// Ends reports whether the file provides weights for the network's input layers, and whether it does for the output
-// layers. If it does, the new data's inputs or targets must be encoded as they were for the old model.
+// Ends reports whether the start.weights file has weights for the network's input layers and for its output layers.
+// Where it has, the new data's inputs or targets must be encoded as they were for the old model, so that those weights
+// keep their meaning.
 func (o *Origin) Ends(plan *nn.Plan) (input, output bool) {
 	in, out := plan.Ends()
 	has := func(name string) bool { return slices.Contains(o.names, name) }
@@ -84,14 +85,16 @@ type growth struct {
 	targets           []labels
 	ensembles         []string // ensembles lists the output tensors whose first axis indexes the members of an ensemble.
 	unknown           int      // index of the unknown token, or -1 if the input is numeric
-	// foreign is true if oldInputs comes from a vocabulary file. Its tokens may then be in a different order than in
-	// the new data.
+	// foreign is true if oldInputs comes from the vocabulary file of an embedding that another program trained. Its
+	// tokens may then be in a different order than in the new data.
 	foreign     bool
 	addedInputs bool // true once a tensor has been extended for new words or columns
 
-	resizes  map[string]resize // the resizes that start.grow needs, keyed by tensor name
-	features int               // the number of features that the resizes add
-	resized  bool              // true once one of the resizes has been applied
+	// resizes describes how each tensor must be extended for the input features that start.grow adds. It is keyed by
+	// tensor name.
+	resizes  map[string]resize
+	features int  // the number of input features that start.grow adds
+	resized  bool // true once a tensor has been extended according to resizes
 }
 
 // labels holds the names of one target's classes, labels or tags, both in the new data (now) and in the data that the
@@ -148,7 +151,7 @@ func newGrowth(s *job.Start, plan *nn.Plan, metadata map[string]string, vocabula
 		}
 	}
 	if data.Input.Tokens > 0 {
-		// Inputs of IDs have no token of that name, and use index 0 for unknown IDs.
+		// An input of categorical IDs has no "<unknown>" token in its vocabulary, and uses index 0 for unknown IDs.
 		g.unknown = max(slices.Index(g.oldInputs, unknownToken), 0)
 	}
 	return g, nil
@@ -227,9 +230,9 @@ func (g *growth) extendOutput(t *safetensors.Tensor, want []int, axis int) bool 
 	return false
 }
 
-// grow rearranges an axis of t that has one entry per name in from, so that it has one entry per name in to. New
-// entries are initialized according to fill (see gather). If the result would not have the shape want, grow leaves t
-// unchanged and returns false.
+// grow rearranges one axis of a tensor whose entries stand for names, such as words or classes. from lists the current
+// names and to lists the new ones. Entries for added names are initialized according to fill (see gather). If the
+// result would not have the shape that the network needs (want), grow leaves t unchanged and returns false.
 func grow(t *safetensors.Tensor, want []int, axis int, from, to []string, fill int) bool {
 	rest := slices.Clone(t.Shape)
 	rest[axis] = want[axis]
@@ -250,7 +253,8 @@ func (g *growth) mayExtend(shape, want []int) bool {
 	return g != nil && len(shape) == len(want) && (g.foreign || !slices.Equal(shape, want)) && len(want) > 0 && !slices.Contains(shape, 0)
 }
 
-// places returns, for each name in to, the index of that name in from, or -1 if from does not contain it.
+// places maps a new list of names (to) onto an old list (from). For each new name, it returns the index in the old
+// list, or -1 if the name is not there.
 func places(from, to []string) []int {
 	at := make(map[string]int, len(from))
 	for i, name := range from {

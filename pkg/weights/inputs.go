@@ -17,8 +17,8 @@ import (
 // first. Layers on the way copy the parameters of existing features. If those parameters were zero too, the new
 // features would never receive a gradient.
 
-// layout maps the features (the last axis) or the tokens of a value in the new network to the same value in the model
-// that the job starts from.
+// layout maps the entries of an activation or input in the new network to their positions in the model that the job
+// starts from. The entries are the features along the last axis, or the tokens of a vocabulary.
 type layout struct {
 	places []int // the old index of each entry, or -1 for a new entry
 	old    int   // the number of entries in the old model
@@ -69,8 +69,8 @@ func (l layout) repeated(n int) *layout {
 	return out
 }
 
-// CanGrow reports whether the weights in the start.weights file can be extended to the network plan, after
-// dataset.Spec.Grow has added new features to the data.
+// CanGrow reports whether the weights in the start.weights file can be extended to fit the given network. data is the
+// manifest to which dataset.Spec.Grow has added new features.
 func (o *Origin) CanGrow(plan *nn.Plan, data *shard.Manifest) bool {
 	_, _, err := resizesOf(plan, data, o.Data)
 	return err == nil && data.Input.Tokens == 0
@@ -145,7 +145,8 @@ func cannotGrow(n nn.GraphNode) error {
 	return fmt.Errorf("layer %s, a %s, cannot take new features; remove grow, or train a new model", n.Name, n.Kind)
 }
 
-// joined returns the layout of the concatenation of several vectors. parts holds their indexes in layouts and values.
+// joined returns the layout of a concatenation of vectors. parts lists the concatenated vectors, as indexes into the
+// slices layouts and values.
 func joined(parts []int, layouts []*layout, values []nn.Value) *layout {
 	out := &layout{}
 	for _, v := range parts {

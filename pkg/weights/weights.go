@@ -26,7 +26,7 @@ type Error struct {
 	Path string // the job field at fault, such as "start.weights"
 	Msg  string
 
-	cause error // may be nil; its text is already part of Msg
+	cause error // cause is the underlying error, or nil. Its text is already part of Msg.
 }
 
 // Unwrap returns the cause, or nil.
@@ -134,9 +134,9 @@ func fromStart(spec *job.Spec, root string, plan *nn.Plan, data *shard.Manifest,
 	return used, r, nil
 }
 
-// hasherOf returns a hasher for all files that a start section reads. The caller writes their content to content, and
-// then calls sum for the hex SHA-256. known is that checksum if it is available without reading the files, and ""
-// otherwise.
+// hasherOf returns a hasher for the files that a job's start section reads. The caller writes the files to the writer
+// content, and then calls sum to get the hex SHA-256. If the checksum is already available without reading the files,
+// it is returned as known. Otherwise known is "".
 func hasherOf(s *job.Start, root string) (content io.Writer, sum func() (string, error), known string) {
 	scope, path := s.Scope, s.Scope.Path(root, s.Weights)
 	if d, _ := delta.Peek(scope, path); d != nil || s.Vocabulary != "" || filepath.Ext(path) != ".safetensors" {
@@ -222,7 +222,8 @@ func read(s *job.Start, root string, digest io.Writer, sum func() (string, error
 		return nil, nil, fieldErrorf("start.weights", "%s: %v", f.Name(), err)
 	}
 
-	// Drop the outlier channels that were stored for int8 quantization, because each job selects its own.
+	// Drop the tensor that lists the outlier channels for int8 quantization, because each job selects its own from its
+	// initial weights.
 	tensors = slices.DeleteFunc(tensors, func(t safetensors.Tensor) bool { return t.Name == nn.OutlierTensor })
 	for i, t := range tensors {
 		if d < withElements && t.F32 != nil {

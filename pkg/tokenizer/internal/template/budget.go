@@ -123,7 +123,7 @@ func (b *budget) call(args []jinja.Value, named keywords) (jinja.Value, error) {
 	}
 	result, err := run(args, named)
 	if result.IsString() || strings.HasPrefix(f.Name, "dict.") && f.Name != "dict.get" {
-		// Charge the result twice: once for the macro that wrote it, and once for the caller that will write it again.
+		// Charge the result twice. A macro has written this text once, and the caller will write it again.
 		err = cmp.Or(err, b.spend(name, float64(2*shallowSize(result))))
 	}
 	return result, err

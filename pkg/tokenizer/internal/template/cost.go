@@ -110,8 +110,8 @@ func (o operation) arg(i int) jinja.Value {
 	return o.args[i]
 }
 
-// occurrences returns the number of times that part occurs in text, plus one. If either value is not a string, it
-// returns bound plus one.
+// occurrences returns the number of times that the string part occurs in text, plus one. If either value is not a
+// string, the occurrences cannot be counted, and it returns the caller's upper bound plus one.
 func occurrences(text, part jinja.Value, bound float64) float64 {
 	if !text.IsString() || !part.IsString() {
 		return bound + 1

@@ -26,7 +26,8 @@ const comparisons = 2
 // tokens, which ends the parsing.
 type parser struct {
 	filters map[string]bool
-	cost    *int // accumulates the cost of the enclosing loop or macro
+	// cost accumulates the fixed cost of one iteration of the enclosing loop, or of one call of the enclosing macro.
+	cost *int
 	// noCommas makes the rewritten text avoid commas between arguments. It is set for the default value of a macro
 	// parameter, which the Jinja library cuts off at the first comma.
 	noCommas bool
@@ -320,14 +321,14 @@ func (p *parser) list(args []argument) string {
 	return "(" + strings.Join(texts, separator) + ")"
 }
 
-// use returns an expression that evaluates to value, but first charges the operation op on value and args to the
-// budget.
+// use wraps the expression value in a budget check, and returns the wrapped source text. At run time, the check charges
+// the budget for applying the operation op to the value and args, and then yields the value unchanged.
 func (p *parser) use(op, value string, args ...argument) string {
 	return "(" + value + ")|" + prefix + "before" + p.list(append([]argument{{value: "'" + op + "'"}}, args...))
 }
 
-// replay returns an argument list that retrieves the values of args which the expression from use has saved. This
-// avoids evaluating the arguments twice.
+// replay returns the source text of an argument list that fetches each of args from the budget, where the check that
+// use generated has saved it. This avoids evaluating the arguments twice.
 func (p *parser) replay(args []argument) string {
 	again, position := slices.Clone(args), 0
 	for i, a := range args {

@@ -107,7 +107,7 @@ func (r *rewriter) expression(text string, parse func(*parser) string) error {
 	return err
 }
 
-// statement rewrites rest, the part of a statement after its keyword, and appends the result to the output.
+// statement rewrites the part of a statement that follows its keyword, and appends the result to the output.
 func (r *rewriter) statement(keyword, rest string) error {
 	if err := r.nest(keyword, rest); err != nil {
 		return err

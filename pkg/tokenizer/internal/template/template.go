@@ -29,18 +29,22 @@ const (
 	maxNesting     = 64 // the maximum depth of blocks, of expressions and of values
 )
 
-// These limits apply to one rendering of a template. Below, input is the total size of all template variables, and n is
-// the number of messages.
+// These limits apply to one rendering of a template.
 const (
 	maxCalls = 64      // the maximum depth of nested macro calls
 	maxRange = 100_000 // the maximum length of a range, as in Jinja's sandbox
-	// The budget is baseBudget + input × linearPasses + min(input × n × passesPerMessage, maxQuadratic) bytes. The
-	// quadratic term is needed because the templates of some published models scan all messages for each message.
+	// These constants size the budget for bytes read and written. With input as the total size of all template
+	// variables and n as the number of messages, the budget is:
+	//
+	//	baseBudget + input × linearPasses + min(input × n × passesPerMessage, maxQuadratic)
+	//
+	// The quadratic term is needed because the templates of some published models scan all messages for each message.
 	baseBudget       = 32 << 20
 	linearPasses     = 64
 	passesPerMessage = 4
 	maxQuadratic     = 1 << 30
-	// The rendered text may have at most baseOutput + input × outputPasses bytes.
+	// The rendered text may have at most baseOutput bytes, plus outputPasses times the total size of all template
+	// variables.
 	baseOutput   = 1 << 20
 	outputPasses = 16
 )
