@@ -21,7 +21,8 @@ type Baseline struct {
 	// numbers. The rmse is in the units of the data.
 	Metric string  `json:"metric"`
 	Value  float64 `json:"value"`
-	// Answer is the constant prediction, or LastValue. Data is the name of the split on which Value was measured.
+	// Answer is the trivial prediction. It is a constant, or a description such as LastValue. Data is the name of the
+	// split on which Value was measured.
 	Answer string `json:"answer"`
 	Data   string `json:"data"`
 	// Target is the name of the target column. It is set only for the entries of Summary.Baselines.
@@ -127,7 +128,8 @@ func labelBaseline(train, test []Count, trainRecords, testRecords int64) (answer
 		order[i] = i
 	}
 	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(train[b].Count, train[a].Count) })
-	// Element n of the result is the micro F1 of always predicting the n+1 most frequent training labels.
+	// scores returns a slice whose element n is the micro F1 of always predicting the n+1 most frequent training
+	// labels.
 	scores := func(counts []Count, records int64) (byLabels []float64) {
 		var all, hits int64
 		for _, c := range counts {

@@ -203,7 +203,7 @@ type batcher struct {
 	m       *shard.Manifest
 	slots   []slot
 	decodes []decode
-	counts  []int // the result of decodedCount for each column
+	counts  []int // the number of values per record that each column has in a batch
 }
 
 // newBatcher returns a batcher for m, which must have passed checkPlanes.

@@ -76,7 +76,8 @@ type preparation struct {
 	tokenizers []shard.Tokenizer
 	adapt      []func(*shard.Manifest) error
 
-	// fitted and adapted are the training manifest before and after the adapt functions ran. Both are nil until then.
+	// fitted is the training manifest as JSON before the adapt functions ran, and adapted is the manifest afterwards.
+	// Both are nil until the functions have run.
 	fitted  json.RawMessage
 	adapted *shard.Manifest
 	stored  []string           // the names of the shards that have been written to the cache so far
@@ -156,19 +157,20 @@ func announce(ctx context.Context, s core.Split) {
 	progress.Report(ctx, "reading "+core.MainFile(s.Files), 0, 0)
 }
 
-// adaptTable applies the adapt functions to the fitted manifest. It returns t if the table is still valid afterwards,
-// and nil if the records must be encoded again.
+// adaptTable applies the caller's adapt functions to the fitted manifest. It returns the already encoded table t if
+// that still matches the manifest. It returns nil if the records must be encoded again.
 func (p *preparation) adaptTable(t *core.Table, fitted *shard.Manifest) (*core.Table, error) {
 	classes := fitted.Fit.Classes
 	err := p.adaptFit(fitted)
 	if t != nil && (err != nil || !slices.Equal(classes, fitted.Fit.Classes)) {
-		return nil, errors.Join(err, t.Close()) // The table was encoded with the old class indexes, so it cannot be used.
+		// The table was encoded with the old class indexes, or adapting has failed. Either way it cannot be used.
+		return nil, errors.Join(err, t.Close())
 	}
 	return t, err
 }
 
-// complete divides a split into shards, and fills in the rest of its manifest m. If t is nil, it first loads the split.
-// It closes the table.
+// complete divides a split into shards, and fills in the rest of its manifest m. t holds the split's encoded records.
+// If it is nil, complete loads them first. It closes the table before it returns.
 func (p *preparation) complete(ctx context.Context, from core.Split, t *core.Table, m *shard.Manifest, order Preshuffle) (err error) {
 	if t == nil {
 		announce(ctx, from)

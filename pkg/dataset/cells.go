@@ -24,8 +24,8 @@ type Cell struct {
 	Missing bool
 	// Column is the name of the cell's column.
 	Column string
-	// First and End are the range of the cell's token positions in the network input, and End is exclusive. They are
-	// set for a word of a text, and for a column that is encoded as a token next to a text.
+	// First and End give the range of token positions that the cell occupies in the network's input. End is exclusive.
+	// They are set for a word of a text, and for a column that is encoded as a token next to a text.
 	First, End int
 }
 
@@ -131,7 +131,8 @@ func words(t *shard.Tokenizer, columns, texts []string) (cells []Cell) {
 	return cells
 }
 
-// sameWord reports whether token continues word. A token that is only white space is joined with its neighbor.
+// sameWord reports whether a token continues the preceding word. Both are given as byte ranges of text. A token that is
+// only white space is joined with its neighbor.
 func sameWord(text string, word, token tokenizer.Span) bool {
 	before, after := text[word.Start:word.End], text[token.Start:token.End]
 	if token.Start < word.End || strings.TrimSpace(before) == "" || strings.TrimSpace(after) == "" {

@@ -15,8 +15,9 @@ import (
 // Continue adapts m, the manifest of a training split, to the preprocessing of an earlier model, so that the model's
 // weights keep their meaning. old is that model's manifest. New words and classes are numbered after the old ones.
 //
-// If inputs is false, the inputs keep the encoding that was fitted on the new data. If targets is false, the targets
-// do. Continue returns an error that explains the mismatch if the old encoding cannot be applied to the new data.
+// The flags inputs and targets select what is adapted. If a flag is false, that side keeps the encoding that was fitted
+// on the new data. Continue returns an error that explains the mismatch if the old encoding cannot be applied to the
+// new data.
 func (s Spec) Continue(m, old *shard.Manifest, inputs, targets bool) error {
 	if m.Fit.Interactions != nil {
 		return continueInteractions(m, old, inputs || targets)
@@ -37,7 +38,8 @@ func (s Spec) Continue(m, old *shard.Manifest, inputs, targets bool) error {
 		m.Fit.Vocabulary = joinVocabulary(old.Fit.Vocabulary, m.Fit.Vocabulary, maxSize)
 	}
 	if inputs && len(old.Fit.Columns) > 0 {
-		m.Fit.Padded = m.Fit.Padded && old.Fit.Padded // Ignore padding only if the earlier model was trained that way too.
+		// The network may skip padding tokens only if the earlier model did too, because its weights depend on that.
+		m.Fit.Padded = m.Fit.Padded && old.Fit.Padded
 		if err := s.continueColumns(&m.Fit, old.Fit.Columns); err != nil {
 			return err
 		}
@@ -82,7 +84,8 @@ func joinCategories(old, now []string) []string {
 			return false
 		}
 		match := cell.Key(old[i])
-		// If the new data contains both spellings, they are different categories.
+		// Drop a category that the old model already has. But if the new data contains both the old spelling and this
+		// one, keep it as a separate category.
 		return match == cell.Key(w) || !written[match]
 	}))
 }
@@ -123,7 +126,8 @@ func (s Spec) continueColumns(fit *shard.Fit, old []shard.Column) error {
 		columns[i].Indicator, columns[i].Other = c.Indicator, c.Other || columns[i].Other
 		columns[i].Categories = joinCategories(c.Categories, columns[i].Categories)
 		if c.Other {
-			// The column has a shared feature for rare categories, and new categories use that feature.
+			// In the earlier model, rare categories share one "other" feature. New categories use that feature too, so
+			// the list does not grow.
 			columns[i].Categories = c.Categories
 		}
 	}

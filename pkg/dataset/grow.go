@@ -82,8 +82,9 @@ func columnsByName(columns []shard.Column) map[string]*shard.Column {
 	return byName
 }
 
-// addFeatures adds to c the features that the new data needs and the earlier model lacks, and reports whether it added
-// any. then is the column in the earlier model, and now is the column as fitted on the new data.
+// addFeatures extends the input column c with the features that the new data needs and the earlier model lacks. It
+// reports whether it added any. The argument then describes the column in the earlier model, and now describes it as
+// fitted on the new data.
 func addFeatures(c, then, now *shard.Column) (added bool) {
 	if now.Indicator && !then.Indicator {
 		c.Indicator, added = true, true
@@ -99,8 +100,9 @@ func addFeatures(c, then, now *shard.Column) (added bool) {
 	return added
 }
 
-// extension returns the quantiles for an additional rank feature of a numeric or date column. It returns nil if the
-// existing features can already distinguish the new values.
+// extension decides whether a numeric or date column needs an additional feature for the new data. Such a feature
+// encodes a value by its rank among quantiles, and extension returns those quantiles. It returns nil if the existing
+// features can already distinguish the new values.
 //
 // Replacing the old quantiles instead would change the model's predictions. Extending only their ends would not
 // separate new values that are crowded between two old quantiles.
@@ -115,7 +117,8 @@ func extension(then, now *shard.Column) []float64 {
 		}
 	case then.Clip != 0 && exceeds(now.Low, now.High, then.Low, then.High):
 		return []float64{now.Low, now.High}
-	// Double the covered time span. Otherwise every further day of data would need another feature.
+	// Let the new feature reach as far into the future as all data so far spans. Otherwise every further day of data
+	// would need another feature.
 	case outlasts(now, then):
 		return []float64{now.Low, now.High + (now.High - then.Low)}
 	}
@@ -131,8 +134,8 @@ const (
 	maxRankChange = 0.2
 )
 
-// resolves reports whether a rank feature with the quantiles old is still adequate for new data that has the quantiles
-// now.
+// resolves reports whether a feature that ranks values among the old quantiles can still distinguish the values of the
+// new data. The argument now holds the quantiles of the new data.
 func resolves(old, now []float64) bool {
 	low, high := old[0], old[len(old)-1]
 	chance := min(chanceQuantiles, len(now)/2)

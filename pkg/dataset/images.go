@@ -54,7 +54,8 @@ func NeededByLabels(ctx context.Context, spec Spec, root string) (decoder int, t
 // concludeBitDepth works out which bit depth and black level suit the 16-bit images of each split, and stores them in
 // the summary. It adds a warning if the job's settings would lose contrast or clip values.
 func concludeBitDepth(s *Summary, spec Spec) {
-	// Images of at most 14 bits count as dim. One image in 100 may be overexposed, and is ignored.
+	// 16-bit images count as dim if they use at most maxDim bits. One image in 100 is ignored as an outlier, because it
+	// may be overexposed.
 	const maxDim, outliers = 14, 100
 	h := spec.hooks()
 	for name, p := range s.Parts() {

@@ -29,8 +29,8 @@ func unknownTokens(fit shard.Fit, f shard.Feature) []int32 {
 	case t == nil && f.Variable && len(fit.Vocabulary) > 0:
 		return []int32{encoder.UnknownToken}
 	case t != nil && t.Loaded != nil:
-		// A byte-level tokenizer can encode any text. It declares another special token, such as the end or padding
-		// token, as its unknown token, which must not count here.
+		// A byte-level tokenizer can encode any text, so it needs no unknown token. Its configuration may still assign
+		// that role to the end or padding token, which must not be treated as unknown here.
 		if s := t.Loaded.Special(); s.Unknown >= 0 && s.Unknown != s.EOS && s.Unknown != s.Pad {
 			return []int32{s.Unknown}
 		}

@@ -38,7 +38,7 @@ type feed struct {
 	ids       []int64
 	workspace *augment.Workspace // scratch space for augmentation
 	expected  expected
-	end       int // the step at which to stop, copied from Set.end
+	end       int // the step at which to stop, counted across epochs; 0 means no limit
 }
 
 // Loader starts a Loader that reads the micro-batches of the given lanes, beginning at (epoch, step). A lane is one of

@@ -19,8 +19,8 @@ import (
 // damaged. Otherwise it reads the files, and stores the shards for later runs in the first of those two directories
 // that is set.
 //
-// If a table differs from the manifest, Open returns an error. For other data, the error appears when the records are
-// read.
+// If tabular data no longer matches the manifest, Open returns an error. For other data, the error may appear only when
+// the records are read.
 func Open(ctx context.Context, spec Spec, root string, m *shard.Manifest, cacheDir string) (*Set, error) {
 	if err := checkManifest(spec, m); err != nil {
 		return nil, err
@@ -45,9 +45,11 @@ func (s *Spec) openFiles(ctx context.Context, root string, m *shard.Manifest) (*
 		return nil, err
 	}
 
-	// Verify all checksums now instead of on first use in two cases. If the format has versioned parsing rules, a
-	// mismatch may mean that the caller needs another version. If the records are preshuffled or have a large shuffle
-	// window, the first step would have to wait for reads of the whole table.
+	// Shards are normally verified when they are first read. Verify all of them now in these cases:
+	//
+	//   - The format has versioned parsing rules. A mismatch may then mean that the caller needs another version.
+	//   - The records are preshuffled or have a large shuffle window. The first training step would otherwise have
+	//     to wait while the whole table is read.
 	checkNow := s.Rules() != 0 || m.Preshuffled || m.Window > shard.WindowFor(m.RecordBytes())
 	dir := s.Decoding.dir()
 	if !checkNow && dir == "" {

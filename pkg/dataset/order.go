@@ -31,8 +31,8 @@ func (p Preshuffle) appliesTo(m *shard.Manifest) bool {
 }
 
 const (
-	orderSamples = 2048 // the number of samples that isSorted draws
-	orderNumbers = 256  // how many of a column's leading values isSorted compares
+	orderSamples = 2048 // the number of records that isSorted samples
+	orderNumbers = 256  // isSorted looks only at this many leading values of each stored column.
 )
 
 // isSorted reports whether a table is too large to be shuffled in one window, and is also sorted or grouped by its
@@ -51,9 +51,9 @@ func isSorted(ctx context.Context, t *core.Table, m *shard.Manifest) bool {
 	return false
 }
 
-// isSortedBy reports whether the records are ordered by one of the values in column, using a sign test. It compares
-// sampled records with a nearby record and with a random one. If the order is random, each of the two is the more
-// similar one equally often.
+// isSortedBy reports whether the records are ordered by one of the values in the stored column. It uses a sign test,
+// which compares each sampled record with a nearby record and with a random one. In unsorted data, the nearby record is
+// the more similar one only half of the time.
 func isSortedBy(ctx context.Context, column recordstore.Column, p shard.Plane, m *shard.Manifest) bool {
 	lag := int64(1)
 	if p.Type == shard.F32 { // Adjacent records of any time series are similar, so compare records that are further apart.
@@ -86,7 +86,9 @@ func isSortedBy(ctx context.Context, column recordstore.Column, p shard.Plane, m
 	}
 
 	for k := range count {
-		if nearer[k] >= 3*farther[k]+32 { // In random order, this happens for fewer than one in ten million columns.
+		// The nearby record won far more often. In unsorted data, this happens by chance for fewer than one in ten
+		// million columns.
+		if nearer[k] >= 3*farther[k]+32 {
 			return true
 		}
 	}

@@ -57,9 +57,11 @@ func withSpill[T any](spec *Spec, read func() (T, error)) (T, error) {
 // and the pretrained tokenizers, which callers add to a key separately.
 func (s Spec) settings() Spec {
 	s.Name, s.TokenizerFile, s.Scope, s.Decoding, s.Splitter = "", "", nil, Decoding{}, s.splitter()
-	// Resolving a job can change this value without changing its effect. adaptedKey includes the effect instead.
+	// Leave Preshuffle out of the key, because resolving a job can change its value without changing the records.
+	// adaptedKey instead includes whether the records were actually preshuffled.
 	s.Preshuffle = PreshuffleNever
-	// Resolving a job adds the tokenizers' checksums, which would change the key.
+	// Leave the tokenizers out of the key. Resolving a job adds their checksums to the options, which would otherwise
+	// cause a cache miss.
 	if without := s.hooks().WithoutTokenizers; without != nil {
 		s.Options = without()
 	}
@@ -227,7 +229,8 @@ func (p *preparation) adaptFit(m *shard.Manifest) (err error) {
 // store computes the checksums of a split's shards, and writes the shards to the cache if there is enough disk space.
 // Afterwards the table can only be closed.
 func (p *preparation) store(ctx context.Context, from core.Split, t *core.Table, m *shard.Manifest) error {
-	// Allow one copy of the data for the shuffle buckets, one for the shards, and one for other users of the disk.
+	// copies is how many times the size of the data must be free on the disk: once for the shuffle buckets, once for
+	// the shards, and once for other users of the disk.
 	const copies = 3
 
 	dir := p.spec.Decoding.dir()
@@ -235,8 +238,8 @@ func (p *preparation) store(ctx context.Context, from core.Split, t *core.Table,
 	stored, err := seal(ctx, from, t, m, recordstore.Target{Cache: dir, Keep: p.stored, Spill: p.spec.Decoding.spill(), Consume: tight})
 	if stored {
 		p.stored = slices.Concat(p.stored, recordstore.Names(m))
-		// Mark the earlier shards as used too. They may have been written hours ago, and the next entry would evict
-		// them.
+		// Mark the shards of the earlier splits as recently used too. They may have been written hours ago, so writing
+		// the next cache entry could otherwise evict them.
 		dir.MarkUsed(p.stored)
 		p.images.Stored(m)
 		p.spec.noteRead(dir, m)

@@ -8,7 +8,7 @@ import (
 )
 
 // ShardBytes estimates the total size of a dataset's shards before any file is read, from the number and the total size
-// of its data files. For an archive, files should count its members if their number is known.
+// of its data files. If the number of members of an archive is known, the caller should count each member as a file.
 //
 // The estimate errs on the low side, because it is used to reject jobs. It is 0 if the file sizes are not informative,
 // as for tables. Use [TableBytes] for those.

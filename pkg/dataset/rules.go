@@ -69,7 +69,7 @@ func NeededByChats(ctx context.Context, spec Spec, root string, maxRules, maxLen
 		needs, err := language.Needed(ctx, o, spec.env(root), splits, limit, load)
 		return &needs, err
 	})
-	if needs == nil { // This happens if an uploaded file is damaged.
+	if needs == nil { // There is no result at all if an uploaded file is damaged. Keep the current settings in that case.
 		return spec.Rules(), o.Tokenizers[0].Length
 	}
 	return needs.Rules, needs.Length
@@ -94,8 +94,9 @@ func (s Spec) readKey(m *shard.Manifest) string {
 	return datacache.Key("read", s.Rules(), recordstore.Names(m), m.Fit.Columns, m.Fit.Target)
 }
 
-// needsNote reports whether cached shards of m may be used only if the cache also has the marker of readKey. That is
-// the case if the parsing rules are versioned and m has fitted columns, which the rules can affect.
+// needsNote reports whether cached shards of m may be used only if the cache also confirms, under readKey, that the
+// spec's parsing rules produce them. That is the case if the parsing rules are versioned and m has fitted columns,
+// which the rules can affect.
 func (s Spec) needsNote(m *shard.Manifest) bool {
 	return s.Rules() != 0 && len(m.Fit.Columns)+len(m.Fit.Target) > 0
 }

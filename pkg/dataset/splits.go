@@ -86,8 +86,8 @@ func tailOf(f Files, field string) timeaxis.Tail {
 	return timeaxis.Tail{Field: field, Fraction: f.Fraction, Last: f.Last, From: f.From}
 }
 
-// splitter returns the value to record in shard.Fit.Splitter. It is core.ExactSplitter if the spec holds out a split of
-// exact size, and 0 otherwise.
+// splitter returns the version of the random split algorithm, to be recorded in shard.Fit.Splitter. It is
+// core.ExactSplitter if the spec holds out a split of exact size, and 0 otherwise.
 func (s *Spec) splitter() int {
 	choose, given := s.hooks().Splitter, core.ExactSplitter
 	if choose == nil || !core.HeldOut(s.Test) && !core.HeldOut(s.Validation) {

@@ -117,8 +117,9 @@ func ReviewIdentifiers(ctx context.Context, spec Spec, root string, t *profile.T
 	})
 }
 
-// review runs test, which updates the profile t, on the training split of a table whose columns have the types in t.
-// The updated profile is cached, and kind distinguishes the different tests in the cache key.
+// review runs a statistical test on the training split of a table. The test updates the profile t, and the table is
+// read with the column types in t. The updated profile is cached, and kind distinguishes the different tests in the
+// cache key.
 func review(ctx context.Context, spec Spec, root string, t *profile.Table, kind string, test func(context.Context, CSV, core.Split) error) error {
 	o, ok := spec.Options.(*CSV)
 	if !ok {

@@ -84,8 +84,9 @@ func checkTokenizer(t Tokenizer) error {
 	return nil
 }
 
-// hasEmbeddings reports whether the model has an embedding for every token that text can produce. Special tokens that
-// are not added to every text may lack one. For example, the small Gemma 3 model has no embedding for its image token.
+// hasEmbeddings reports whether the model has an embedding for every token that ordinary text needs. A special token
+// may lack an embedding, unless it is the end token or is added to every text. For example, the small Gemma 3 model has
+// no embedding for its image token.
 func hasEmbeddings(t Tokenizer) bool {
 	always := append(t.Loaded.EncodePair("", "", tokenizer.Options{}).IDs, t.Loaded.Special().EOS)
 	for id := int32(t.Size); int(id) < t.Loaded.VocabSize(); id++ {

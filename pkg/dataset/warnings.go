@@ -168,7 +168,9 @@ func warnFew(s *Summary, once *core.SplitWarnings) {
 const (
 	minShared         = 0.01 // the smallest fraction of shared records that gets a warning
 	minSharedByChance = 0.05 // replaces minShared if inputs can repeat by chance
-	sparseInputs      = 100  // With this many possible inputs per training record, repeats by chance are unlikely.
+	// Identical inputs are unlikely to occur by chance if the columns allow at least sparseInputs distinct inputs per
+	// training record.
+	sparseInputs = 100
 )
 
 // compareColumns adds warnings about the columns of the held-out split p that do not match the training data. These are
@@ -191,11 +193,12 @@ func compareColumns(s *Summary, once *core.SplitWarnings, name string, p *Part) 
 			continue
 		}
 		span := *train.High - *train.Low
-		// This column already gets the warning about a constant column.
+		// Skip an input of a time series that is constant in training, because it already gets a warning of its own.
 		if span == 0 && c.Role != "target" && s.Forecast != nil {
 			continue
 		}
-		// Very wide tables often have columns that are constant in training, such as genes that are rarely expressed.
+		// Skip constant columns in very wide tables, where they are normal. For example, many genes are rarely
+		// expressed.
 		if wide && span == 0 {
 			continue
 		}
@@ -235,7 +238,8 @@ func compareClasses(s *Summary, once *core.SplitWarnings, name string, p *Part, 
 	switch {
 	case len(missing) == 0:
 	case core.HeldOut(files) && canStratify(spec.Format) && !files.Stratify && h.Group+h.Time == "":
-		// Do not merge this warning with the other split's, because each split has its own stratify setting.
+		// Do not merge this warning with the same warning for the other held-out split, because each split has its own
+		// stratify setting.
 		addWarning(s, name+".stratify", p.File, "%s not in the %s set; use %s", subject, name, remedy.Set("data."+name+".stratify", true))
 	default:
 		once.Add(name, core.Topic{Kind: "absent classes", Amount: firstThree(missing)}, warningf(name, p.File, "%s not in the %s set; add records of %s", subject, name, pronoun))

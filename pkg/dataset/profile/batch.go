@@ -18,7 +18,9 @@ type collector struct {
 
 // batch holds the fields of one column for a range of consecutive rows.
 type batch struct {
-	fields []cell.Decimal // for each row, a packed number, or else the index of the field in texts
+	// fields has one element per row. It is either the row's number in packed form, or the index of the row's field in
+	// texts (see isPacked).
+	fields []cell.Decimal
 	texts  []entry
 }
 
@@ -55,7 +57,9 @@ const (
 	missingEntry entryKind = iota
 	markerEntry            // a marker such as "?", which means missing only in a column of numbers or dates
 	numberEntry
-	codeEntry // a number that is identified by its text, not its value: a quantity or a code (see isCode)
+	// codeEntry is a number that is compared by its text instead of its value. It is either a quantity with a unit or a
+	// code such as 007.
+	codeEntry
 	otherEntry
 )
 

@@ -18,12 +18,14 @@ import (
 const (
 	maxValues     = 1024 // the number of distinct values that a column keeps
 	maxValueBytes = 512  // the length to which each kept value is truncated
-	maxStrays     = 5    // the number of distinct invalid values that still count as a few markers
+	// If a column's invalid fields have at most maxStrays distinct values, they are taken to be markers such as "n/a",
+	// and more of them are tolerated.
+	maxStrays = 5
 	// patience is how far a column's invalid fields may outnumber its valid ones before the profiler stops parsing the
 	// column as numbers or as dates.
 	patience = 200
-	// briefValues is a lower limit for the middle columns of a very wide table, to save memory. It replaces maxValues,
-	// and replaces patience for dates. Each such column then takes 4 KB instead of 70 KB.
+	// briefValues replaces maxValues for the middle columns of a very wide table, to save memory. Each such column then
+	// takes 4 KB instead of 70 KB. It also replaces patience when those columns are parsed as dates.
 	briefValues = 32
 )
 
@@ -41,9 +43,13 @@ type column struct {
 	markers          int64 // how many of the present fields are markers that mean missing in a numeric column
 	values           []value
 	words            []word
-	index            []uint16 // a hash table with open addressing, keyed by fingerprint; an entry is 1 + the index in values, or 0
-	indexed          []uint64 // a bit filter over the fingerprints in index, which saves the lookup for most other values
-	distinct         stats.Distinct
+	// index is a hash table with open addressing that finds an element of values by its fingerprint. An entry is the
+	// element's index plus 1, or 0 for an empty slot.
+	index []uint16
+	// indexed is a Bloom filter with one bit per fingerprint in index. It avoids the table lookup for most values that
+	// are not in the table.
+	indexed  []uint64
+	distinct stats.Distinct
 
 	numbers   stats.Accumulator
 	order     order
@@ -53,7 +59,7 @@ type column struct {
 	notVector string // describes the first field that is not a vector like the preceding ones
 
 	top   []topField // the fields of the table's first rows
-	doubt string     // the warning if the column's type is ambiguous, as returned by choose
+	doubt string     // the warning to show if the column's type is ambiguous, or ""
 }
 
 // reserve allocates the index of the column's distinct values. If brief is true, it uses the lower limit briefValues.
@@ -69,11 +75,12 @@ func (c *column) reserve(brief bool) {
 type value struct {
 	fingerprint uint64
 	count       int64
-	text        cell.Decimal // a packed number, or else the index of the value in column.words
+	// text is either the value as a packed number, or the index of its string in column.words (see isPacked).
+	text cell.Decimal
 }
 
-// isPacked reports whether d is a packed number, as opposed to an index into a slice of strings. Packed numbers have
-// the highest bit set.
+// isPacked reports whether d holds a number that is packed into its 64 bits, as opposed to an index into a slice of
+// strings. Packed numbers have the highest bit set.
 func isPacked(d cell.Decimal) bool { return int64(d) < 0 }
 
 // word is a distinct value that is stored as a string because it is not a packed number.
@@ -190,7 +197,8 @@ func (c *column) count(fingerprint uint64) (add bool) {
 	slot := fingerprint >> 16 & mask
 	for ; c.index[slot] != 0; slot = (slot + 1) & mask {
 		if v := &c.values[c.index[slot]-1]; v.fingerprint == fingerprint {
-			// Further repeats would not change the sketch of distinct values, so they are not added.
+			// The value has been seen before. Pass only its first repeat to the sketch of distinct values, because
+			// further repeats would not change the sketch.
 			v.count++
 			if v.count == 2 {
 				c.distinct.Add(fingerprint)
@@ -209,8 +217,8 @@ func (c *column) count(fingerprint uint64) (add bool) {
 	return true
 }
 
-// keep returns what to store in value.text for e. That is the packed number if e has one. Otherwise it appends the
-// field to c.words and returns its index.
+// keep stores a new distinct value, and returns the result for the field value.text. For a packed number that is the
+// number itself. Any other field is appended to c.words, and keep returns its index there.
 func (c *column) keep(e *entry) cell.Decimal {
 	if e.packed != 0 {
 		return e.packed
@@ -263,11 +271,13 @@ type dates struct {
 	times     cell.Times
 	lookalike cell.Lookalike
 	count     int64
-	century   bool       // true if two-digit years are too far apart to infer their century
-	mixed     string     // the first date whose order of day and month contradicts the others
-	zoned     bool       // true if some dates have a time zone
-	compact   bool       // true if the dates are plain digits, such as 20240131
-	low, high [2]float64 // the range of the dates, at index 0 if the day is first and at index 1 if the month is
+	century   bool   // true if two-digit years are too far apart to infer their century
+	mixed     string // the first date whose order of day and month contradicts the others
+	zoned     bool   // true if some dates have a time zone
+	compact   bool   // true if the dates are plain digits, such as 20240131
+	// low and high are the earliest and the latest date, in seconds. Index 0 assumes that the day comes first, and
+	// index 1 that the month does.
+	low, high [2]float64
 }
 
 // add records a field if it is a date that is consistent with the preceding ones, and reports whether it is.
@@ -316,8 +326,8 @@ func (d *dates) span(assumed string) (first, last string) {
 	return cell.FormatDate(d.low[i]), cell.FormatDate(d.high[i])
 }
 
-// fraction returns the fraction of rows whose value satisfies holds. Only rows with one of the distinct values in
-// c.values are considered.
+// fraction returns the fraction of rows whose value satisfies the given predicate. It considers only the rows whose
+// value is among the distinct values that the column has kept.
 func (c *column) fraction(holds func(value string) bool) float64 {
 	return c.mean(func(value string) int {
 		if holds(value) {
@@ -327,7 +337,8 @@ func (c *column) fraction(holds func(value string) bool) float64 {
 	})
 }
 
-// mean returns the mean of f over the rows. Only rows with one of the distinct values in c.values are considered.
+// mean applies f to the value of each row, and returns the mean. It considers only the rows whose value is among the
+// distinct values that the column has kept.
 func (c *column) mean(f func(value string) int) float64 {
 	var sum, rows int64
 	for _, v := range c.values {

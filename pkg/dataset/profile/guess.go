@@ -30,12 +30,13 @@ func (c *column) choose(distinct int64) (kind string, reason finding.Finding, do
 	if verdict.Rejected {
 		kind, reason, other = next, nextReason, guess
 	}
-	// other is the alternative type that the warning suggests.
+	// The variable other is the alternative type that the warning suggests. Suggest a category instead of ignoring the
+	// column.
 	if other == Ignore {
 		other = Category
 	}
-	// In a time series, only doubts about numbers matter here. Timestamps are tested when the rows are ordered, and
-	// vectors are not read.
+	// In a time series, only warn about doubtful numbers. Its timestamps are checked later, when the rows are sorted,
+	// and it does not support vector columns.
 	if c.config.Series && guess != Number {
 		return kind, reason, ""
 	}

@@ -204,8 +204,8 @@ func (c *column) isImage() bool {
 // isDate reports whether the column holds dates. Plain numbers such as 202401 are ambiguous, so they usually count as
 // dates only if the column's name suggests it.
 func (c *column) isDate() bool {
-	// Numbers are read as serial dates or Unix times only if the column's name allows it, so the name needs no further
-	// check.
+	// Counts is true if the dates are plain numbers, such as spreadsheet serial dates or Unix times. They are only
+	// parsed that way if the column's name suggests a date, so the name needs no further check.
 	if c.dates.times.Counts() {
 		return c.dates.count >= c.numbers.Present && c.notDates.few(c.dates.count) && !c.target
 	}

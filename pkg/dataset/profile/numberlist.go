@@ -19,9 +19,9 @@ var (
 	thousandsShape = regexp.MustCompile(`^[1-9]\d{0,2}(,\d\d\d?)*,\d\d\d$`)
 )
 
-// These are the numbers of rows with pairs such as 4,27 that are needed to rule out decimals. Among minAscending
-// decimals, one would be a descending pair such as 7,2. Among minUnordered decimals, one would repeat a number, such as
-// 3,3.
+// Values such as 4,27 may be decimals or pairs of labels. These are the numbers of such rows that are needed to rule
+// out decimals. Among minAscending decimals, we would expect a descending pair such as 7,2. Among minUnordered
+// decimals, we would expect a repeated number such as 3,3.
 const minAscending, minUnordered = 10, 40
 
 // numberLists collects evidence on whether values such as 4,27 are numbers with a decimal comma or lists of integers.
@@ -34,11 +34,13 @@ type numberLists struct {
 	onlyNumber int64 // values that are not plausible as lists: 4,05 or 3,3 or 3;3 or -4 or 4.5
 
 	pairValues, listValues int
-	example                string       // the first pair, for the warning
-	first, later           map[int]bool // the integers that begin any value, and the second integers of pairs
-	heads                  map[int]bool // the first integers of pairs
-	unordered              bool         // true if some pair is in descending order
-	// short is true if some pair is like 4,2, and padded if some pair is like 4,20. No number format writes both forms.
+	example                string // the first pair, for the warning
+	// first holds the first integer of every value, and later holds the second integer of every pair.
+	first, later map[int]bool
+	heads        map[int]bool // the first integers of pairs
+	unordered    bool         // true if some pair is in descending order
+	// short is true if some pair has one digit after the comma, as in 4,2. padded is true if some pair has a trailing
+	// zero, as in 4,20. No number format writes both forms.
 	short, padded bool
 }
 
@@ -113,7 +115,8 @@ func (l *numberLists) proven() bool {
 	if l.plausible() {
 		return l.onlyLists > 0 || l.short && l.padded
 	}
-	// If such values are rare, the column stays numeric and they get the warning about invalid numbers.
+	// If lists and pairs are rare, the column stays numeric. Values that are not numbers then get the usual warning
+	// about invalid numbers.
 	rare := 100*(l.onlyLists+l.pairs) < l.singles
 	return !rare && l.listValues >= 3 && 10*l.onlyNumber <= l.onlyLists && 10*l.onlyLists >= l.pairs && len(l.first) <= MaxOneHot
 }

@@ -51,8 +51,9 @@ func (c *column) followsRows() bool {
 }
 
 // countsRows reports whether the column's integers are row numbers, possibly with gaps, instead of sorted measurements.
-// Among n random integers in a range, about n²/(2 range) values are tied. If several ties are expected and there are
-// none, the integers are not measurements.
+//
+// Among n random integers that span a range of r, about n²/(2r) pairs are equal. If several duplicates are expected and
+// there are none, the integers are not measurements.
 func (c *column) countsRows() bool {
 	n := float64(c.numbers.Present)
 	return c.followsRows() && n >= minCounted && c.order.hasSuccessor && n*n >= 10*(c.numbers.Max-c.numbers.Min)
@@ -72,8 +73,8 @@ func (p *Profiler) keepAnInput(t *Table) {
 	}
 }
 
-// warnOrder warns about a column whose integers follow the order of the rows, and reports whether it is ignored or used
-// as an input. There is no warning if the job sets the column's type.
+// warnOrder adds a warning about a column whose integers follow the order of the rows. The warning states either that
+// the column is ignored, or that it may only number the rows. There is no warning if the job sets the column's type.
 func (c *column) warnOrder(t *Table, out Column) {
 	switch {
 	case out.Finding == finding.RowNumbers:

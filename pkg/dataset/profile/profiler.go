@@ -37,8 +37,8 @@ type Config struct {
 	Rules int
 	// Parse reads a field of a column as a number.
 	Parse func(column int, field string) (v float64, ok bool)
-	// Packed is an optional fast path. It returns a field of the current row as an already parsed number, or 0 if it
-	// has none. The Profiler does not request the text of such a field.
+	// Packed is an optional fast path. It returns a field of the current row as an already parsed number, or 0 if the
+	// field has not been parsed. If it returns a number, the Profiler does not request the field's text.
 	Packed func(column int) cell.Decimal
 	// Units is optional. It returns the units that Parse has seen in a column of quantities.
 	Units func(column int) *cell.Units
@@ -58,9 +58,11 @@ const batchBytes = 4 << 20
 // in parallel while it collects the next. Each column processes its fields in row order, so the result does not depend
 // on the number of cores.
 type Profiler struct {
-	config                    Config
-	collectors                []collector // kept separate from columns, which other cores write concurrently
-	finish                    func()      // waits until the previous batch is summarized
+	config Config
+	// collectors gather the next batch of each column. They are stored apart from columns, which other cores write
+	// concurrently.
+	collectors                []collector
+	finish                    func() // waits until the previous batch is summarized
 	columns                   []column
 	rows                      int64 // the number of rows before the current batch
 	batchRows                 int

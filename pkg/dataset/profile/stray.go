@@ -24,7 +24,8 @@ func (c *column) warnSpellings(t *Table, out Column) {
 		if first, again := folded[key]; !again {
 			folded[key] = w.text
 		} else if first != w.text {
-			// Long values are truncated when they are kept, so two distinct values can have the same text.
+			// Only report values whose texts differ. Two distinct values can have the same text here, because long
+			// values are truncated when they are kept.
 			pairs = append(pairs, fmt.Sprintf("%q and %q", wording.Clip(first), wording.Clip(w.text)))
 		}
 	}

@@ -16,8 +16,8 @@ var (
 	numberShape = unicode15.MustCompile(`^\D{0,5}\d[\d' ]*[.,][\d.,]*\d\D{0,5}$|^\D{0,4}[~≈<>≤≥(\p{Sc}]\D{0,2}\d+\D{0,4}$|^\D{0,2}\d+ ?[*+%\p{Sc}]\D{0,3}$`)
 )
 
-// warnUnread warns about a column that almost consists of numbers or dates, but is not read as that type. It also warns
-// about dates that may be misread.
+// warnUnread warns about a column in which most values look like numbers or dates, but which is not read as that type.
+// It also warns about dates that may be misread.
 func (c *column) warnUnread(t *Table, out Column) {
 	if message := c.dates.lookalike.Warning(); out.Type == Date && message != "" {
 		t.warnOf(finding.Lookalike, c.name, "%s", message)
@@ -47,8 +47,8 @@ func (c *column) warnUnread(t *Table, out Column) {
 	}
 }
 
-// setting suggests a job setting for a column in which only some values are valid as the type kind. It suggests
-// coercing the column only if that would keep at least half of the values.
+// setting suggests a job setting for a column in which only some values parse as the given type. It suggests treating
+// the other values as missing (data.coerce) only if at least half of the values are valid.
 func (c *column) setting(out Column, kind string, valid int64) string {
 	if 2*valid >= c.present-c.markers {
 		return fmt.Sprintf("use %s and list it in data.coerce", remedy.Column(c.name, kind))

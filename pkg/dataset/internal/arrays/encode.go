@@ -17,12 +17,13 @@ type encoder struct {
 	shard.Plane
 	index    int // the column's index in shard.Manifest.Planes
 	shape    []int
-	ids      int     // the number of tokens or classes; 0 for numbers
-	ignore   *int    // the target value to mask out (see Arrays.Ignore), or nil
-	integers bool    // true if the source array holds integers, which float32 must represent exactly
-	finite   bool    // true if -inf is an error, like NaN and +inf
-	longest  int     // the maximum if the input holds a sequence length; otherwise 0
-	plane    *[]byte // the record's stored column, which a length input truncates
+	ids      int  // the number of tokens or classes; 0 for numbers
+	ignore   *int // the target value to mask out (see Arrays.Ignore), or nil
+	integers bool // true if the source array holds integers, which float32 must represent exactly
+	finite   bool // true if -inf is an error, like NaN and +inf
+	longest  int  // longest is the maximum length if the input holds sequence lengths (see Arrays.Lengths), and 0 otherwise.
+	// plane points to the record's stored column. An input of sequence lengths truncates it to the record's length.
+	plane *[]byte
 
 	out, mask []byte // the encoded values of the latest record; mask is nil if ignore is nil
 }
@@ -48,8 +49,8 @@ func (o *Arrays) newEncoders(m *shard.Manifest) (all []*encoder, planes [][]byte
 	return all, planes
 }
 
-// encode validates and stores the values of one record. The text of an error has no subject, so the caller must put the
-// array's name before it.
+// encode validates and stores the values of one record. An error reads like "has NaN at [2, 0]…", so the caller must
+// put the array's name before it.
 func (e *encoder) encode(values []float64) error {
 	store := e.numbers
 	if e.longest > 0 {
@@ -84,8 +85,8 @@ func (e *encoder) numbers(values []float64) int {
 	return -1
 }
 
-// length stores a sequence length as a run of that many zero tokens. It returns 0 if the length is invalid, and -1
-// otherwise.
+// length stores a sequence length as a run of that many zero tokens. Like numbers, it returns the index of the first
+// invalid value, which can only be 0, or -1 if the length is valid.
 func (e *encoder) length(values []float64) int {
 	if v := values[0]; v < 1 || v > float64(e.longest) || v != math.Trunc(v) {
 		return 0

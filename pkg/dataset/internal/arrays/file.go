@@ -34,7 +34,7 @@ type array struct {
 	npy.Header
 	name string
 	file *datafile.File
-	// The array's elements are either in data, or in the zip entry after its .npy header.
+	// The array's elements are read from data, or from the zip file member entry if the array is in an .npz file.
 	data  *io.SectionReader
 	entry *zip.File
 	// err is the reason why the array cannot be read, or nil. It is reported only if the job uses the array.
@@ -202,7 +202,7 @@ func tensorArray(f *datafile.File, t safetensors.Entry) *array {
 }
 
 // measure sets the number of records and their shape from the array's header. It returns an error if the shape is
-// invalid, or does not match bytes, the size of the array's data.
+// invalid, or if it does not match the given size of the array's data.
 func (x *array) measure(bytes int64) error {
 	if len(x.Shape) == 0 {
 		return errors.New("is a single number, but axis 0 must count the records; repeat it for each record")

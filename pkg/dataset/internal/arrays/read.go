@@ -23,7 +23,7 @@ type reader struct {
 	*array
 	in     *bufio.Reader
 	closer io.Closer // nil if there is nothing to close
-	next   int64     // the number of the record at the current position of in
+	next   int64     // the number of the next record that the buffered reader will return
 	raw    []byte
 	values []float64
 }
@@ -195,7 +195,7 @@ type transposer struct {
 	*array
 	data   io.ReaderAt
 	next   int64  // the first record of the next block
-	column []byte // the same element of every record in a block
+	column []byte // column is a buffer for one element position, with that element's value in every record of the block.
 	block  []byte
 	unread []byte
 }

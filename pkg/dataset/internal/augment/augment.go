@@ -189,12 +189,12 @@ type Workspace struct {
 	draws
 	*Pipeline
 	rows    int
-	x       []float32 // (rows, input values per record)
-	y       []float32 // (rows, target values per record), or nil
-	weights []float32 // (rows), or nil
-	classes []int32   // (rows, targets of a record), or nil
+	x       []float32 // x holds the inputs, with the shape (rows, input values per record).
+	y       []float32 // y holds the numeric targets, with the shape (rows, target values per record), or is nil.
+	weights []float32 // weights holds the loss weight of each record, or is nil.
+	classes []int32   // classes holds the class targets, with the shape (rows, targets per record), or is nil.
 	others  []int32   // the classes of each record's mixup partner; nil without mixup
-	shares  []float32 // (rows) the weight of each record in its mixup blend, or nil
+	shares  []float32 // shares holds the weight of each record in its mixup blend. It is nil without mixup.
 	spare   []float32 // scratch space for one record
 	image   canvas    // the image that is being modified
 }
@@ -246,7 +246,8 @@ func (a *Pipeline) Apply(b *nn.Batch, m *Workspace) {
 	}
 }
 
-// rowsOf returns the rows in the range [from, to) of x, a matrix that has all rows in total.
+// rowsOf returns the rows in the range [from, to) of the row-major matrix x. The argument all is the total number of
+// rows in x.
 func rowsOf[T any](x []T, from, to, all int) []T {
 	each := len(x) / all
 	return x[from*each : to*each]

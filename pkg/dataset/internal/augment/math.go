@@ -14,7 +14,7 @@ func log(x float64) float64 {
 	if m < math.Sqrt2/2 {
 		m, e = 2*m, e-1
 	}
-	s := (m - 1) / (m + 1) // |s| < 0.172
+	s := (m - 1) / (m + 1) // |s| < 0.172, so the series converges quickly.
 	square := float64(s * s)
 	sum := 0.0
 	for k := 23; k > 0; k -= 2 {
@@ -29,7 +29,7 @@ func exp(x float64) float64 {
 		return 0
 	}
 	n := math.Floor(x/math.Ln2 + 0.5)
-	r := x - float64(n*math.Ln2) // |r| < 0.35
+	r := x - float64(n*math.Ln2) // |r| < 0.35, so the series converges quickly.
 	sum := 1.0
 	for k := 14; k > 0; k-- {
 		sum = 1 + float64(float64(r/float64(k))*sum)
@@ -42,7 +42,7 @@ func exp(x float64) float64 {
 func sinCosPi(x float64) (sin, cos float64) {
 	quarters := math.Floor(float64(2*x) + 0.5)
 	a := float64(math.Pi * (x - float64(quarters/2)))
-	square := float64(a * a) // at most 0.62
+	square := float64(a * a) // This is at most 0.62, so the series converge quickly.
 	sin, cos = 1, 1
 	for k := 16; k > 0; k -= 2 {
 		sin = 1 - float64(float64(square/float64(k*(k+1)))*sin)

@@ -46,8 +46,8 @@ func resizeCropKind() augmentKind {
 				size := within(w[0], area, 1)
 				ratio := exp(within(w[1], -stretch, stretch))
 				down, across := min(math.Sqrt(size*ratio), 1), min(math.Sqrt(size/ratio), 1)
-				// The crop is scaled by down and across. The terms with 0.5 align the centers of the pixels instead of
-				// their corners.
+				// The crop's height and width are the fractions down and across of the image's. The terms with 0.5
+				// align the centers of the pixels instead of their corners.
 				top := float64(unit(w[2]) * float64(p.h) * (1 - down))
 				left := float64(unit(w[3]) * float64(p.w) * (1 - across))
 				p.warp(affine{yy: down, y0: top + float64(down*0.5) - 0.5, xx: across, x0: left + float64(across*0.5) - 0.5}, "edge")
@@ -61,7 +61,7 @@ func resizeCropKind() augmentKind {
 //	(y0 + yy*y + yx*x, x0 + xy*y + xx*x)
 type affine struct{ yy, yx, y0, xy, xx, x0 float64 }
 
-// warp resamples the image in place. Each pixel is taken from the source position that a maps it to.
+// warp resamples the image in place. The affine map gives the source position of each output pixel.
 func (p *canvas) warp(a affine, fill string) {
 	copy(p.spare, p.x)
 	for y := range p.h {
@@ -73,8 +73,8 @@ func (p *canvas) warp(a affine, fill string) {
 	}
 }
 
-// interpolate sets the pixel with index at, in all channels, to the bilinear interpolation of p.spare at position (y,
-// x).
+// interpolate computes one output pixel in all channels, by bilinear interpolation of the original image (p.spare) at
+// position (y, x). at is the output pixel's index within a channel.
 func (p *canvas) interpolate(at int, y, x float64, fill string) {
 	fy, fx := math.Floor(y), math.Floor(x)
 	dy, dx := float32(y-fy), float32(x-fx)

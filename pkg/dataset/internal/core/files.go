@@ -20,8 +20,8 @@ type Files struct {
 	// those, and 0 means no limit.
 	Skip, Take int64
 	// Fraction holds out this fraction of the training records, for a split that has no files of its own. It must be
-	// between 0 and 1, exclusive. Records of tables, images and JSON Lines are drawn at random using Seed. The other
-	// formats hold out the last records.
+	// between 0 and 1, exclusive. Records of tables, images, arrays, tagged text and JSON Lines are drawn at random
+	// using Seed. The other formats hold out the last records.
 	Fraction float64
 	Seed     uint64
 	// Stratify holds out the same fraction of each class, or of each quantile bin of a numeric target. Even without
@@ -34,7 +34,7 @@ type Files struct {
 	// Like Group, it applies to both the test and the validation split.
 	Time string
 	// Folds is the number of folds of a k-fold cross-validation, and Fold is the fold to use as the test set, from 1 to
-	// Folds. They are an alternative to Fraction in formats csv and images.
+	// Folds. They are an alternative to Fraction in formats csv, images and arrays.
 	Folds, Fold int
 	// Last and From are alternatives to Fraction in format series. Last holds out that many rows at the end of each
 	// series, and From holds out all rows from that time on.

@@ -56,8 +56,8 @@ func holdoutOf(f Files) partition.Holdout {
 // Assigned returns a copy of s that records which split each record belongs to. If s has no Holdout, it returns s
 // unchanged.
 //
-// The first call computes the assignment. It calls add, which must add every record of all to the plan. all is the
-// training file with nothing held out.
+// The first call computes the assignment. To do so it calls the function add with the whole training file, from which
+// nothing is held out. That function must add every record of the file to the plan.
 func (s Split) Assigned(add func(plan *partition.Plan, all Split) error) (Split, error) {
 	h := s.Holdout
 	if h == nil {

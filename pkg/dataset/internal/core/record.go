@@ -45,7 +45,7 @@ type Record struct {
 // drift.Of reads the embedded value.
 type changes = drift.Changes
 
-// SetChanges stores c in the record, where drift.Of can read it.
+// SetChanges attaches drift information to the record, where drift.Of can read it.
 func SetChanges(r *Record, c drift.Changes) { r.changes = c }
 
 // recordData holds the fields of a Record that are not part of the public API.

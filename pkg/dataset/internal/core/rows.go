@@ -20,8 +20,8 @@ func SkippedRows(rows *tablefile.Rows) (all []Skipped) {
 // may be nil.
 func NoteWarning(p *Part, rows *tablefile.Rows, n tablefile.Note) Warning {
 	w := Warning{Field: rows.Source.Field, File: n.File, Line: n.Line, Message: n.Message, Kind: finding.Kind(n.Kind())}
-	// A note without a line is about a sheet or a column. It gets no topic, so that it is merged with another split's
-	// warning only if the messages are equal.
+	// A note without a line number is about a sheet or a column that its message identifies. Return it without a Topic,
+	// so that it is merged with a warning from another split only if their messages are equal.
 	if n.Line == 0 {
 		return w
 	}

@@ -64,8 +64,8 @@ func NewEnv(root string, scope *pathscope.Scope) *Env {
 	return &Env{Dir: datafile.Dir{Root: root, Scope: scope}, Store: recordstore.Store{Limit: recordstore.MemoryLimit}, Threads: runtime.GOMAXPROCS(0)}
 }
 
-// Tail returns the index in s.Tails of the rows that s selects: 0 for the test set, 1 for the validation set, and -1 if
-// s is not held out. It also returns the job field that describes the split.
+// Tail reports which held-out end of a time series the split selects, as an index into s.Tails: 0 for the test set, 1
+// for the validation set, and -1 if the split is not held out. It also returns the job field that describes the split.
 func (s Split) Tail() (which int, field string) {
 	switch {
 	case s.Part.Test:

@@ -50,8 +50,9 @@ type partNotes struct {
 	Trained  bool  // true for the training split
 	Expected int64 // the number of records, if it is known before they are encoded
 	Warnings []Warning
-	Topics   map[Warning]Topic // the topics of the warnings that have one
-	Findings any               // format-specific data for warnings that cover all splits together
+	// Topics holds the subject of each warning that has one. It is used to merge the same warning from several splits.
+	Topics   map[Warning]Topic
+	Findings any // format-specific data for warnings that cover all splits together
 	Sample   []Piece
 	Bits     imagefile.BitCounts // the bit depths that the split's 16-bit images use
 	Levels   imagefile.Levels
@@ -100,15 +101,16 @@ type Count struct {
 // PartColumn describes a column of a table.
 type PartColumn struct {
 	Name string `json:"name"`
-	// Type is number, category, date, list, id, text, image or ignore. Unnamed columns, and columns that are not in the
-	// training set, have the type ignore.
+	// Type is number, category, date, list, vector, id, text, image or ignore. Unnamed columns, and columns that are
+	// not in the training set, have the type ignore.
 	Type string `json:"type"`
 	// Role is target, weight or mask, and is empty for any other column. Input is the name of the network input that
 	// contains the column, if the inputs are named.
 	Role    string `json:"role,omitempty"`
 	Input   string `json:"input,omitempty"`
 	Missing int64  `json:"missing"`
-	// Shape is the shape of one record if the column is an array. Missing then counts the ignored targets.
+	// Shape is the shape of one record if the column is an array of format arrays. For such a column, Missing counts
+	// the target values that data.ignore excludes.
 	Shape []int `json:"shape,omitempty"`
 	// Low, High, Mean and Deviation are the minimum, maximum, mean and standard deviation of a numeric column. They are
 	// nil if the column has no numbers. Unit is the unit that is written next to the numbers, and Decimal is the

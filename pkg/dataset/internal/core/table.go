@@ -18,14 +18,14 @@ type Table struct {
 	*recordstore.Table
 	Names       []string           // the file name of each record to predict, if every record is a file; otherwise nil
 	FirstNumber int64              // the number of the first record in its file
-	Naive       map[string]float64 // the value for shard.Manifest.Naive
-	Series      []shard.Series     // the value for shard.Manifest.Series
+	Naive       map[string]float64 // the metrics of the naive forecast, for shard.Manifest.Naive
+	Series      []shard.Series     // the name and record count of each time series, for shard.Manifest.Series
 	Warnings    []Warning          // the records' warnings, limited by a WarningLog
 }
 
-// TableOf builds a table from the records that the format's Reader.Each yields. It calls bad for each invalid record,
-// and bad returns either an error to stop, or nil to skip the record. If bad is nil, the first invalid record is an
-// error.
+// TableOf builds a table from the records that the format's Reader.Each yields. The callback bad decides what happens
+// to an invalid record: it returns an error to stop, or nil to skip the record. If the callback is nil, the first
+// invalid record is an error.
 func TableOf(ctx context.Context, o Options, e *Env, s Split, m *shard.Manifest, bad func(*Record) error) (*Table, error) {
 	var names []string
 	var series []shard.Series

@@ -122,9 +122,9 @@ func DecodeTokenizers(a nn.Args) (all []Tokenizer) {
 	return all
 }
 
-// PretrainedFeature returns the network input that a pretrained tokenizer produces from the given columns. One text
-// becomes token ids of shape (T). A pair of texts has the shape (T, 2), with a token id and a token type at each
-// position.
+// PretrainedFeature returns the network input that a pretrained tokenizer produces from the given columns. With T as
+// the maximum number of tokens, one text becomes token ids of shape (T). A pair of texts has the shape (T, 2), with a
+// token id and a token type at each position.
 func PretrainedFeature(t *shard.Tokenizer, columns []string) shard.Feature {
 	f := shard.Feature{Name: t.Input, Columns: columns, Shape: []int{t.Length}, Tokens: t.Size, Variable: true, Unpooled: t.Unpooled}
 	if len(columns) == 2 {

@@ -67,8 +67,8 @@ func (s *SplitWarnings) Add(split string, topic Topic, w Warning) {
 	}
 }
 
-// extend appends a mention of a later split's warning to the message of listed. It does nothing if the later warning
-// adds no information.
+// extend appends a note such as "(also in the test set)" to a warning that is already listed, because a later split has
+// the same warning. It does nothing if the later warning adds no information.
 func (f *sharedWarning) extend(listed *Warning, split, amount string, later Warning) {
 	place := "in the " + split + " set"
 	switch {

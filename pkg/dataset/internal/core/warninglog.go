@@ -22,8 +22,9 @@ const (
 	minGapFraction = 0.1
 )
 
-// MinEmptiedFraction is the fraction of new records that must lack a column for a warning, unless the model proves that
-// the column was always filled. It is high because such a column may always have been sparse.
+// MinEmptiedFraction is the fraction of new records in which a column must be missing to cause a warning, if the model
+// does not record that the column was always filled in training. It is high because such a column may always have been
+// sparse.
 const MinEmptiedFraction = 0.9
 
 // WarningLog collects the warnings of many records. It keeps the first three warnings for each column, and at most ten
@@ -33,13 +34,16 @@ const MinEmptiedFraction = 0.9
 // training record had, for example after a failed join, a single warning reports the column and the number of those
 // records.
 type WarningLog struct {
-	kept      []Warning
-	perField  map[string]int
-	omitted   int
-	records   int
-	gaps      map[string]int             // the number of warnings of kind NewGap, by field
-	firstGaps []Warning                  // the first NewGap warning for each field
-	emptied   map[string]numberedWarning // the latest warning of kind Emptied, by field
+	kept     []Warning
+	perField map[string]int
+	omitted  int
+	records  int
+	// gaps counts, for each job field, the records that lack a value which every training record had (warnings of kind
+	// NewGap).
+	gaps      map[string]int
+	firstGaps []Warning // the first NewGap warning for each field
+	// emptied holds, for each job field, the latest warning that its column is missing in nearly all rows so far.
+	emptied map[string]numberedWarning
 }
 
 // numberedWarning is a warning with the number of its record.
@@ -106,7 +110,8 @@ func (l *WarningLog) emptiedColumns() (all []Warning) {
 	}
 
 	for _, field := range slices.Sorted(maps.Keys(l.emptied)) {
-		// If the latest warning came early, only the beginning of the file is empty.
+		// Report the column only if it was still mostly missing near the end of the records. Otherwise only the
+		// beginning of the file lacks it.
 		if w := l.emptied[field]; float64(w.record) >= MinEmptiedFraction*float64(l.records) {
 			w.Line = 0
 			all = append(all, w.Warning)

@@ -26,9 +26,11 @@ import (
 
 // Dir resolves the file names of a job.
 type Dir struct {
-	Root   string // the base directory for relative paths
-	Scope  *pathscope.Scope
-	Copied string        // if not empty, a temporary copy of an input stream, to which every name resolves
+	Root  string // the base directory for relative paths
+	Scope *pathscope.Scope
+	// Copied is the path of a temporary copy of an input stream, such as stdin. If it is set, every file name resolves
+	// to that copy.
+	Copied string
 	Parsed datacache.Dir // the cache that keeps parsed tables for other processes and later jobs
 }
 
@@ -96,7 +98,7 @@ func (s *File) Reader(ctx context.Context) (*bufio.Reader, error) {
 	known := int64(len(s.Prefix))
 	raw := WithContext(ctx, io.MultiReader(bytes.NewReader(s.Prefix), io.NewSectionReader(s.OS, known, s.Size-known)))
 	if !s.IsPacked() {
-		// Small files are read often, so they get a smaller buffer.
+		// Limit the buffer size for small files, because they are read often.
 		return bufio.NewReaderSize(raw, int(min(max(1<<16, s.Size+1), 1<<18))), nil
 	}
 	z, err := s.packing.Unpack(raw, s.Size)

@@ -109,10 +109,10 @@ func (t *Tar) CheckEnd() error {
 	return nil
 }
 
-// maxPadding returns the number of zero bytes after the end marker that is too large to be padding. Tar writers pad an
-// archive to a multiple of 10 KiB or of a power of two.
+// maxPadding returns the smallest number of zero bytes after the end marker that is too many to be padding. Tar writers
+// pad an archive to a multiple of 10 KiB or of a power of two.
 func (t *Tar) maxPadding() int64 {
-	// usual allows for tar --concatenate, which writes the end marker and the padding twice.
+	// The usual limit leaves space for two end markers with their padding, which tar --concatenate writes.
 	const usual, largest = 21 << 10, 1 << 20
 	size := t.file.Size
 	if t.file.IsPacked() {
