@@ -50,9 +50,10 @@ func (a *admin) Restore(stream grpc.ClientStreamingServer[pb.RestoreRequest, pb.
 	if err != nil {
 		return err
 	}
-	// A newly created cluster may not have raised its log version yet, and the backup may need the newer version.
+	// The backup may need a newer version of the Raft log format. A newly created cluster may not have switched to that
+	// version yet, so try to switch now.
 	if a.c.fresh.Load() {
-		// Ignore the error: if the backup needs the upgrade, the merge fails with ErrLogVersion.
+		// Ignore the error: if the backup does need the newer version, the merge below fails with ErrLogVersion.
 		_ = a.c.upgrade(stream.Context())
 	}
 
@@ -65,12 +66,12 @@ func (a *admin) Restore(stream grpc.ClientStreamingServer[pb.RestoreRequest, pb.
 	}
 	saved, err := a.c.files.Unpack(stream.Context(), packed, func(saved *cluster.State) error {
 		ops, err := merge(saved)
-		// Commit the first operation, which holds the revocations, before the files are stored. Revocations must take
-		// effect even if there is no disk space for the files.
+		// The first operation contains the certificate revocations. Commit it before the backup's files are stored,
+		// because revocations must take effect even if there is no disk space for those files.
 		return cmp.Or(err, a.c.reconcile(ops[:min(len(ops), 1)]...))
 	})
-	// An error with a status code of its own, such as a full blob store, keeps that code. Any other error means that
-	// the backup is unreadable.
+	// If the error maps to a specific status code, as a full blob store does, return that code. Any other error means
+	// that the backup is unreadable.
 	if failure := a.c.toStatus(err); err != nil && status.Code(failure) != codes.Internal {
 		return failure
 	} else if err != nil {

@@ -31,9 +31,11 @@ func (l *leader) callsConfig() calls.Config {
 	}
 }
 
-// resumption returns the operation that resumes j. While workers may still be reconnecting to a new leader, the
-// operation omits the list of present workers, so that no checkpoint is discarded only because its worker has not
-// arrived yet.
+// resumption returns the operation that resumes the job j.
+//
+// The operation normally lists the live workers, and discards checkpoints that none of them has. Right after an
+// election, workers may still be reconnecting. The list is then left out, so that no checkpoint is discarded by
+// mistake.
 func (l *leader) resumption(j *cluster.Job) *cluster.Resume {
 	if v := l.view(time.Now()); v.Settled {
 		return v.Resume(j)
@@ -104,7 +106,8 @@ func (s *jobs) attach(ctx context.Context, r *pb.SubmitRequest, op *cluster.Subm
 	defer context.AfterFunc(l.ctx, cancel)()
 
 	id, retry, err = l.clients.Attach(ctx, op, r.ResumeCancelled)
-	// The leadership ended meanwhile, so the answer may rest on outdated information about which clients are connected.
+	// If this node lost the leadership during Attach, discard the result. It may be based on outdated information about
+	// which clients are connected.
 	if l.ctx.Err() != nil {
 		err = replica.ErrNotLeading
 	}

@@ -33,7 +33,8 @@ type Config struct {
 	ID string
 	// Listen is the host:port to listen on, for gRPC and Raft.
 	Listen string
-	// Advertise is the host:port at which others reach this node; "" means Listen.
+	// Advertise is the host:port at which others reach this node. It defaults to this node's entry in Peers or, if
+	// there is none, to the address that the node listens on.
 	Advertise string
 	// Peers maps the ids of all coordinators, including this one, to their advertised addresses. If Peers is empty,
 	// this coordinator runs alone.
@@ -53,9 +54,10 @@ type Config struct {
 	DataRoots []string
 	// Private lists additional files that jobs may never read, such as a file that contains a token.
 	Private []string
-	// SentData limits the size in bytes of the blob store, which holds uploads, checkpoints and models. With 0, the
-	// store may fill the disk, and files that are no longer needed are evicted down to 100 GiB. A negative value acts
-	// like 0, but also rejects all uploads.
+	// SentData limits the size in bytes of the blob store, which holds uploads, checkpoints and models.
+	//
+	// With 0, the store may fill the whole disk, but while it is larger than 100 GiB, old files that are no longer
+	// needed are evicted. A negative value has the same effect, and also rejects all uploads.
 	SentData int64
 	// SharedCache means that all workers share this coordinator's ImageCache directory and read their training shards
 	// from it. The shards are then not copied into the blob store.
@@ -97,7 +99,7 @@ type Config struct {
 	// localhost, the machine's host name and the name in Advertise are always accepted.
 	HTTPHosts []string
 	// KeepRuns is the number of jobs whose training metrics are kept for the web UI. The oldest are deleted first. The
-	// default and the minimum is 1000, because that many succeeded jobs stay unarchived.
+	// default is 1000. That is also the minimum, because the cluster keeps the latest 1000 succeeded jobs in full.
 	KeepRuns int
 	// KeepFor is how long an ended job is kept, along with its checkpoints and model. With 0, succeeded jobs are kept
 	// until a user deletes them. It should be the same on all nodes.

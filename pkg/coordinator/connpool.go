@@ -38,7 +38,8 @@ func newConnPool(options []grpc.DialOption) *connPool {
 		options: append([]grpc.DialOption{
 			grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessage)),
 			grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 2 * keepaliveEvery, Timeout: keepaliveTimeout}),
-			connectParams(raftnode.RPCTimeout), // The TCP, TLS and HTTP/2 handshakes take one round trip each.
+			// The timeout must cover three round trips: one each for the TCP, TLS and HTTP/2 handshakes.
+			connectParams(raftnode.RPCTimeout),
 		}, options...),
 		conns: map[target]*grpc.ClientConn{},
 	}

@@ -74,7 +74,8 @@ func (l *leader) withLocations(ctx context.Context, j *cluster.Job, examination 
 func (c *Coordinator) locate(ctx context.Context, j *cluster.Job, examination []byte) ([]byte, error) {
 	e := intake.Examined{Examination: examination, Spec: j.Spec, Root: j.DataRoot, Files: c.filesFor(auth.UserOf(ctx).Role),
 		Cache: c.conf.preparedDir(), Threads: c.conf.Threads}
-	// The model was evaluated on the last of these splits that exists.
+	// Find the manifest of the split on which the model was evaluated. That is the test split if there is one,
+	// otherwise the validation split, and otherwise the training split.
 	for _, m := range [][]byte{j.TrainManifest, j.ValidationManifest, j.TestManifest} {
 		if len(m) > 0 {
 			e.Manifest = m

@@ -79,7 +79,8 @@ func onlyReads(method string) bool {
 // diskGuard provides the gRPC interceptors that keep clients from blocking on a hung disk.
 type diskGuard struct {
 	c *Coordinator
-	// handlers tracks the handler goroutines, which keep running if their RPC returns early because the disk hangs.
+	// handlers tracks the goroutines that run RPC handlers. When the disk hangs, an RPC returns early, but its handler
+	// goroutine keeps running.
 	handlers sync.WaitGroup
 }
 

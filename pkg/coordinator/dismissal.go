@@ -16,11 +16,11 @@ import (
 // may back off for 10 s between two replication attempts.
 const dismissalTimeout = 15 * time.Second
 
-// dismissUnary is an interceptor that delays the response to a Remove request until the removed coordinator has learned
-// of its removal.
+// dismissUnary is a gRPC interceptor for requests that remove a coordinator from the group. It delays the response
+// until the removed coordinator has learned of its removal.
 //
-// The wait happens on the node that the client called, not on the leader. That node may be the removed coordinator
-// itself, which must receive the leader's response before it shuts down.
+// The node that the client called does the waiting, rather than the leader. The client may have called the very
+// coordinator that is being removed, and that coordinator must receive the leader's response before it shuts down.
 func (c *Coordinator) dismissUnary(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 	r, ok := req.(*pb.RemoveRequest)
 	if !ok || len(metadata.ValueFromIncomingContext(ctx, forwardedKey)) > 0 {

@@ -60,22 +60,22 @@
 //  4. The workers train. Unless the client feeds the batches, no training step involves the leader, so training continues during an election. A ring depends on a coordinator only if that coordinator relays between two workers that both accept no connections (tunnels.go).
 //  5. One worker reports the progress about twice per second (internal/live). When a worker is lost, joins or leaves, the loop commits the next generation.
 //  6. After the last step, one worker uploads the model. Once a quorum has synced it to disk, its hash is committed, and the job has succeeded.
-//  7. After 1,000 later jobs, the job is archived. The state then keeps only a few kilobytes about it, plus the model, and the leader's loops no longer read it.
+//  7. Once 1,000 later jobs have succeeded, the job is archived. The state then keeps only a few kilobytes about it, plus the model, and the leader's loops no longer read it.
 //
 // # Storage
 //
 // The data directory holds the Raft log, votes and snapshots, the revocation list, the node's certificate if the node
 // issued it itself, the recorded training metrics, and the blob store with uploads, shards, checkpoints and models
-// (internal/filestore). The key that signs certificates is in the directory Config.Authority. Raft stores only the
-// hashes of join tokens, and who has joined.
+// (internal/filestore). The key that signs certificates is in the directory Config.Authority. Raft stores who has
+// joined and the hashes of the join tokens, but no secrets.
 //
 // The Raft log never contains tensors or per-step metrics. It refers to shards, checkpoints and models by their hash.
 // The leader commits such a file as stored only after a quorum has copied it. Job files and manifests above 32 KiB are
 // stored in the same way (texts.go).
 //
 // Every node monitors its disk by timing small writes. A node whose disk hangs, or whose scheduling loop is stuck, is
-// fenced: it stops serving, so that the other nodes take over. A cluster's only node answers just reads while it cannot
-// write (diskguard.go).
+// fenced: it stops serving, so that the other nodes take over. If a cluster has only one node, that node keeps serving
+// reads while it cannot write (diskguard.go).
 //
 // # What survives a failure
 //

@@ -128,8 +128,8 @@ func (f *forwarder) unary(ctx context.Context, req any, info *grpc.UnaryServerIn
 	for {
 		began := time.Now()
 		answer, err := f.answer(ctx, req, info.FullMethod, handler, deadline)
-		// The attempt took longer than route waits for an election, so the time went into the RPC itself. Start a new
-		// deadline for finding the next leader.
+		// If the attempt took longer than any wait for an election, the RPC itself was slow and has used up the
+		// deadline. Set a new deadline, so that a retry has time to find the next leader.
 		if routed := time.Now(); routed.Sub(began) > leaderTimeout+time.Second {
 			deadline = routed.Add(leaderTimeout)
 		}

@@ -66,8 +66,9 @@ func retire(ctx context.Context, conf Config, left *raftnode.LeftOut) error {
 	return fmt.Errorf("%w. It now has the jobs, models and revocations of %s, but no uploads or datasets: see `lockstep cluster report`; %s", left, conf.ID, left.Rejoin)
 }
 
-// handOver sends the state, and then the missing models, to the surviving coordinator at address. If that fails, it
-// also returns the ids of the jobs whose models may exist only on this machine.
+// handOver sends this coordinator's state to the surviving coordinator at address, followed by the models that the
+// survivor lacks. On failure, the result only lists the ids of the jobs whose models may exist nowhere but on this
+// machine.
 func (f *former) handOver(ctx context.Context, address string) (only []string, err error) {
 	models := map[string]*cluster.Job{}
 	for _, j := range slices.Backward(f.state.Jobs()) {

@@ -17,8 +17,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// pageSize is the size in bytes at which List ends a page of jobs. It is well below the message limit, because the job
-// that crosses it may add a few megabytes.
+// pageSize is the size in bytes at which List ends a page of jobs. It is well below gRPC's message size limit, because
+// the last job on a page may overshoot pageSize by a few megabytes.
 const pageSize = maxMessage / 4
 
 // jobs implements the Jobs service. The interceptors in forward.go make sure that its
@@ -27,7 +27,7 @@ type jobs struct {
 	pb.UnimplementedJobsServer
 	pb.UnimplementedHistoryServer
 	c    *Coordinator
-	page int // is the size in bytes at which List ends a page
+	page int // page is the size in bytes at which List ends a page of jobs.
 }
 
 // leader returns this node's leader state, after confirming with a quorum that the node is still the leader. Whatever
@@ -88,7 +88,7 @@ func (l *leader) toJob(j *cluster.Job, occupants func() string) *pb.Job {
 		job.State, job.Reason = pb.JobState_JOB_STATE_WAITING, wait.Reason()
 		job.Wait, job.RecordsPerSecond = convert.ToWait(wait.Cause(), false), 0
 		if wait.Kind == cluster.AwaitsStore {
-			// Omit the hint that the client's data loader is too slow: the real cause is the full blob store.
+			// FeedLimit would blame the client's data loader, but the job is really waiting for a full blob store.
 			job.FeedLimit = ""
 		}
 	}
@@ -204,7 +204,8 @@ func (s *jobs) Cancel(ctx context.Context, r *pb.CancelRequest) (*pb.CancelRespo
 	return &pb.CancelResponse{Job: job}, err
 }
 
-// Resume puts a cancelled or failed job back into the queue.
+// Resume puts a cancelled or failed job back into the queue. It also unblocks a job that is waiting for a checkpoint
+// which no live worker has.
 func (s *jobs) Resume(ctx context.Context, r *pb.ResumeRequest) (*pb.ResumeResponse, error) {
 	if err := s.checkOwner(ctx, r.JobId); err != nil {
 		return nil, err

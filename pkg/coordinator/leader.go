@@ -24,8 +24,8 @@ const (
 	planEvery = 100 * time.Millisecond
 	// planRounds is the maximum number of times that one iteration of the scheduling loop plans and commits decisions.
 	planRounds = 4
-	// countEvery is how often the leader commits the elapsed time to the Raft log. The age of ended jobs, which
-	// Config.KeepFor limits, is measured by these entries.
+	// countEvery is how often the leader commits the elapsed time to the Raft log. The cluster adds up these entries to
+	// determine when an ended job is older than Config.KeepFor.
 	countEvery = time.Minute
 )
 
@@ -69,8 +69,9 @@ func (c *Coordinator) trackLeadership(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case elected = <-c.raft.LeaderCh():
-			// Keep a read-only leader running. On a full disk, Raft may repeatedly win an election and then step down
-			// because it cannot write its first entry.
+			// A change of leadership normally stops the current leader, but a read-only leader keeps serving reads. On
+			// a full disk, Raft may repeatedly win an election and then step down because it cannot write its first
+			// entry.
 			if !c.readOnly() {
 				c.stopLeading()
 			}
@@ -128,8 +129,10 @@ func (c *Coordinator) stopLeading() {
 }
 
 // catchUp prepares a newly elected node for serving requests. It waits until the node has applied everything that
-// earlier leaders committed, and makes sure that the cluster has an id. It returns false if the node loses the
-// leadership meanwhile.
+// earlier leaders committed, and makes sure that the cluster has an id. The node must not answer any request as the
+// leader before that.
+//
+// catchUp returns false if the node loses the leadership meanwhile.
 func (c *Coordinator) catchUp(ctx context.Context) bool {
 	for {
 		err := c.raft.Barrier(barrierTimeout).Error()
@@ -140,8 +143,8 @@ func (c *Coordinator) catchUp(ctx context.Context) bool {
 		if err == nil {
 			err = c.commitStateReset()
 		}
-		// A single coordinator can raise the log version right away. A larger group must wait for all members to
-		// support the version, which awaitUpgrade does in the background.
+		// A single coordinator can switch to the newest version of the Raft log format right away. A larger group must
+		// wait until all members support that version, which awaitUpgrade does in the background.
 		if err == nil && len(c.raft.Members()) == 1 {
 			err = c.upgrade(ctx)
 		}

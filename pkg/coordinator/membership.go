@@ -98,8 +98,8 @@ func (a *admin) Add(ctx context.Context, r *pb.AddRequest) (*pb.AddResponse, err
 	if err := a.c.raft.Promote(r.Id, r.Address, changeTimeout); err != nil {
 		return nil, a.changeStatus(err)
 	}
-	// Wait until the other members have applied the promotion. Until then they would refuse to vote for the new
-	// coordinator, although its log may be the longest, so the group might not survive the loss of this leader.
+	// Wait until the other members have learned that the new coordinator is a voter. Until then they would refuse to
+	// elect it, even if it had the longest log. The group might then be unable to replace this leader.
 	for _, n := range a.c.coordinators(ctx) {
 		if !n.Alive || n.Trouble != "" {
 			continue

@@ -19,8 +19,9 @@ import (
 )
 
 const (
-	// A coordinator is reported as lagging only if it is still behind after both lagTimeout and lagCalls polls. The
-	// number of polls matters for a distant coordinator, which needs that many round trips to catch up.
+	// A coordinator is reported as lagging only if it is still behind after lagTimeout has passed and it has been
+	// polled at least lagCalls times. The minimum number of polls protects a distant coordinator, which needs several
+	// network round trips to catch up.
 	lagTimeout = 500 * time.Millisecond
 	lagCalls   = 3
 

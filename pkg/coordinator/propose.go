@@ -47,7 +47,8 @@ func (c *Coordinator) proposeAsync(op cluster.Op) (answer func() (job string, er
 	future := c.raft.Apply(data, proposeTimeout)
 	result := make(chan error, 1)
 	go func() {
-		// This blocks forever if Raft shuts down before it processes the command, so it needs its own goroutine.
+		// future.Error blocks forever if Raft shuts down before it processes the command, so it is called in a separate
+		// goroutine.
 		result <- future.Error()
 		c.proposals.Add(-1)
 	}()

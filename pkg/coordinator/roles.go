@@ -24,8 +24,8 @@ import (
 // This file defines which RPCs each certificate role may call. Permissions are checked on the node that first receives
 // an RPC. A follower forwards only permitted RPCs, and authenticates to the leader with its own machine certificate.
 
-// requiredRole returns the minimum role for calling an RPC. An RPC that is not listed here requires the highest role,
-// Machine, so that a forgotten entry is safe.
+// requiredRole returns the minimum role for calling an RPC. An RPC that is not listed by name requires the role of its
+// service. A service that is not listed requires the highest role, Machine, so that a forgotten entry is safe.
 func requiredRole(method string) secure.Role {
 	switch method {
 	case pb.Jobs_List_FullMethodName, pb.Jobs_Get_FullMethodName, pb.Jobs_Watch_FullMethodName, pb.Jobs_Logs_FullMethodName,
@@ -82,7 +82,7 @@ func (s *jobs) checkOwner(ctx context.Context, id string) error {
 		owner = u.Owner
 	}
 	if who.Role > secure.Submit || owner == "" || owner == who.Name {
-		return nil // An unknown id also passes, because the handler reports it as not found.
+		return nil // An unknown id has no owner and also passes this check. The handler then reports it as not found.
 	}
 	return status.Errorf(codes.PermissionDenied, "%s belongs to %s: your certificate has the role %s, which only allows to change your own jobs; ask %s or an administrator",
 		id, owner, who.Role, owner)

@@ -65,8 +65,8 @@ func (s *searches) Submit(ctx context.Context, r *pb.SubmitSearchRequest) (*pb.S
 		return nil, s.c.toStatus(err)
 	}
 	for _, root := range op.Uploads {
-		// Verify the upload now, because later trials may read it when the client is no longer there to send it again.
-		// Fetch any damaged file from another coordinator.
+		// Verify the uploaded files now. Later trials may read them after the client has disconnected, when nobody can
+		// upload them again. If a file was damaged, fetch it from another coordinator.
 		if s.c.files.Blobs.VerifyList(ctx, root) {
 			if s.c.files.Fetch(ctx, root, s.c.files.CopyTimeout) != nil {
 				return nil, jobcheck.Refusal(filestore.ErrDamaged)

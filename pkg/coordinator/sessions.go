@@ -35,7 +35,8 @@ func (c *Coordinator) awaitElection(ctx context.Context) {
 	for began := time.Now(); c.leading.Load() == nil && c.stopping.Err() == nil && time.Since(began) < maxElectionWait; {
 		silence := time.Since(c.raft.LastContact())
 		follows := c.raft.State() == raft.Follower && c.leaderAddress() != "" && silence < timeout
-		// After such a long silence, this node is probably cut off, and the other nodes may have a leader.
+		// If this node has not heard from a leader for several election timeouts, it is probably cut off, and the other
+		// nodes may well have a leader. Waiting here would then not help the worker.
 		isolated := silence > 4*timeout
 		if follows || isolated || ctxtime.Sleep(ctx, pollEvery) != nil {
 			return

@@ -18,8 +18,10 @@ type planningService struct {
 	jobs *jobs
 }
 
-// Survey describes the workers that are available to the calling user's jobs. If the request repeats an earlier one
-// whose job can be continued, Survey instead returns that job and the scale that was chosen for it.
+// Survey describes the workers that are available to the calling user's jobs.
+//
+// If the user is repeating a request with "machines: all" whose earlier job can be continued, Survey instead returns
+// that job's id and the number of machines that was planned for it.
 func (p *planningService) Survey(ctx context.Context, r *pb.SurveyRequest) (*pb.SurveyResponse, error) {
 	if j := calls.Planned(p.jobs.c.fsm.Clone(), auth.UserOf(ctx).Name, r); j != nil {
 		return &pb.SurveyResponse{EarlierJobId: j.ID, ScaleOverride: j.Call.Scale}, nil

@@ -21,7 +21,7 @@ import (
 // This file implements rolling upgrades, during which coordinators of two releases form one group.
 //
 // The log version determines which commands may be written to the Raft log. In the Raft handshake and in the State RPC,
-// each coordinator advertises the cluster's current log version, not the newest version that its program supports.
+// each coordinator reports the cluster's current log version as its own, even if its program supports a newer one.
 // Coordinators of the previous release therefore accept an upgraded peer until the leader commits a cluster.Upgrade.
 // After that they reject the peer, so they never receive an entry that they cannot decode.
 
@@ -110,7 +110,7 @@ func (c *Coordinator) canQueue(ctx context.Context, op *cluster.Submit) error {
 	if c.fsm.Allows(op) == nil {
 		return nil
 	}
-	// Try to raise the log version now, because a new cluster may not have done so yet.
+	// Try to raise the cluster's log version now, because a newly created cluster may not have raised it yet.
 	if err := c.upgrade(ctx); err != nil && c.fsm.Allows(op) != nil {
 		return fmt.Errorf("%w, and this job needs lockstep %s on each: %w; if it has its edition only for mixed or int8 precision, use %s",
 			cluster.ErrLogVersion, buildinfo.Number, err, remedy.Set("edition", edition.First))

@@ -50,7 +50,8 @@ func (s *jobs) Watch(r *pb.WatchRequest, stream pb.Jobs_WatchServer) error {
 	if err != nil {
 		return err
 	}
-	// While the job's owner watches with Attends set, the job counts as having a connected client.
+	// A client program that waits for its job sets Attends. As long as this stream is open, the job then counts as
+	// having a connected client. Only a user who may modify the job can attend it.
 	if r.Attends && s.checkOwner(stream.Context(), r.JobId) == nil {
 		end, err := l.clients.Attend(r.JobId, r.Lease)
 		if err != nil {
@@ -103,8 +104,8 @@ func (s *jobs) Watch(r *pb.WatchRequest, stream pb.Jobs_WatchServer) error {
 	}
 }
 
-// sendUpdate sends the per-step metrics (points), split into messages of limited size. If job differs from before, the
-// first message also carries job.
+// sendUpdate sends a job's per-step metrics (points), split into messages of limited size. It also sends the job's
+// state with the first message, unless that state equals the previously sent one, before.
 func sendUpdate(stream pb.Jobs_WatchServer, before, job *pb.Job, points []*pb.StepPoint) error {
 	if proto.Equal(job, before) {
 		job = nil
@@ -156,8 +157,8 @@ func (s *jobs) Logs(r *pb.LogsRequest, stream pb.Jobs_LogsServer) error {
 	}
 }
 
-// eventsAfter returns the events in j's log that the client has not received, given that the first `sent` events were
-// already sent. The log is bounded, so some older events may be gone.
+// eventsAfter returns the events in the job's log that the client has not received yet. sent is the number of events
+// that the job had logged at the time of the previous response. The log is bounded, so some older events may be gone.
 func eventsAfter(j *cluster.Job, sent int64) []cluster.Event {
 	n := min(int64(len(j.Events)), max(0, j.Logged-sent))
 	return j.Events[int64(len(j.Events))-n:]

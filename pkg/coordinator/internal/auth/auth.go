@@ -49,8 +49,8 @@ type Certified struct {
 	Cert *x509.Certificate // nil without TLS
 }
 
-// muxCredentials implements gRPC transport credentials for connections whose TLS handshake package mux has already done. It
-// only extracts the client's identity from the connection.
+// muxCredentials implements gRPC's transport credentials. Package mux has already done the TLS handshake, so
+// muxCredentials only extracts the client's identity from the connection.
 type muxCredentials struct {
 	credentials.TransportCredentials
 }

@@ -21,10 +21,11 @@ import (
 // Two requests are the same call if they have the same user, attach key, data and resolved settings. The number of
 // workers may differ.
 //
-// With the Python option fresh=True, a client ends the earlier jobs that its call could attach to. It does not end jobs
-// that still have a client, or that have another value of Supervised or another plan. The replicated state does not
-// record that a job was started with fresh=True, so any later job of a call may supersede an earlier one. A call that
-// still attaches to an earlier job gets a warning.
+// With the Python option fresh=True, a client starts over: it ends the earlier jobs that its call could attach to. It
+// cannot end a job that still has a client, or that differs in its use of callbacks (Supervised) or in its plan for
+// "machines: all". The replicated state does not record that a job was started with fresh=True. Any later job of a call
+// may therefore supersede an earlier job, which means that the earlier job can no longer be taken over. A call that
+// attaches to an older job than its newest gets a warning.
 
 // Key hashes a string by which clients identify a repeated request (an attach key or a digest) to the fixed-length form
 // that the replicated state stores. An empty string stays empty.
@@ -44,16 +45,20 @@ func mayContinue(j *cluster.Job) bool {
 	return isOpen(j) || j.Phase == cluster.Cancelled && !j.Followed
 }
 
-// supersedes takes two jobs that identical requests have started, and reports whether the newer job, later, rules out
-// taking over the older job j. It does if its result was collected, if j's model is lost, or if the jobs differ in their
-// use of callbacks or in their scaling plan. A job whose client does not support leases supersedes nothing.
+// supersedes reports whether a newer job (later) prevents clients from taking over an older job (j). Both jobs must
+// have been started by identical requests. The newer job supersedes the older one in any of these cases:
+//   - The result of the newer job has been collected.
+//   - The coordinators do not have the model of the older job.
+//   - The jobs differ in their use of callbacks, or in their plan for "machines: all".
+//
+// A job from a client that does not support leases never supersedes another job.
 func supersedes(later, j *cluster.Job) bool {
 	return later.Call.Leased && (later.Call.Collected || j.LacksModel() || later.Supervised != j.Supervised || later.Call.Scale != j.Call.Scale)
 }
 
-// isSuperseded reports whether a later job of the same request rules out taking over j. The slice all holds the jobs
-// with j's owner and attach key, oldest first. The slice twins holds the jobs that are known to come from the same
-// request.
+// isSuperseded reports whether a newer job from an identical request prevents clients from taking over the job j. The
+// slice all holds the jobs with j's owner and attach key, oldest first. The slice twins holds the jobs that are known
+// to come from an identical request.
 func isSuperseded(j *cluster.Job, all, twins []*cluster.Job) bool {
 	return slices.ContainsFunc(all[slices.Index(all, j)+1:], func(later *cluster.Job) bool {
 		return supersedes(later, j) && (slices.Contains(twins, later) || sameDigest(later, j))
@@ -145,9 +150,9 @@ type Request interface {
 	GetResumeCancelled() bool
 }
 
-// Planned supports repeating a request with "machines: all". Such a request can only continue an earlier job if it
-// reuses that job's scaling plan (Call.Scale). Planned returns the earlier job, or nil if there is none. It skips jobs
-// whose plan is listed in tried.
+// Planned returns the earlier job that a repeated request with "machines: all" could continue, or nil if there is none.
+// To continue that job, the request must reuse the job's plan for the number of machines (Call.Scale). Jobs whose plan
+// is listed in tried are skipped.
 func Planned(s *cluster.State, user string, r Request, tried ...string) *cluster.Job {
 	digest, newest := Key(r.GetCallDigest()), true
 	all := s.OfCaller(user, Key(r.GetAttachKey()))
@@ -208,8 +213,8 @@ func (c *Clients) Attach(ctx context.Context, op *cluster.Submit, resumeCancelle
 	}
 }
 
-// warnOfLater adds a warning to op if the request takes over an older job although the same request has also started a
-// newer one.
+// warnOfLater adds a warning for the user to op if the job that the request takes over (claimed) is not the newest job
+// that an identical request has started.
 func warnOfLater(op *cluster.Submit, claimed, newest *cluster.Job) {
 	if claimed != newest && newest.Call.Leased {
 		op.Notes = append(op.Notes, fmt.Sprintf("warning: the same call has started %s after %s; if that was to start over with fresh=True, "+
@@ -229,21 +234,21 @@ func (c *Clients) isLost(ctx context.Context, op *cluster.Submit, j *cluster.Job
 	return known[j.ID]
 }
 
-// canServe reports whether the client that sent op can take over j, a job that an identical request has started. In
-// general, either both or neither of them must use callbacks.
+// canServe reports whether the client that submitted op is able to take over the job j, which an identical request has
+// started. As a rule, a client with callbacks can take over only a job with callbacks, and vice versa.
 func canServe(op *cluster.Submit, j *cluster.Job) bool {
 	if !isOpen(j) || j.Phase.Ended() && !op.Call.Leased {
 		return false
 	}
-	// Clients of release 0.8 also marked jobs as supervised that had no callbacks, and did not do so for step
-	// callbacks. An upgraded client may take over these jobs despite the mismatch.
+	// Release 0.8 set Supervised by other rules: some jobs had it without needing a callback, and step callbacks did
+	// not set it. An upgraded client may take over a job of that release despite the mismatch.
 	upgraded := op.Call.Leased && !j.Call.Leased
 	return j.Supervised == op.Supervised || upgraded && (j.Supervised || len(op.Callbacks.Every) > 0)
 }
 
-// maxComparisons limits how many jobs a request is compared with when they have the same data and workers, but a
-// differently written job file. Each comparison starts a child process, and most of these jobs turn out to have other
-// settings.
+// maxComparisons limits the number of earlier jobs that are checked for being a differently written form of the
+// submitted job file. Each check starts a child process, and most of these jobs turn out to have different settings.
+// The limit applies to jobs that have the same data and number of workers as the request.
 const maxComparisons = 8
 
 // twins finds the earlier jobs that op repeats, and returns them newest first. It also returns all jobs with op's owner
@@ -269,8 +274,8 @@ func (c *Clients) twins(ctx context.Context, op *cluster.Submit, compared map[st
 		}
 	}
 
-	// Comparisons are expensive. A job that cannot be continued is compared only if it is newer than a job that can,
-	// because only then could it supersede that job.
+	// Comparing job files is expensive. A job that cannot be continued matters only because it may supersede an older
+	// job, so skip the comparison for jobs that are older than the oldest job found above.
 	for i, j := range slices.Backward(all) {
 		if slices.Contains(exact, j) || i >= oldest && isTwin(j) {
 			twins = append(twins, j)
@@ -287,9 +292,10 @@ func sameData(op *cluster.Submit, j *cluster.Job) bool {
 		})
 }
 
-// sameSettings reports whether j and op train the same model although their job files differ. j's file may have an
-// earlier version, or another number of workers. If anySpelling is set, the files may also express the same settings
-// differently. If the files cannot be read or compared, the result is false.
+// sameSettings reports whether the job j and the submission op train the same model, although their job files differ.
+// It allows for j's file having an earlier version of the defaults, or a different number of workers. If anySpelling is
+// set, it also allows for the same settings being written differently. If the files cannot be read or compared, the
+// result is false.
 func (c *Clients) sameSettings(ctx context.Context, op *cluster.Submit, j *cluster.Job, anySpelling bool) bool {
 	now, err := c.Text(ctx, op.Spec, op.Texts.Spec)
 	if err != nil {
@@ -301,7 +307,8 @@ func (c *Clients) sameSettings(ctx context.Context, op *cluster.Submit, j *clust
 	}
 
 	version, earlier := defaults.MarkOf(now).Version, defaults.MarkOf(then).Version
-	// A takeover may have changed the job's worker limits, so that they no longer match its job file.
+	// If another client has attached to the job before, it may have changed the job's worker limits. The job file then
+	// has different limits than the job.
 	resized := j.MinWorkers != op.MinWorkers || j.MaxWorkers != op.MaxWorkers || j.Call.Attached
 	return (earlier < version || earlier == version && (resized || anySpelling)) && c.SameSettings(ctx, now, then)
 }

@@ -136,8 +136,8 @@ func (s *feed) Append(stream pb.Feed_AppendServer) error {
 	}
 
 	full := status.Code(c.Status(err)) == codes.ResourceExhausted
-	// Other errors do not show whether the store is full: the upload may have been cancelled because a concurrent one
-	// failed.
+	// Record whether the blob store is full. Leave the flag unchanged if the upload failed for another reason, for
+	// example because it was cancelled when a concurrent upload failed.
 	if full || err == nil {
 		c.with(j, time.Now(), func(l *lease) { l.storeFull = full })
 	}
@@ -148,7 +148,8 @@ func (s *feed) Append(stream pb.Feed_AppendServer) error {
 		// Slow down the client's retries. The response is the same even if the sleep is interrupted.
 		_ = ctxtime.Sleep(ctx, feedPoll)
 		return status.Errorf(codes.Aborted, "%s; poll again", status.Convert(err).Message())
-	// The client's next poll will reveal which of the two has happened.
+	// Either the job no longer needs these batches, or another client has taken the job over. The client finds out
+	// which with its next poll.
 	case errors.Is(err, cluster.ErrStale), errors.Is(err, cluster.ErrReplaced):
 		return unwanted
 	case err != nil:
@@ -197,8 +198,10 @@ func (s *feed) Await(ctx context.Context, r *pb.AwaitBatchesRequest) (*pb.AwaitB
 		return nil, c.Status(cluster.ErrStale)
 	}
 
-	// Move the buffer if the workers need a step outside of it. If they have used up a full buffer and no checkpoint
-	// has freed it in time, discard the used batches, so that the job can continue.
+	// If the workers need a step outside the buffered range, move the buffer to that step.
+	//
+	// A full buffer is normally freed by a durable checkpoint. If the workers have trained on all of its batches and
+	// that checkpoint is overdue, discard the batches anyway, so that the job can continue.
 	wasFull := c.planFeed(j).Full
 	discard := wasFull && r.Step == j.Feed.Next && c.checkpointOverdue(j)
 	if discard || !j.Feed.Reaches(r.Step) {
@@ -219,7 +222,8 @@ func (s *feed) Await(ctx context.Context, r *pb.AwaitBatchesRequest) (*pb.AwaitB
 		return nil, c.Status(cluster.ErrStale)
 	}
 
-	// Record whether the client is holding the job up. With a full buffer it is not, because it cannot send anything.
+	// Record whether the job is waiting for its client. A job with a full buffer is not, because the client is not
+	// allowed to send more batches.
 	if plan.TrainUntil > r.Step || plan.Full {
 		c.supplied(j, time.Now())
 	} else {

@@ -33,7 +33,9 @@ type liveFeed struct {
 
 	// blocked is when the workers began to wait for a durable checkpoint. It is zero if they have never waited.
 	blocked time.Time
-	first   int64 // first marks the end of the wait for a checkpoint: the wait is over once the buffer begins after this step.
+	// first is a step number. When the oldest buffered batch is later than this step, a checkpoint has freed the
+	// buffer, and the wait that began at blocked is over.
+	first int64
 }
 
 // feedTimes sums how long a job's workers have waited for the client, for a checkpoint and for reading batches. It also
@@ -123,9 +125,9 @@ func (c *Clients) checkpointOverdue(j *cluster.Job) (overdue bool) {
 	return overdue
 }
 
-// countFeedWait records that the workers have waited for a batch since began. If the buffer was full, the wait is
-// attributed to a checkpoint, and otherwise to the client. read is the time that the workers spent before that waiting
-// for batches to download.
+// countFeedWait records that the workers have waited for a batch since the time began. If the buffer was full, the wait
+// is attributed to a pending checkpoint, and otherwise to the client. read is the additional time that the workers
+// report having waited for downloads of batches.
 func (c *Clients) countFeedWait(j *cluster.Job, began time.Time, full bool, read time.Duration) {
 	now := time.Now()
 	waited := now.Sub(began)

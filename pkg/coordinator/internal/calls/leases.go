@@ -39,8 +39,8 @@ type leases struct {
 // lease is the leader's in-memory record of one job's client. Its timestamps start at the time when this leader first
 // sees the job.
 type lease struct {
-	// streams counts the open Watch streams by the client's fencing token. Only the streams of the job's current owner
-	// keep the lease alive.
+	// streams counts the open Watch streams of each client. The key is the client's lease number, a fencing token that
+	// rises with every takeover of the job. Only the streams of the current owner keep the lease alive.
 	streams map[uint64]int
 	changed time.Time // changed is when the owner last opened or closed a stream.
 	heard   time.Time // heard is when the owner last polled or transferred data.
@@ -66,8 +66,8 @@ func (ls *leases) with(j *cluster.Job, now time.Time, f func(*lease)) {
 	f(c)
 }
 
-// watching records that a client has opened (streams is 1) or closed (streams is -1) a Watch stream. number is the
-// client's fencing token.
+// watching records that a client has opened (streams is 1) or closed (streams is -1) a Watch stream on the job. The
+// client is identified by its lease number.
 func (ls *leases) watching(j *cluster.Job, number uint64, streams int, now time.Time) {
 	ls.with(j, now, func(c *lease) {
 		c.streams[number] += streams
@@ -134,7 +134,9 @@ func (ls *leases) track(jobs []*cluster.Job, now time.Time) {
 		case open[id]:
 		case len(c.streams) == 0:
 			delete(ls.jobs, id)
-		default: // Reset the lease but keep counting its streams, because the job may be resumed before they end.
+		// The job no longer needs a client, but some Watch streams are still open. Reset the lease, and keep counting
+		// the streams, because the job may be resumed before they end.
+		default:
 			*c = lease{streams: c.streams, changed: now, heard: now}
 		}
 	}

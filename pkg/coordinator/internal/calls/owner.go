@@ -36,8 +36,8 @@ func (c *Clients) owns(j *cluster.Job, lease uint64) (bool, error) {
 	return false, c.Status(fmt.Errorf("job %s: %w", j.ID, cluster.ErrReplaced))
 }
 
-// Attend marks a client as connected to its job until end is called. While the job's owner is connected, no other
-// client can take the job over.
+// Attend marks a client as connected to its job until end is called. Another client cannot take the job over while its
+// owner is connected, unless the owner is expected to poll and has not done so for TTL.
 func (c *Clients) Attend(id string, lease uint64) (end func(), err error) {
 	j, err := c.job(id)
 	if err == nil {
@@ -51,8 +51,9 @@ func (c *Clients) Attend(id string, lease uint64) (end func(), err error) {
 	return func() { c.watching(j, lease, -1, time.Now()) }, nil
 }
 
-// hold marks a client as connected for the duration Grace. The client's Watch stream ends when the job does, so hold
-// keeps other clients from taking the job over while this client saves the result.
+// hold marks a client as connected, and blocks for the grace period (Grace). It keeps other clients from taking over a
+// finished job while this client saves the result. The client's Watch stream cannot do that, because it ends with the
+// job.
 func (c *Clients) hold(ctx context.Context, j *cluster.Job, lease uint64) error {
 	end, err := c.Attend(j.ID, lease)
 	if err != nil {

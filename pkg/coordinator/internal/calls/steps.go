@@ -32,8 +32,10 @@ func CheckStepCallbacks(c *pb.StepCallbacks) error {
 	return nil
 }
 
-// FromStepCallbacks converts the step callbacks of a request to their stored form. The intervals in c.Scaled are
-// rescaled from c.ScaledFrom steps to the job's actual number of steps, rounding up. c may be nil.
+// FromStepCallbacks converts the step callbacks of a request to their stored form. c may be nil.
+//
+// The intervals in c.Scaled are given for a training of c.ScaledFrom steps. They are scaled to the job's actual number
+// of steps, and rounded up.
 func FromStepCallbacks(c *pb.StepCallbacks, steps int) cluster.Callbacks {
 	every := slices.Clone(c.GetEvery())
 	for _, n := range c.GetScaled() {

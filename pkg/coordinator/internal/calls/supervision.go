@@ -133,8 +133,8 @@ func (s *supervision) Weights(r *pb.EpochWeightsRequest, to pb.Supervision_Weigh
 	if conn == nil {
 		return status.Errorf(codes.Aborted, "%s has no workers now", r.JobId)
 	}
-	// Give up if the worker stalls. The timer is stopped while a chunk is sent on, so that a slow client does not
-	// trigger it.
+	// Give up if the worker stalls. The timer is stopped while a chunk is being sent to the client, so that a slow
+	// client does not trigger it.
 	idle := time.AfterFunc(supervisionTimeout, cancel)
 	defer idle.Stop()
 	from, err := pb.NewPeerClient(conn).FetchState(ctx, &pb.FetchStateRequest{JobId: j.Key, Cursor: &pb.Cursor{Epoch: r.Epoch, Step: r.Step}})

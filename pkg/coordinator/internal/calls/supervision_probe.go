@@ -25,7 +25,8 @@ func (c *Clients) Run(ctx context.Context) {
 	var probes sync.WaitGroup
 	defer probes.Wait()
 
-	var busy sync.Map // busy holds the jobs, with their generation, whose last probe has not been answered yet.
+	// busy holds the probes that have not been answered yet, so that each set of workers has at most one in flight.
+	var busy sync.Map
 	for ctxtime.Sleep(ctx, epochProbeEvery) == nil {
 		var jobs []*cluster.Job
 		c.Read(func(s *cluster.State) { jobs = s.Recent() })

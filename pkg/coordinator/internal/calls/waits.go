@@ -10,9 +10,9 @@ import (
 const (
 	// quickCallback is how long a job may wait for its client and still be considered running.
 	quickCallback = 3 * time.Second
-	// repollWithin is used to classify the polls of release 0.7, which lack the busy field. A client that is ready for
-	// the next epoch polls again immediately after an empty response. A client that is busy in its callback polls only
-	// every ten seconds.
+	// repollWithin is used to find out whether a client of release 0.7 is busy in a callback, because its polls lack
+	// the busy field. A client that polls again within this time after an empty response is ready for the next epoch. A
+	// busy client polls only every ten seconds.
 	repollWithin = 3 * time.Second
 )
 
@@ -24,7 +24,7 @@ const (
 // has resumed training. The client and the worker both report their state repeatedly, so reordered messages have only a
 // temporary effect. A new leader reconstructs the wait of a suspended job from the job's cluster.Cause.
 type wait struct {
-	emptyAnswer time.Time // emptyAnswer is when a poll of the client last returned no epoch.
+	emptyAnswer time.Time // emptyAnswer is the last time that the client polled and there was no epoch to run a callback on.
 
 	since      time.Time // when the wait began; zero if the job does not wait
 	forBatch   bool      // forBatch is true if the job waits for a batch, and false if it waits for a callback's decision.

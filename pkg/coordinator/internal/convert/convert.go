@@ -107,7 +107,8 @@ func ToCheckpoint(k *cluster.Checkpoint) *pb.Checkpoint {
 	return &pb.Checkpoint{Cursor: ToCursor(k.Cursor), Sha256: k.SHA256, Bytes: k.Bytes, WorkerIds: k.Workers, Copied: k.Copied, Stored: k.Stored}
 }
 
-// ToAssignment returns the message that orders a worker to train j, together with the job's other current workers.
+// ToAssignment returns the message that orders a worker to train the job j. The message lists all current workers of
+// the job.
 func ToAssignment(j *cluster.Job) *pb.Assignment {
 	return &pb.Assignment{
 		JobId: j.Key, Generation: j.Generation, Members: ToMembers(j.Members), SpecYaml: j.Spec, DataRoot: j.DataRoot,

@@ -63,7 +63,7 @@ type Pool struct {
 	reused    int
 }
 
-// encoder is a worker of the pool.
+// encoder is the pool's record of one idle worker that can take tasks.
 type encoder struct {
 	hello   *pb.Hello
 	call    *encodeCall // nil before the first task

@@ -72,8 +72,9 @@ type wanted struct {
 	name         string // name identifies the job or dataset that needs the files.
 	files, bytes int64
 	request      *pb.ReplicateRequest
-	// renewable is set if losing the files costs only time, as for shards and for the checkpoints of running jobs.
-	// precious is set for datasets, and for models that are not already known to be lost.
+	// renewable is true if losing the files would only cost time. That applies to shards, and to the checkpoints of
+	// running jobs. precious is true if the files cannot be recreated cheaply. That applies to named datasets, and to
+	// models that are not already known to be lost.
 	renewable, precious bool
 }
 
@@ -91,7 +92,8 @@ func (s *Store) wanted() (all []wanted) {
 		all = append(all, wanted{key: t.SHA256, name: t.id, files: 1, bytes: t.Size,
 			request: &pb.ReplicateRequest{JobId: textLease + t.id, File: blobstore.File(t.Blob).Part()}})
 	}
-	// Iterate backwards to list the named datasets first, because only their sizes are known.
+	// Iterate backwards, so that named datasets come first. If a job uses the same files, Backlog counts only the first
+	// entry, and only the dataset's entry has a size.
 	for _, n := range slices.Backward(s.data.needs()) {
 		all = append(all, wanted{key: n.root, name: cmp.Or(n.job, n.ref), files: max(n.files, 1), bytes: n.bytes, renewable: n.shards,
 			precious: n.job == "", request: &pb.ReplicateRequest{DataRoot: n.root}})
@@ -102,7 +104,7 @@ func (s *Store) wanted() (all []wanted) {
 // Backlog returns what this node still has to copy from the other coordinators, or nil if it has everything. To notice
 // deleted files, it lists the files on disk unless there are too many. It does not read their content.
 func (s *Store) Backlog() *pb.Backlog {
-	// Listing more files would delay the response. Run inspects larger stores in the background.
+	// Listing more files than this would delay the response. For larger stores, the periodic check in Run has to do.
 	const maxInspected = 100_000
 
 	if s.Blobs.Count() <= maxInspected {

@@ -13,15 +13,17 @@ import (
 )
 
 // Backup encodes a backup of the given state. The backup includes the large job files and manifests that the state
-// refers to, and the file lists of the named datasets. See backupfile.State.Pack for forStrictReader.
+// refers to, and the file lists of the named datasets. forStrictReader selects a format that the commands of earlier
+// releases can parse.
 func (s *Store) Backup(ctx context.Context, state *cluster.State, forStrictReader bool) (_ []byte, err error) {
 	var saved backupfile.State
 	saved.Snapshot, err = state.Snapshot()
 	if err != nil {
 		return nil, err
 	}
-	// CopiedLabels needs the file lists of datasets with labels. Save all lists, because any dataset may get labels
-	// later.
+	// Save the file lists of the named datasets. CopiedLabels needs them to recognize uploaded copies of a dataset that
+	// is restricted to workers with certain labels. Save the lists of all datasets, because any of them may be
+	// restricted later.
 	for _, d := range state.DataSets() {
 		for _, v := range d.Versions {
 			// Skip a list that cannot be fetched. CopiedLabels can cope with a lost list.

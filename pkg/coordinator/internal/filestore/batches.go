@@ -13,8 +13,9 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// batchLease is prefixed to a job's id in the leases that protect its uploaded batches from deletion. The number of
-// leases per id is limited, so without the prefix the batches would displace the leases of the job's checkpoints.
+// batchLease is the prefix of the leases that protect a job's uploaded batches from deletion until they are committed.
+// The job's id follows it. Each id may hold only maxLeases leases, so without the prefix, batches would displace the
+// leases of the job's checkpoints.
 const batchLease = "batches:"
 
 // StoreBatches stores a file of training batches that a job's client has sent, and replicates it to a quorum. The
@@ -84,7 +85,7 @@ func (s *Store) ReadBatch(ctx context.Context, to io.Writer, j *cluster.Job, ste
 	if err != nil {
 		return err
 	}
-	defer file.Close() // it was only read
+	defer file.Close() // Ignore the error, because the file was only read.
 
 	index := int(step - shard.First)
 	damage := batchfile.CopyLanes(to, file, index, lanes)

@@ -52,9 +52,8 @@ func (n *datasetMarkers) add(ref, root string) error {
 	return os.WriteFile(filepath.Join(n.dir, ref), []byte(root), 0o600)
 }
 
-// removed returns the marked dataset versions that have been removed from the cluster, and whose files can be deleted.
-// It leaves out a version whose files are shared with another version, if that other version still exists or is not in
-// this node's state yet.
+// removed returns the dataset versions whose files this node can delete, because the versions have been removed from
+// the cluster. It leaves out a version that has the same file list as another version which is not known to be removed.
 func (n *datasetMarkers) removed(state *cluster.State) (refs []string) {
 	needed := map[string]bool{}
 	for ref, root := range n.roots {

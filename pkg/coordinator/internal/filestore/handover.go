@@ -26,7 +26,8 @@ func (s *Store) SendModel(ctx context.Context, to *grpc.ClientConn, id string, j
 	err := s.commitAt(ctx, to, &pb.CommitRequest{JobId: id, File: blobstore.File(j.Model).Part(), Parts: toParts(j.ModelParts)}, j.ModelBlobs()...)
 	if state := blobstore.File(j.Optimizer); err == nil && j.HasOptimizer() && s.Blobs.HasFile(state) {
 		err = s.commitAt(ctx, to, &pb.CommitRequest{JobId: id, File: state.Part(), Optimizer: true}, j.Optimizer)
-		// The other group's record of the job has no optimizer state, so the state is not needed there.
+		// This code means that the other group's record of the job does not refer to this optimizer state. The state is
+		// then not needed there.
 		if status.Code(err) == codes.FailedPrecondition {
 			return nil
 		}

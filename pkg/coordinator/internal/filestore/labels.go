@@ -10,11 +10,11 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
 
-// CopiedLabels returns the worker labels that a job must require because its upload contains a file from a restricted
-// dataset. A user who has a copy of a private file may upload it without noticing, as `lockstep verify` does.
+// CopiedLabels keeps copies of restricted data from reaching the wrong workers. A named dataset can be restricted to
+// workers with certain labels, and a user may upload one of its files without noticing, as `lockstep verify` does.
 //
-// The result includes a note for the user about each such dataset. The job's own named dataset, given as dataset, is
-// not checked.
+// CopiedLabels returns the labels of all datasets that share a file with the upload, and a note for the user about
+// each. The job must require these labels. The job's own named dataset, given as dataset, is not checked.
 func (s *Store) CopiedLabels(ctx context.Context, upload, dataset string) (required string, notes []string, err error) {
 	var sent map[blobstore.File]bool
 	for _, d := range s.state().DataSets() {

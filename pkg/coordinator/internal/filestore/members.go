@@ -43,9 +43,9 @@ func (s *Store) obtainable(ctx context.Context, r *pb.ReplicateRequest) bool {
 	return false
 }
 
-// Evacuate prepares for the removal of the coordinator leaving. It returns once a quorum of the remaining coordinators
-// has all files, except files that are already lost. It fails if the leaving coordinator is unreachable and may have
-// the only copy of a model or dataset.
+// Evacuate prepares for the removal of the coordinator whose id is leaving. It returns once a quorum of the remaining
+// coordinators has all files, except files that are already lost. It fails if the leaving coordinator is unreachable
+// and may have the only copy of a model or dataset.
 func (s *Store) Evacuate(ctx context.Context, leaving string) error {
 	rest := maps.Clone(s.conf.Group.Voters())
 	delete(rest, leaving)

@@ -107,7 +107,7 @@ func (m *mirror) passOn(ctx context.Context, peer blobstore.Source, arrived map[
 
 // Copy fetches files that a user has sent to another coordinator.
 func (m *mirror) Copy(ctx context.Context, r *pb.MirrorRequest) (*pb.MirrorResponse, error) {
-	if m.conf.Limit < 0 { // this node takes no uploads
+	if m.conf.Limit < 0 { // A negative limit means that this node accepts no uploads.
 		return &pb.MirrorResponse{}, nil
 	}
 	err := m.fetch(ctx, r)

@@ -28,8 +28,8 @@ const (
 	// inspectEvery is how often the files of all jobs are checked for presence on disk. Between these checks, a node
 	// repairs only the files of recent jobs, and only those that the store already knows to be missing.
 	inspectEvery = time.Minute
-	// collectPerJob is the pause between two garbage collections, per archived job. A collection visits every job, so
-	// this keeps the pause many times longer than the collection itself.
+	// collectPerJob is how much each archived job lengthens the pause between two garbage collections. A collection
+	// visits every job, so this keeps the pause many times longer than the collection itself.
 	collectPerJob = 250 * time.Microsecond
 	// scrubEvery is how often the checksums of all stored files are verified. scrubFirst is the delay before the first
 	// verification.
@@ -46,8 +46,9 @@ type outputs struct {
 
 	mu     sync.Mutex // mu guards the leases. It also keeps a file from being deleted while it is being pinned.
 	leases map[lease]leased
-	// textLeases protect large job files and manifests. Unlike other leases, they end only by expiring. Jobs share
-	// identical files, so one job that refers to a file may be deleted while another is still being committed.
+	// textLeases protect large job files and manifests from deletion until they are committed. Other leases end as soon
+	// as a job refers to their file, but these end only by expiring. The reason is that jobs share identical files: the
+	// job that refers to a file may be deleted while another job with the same file is still being committed.
 	textLeases map[string]leased
 }
 
@@ -254,8 +255,8 @@ func (o *outputs) collect() {
 		id := strings.TrimPrefix(l.job, batchLease)
 		j, err := o.job(id)
 		switch {
-		// The job now refers to the files, so the lease can end. The reference may be newer than the list of jobs
-		// above, so keep the files in this round anyway.
+		// The job now refers to the files, so the lease can end. Keep the files in this round anyway, because the job
+		// may have gained the reference after the list of jobs was read above.
 		case err == nil && refersTo(j, files.parts):
 			delete(o.leases, l)
 		case time.Since(files.since) > leaseTime, err == nil && j.Phase == cluster.Succeeded && j.WeightsSHA != l.hash && j.Optimizer.SHA256 != l.hash, err != nil && o.deleted(id):

@@ -31,12 +31,12 @@ func (s *Store) Preparing() (done func()) {
 
 type holdKey struct{}
 
-// HoldShards returns a context to use while validating one job. The job's upload and its shards (prepared data) in the
-// cache are then protected from eviction until release is called. They need this protection because no committed job
-// refers to them yet.
+// HoldShards returns a context to use while validating one job. With that context, the job's upload and its cached
+// shards (prepared data) stay protected from eviction until release is called. They need this protection because no
+// committed job refers to them yet.
 //
-// The protection begins only with the validation, so the cache can still be emptied before that to free space for the
-// job. Only one goroutine may use the context.
+// The protection begins when the validation does, not when HoldShards is called. Until then, the cache of prepared
+// datasets can still be emptied to free space for the job. Only one goroutine may use the context.
 func (s *Store) HoldShards(ctx context.Context) (_ context.Context, release func()) {
 	var releases []func()
 	return context.WithValue(ctx, holdKey{}, &releases), func() {
@@ -46,8 +46,9 @@ func (s *Store) HoldShards(ctx context.Context) (_ context.Context, release func
 	}
 }
 
-// releaseWithHold postpones a cleanup. If ctx comes from HoldShards, release will run when that hold is released, and
-// the returned function does nothing. Otherwise releaseWithHold returns release itself.
+// releaseWithHold postpones the cleanup function release if ctx comes from HoldShards. The cleanup then runs when the
+// caller of HoldShards releases its hold, and the returned function does nothing. For any other context,
+// releaseWithHold returns release unchanged.
 func releaseWithHold(ctx context.Context, release func()) func() {
 	releases, ok := ctx.Value(holdKey{}).(*[]func())
 	if !ok {
@@ -92,7 +93,7 @@ func (s *Store) MakeRoomForShards(ctx context.Context, id string, shardBytes fun
 	return release
 }
 
-// reclaimable returns the bytes that reclaim can add to the room of the blob store.
+// reclaimable returns how many bytes of blob store capacity reclaim could free.
 func (s *Store) reclaimable() int64 { return s.preparedRoom() + s.losingBytes() }
 
 // reclaim tries to make need bytes available in the blob store. It first empties the cache of prepared datasets. If

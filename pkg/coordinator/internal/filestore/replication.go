@@ -56,9 +56,10 @@ func (s *storage) Commit(ctx context.Context, r *pb.CommitRequest) (*pb.CommitRe
 	return &pb.CommitResponse{}, s.conf.Status(err)
 }
 
-// verifyParts checks that joining the parts in op (a delta and its base files) yields the model with the expected hash.
-// The check matters because parts restored from a backup replace any complete copy of the model, which the leader may
-// have fetched from a worker during the restore.
+// verifyParts checks that the parts in op, a delta and its base files, add up to a model with the expected hash.
+//
+// Parts that are restored from a backup replace any complete copy of the model, which the leader may have fetched from
+// a worker during the restore. Without this check, wrong parts could replace an intact model.
 func (s *Store) verifyParts(ctx context.Context, op *cluster.Stored) error {
 	if err := s.outputs.fetch(ctx, op.Job, blobstore.File(op.Blob), blobstore.FilesOf(toParts(*op.Parts))...); err != nil {
 		return err
@@ -174,8 +175,8 @@ func (s *Store) replicateList(ctx context.Context, id string) error {
 }
 
 // replicate returns once a quorum of the group has received, verified and synced the requested files. The remaining
-// members copy them later in the background. The error has the code DataLoss if no member has the files and a quorum
-// could not find them anywhere.
+// members copy them later in the background. The error has the code DataLoss if no member succeeded, and a quorum
+// reported that it could not find the files on any machine.
 func (s *Store) replicate(ctx context.Context, group raftnode.Peers, r *pb.ReplicateRequest) error {
 	var calls sync.WaitGroup
 	defer calls.Wait()
@@ -211,7 +212,8 @@ func (s *Store) replicate(ctx context.Context, group raftnode.Peers, r *pb.Repli
 		code = codes.DataLoss
 	}
 	slices.Sort(problems)
-	// Add advice on freeing space. The errors may lack it, because this node itself may have had just enough space.
+	// Add advice on how to free disk space. This node may not have given that advice earlier, because it may have had
+	// just enough space itself.
 	if code == codes.ResourceExhausted {
 		problems[len(problems)-1] += ". " + s.whatToDelete()
 	}
@@ -224,7 +226,7 @@ func (s *Store) replicate(ctx context.Context, group raftnode.Peers, r *pb.Repli
 
 func (s *Store) replicateAt(ctx context.Context, id, address string, r *pb.ReplicateRequest) error {
 	if id == s.conf.ID {
-		// This is a list of shards that StoreShards has just stored here, so there is nothing to fetch.
+		// If the request is for the shards that StoreShards has just stored on this node, there is nothing to fetch.
 		if r.DataRoot != "" && !blobstore.IsID(r.DataRoot) && s.Blobs.Has(r.DataRoot) {
 			return nil
 		}

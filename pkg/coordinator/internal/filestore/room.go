@@ -37,13 +37,15 @@ func unstoredBytes(j *cluster.Job) int64 {
 	return max(cmp.Or(j.ModelBytes, modelBytes(j.Parameters, j.Cost))-j.StoredBytes(), 0)
 }
 
-// reserved returns the disk space, in bytes, that must be kept free for models. own is the space for the model and the
-// large job files of the new job op. promised is the space for the models of all unfinished jobs other than exceptJob.
+// reserved returns two amounts of disk space, in bytes, that must be kept free. The result own is for the model and the
+// large job files of the new job that op submits. The result promised is for the models of all unfinished jobs other
+// than exceptJob.
 //
 // Pretrained base weights that several jobs share are counted once, and not at all if the store already has them. Both
 // results are 0 if op is a retry of a request that already has its job.
 func (s *Store) reserved(op *cluster.Submit, exceptJob string) (own, promised int64) {
-	// counted holds the base weights, by Base.ID, that need no further space.
+	// counted holds the ids of the pretrained base weights that need no further space, because they are already stored
+	// or counted.
 	counted := map[string]bool{op.Base.ID: blobstore.IsID(op.DataRoot)}
 	for _, j := range s.allJobs() {
 		if len(j.BaseBlobs()) > 0 && !j.ModelLost || !j.Phase.Ended() && blobstore.IsID(j.DataRoot) {
@@ -111,8 +113,8 @@ func (s *Store) CheckUploadRoom(ctx context.Context, id string, shardBytes func(
 		what = fmt.Sprintf("the job needs %s (%s for its files, and about %s for their shards)", blobstore.Bytes(need), blobstore.Bytes(files), blobstore.Bytes(shards))
 	}
 
-	// An earlier check may already have reserved space for these files. Room excludes that space, so it is added back
-	// below.
+	// An earlier check may already have reserved space for this upload. Blobs.Room does not count reserved space as
+	// free, so the reservation is added back below.
 	admitted, _ := s.Blobs.Admitted(fresh)
 	if s.Blobs.Room()+admitted < need+promised && s.leads() {
 		s.outputs.collect() // Free the files of deleted jobs before deciding that the upload does not fit.
@@ -174,8 +176,9 @@ func (s *Store) ReserveToResume(ctx context.Context, j *cluster.Job) (release fu
 	return s.reserve(ctx, op, j.Shards)
 }
 
-// reserve checks that a quorum has disk space for the model of op, in addition to the models of all unfinished jobs.
-// The job's upload and the files in list do not count as evictable. The error is a gRPC status.
+// reserve checks that a quorum has disk space for the model of the job that op submits, in addition to the models of
+// all unfinished jobs. It does not count on evicting the job's upload, or the files in the file list with the id list.
+// The error is a gRPC status.
 //
 // Call release after proposing the operation that needs the space. Other calls of reserve block until then, so that
 // they take this operation into account.

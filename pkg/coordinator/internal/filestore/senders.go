@@ -13,9 +13,11 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// sender returns the calling user's name, and the uploads and datasets whose files the user may use without sending
-// them again. Only a file's sender and administrators may use an uploaded file. For administrators and workers, sender
-// returns the zero value, which means no restriction.
+// sender determines which stored files the calling user may use without uploading them. An uploaded file may be used
+// only by administrators and by the users who have sent it.
+//
+// The result holds the user's name, and the file lists of the user's own jobs and searches and of all named datasets.
+// For administrators and workers it is the zero value, which means no restriction.
 func (s *Store) sender(ctx context.Context) blobstore.Sender {
 	who := s.conf.User(ctx)
 	if who.Role >= secure.Admin || who.Role == secure.Worker { // Without TLS, this is true for every caller.

@@ -135,8 +135,10 @@ func shardNames(op *cluster.Submit) (names []string) {
 	return names
 }
 
-// listedShards parses a JSON data manifest and returns its shards, including the shards under "refit". It returns nil
-// if text is empty. Parsing stops at the key "fit", whose value may take megabytes.
+// listedShards parses a JSON data manifest and returns its shards. They include the shards under the key "refit", on
+// which a job with data.refit trains again at the end. It returns nil if text is empty.
+//
+// Parsing stops at the key "fit", because the preprocessing parameters under that key may take megabytes.
 func listedShards(text []byte) (shards []struct{ SHA256 string }) {
 	var refit struct{ Shards []struct{ SHA256 string } }
 	d, into := json.NewDecoder(bytes.NewReader(text)), map[json.Token]any{"shards": &shards, "refit": &refit}
@@ -150,8 +152,8 @@ func listedShards(text []byte) (shards []struct{ SHA256 string }) {
 	return append(shards, refit.Shards...)
 }
 
-// dropUnreferencedShards deletes the shards (prepared data) of the jobs that have been deleted since the previous call. It
-// keeps shards that an unfinished job also uses.
+// dropUnreferencedShards deletes the shards (prepared data) of the jobs that have been deleted or archived since the
+// previous call. It keeps shards that an unfinished job also uses.
 func (d *data) dropUnreferencedShards() {
 	named := map[string]bool{}
 	for _, j := range d.recentJobs() {

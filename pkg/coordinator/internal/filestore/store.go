@@ -109,7 +109,7 @@ type Group interface {
 
 // Workers gives access to the leader's view of the workers.
 type Workers interface {
-	// Sample returns up to n live workers that have the given labels. Successive calls return different workers.
+	// Sample returns up to n live workers that have the given labels. The choice varies from call to call.
 	Sample(n int, labels string) []cluster.Member
 	// Holders returns the workers that may have files of a job. The Address field is set only for live workers.
 	Holders(context.Context, *cluster.Job) ([]cluster.Member, error)

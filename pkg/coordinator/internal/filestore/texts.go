@@ -25,8 +25,9 @@ const (
 	maxInline = 32 << 10
 	// textBatch is the maximum number of job files and manifests in one replication request.
 	textBatch = 64
-	// textLease is the prefix of the JobId in a request to replicate job files and manifests. The jobs may not exist
-	// yet, so the field holds the name of a lease that protects the files from deletion.
+	// textLease is the prefix of the leases that protect large job files and manifests from deletion until they are
+	// committed. A replication request for these files carries the lease's name in its JobId field, because the job may
+	// not exist yet.
 	textLease = "texts/"
 )
 

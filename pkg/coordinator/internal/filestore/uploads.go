@@ -97,7 +97,8 @@ func (d *data) needs() (all []need) {
 // run copies missing data from other machines, and deletes the data of removed datasets and deleted jobs, until ctx
 // ends.
 func (d *data) run(ctx context.Context) {
-	// Until this node has applied its log up to this index, its state is outdated, and nothing may be deleted.
+	// After a restart, the node's state is outdated until it has applied the log entries that it already has. Nothing
+	// may be deleted before then.
 	known := d.conf.Group.LastIndex()
 	d.trimmed = time.Now()
 	for ctxtime.Sleep(ctx, d.CopyEvery) == nil {
@@ -191,8 +192,8 @@ func (d *data) copy(ctx context.Context, last attempt) attempt {
 		if n.shards && d.Blobs.Has(n.root) {
 			return nil
 		}
-		// Pause mirroring only for the first attempt. Otherwise the retries for lost data would keep the mirror from
-		// ever running.
+		// Pause the mirroring of uploads, so that no file is transferred twice. Do that only for the first attempt,
+		// because the endless retries for lost data would otherwise block the mirror.
 		if last.pause == 0 {
 			defer d.mirror.pause()()
 		}

@@ -1,5 +1,5 @@
 // Package hpsearch runs hyperparameter searches on a cluster. Each search is a tune.Study whose trials are ordinary
-// jobs. The same driver runs local searches in `lockstep tune`. The replicated state holds the search's request, and
+// jobs. `lockstep tune` also uses tune.Study for local searches. The replicated state holds the search's request, and
 // each trial as the JSON encoding of a tune.Trial.
 //
 // # The life of a search

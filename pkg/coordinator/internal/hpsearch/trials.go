@@ -50,7 +50,7 @@ func (d *Driver) runStudy(leading, ctx context.Context, h *cluster.Search) (err 
 	}
 	s.study = &tune.Study{Search: read.Plan, Parallel: int(request.Parallel), Job: h.Spec, Epochs: read.Epochs, EarlyStop: read.EarlyStop}
 	s.study.IsBaseline = func(settings []string) bool {
-		// Ignore the error: the trial is then validated and trained like any other.
+		// Ignore the error. The trial then does not count as the baseline, and is validated and trained like any other.
 		same, _ := d.Intake.IsBaseline(ctx, intake.Request{Job: s.baseline, Settings: settings})
 		return same
 	}
@@ -196,9 +196,11 @@ func (s *trials) submit(ctx context.Context, t tune.Trial) (string, error) {
 	}
 }
 
-// invalid reports whether a trial's own settings are the reason why check returned the error refusal. To find out, it
-// validates the baseline job again, which was valid when the search was submitted. If the baseline is now refused too,
-// the cause must be a disk, a server or the data.
+// invalid reports whether a trial's job was refused because of the trial's own settings. refusal is the error from
+// validating that job.
+//
+// To find out, invalid validates the search's baseline job again, which was valid when the search was submitted. If the
+// baseline is now refused too, the cause must be a disk, a server or the data.
 func (s *trials) invalid(ctx context.Context, t tune.Trial, refusal error) bool {
 	if status.Code(refusal) != codes.InvalidArgument || t.Baseline {
 		return false
@@ -259,8 +261,8 @@ func (s *trials) check(ctx context.Context, t tune.Trial) (*cluster.Submit, erro
 	op.Search, op.Trial, op.Owner, op.Settings = h.ID, t.Number+1, h.Owner, pathscope.RedactAll(op.Settings)
 	op.Notes = append(slices.Clip(op.Notes), t.Name()+" of search "+h.ID)
 	workers := s.Workers()
-	// Cap the job's workers only if the trial gets part of the cluster. A trial that gets all workers may also use
-	// workers that join later.
+	// If trials run in parallel, limit this trial's job to its share of the workers. Set no limit if that share is the
+	// whole cluster, so that the job can also use workers that join later.
 	if n := s.study.WorkersFor(t, workers); n < workers {
 		op.MaxWorkers = max(op.MinWorkers, min(op.MaxWorkers, n))
 	}

@@ -101,20 +101,21 @@ func (s *Service) AdmitToRestore(ctx context.Context, cert *x509.Certificate) er
 }
 
 func (s *Service) checkRevoked(cert *x509.Certificate) error {
-	// Check the revocations on every request. A restore can make a certificate acceptable and revoke it at the same
-	// time, and Run may not have closed the certificate's connection yet.
+	// Package mux closes connections whose certificate is revoked, but that is not enough. A restore can make the
+	// cluster accept a certificate and revoke it at the same time, and the connection may not have been closed yet. So
+	// check the revocations on every request.
 	if slices.ContainsFunc(s.revocations(), func(r secure.Revocation) bool { return r.Covers(cert) }) {
 		return status.Error(codes.Unavailable, secure.ErrRevoked.Error())
 	}
 	return nil
 }
 
-// Claimed is called when a coordinator of another cluster, at the address by, mistakes this node for one of its
-// members.
+// Claimed is called when a coordinator of another cluster mistakes this node for one of its members. by is that
+// coordinator's address.
 //
-// With TLS, the two then share a certificate authority. If this node is also alone and its cluster has never been used,
-// it must have lost its data and bootstrapped a new cluster by mistake. In that case Claimed makes Run return an error,
-// which stops the node.
+// With TLS, this can happen only if both clusters have the same certificate authority. If this node is also the only
+// member of a cluster that has never been used, it must have lost its data and bootstrapped a new cluster by mistake.
+// In that case Claimed makes Run return an error, which stops the node.
 func (s *Service) Claimed(by string) {
 	if !s.conf.Security.Enabled() || len(s.conf.Group.Members()) > 1 || !s.conf.Leads() {
 		return

@@ -1,9 +1,9 @@
 // Package jobcheck validates a submitted job, and builds the command that queues it.
 //
 // A check parses the job file strictly, fills in its defaults, encodes the training data as shards with a manifest, and
-// fits the network to the records. All problems are reported together, with line and column. The user's machine has
-// already pinned any pretrained models, and the check fills in the defaults that depend on the data, so workers receive
-// a complete job.
+// sizes the network's input and output for that data. All problems are reported together, with line and column. The
+// user's machine has already pinned any pretrained model to a specific commit, and the check fills in the defaults that
+// depend on the data, so workers receive a complete job.
 //
 // The coordinator never parses what users send. Package intake does that work in a child process, with limits on its
 // memory and on its time without progress, so that bad input cannot harm the coordinator. This package locates the

@@ -61,8 +61,9 @@ func (c *Checker) receiveNamed(ctx context.Context, r *pb.SubmitRequest, head in
 	return op, nil
 }
 
-// joinWeights adds a job's uploaded weights to the files under r.DataRoot, and updates r to refer to them. sent is the
-// data root of the upload that contains the weights.
+// joinWeights adds a job's uploaded initial weights to the files of its named dataset. It replaces r.DataRoot with a
+// file list that contains both, and overrides the job's paths to the weights accordingly. files maps each job field to
+// the weights that it refers to, and sent is the id of the upload that contains them.
 func joinWeights(ctx context.Context, store *filestore.Store, files map[string]string, sent string, r *pb.SubmitRequest) (err error) {
 	if err := store.FetchOwn(ctx, sent); err != nil {
 		return err

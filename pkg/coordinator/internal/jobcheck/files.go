@@ -79,7 +79,7 @@ func (c *Checker) checkFiles(ctx context.Context, r *pb.SubmitRequest, files int
 // NewEncoders returns a pool of the idle workers that have the required labels. The caller must close the pool.
 func (c *Checker) NewEncoders(ctx context.Context, required string) *encoders.Pool {
 	free := func() []*pb.Hello {
-		// Workers that share the cache run on the leader's own cores, so their help would not speed anything up.
+		// With SharedCache, the workers run on the leader's own machine, so their help would not speed anything up.
 		if workers := c.Workers(); workers != nil && !c.SharedCache {
 			return workers.Free(required)
 		}

@@ -172,12 +172,13 @@ func (t *Tracker) Report(worker string, j *cluster.Job, m *pb.Progress) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	p := t.liveLocked(j)
-	// Any report resets the stall timeout, even from a worker that is finishing its last step before leaving the job,
-	// because the current workers wait for that step.
+	// Any report resets the stall timeout. That includes a report from a worker that is leaving the job and finishing
+	// its last step, because the current workers wait for that step.
 	p.reported = time.Now()
 	current := m.Generation == j.Generation && j.Member(worker) != nil
-	// The last points from the job's previous set of workers may arrive after the next set has started. They are still
-	// valid: a rollback would have changed the job's key, and the report would not have reached this job.
+	// Per-step metrics from the job's previous set of workers may arrive after the next set has started, and are still
+	// valid. They cannot be from before a rollback, because a rollback changes the key by which reports identify the
+	// job.
 	if current || m.Generation < j.Generation {
 		for _, point := range m.Points {
 			p.steps.add(point, j.Callbacks.WithLosses)
@@ -196,8 +197,9 @@ func (t *Tracker) Report(worker string, j *cluster.Job, m *pb.Progress) {
 	if _, waits := t.Clients.Wait(j, p.reported); waits {
 		p.rate = 0 // The job is blocked on its client, but workers keep reporting the throughput of their last step.
 	}
-	// The job's workers are at most one step apart, so all of them have at least the state of the previous step. Record
-	// that while holding the lock, so that the scheduler has this information before the new position can be committed.
+	// The job's workers are at most one step apart, so each of them has at least the training state of the step before
+	// the reported one. Record that while holding the lock, so that the scheduler learns it before the reported
+	// position can be committed.
 	t.Workers.MembersHold(j, cursor.Back(j.StepsPerEpoch))
 	t.State.Notify()
 }

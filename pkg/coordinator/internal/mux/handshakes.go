@@ -18,8 +18,9 @@ const (
 	handshakeQueueTimeout = 1500 * time.Millisecond
 )
 
-// Congested reports whether any client is queued for its TLS handshake, or was refused after the given time. It covers
-// the queue of other clients as well as the workers' queue, because workers of release 0.4 and older wait there.
+// Congested reports whether any client is queued for its TLS handshake, or was refused after the given time. It checks
+// both the workers' queue and the queue for other clients, because workers of release 0.4 and older end up in the
+// latter.
 func (m *Mux) Congested(after time.Time) bool {
 	return m.workers.Congested(after) || m.others.Congested(after)
 }

@@ -63,7 +63,7 @@ func (c *ackingConn) Read(b []byte) (int, error) {
 // frameTracker parses a stream of HTTP/2 frames just enough to find the points at which another frame may be inserted.
 type frameTracker struct {
 	header    [frameHeaderBytes]byte
-	have      int  // have is the number of bytes of header that are filled.
+	have      int  // have is how many bytes of the next frame's header have been seen so far.
 	payload   int  // payload is the number of payload bytes that remain in the current frame.
 	continued bool // continued is true if the next frame must be a CONTINUATION of this frame's headers.
 }

@@ -109,8 +109,9 @@ func describeWorkers(u cluster.Usable, probe linkProbe) *survey.Cluster {
 	return &c
 }
 
-// coreSpeeds returns each worker's speed per core, fastest first, as if every worker had the given number of cores. It
-// compares step times from the cost model, because speed does not grow linearly with the number of threads.
+// coreSpeeds returns, for each worker, the speed per core that a machine with the given number of cores would need in
+// order to match that worker. The result is sorted with the fastest first. It compares step times from the cost model,
+// because speed does not grow linearly with the number of threads.
 func coreSpeeds(workers []cluster.Worker, cores int) (speeds []float64) {
 	seconds := func(speed float64, threads int) float64 {
 		return cost.Job{Lanes: 1, Forward: 1e12}.Step([]cost.Worker{{Speed: speed, Threads: threads}}, cost.Link{}).Compute

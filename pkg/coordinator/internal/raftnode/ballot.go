@@ -47,8 +47,8 @@ type position struct{ term, index uint64 }
 // empty reports whether the log contains nothing beyond the initial bootstrap entry.
 func (p position) empty() bool { return p.index <= 1 }
 
-// supports reports whether this node may vote for a candidate whose log ends at the given position. An empty candidate
-// means this node itself.
+// supports reports whether this node may vote for a candidate whose log ends at the given position. candidate is the
+// candidate's id, or "" if this node is itself the candidate.
 func (b *ballot) supports(candidate string, log position) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -68,9 +68,11 @@ func (n *Node) noteFormer(group []raft.Server) error {
 	return errors.Join(n.store.Set([]byte(formerKey), ids), n.store.Set([]byte(supersededKey), nil), n.store.Set([]byte(removedKey), nil))
 }
 
-// forgot reports whether a refused peer is one of the members that this node left out in ForgetOthers. A new member may
-// have reused the peer's id. To rule that out, this node needs the current membership, so forgot returns false while
-// there is no leader.
+// forgot reports whether a peer that was refused is one of the members that this node left out when it recovered with
+// ForgetOthers.
+//
+// A new member may have been added under the same id since then. Ruling that out requires an up-to-date list of
+// members, so forgot returns false while there is no leader.
 func (n *Node) forgot(g greeting) bool {
 	ids, _ := n.store.Get([]byte(formerKey)) // Ignore the error: the peer is then refused without being told to stop.
 	if g.id == "" || g.cluster == "" || g.cluster != n.network.Cluster() || !slices.Contains(strings.Split(string(ids), "\n"), g.id) || n.LeaderAddress() == "" {

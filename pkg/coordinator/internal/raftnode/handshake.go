@@ -136,13 +136,14 @@ func (n *Node) Admit(conn net.Conn) (peer string, err error) {
 
 // check decides whether to accept a connecting peer, and returns the response code.
 //
-// It may have to accept a peer that is not in this node's list of members, because that list can be older than the
-// current leader. A new node may have an old snapshot, and a member may have been down while others were added.
+// It may have to accept a peer that is missing from this node's list of members, because the current leader may have
+// joined the group without this node's knowledge. That happens if this node was down at the time, or if it is new and
+// has only an old snapshot.
 func (n *Node) check(g greeting) byte {
 	known, own := n.Members(), n.network.Cluster()
 	identified, given := own != "" && g.cluster != "", n.conf.Peers[g.id] == g.address
-	// A member that was down when it was removed still tries to connect. It must not be mistaken for a new member with
-	// the same id, and get that member's vote.
+	// A member that was removed while it was down still tries to connect. If a new member has reused its id, the former
+	// member must not be mistaken for the new one, or it would vote in the new member's place.
 	former := !g.moved && n.members.removed(g.id, g.address)
 	switch {
 	case g.address == "":

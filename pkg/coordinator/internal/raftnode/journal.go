@@ -36,7 +36,7 @@ type journal struct {
 	size    int64      // size is the file offset at which the last complete record ends.
 	closed  bool
 
-	mu      sync.RWMutex // mu guards the fields below. Changing them requires the lock writing too.
+	mu      sync.RWMutex // mu guards the fields below. Reading them requires mu, and changing them requires both mutexes.
 	entries map[uint64][]byte
 	vars    map[string][]byte
 	first   uint64 // the lowest index in entries; 0 if there is none

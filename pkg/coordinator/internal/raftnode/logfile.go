@@ -145,8 +145,10 @@ func create(path string, noSync bool, open func(string, bool) (database, error),
 }
 
 // WatchLock blocks until another coordinator takes over the data directory, and then returns an error. It returns nil
-// when ctx ends, or immediately if the file system has locks. A takeover is possible only without file locks, after
-// this process has been stalled for half a minute.
+// when ctx ends.
+//
+// A takeover is possible only if the directory is protected by a lease instead of a file lock, and only after this
+// process has been stalled for half a minute. With a file lock, WatchLock returns nil immediately.
 func (n *Node) WatchLock(ctx context.Context) error {
 	if n.store.lease == nil {
 		return nil

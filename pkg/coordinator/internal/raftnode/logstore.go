@@ -25,7 +25,8 @@ type logStore struct {
 	dir  string
 	db   database
 	lock io.Closer // lock keeps other coordinators out of dir.
-	// lease is the same object as lock if a lease is used in place of a file lock. Otherwise it is nil.
+	// lease is set on a file system without file locks, where a lease protects dir instead. It is then the same object
+	// as lock.
 	lease       *filelock.Lease
 	quit        chan struct{}         // closed when Raft is about to stop
 	failed      atomic.Pointer[error] // the last write's error; nil if it succeeded

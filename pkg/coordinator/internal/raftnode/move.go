@@ -26,8 +26,8 @@ func (n *Node) TrackAddresses(ctx context.Context) {
 			n.members.save(n.store)
 		}
 		if n.follows() {
-			// This node has caught up with the leader, so it no longer matters whether its own data were outdated.
-			// Clear that flag. After an error, the next round tries again.
+			// This node has caught up with a leader, whose state is authoritative. If the node had recorded that its
+			// own data were rolled back, clear that record. Ignore the error: the next round tries again.
 			_ = n.Returned(func(string) error { return nil })
 		}
 		if len(members) > 1 {

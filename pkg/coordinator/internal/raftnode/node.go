@@ -165,8 +165,8 @@ func (n *Node) raftConfig() *raft.Config {
 	conf.LocalID = raft.ServerID(n.conf.ID)
 	conf.HeartbeatTimeout = n.conf.ElectionTimeout
 	conf.ElectionTimeout = campaignFactor * n.conf.ElectionTimeout
-	// This is the longest lease that Raft allows, with a margin because campaign shortens the heartbeat timeout
-	// slightly.
+	// Use the longest leader lease that Raft allows, which is the heartbeat timeout. Subtract a margin, because
+	// Node.campaign later shortens the heartbeat timeout slightly.
 	conf.LeaderLeaseTimeout = n.conf.ElectionTimeout - time.Millisecond
 	// CommitTimeout determines how soon an idle follower learns that an entry is committed.
 	conf.CommitTimeout = 100 * time.Millisecond

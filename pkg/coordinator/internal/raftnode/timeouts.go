@@ -29,9 +29,9 @@ const campaignFactor = 2
 // election timeout therefore grows with the disk's write latency.
 const (
 	writesPerElection = 10
-	// maxTimeoutFactor limits how much the election timeout may grow after startup. Raft cannot change the leader's
-	// lease timeout while it runs. With a larger factor, the interval between heartbeats plus MaxRoundTrip would exceed
-	// that lease.
+	// maxTimeoutFactor limits the factor by which the election timeout may grow after startup. A longer timeout also
+	// lengthens the interval between heartbeats, but Raft cannot change the leader's lease timeout while it runs. With
+	// a larger factor, that interval plus MaxRoundTrip would exceed the lease, and the leader would step down.
 	maxTimeoutFactor = 2
 	adaptInterval    = time.Second
 	probeWrites      = 3 // probeWrites is the number of writes that measure the disk's latency at startup.

@@ -50,8 +50,9 @@ func (t transport) Close() error {
 	return t.NetworkTransport.Close()
 }
 
-// RequestVote implements raft.Transport. A node with a newly created log asks for votes only if it may safely vote for
-// itself. In that case its log is as complete as any other, so its voting restrictions end.
+// RequestVote implements raft.Transport. A node with a newly created log may have lost committed entries, so it asks
+// for votes only if it may safely vote for itself (see ballot). Its log is then at least as complete as the other
+// members' logs, so its voting restrictions end.
 func (t transport) RequestVote(id raft.ServerID, to raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
 	log := position{args.LastLogTerm, args.LastLogIndex}
 	if log.empty() && t.ballot.exists() || !t.ballot.supports("", log) {
@@ -61,8 +62,8 @@ func (t transport) RequestVote(id raft.ServerID, to raft.ServerAddress, args *ra
 	return t.NetworkTransport.RequestVote(id, to, args, resp)
 }
 
-// AppendEntries sends at most maxBatch bytes of the entries. It truncates args.Entries to the entries that it sends, so
-// that Raft continues with the remaining ones.
+// AppendEntries sends as many of the entries as fit into maxBatch bytes, but at least one. It truncates args.Entries to
+// the entries that it sends, so that Raft continues with the remaining ones.
 func (t transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	args.Entries = firstBatch(args.Entries)
 	return t.NetworkTransport.AppendEntries(id, to, args, resp)

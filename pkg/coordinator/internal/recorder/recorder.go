@@ -251,7 +251,8 @@ func (r *Recorder) describe(ctx context.Context, run *runs.Recorder) error {
 	}
 	d, err := pb.NewHistoryClient(conn).Describe(ctx, &pb.DescribeRequest{JobId: run.ID()})
 	if err != nil {
-		// The job was deleted, or this node is shutting down. The run is still worth keeping without the description.
+		// The run is still worth keeping without the description. The usual cause is that the job was deleted, or that
+		// this node is shutting down.
 		return nil
 	}
 	return run.Describe(d)

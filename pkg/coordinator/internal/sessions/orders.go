@@ -19,7 +19,7 @@ type Dispatcher struct {
 	propose func(cluster.Op) (job string, err error)
 
 	texts   assignedTexts
-	cleaned string // is the key of the last deleted job that cleanLocked has handled
+	cleaned string // cleaned is the key of the last deleted job that cleanLocked has handled.
 }
 
 // NewDispatcher returns a Dispatcher for the sessions in t. loadJob returns a job with its large job file and manifests
@@ -84,9 +84,10 @@ func (d *Dispatcher) SendOrders() {
 	}
 }
 
-// cleanLocked makes sure that some worker cleans up after each newly deleted job, because external copies of the job's
-// checkpoints may remain. If no connected worker holds files of the job, cleanLocked marks an arbitrary worker as a
-// holder, so that deleteLocked sends that worker the order to delete.
+// cleanLocked makes sure that some worker cleans up after each newly deleted job. That is needed even if no connected
+// worker has files of the job, because copies of its checkpoints may remain in external storage. In that case
+// cleanLocked records an arbitrary worker as having the job's files, so that deleteLocked sends that worker the order
+// to delete them.
 func (d *Dispatcher) cleanLocked(deleted []string) {
 	if len(deleted) == 0 || deleted[len(deleted)-1] == d.cleaned {
 		return
@@ -188,8 +189,8 @@ func (d *Dispatcher) orderLocked(s *session, want workerRole, jobs map[string]*c
 	s.sendLocked(&pb.ConnectResponse{Message: &pb.ConnectResponse_Assignment{Assignment: a}})
 }
 
-// newcomersLocked returns the connected workers that have been invited to join j, in the order of their invitations.
-// The list ends with the worker last.
+// newcomersLocked returns the connected workers that have been invited to join the job j, in the order of their
+// invitations. The list stops after the worker whose id is last.
 func (d *Dispatcher) newcomersLocked(j *cluster.Job, last string) (all []*pb.Member) {
 	for _, i := range slices.SortedFunc(slices.Values(j.Invited), func(a, b cluster.Invitation) int {
 		return cmp.Or(a.At.Compare(b.At), cmp.Compare(a.Worker, b.Worker))
@@ -217,8 +218,8 @@ func (s *session) keepsLocked(j *cluster.Job) bool {
 // releaseLocked orders the worker to leave a job. The worker drops the training state from memory and keeps only its
 // checkpoints on disk.
 //
-// Only the checkpoints that the worker reported in this session count. The job's own list may include checkpoints on a
-// disk that the worker has since lost.
+// From then on, the leader assumes that the worker has only the checkpoints that it reported in this session. The job's
+// record may list more, but those may have been on a disk that the worker has since lost.
 func (s *session) releaseLocked(key string, j *cluster.Job) {
 	// Do not reword the reasons: workers of release 0.8 parse them.
 	release := &pb.Release{JobId: key, Generation: math.MaxUint64, Reason: "no such job", Ended: true}

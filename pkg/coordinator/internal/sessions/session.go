@@ -39,14 +39,18 @@ type session struct {
 	// leaving is true if the worker is shutting down, and only reports the work that it is finishing. Only the
 	// receiving goroutine sets it.
 	leaving bool
-	// stopped identifies the worker's last process (incarnation) that announced its shutdown. It carries over from
-	// earlier sessions.
-	stopped      string
-	opened       time.Time
-	heartbeat    time.Duration // the heartbeat interval that was sent to the worker
-	minTTL       time.Duration // raises Config.WorkerTTL for a worker that runs at low priority
-	seen         time.Time     // when the worker's last message arrived
-	busy         bool          // true while the last message is being handled, so that later messages are not read
+	// stopped is the incarnation (the id of one worker process) with which this worker last announced that it was
+	// shutting down. It carries over from the worker's earlier sessions.
+	stopped   string
+	opened    time.Time
+	heartbeat time.Duration // the heartbeat interval that was sent to the worker
+	// minTTL is a lower bound for this worker's timeout. It exceeds Config.WorkerTTL only for a worker that runs at low
+	// priority.
+	minTTL time.Duration
+	seen   time.Time // when the worker's last message arrived
+	// busy is true while the worker's last message is being handled. Later messages are not read meanwhile, so the
+	// worker must not time out.
+	busy         bool
 	left         time.Time
 	throughput   cluster.Pace
 	throughputAt time.Time

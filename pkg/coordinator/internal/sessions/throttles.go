@@ -24,8 +24,8 @@ func NewThrottles() Throttles {
 	return Throttles{sessions: throttle.New(16), checks: throttle.New(16), rechecks: throttle.New(4)}
 }
 
-// arrivals detects bursts of connecting workers. It records when the most recent sessions were opened, newest first.
-// Its length equals the number of workers that a coordinator admits concurrently.
+// arrivals detects bursts of connecting workers. The array last holds the times at which the most recent sessions were
+// opened, newest first. It has one entry for each worker that a coordinator can admit concurrently.
 type arrivals struct {
 	last      [16]time.Time
 	lastBurst time.Time // the last time that all entries of last fell within one second

@@ -20,7 +20,8 @@ const (
 // View describes the live workers as input for the scheduler, cluster.Plan. jobs must list all unarchived jobs. The
 // caller fills in the view's remaining fields, which are the settings and Clients.
 func (t *Table) View(jobs []*cluster.Job, now time.Time) cluster.View {
-	// slow maps the id of a job with slow steps to the time for which its measurements stay valid.
+	// slow maps the id of a job to how long its measurements stay valid. It holds only the jobs whose steps are so slow
+	// that this exceeds ThroughputTTL.
 	slow := map[string]time.Duration{}
 	for _, j := range jobs {
 		if ttl := throughputSteps * j.Timing.Step(); ttl > ThroughputTTL {

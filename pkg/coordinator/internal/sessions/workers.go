@@ -53,8 +53,8 @@ func (t *Table) List() []*pb.Worker {
 	return slices.SortedFunc(maps.Values(all), func(a, b *pb.Worker) int { return cmp.Compare(a.Id, b.Id) })
 }
 
-// addWork fills in j's id and lanes for the workers in all that j uses. It also marks a drained worker as still
-// draining if j needs that worker.
+// addWork updates the listed workers that the job j uses: it fills in the job's id and each worker's lanes (slices of
+// the batch). A drained worker that the job still needs is marked as draining.
 func addWork(all map[string]*pb.Worker, j *cluster.Job) {
 	needs := func(id, job string, lanes []int32) {
 		if w := all[id]; w != nil {

@@ -24,7 +24,8 @@ func (s *Service) describeCall(ctx context.Context, r *pb.SubmitRequest, op *clu
 	op.Follows = cluster.Follows{Job: convert.Truncate(r.Follows.GetReference()), Epochs: r.Follows.GetEpochs(), Steps: r.Follows.GetSteps()}
 	op.AttachKey = calls.Key(r.AttachKey)
 	op.Call = cluster.Call{Leased: r.WantsLease, Digest: calls.Key(r.CallDigest), Scale: convert.Truncate(r.ScaleOverride)}
-	// Ignore the error: the call is only an attempt to raise the log version, so that Trim has less to clear.
+	// CanQueue is called only because it tries to raise the cluster's log version, so its error is ignored. Trim then
+	// clears the fields that the log version still does not support.
 	_ = s.Checker.CanQueue(ctx, op)
 	s.State.Read(func(s *cluster.State) { s.Trim(op) })
 

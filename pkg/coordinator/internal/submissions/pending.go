@@ -89,8 +89,8 @@ func (s *pendingServer) Announce(ctx context.Context, r *pb.AnnounceRequest) (_ 
 		return nil, cancelledError(u)
 	case u != nil && !u.Phase.Ended():
 		return &pb.AnnounceResponse{Listed: true, Preparing: u.Phase == cluster.Preparing}, nil
-	// This heartbeat has no job file. The response shows that the job is not listed, so the client includes the file
-	// next time.
+	// The job is not listed, and this heartbeat lacks the job file that is needed to list it. The empty response makes
+	// the client include the job file in its next heartbeat.
 	case len(r.Job.JobYaml) == 0:
 		return &pb.AnnounceResponse{}, nil
 	}
@@ -100,7 +100,8 @@ func (s *pendingServer) Announce(ctx context.Context, r *pb.AnnounceRequest) (_ 
 	m.requests.change(key, func(q *request) { droppedUpload = q.droppedUpload })
 	if droppedUpload != "" {
 		_, err := m.admitUpload(ctx, r.Job, droppedUpload, true)
-		// The RPC was canceled. Keep droppedUpload, so that the next heartbeat tries again.
+		// If the RPC was canceled, leave the record of the dropped upload in place, so that the next heartbeat tries
+		// again.
 		if err != nil && ctx.Err() != nil {
 			return nil, err
 		}
@@ -168,8 +169,8 @@ func (s *pendingServer) Withdraw(ctx context.Context, r *pb.WithdrawRequest) (*p
 	return &pb.WithdrawResponse{}, nil
 }
 
-// End cancels the submission with the given id on behalf of the calling user, or deletes it if to is empty. It returns
-// nil if there is no such submission.
+// End ends the submission with the given id on behalf of the calling user. The phase to is cluster.Cancelled to cancel
+// the submission, or empty to delete it. End returns nil if there is no such submission.
 func (s *Service) End(ctx context.Context, id string, to cluster.Phase) (*cluster.Submission, error) {
 	for {
 		m, u := s.Leading(), s.State.SubmissionByID(id)

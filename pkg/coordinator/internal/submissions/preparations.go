@@ -187,8 +187,8 @@ func (m *Manager) finish(ctx context.Context, u *cluster.Submission, p *preparat
 		p.err = m.Status(replica.ErrNotLeading)
 	case now != nil && now.Phase == cluster.Cancelled:
 		p.answer, p.err = nil, cancelledError(now)
-	// The submission was withdrawn. Return Unavailable, so that a retry that has just joined this preparation starts
-	// over.
+	// The preparation was canceled because the submission was withdrawn. A retried Submit RPC may have just begun to
+	// wait for this preparation. The code Unavailable makes its client start over.
 	case p.err != nil && ctx.Err() != nil:
 		p.err = status.Error(codes.Unavailable, "the submission was withdrawn")
 	case now == nil: // The job was queued, which removed its submission.
@@ -239,8 +239,8 @@ func cancelledError(u *cluster.Submission) error {
 	return status.Errorf(codes.FailedPrecondition, "%s was cancelled before it was queued", u.ID)
 }
 
-// endSubmission moves a submission to the phase to, or deletes it if to is empty, and cancels its preparation. ended is
-// false if the submission had already left the phase u.Phase.
+// endSubmission ends a submission, and cancels its preparation. The parameter to is the submission's final phase, or
+// empty to delete the submission. The result ended is false if the submission's phase had changed since u was read.
 func (m *Manager) endSubmission(u *cluster.Submission, to cluster.Phase, why string) (ended bool, err error) {
 	id, err := m.Propose(endCommand(u, to, why))
 	if id == "" || u.Phase.Ended() {

@@ -46,8 +46,9 @@ func (s *Service) admitUpload(ctx context.Context, r *pb.SubmitRequest, id strin
 			return jobcheck.Refusal(err)
 		}
 
-		// Ample lets a client skip reading its tables to measure their size. Only clients that send this form of
-		// request do such reading.
+		// Some clients read their tables to estimate the size of the prepared data. They can skip that if the response
+		// reports ample disk space. Compute Ample only for these clients: they send a job file and a stored file list,
+		// and have no estimate yet.
 		mayCount := r.Upload == nil && len(r.JobYaml) > 0 && r.TableBytes == 0
 		answer.Ample = mayCount && s.Files.HasAmpleRoom(ctx, id)
 		if announced {
@@ -70,9 +71,11 @@ func (s *Service) ownList(ctx context.Context, r *pb.SubmitRequest) (string, err
 	return r.DataRoot, s.Files.CheckOwnList(ctx, r.DataRoot)
 }
 
-// AdmitOnFollower is a gRPC interceptor that makes a follower reserve disk space for an upload after the leader has
-// accepted the CheckRoom request. It applies to uploads that have no submission in the replicated state, because only
-// the follower that receives their files can see them arrive.
+// AdmitOnFollower is a gRPC interceptor for CheckRoom requests that a follower forwards. Once the leader has accepted
+// the request, the follower reserves disk space for the upload too.
+//
+// This is needed only for uploads without a submission in the replicated state. Their files go to this follower, and no
+// other node sees them arrive.
 func (s *Service) AdmitOnFollower(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 	answer, err := handler(ctx, req)
 	if r, ok := req.(*pb.SubmitRequest); ok && err == nil && info.FullMethod == pb.Uploads_CheckRoom_FullMethodName && s.Leading() == nil {

@@ -36,8 +36,8 @@ func (t *Throttle) Acquire(ctx context.Context) (release func(), err error) {
 	return t.acquire(ctx, nil)
 }
 
-// TryAcquire is like Acquire, but returns ErrBusy if no slot becomes free within the duration patience. Use it for
-// peers that would time out anyway.
+// TryAcquire is like Acquire, but waits for a slot no longer than patience, and then returns ErrBusy. Use it on behalf
+// of peers that would time out during a longer wait.
 func (t *Throttle) TryAcquire(ctx context.Context, patience time.Duration) (release func(), err error) {
 	late := time.NewTimer(patience)
 	defer late.Stop()

@@ -102,8 +102,11 @@ func (l *Loop) begin(timeout time.Duration) {
 	l.timeout, l.idle = timeout, 0
 }
 
-// overdue adds passed to the time for which the loop has made no progress. It returns that total if it exceeds the
-// loop's timeout, and otherwise 0.
+// overdue adds the elapsed time, passed, to the time for which the loop has made no progress. It returns that total if
+// it exceeds the loop's timeout, and otherwise 0.
+//
+// The timeout is doubled the given number of times. applied is true if the replicated state has changed since the last
+// check, which counts as progress for a loop that is waiting for Raft.
 func (l *Loop) overdue(passed time.Duration, applied bool, doublings int) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
