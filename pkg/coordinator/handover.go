@@ -67,8 +67,7 @@ func retire(ctx context.Context, conf Config, left *raftnode.LeftOut) error {
 }
 
 // handOver sends this coordinator's state to the surviving coordinator at address, followed by the models that the
-// survivor lacks. On failure, the result only lists the ids of the jobs whose models may exist nowhere but on this
-// machine.
+// survivor lacks. On failure, it also returns the ids of the jobs whose models may exist only on this machine.
 func (f *former) handOver(ctx context.Context, address string) (only []string, err error) {
 	models := map[string]*cluster.Job{}
 	for _, j := range slices.Backward(f.state.Jobs()) {

@@ -104,7 +104,7 @@ func (s *Store) wanted() (all []wanted) {
 // Backlog returns what this node still has to copy from the other coordinators, or nil if it has everything. To notice
 // deleted files, it lists the files on disk unless there are too many. It does not read their content.
 func (s *Store) Backlog() *pb.Backlog {
-	// Listing more files than this would delay the response. For larger stores, the periodic check in Run has to do.
+	// Listing more files than this would delay the response. A larger store is inspected only periodically, by Run.
 	const maxInspected = 100_000
 
 	if s.Blobs.Count() <= maxInspected {
