@@ -36,9 +36,11 @@ const (
 	envPrefix = "LOCKSTEP_"
 )
 
-// Bind adds the flag --config to root and all its subcommands. Before any of them
-// runs, flags are set from the environment and the file. lookup is os.LookupEnv
-// except in tests. Subcommands must not set PersistentPreRunE themselves.
+// Bind adds the flag --config to root and all its subcommands. Before a command runs, the flags that are missing from
+// the command line are set from the environment and from the configuration file. The lookup function reads environment
+// variables, and is os.LookupEnv except in tests.
+//
+// Subcommands must not set PersistentPreRunE themselves, because that would replace the hook that Bind installs.
 func Bind(root *cobra.Command, lookup func(string) (string, bool)) {
 	root.PersistentFlags().String(flagName, "", "YAML file with values for flags (also "+Env(flagName)+")")
 	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error {
@@ -51,7 +53,8 @@ func Env(flag string) string {
 	return envPrefix + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
 }
 
-// Setting returns the name of a flag in the environment and in files.
+// Setting returns the name under which a flag is looked up in the environment and in configuration files. This is the
+// flag's own name unless [Rename] has changed it.
 func Setting(f *pflag.Flag) string {
 	if name := f.Annotations[renamed]; len(name) > 0 {
 		return name[0]
@@ -59,12 +62,14 @@ func Setting(f *pflag.Flag) string {
 	return f.Name
 }
 
-// renamed is the annotation of flags for which Rename was called.
+// renamed is the key of the flag annotation in which Rename stores a flag's name for the environment and configuration
+// files.
 const renamed = "lockstep-setting"
 
-// Rename gives a flag another name in the environment and in files, because its own name means
-// something else there for other commands. Its own name still counts where the value fits the flag,
-// and is ignored otherwise.
+// Rename gives a flag a different name in the environment and in configuration files. Use it when another command has a
+// flag with the same name but a different meaning, because all commands share the variables and files.
+//
+// A setting under the flag's original name is still used if its value is valid for the flag, and is ignored otherwise.
 func Rename(f *pflag.Flag, name string) {
 	if f.Annotations == nil {
 		f.Annotations = map[string][]string{}
@@ -72,13 +77,14 @@ func Rename(f *pflag.Flag, name string) {
 	f.Annotations[renamed] = []string{name}
 }
 
-// Alias adds an old name of a flag, which help does not show. It also works in the environment and in files.
+// Alias adds a hidden alias, so that a flag's former name keeps working on the command line, in the environment and in
+// configuration files.
 func Alias(flags *pflag.FlagSet, old, name string) {
 	f := flags.Lookup(name)
 	flags.AddFlag(&pflag.Flag{Name: old, Value: alias{f.Value, f}, Hidden: true})
 }
 
-// alias is the value of an old name.
+// alias is the pflag.Value of a flag's former name. Setting it sets the flag under its current name.
 type alias struct {
 	pflag.Value
 	of *pflag.Flag
@@ -89,7 +95,7 @@ func (a alias) Set(value string) error {
 	return a.Value.Set(value)
 }
 
-// isSet reports whether a source has set a flag under any of its names.
+// isSet reports whether a flag has been given a value, under its current name or an alias.
 func isSet(f *pflag.Flag) bool {
 	if a, ok := f.Value.(alias); ok {
 		f = a.of
@@ -97,7 +103,7 @@ func isSet(f *pflag.Flag) bool {
 	return f.Changed
 }
 
-// AliasOf returns the name of the flag for which f is an old name, or "".
+// AliasOf returns the current name of the flag if f was added by [Alias]. Otherwise it returns "".
 func AliasOf(f *pflag.Flag) string {
 	if a, ok := f.Value.(alias); ok {
 		return a.of.Name
@@ -105,8 +111,8 @@ func AliasOf(f *pflag.Flag) string {
 	return ""
 }
 
-// apply sets the flags of cmd that the command line did not set. It reports all
-// problems at once.
+// apply sets the flags that are missing from the command line, first from the environment and then from the
+// configuration file. It reports all problems at once.
 func apply(root, cmd *cobra.Command, lookup func(string) (string, bool)) error {
 	var errs []error
 	cmd.Flags().Visit(func(f *pflag.Flag) { note(f, Origin{Source: CommandLine, Name: "--" + f.Name}) })
@@ -135,12 +141,13 @@ func apply(root, cmd *cobra.Command, lookup func(string) (string, bool)) error {
 	return errors.Join(append(errs, fromFile(root, cmd, path, source))...)
 }
 
-// ApplyFile sets the flags of cmd that are still unset from a further file.
+// ApplyFile sets the command's remaining unset flags from an additional configuration file. The source argument is the
+// file's content, and path is used in error messages.
 func ApplyFile(cmd *cobra.Command, path string, source []byte) error {
 	return fromFile(cmd.Root(), cmd, path, source)
 }
 
-// fromFile sets the flags that neither the command line nor the environment set.
+// fromFile sets the flags that are still unset from the content of a configuration file.
 func fromFile(root, cmd *cobra.Command, path string, source []byte) error {
 	settings, err := parse(path, source)
 	if err != nil {
@@ -156,6 +163,8 @@ func fromFile(root, cmd *cobra.Command, path string, source []byte) error {
 		case s.key == flagName || s.key == "help" || !slices.Contains(known, s.key):
 			errs = append(errs, fmt.Errorf("%s: unknown key %q%s", s.at, s.key, suggest.DidYouMean(s.key, known)))
 		case f == nil && old != nil && !old.Changed:
+			// The key is the original name of a renamed flag. It applies only if the file does not also have the flag's
+			// new name.
 			if !slices.ContainsFunc(settings, func(o setting) bool { return o.key == Setting(old) }) {
 				setIfFits(cmd.Flags(), old, s.values, s.origin())
 			}
@@ -170,17 +179,18 @@ func fromFile(root, cmd *cobra.Command, path string, source []byte) error {
 	return errors.Join(errs...)
 }
 
-// setIfFits gives a flag a value that may be meant for a flag of another command.
+// setIfFits sets a flag if the value is valid for it. An invalid value is not an error, because the setting may be
+// intended for another command's flag of the same name.
 func setIfFits(flags *pflag.FlagSet, f *pflag.Flag, values []string, o Origin) {
 	if set(flags, f, values) != nil {
-		_ = f.Value.Set(f.DefValue) // some flags keep a part of a wrong value
+		_ = f.Value.Set(f.DefValue) // Restore the default, because some flag types keep part of a value that they reject.
 		return
 	}
 	o.Borrowed = true
 	note(f, o)
 }
 
-// set gives a flag its value; a flag that is not a list takes exactly one.
+// set assigns values to a flag. A flag that is neither a list nor a map requires exactly one value.
 func set(flags *pflag.FlagSet, f *pflag.Flag, values []string) error {
 	list, isList := f.Value.(pflag.SliceValue)
 	isMap := f.Value.Type() == mapType

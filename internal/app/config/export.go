@@ -13,11 +13,13 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/yamltext"
 )
 
-// How the value of a flag reaches another process: as arguments, or in a file.
+// This file converts flag values back to text, so that they can be passed to another process as arguments or in a
+// configuration file.
 
 const mapType = "stringToString"
 
-// Values returns the value of a flag as text: one string, or one for each item of a list or pair of a mapping.
+// Values returns a flag's value as text. A list has one string per item, a map has one name=value string per entry, and
+// any other flag has a single string.
 func Values(f *pflag.Flag) []string {
 	if list, ok := f.Value.(pflag.SliceValue); ok {
 		return list.GetSlice()
@@ -26,12 +28,13 @@ func Values(f *pflag.Flag) []string {
 	if f.Value.Type() != mapType {
 		return []string{text}
 	}
-	pairs, _ := csv.NewReader(strings.NewReader(text[1 : len(text)-1])).Read() // pflag has written it; it may be empty
+	// pflag formats a map as CSV in brackets. Ignore the error, which only means that the map is empty.
+	pairs, _ := csv.NewReader(strings.NewReader(text[1 : len(text)-1])).Read()
 	slices.Sort(pairs)
 	return pairs
 }
 
-// Args returns the arguments that give a flag of the same name and type the value of f.
+// Args returns the command-line arguments that pass the flag's current value on to another process.
 func Args(f *pflag.Flag) (args []string) {
 	for _, value := range Values(f) {
 		if kind := f.Value.Type(); kind == "stringSlice" || kind == mapType && strings.Count(value, "=") > 1 {
@@ -42,7 +45,7 @@ func Args(f *pflag.Flag) (args []string) {
 	return args
 }
 
-// field quotes an item of a list or mapping, which pflag reads as CSV.
+// field quotes a list or map item if necessary, because pflag parses such values as CSV.
 func field(item string) string {
 	if strings.ContainsAny(item, ",\"\n") {
 		return `"` + strings.ReplaceAll(item, `"`, `""`) + `"`
@@ -50,7 +53,8 @@ func field(item string) string {
 	return item
 }
 
-// FileValues is Values for Update. It quotes the items that a file passes to the flag as one line of CSV.
+// FileValues returns a flag's value in the form that [Update] expects. It is like [Values], but quotes the items that
+// pflag will parse as CSV when the file is read.
 func FileValues(f *pflag.Flag) []string {
 	values := slices.Clone(Values(f))
 	for i := range values {
@@ -61,12 +65,15 @@ func FileValues(f *pflag.Flag) []string {
 	return values
 }
 
-// Update returns the text of a file with these settings, by their keys; nil removes one. Other settings and comments stay.
+// Update returns the content of a configuration file with the given settings added or replaced. A key with a nil value
+// is removed from the file. All other settings and the comments are kept.
 func Update(path string, source []byte, settings map[string][]string) ([]byte, error) {
 	old, err := parse(path, source)
 	if err != nil {
 		return nil, err
 	}
+	// Edit the text line by line, so that its comments survive. A value may span several lines, so the lines of a
+	// replaced setting are dropped until the next key begins.
 	var text strings.Builder
 	rest, replaced, number := maps.Clone(settings), false, 0
 	for line := range strings.Lines(string(yamltext.Clean(source))) {
@@ -84,6 +91,7 @@ func Update(path string, source []byte, settings map[string][]string) ([]byte, e
 	for _, key := range slices.Sorted(maps.Keys(rest)) {
 		text.WriteString(entry(key, rest[key]))
 	}
+	// Editing by lines fails if several settings share a line. Parse the result to make sure that no setting was lost.
 	now, err := parse(path, []byte(text.String()))
 	lost := func(s setting) bool {
 		_, changed := settings[s.key]
@@ -95,7 +103,7 @@ func Update(path string, source []byte, settings map[string][]string) ([]byte, e
 	return []byte(text.String()), nil
 }
 
-// entry returns the line of a file for a setting.
+// entry formats a setting as one line of YAML. It returns "" if values is nil.
 func entry(key string, values []string) string {
 	if values == nil {
 		return ""

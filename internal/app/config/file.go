@@ -11,18 +11,18 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/yamltext"
 )
 
-// setting is one top-level entry of a file.
+// setting is one top-level entry of a configuration file.
 type setting struct {
 	key    string
-	values []string // one for a plain value
+	values []string // A scalar has exactly one element.
 	at     string   // file:line:column of the key
 	line   int
 }
 
 func (s setting) origin() Origin { return Origin{Source: File, Name: s.at + ": " + s.key} }
 
-// parse reads a flat YAML mapping: plain values, lists of them, or one level of
-// name: value pairs, which become "name=value". An empty file has no settings.
+// parse reads the settings of a configuration file, which is a YAML mapping. Each value is a scalar, a list of scalars,
+// or a mapping of scalars, whose entries become strings of the form "name=value". An empty file has no settings.
 func parse(path string, source []byte) ([]setting, error) {
 	file, err := parser.ParseBytes(yamltext.Clean(source), 0)
 	if err != nil {
@@ -64,7 +64,7 @@ func mapping(n ast.Node) ([]*ast.MappingValueNode, bool) {
 	return nil, false
 }
 
-// values returns the strings that set a flag to the YAML value n.
+// values converts a YAML value to the strings that are assigned to a flag.
 func values(n ast.Node) ([]string, error) {
 	if seq, ok := n.(*ast.SequenceNode); ok {
 		var out []string

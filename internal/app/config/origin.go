@@ -8,29 +8,31 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// Source is a kind of place from which a flag gets its value.
+// Source identifies where a flag got its value: on the command line, in the environment or in a file.
 type Source string
 
-// The sources. A flag that has its default has none, "".
+// These are the sources of flag values. A flag that still has its default value has the empty Source.
 const (
 	CommandLine Source = "command line"
 	Environment Source = "environment"
 	File        Source = "file"
 )
 
-// Origin says where the value of a flag comes from.
+// Origin describes where a flag's value came from.
 type Origin struct {
 	Source Source
-	// Name is the flag, the variable, or the key with its position, for messages.
+	// Name identifies the setting in messages. It is the flag, the environment variable, or the file's key with its
+	// position.
 	Name string
-	// Borrowed means that a flag for which Rename was called has the value of its plain name, which may be
-	// meant for other commands.
+	// Borrowed is true if the flag has a separate name for the environment and files (see [Rename]), but its value was
+	// found under its original name. Such a value may have been intended for another command.
 	Borrowed bool
 }
 
-// originKey is the annotation that holds an Origin.
+// originKey is the key of the flag annotation that stores the flag's Origin.
 const originKey = "lockstep-origin"
 
+// note records where a flag's value came from.
 func note(f *pflag.Flag, o Origin) {
 	if a, ok := f.Value.(alias); ok {
 		note(a.of, o)
@@ -49,13 +51,15 @@ func OriginOf(f *pflag.Flag) Origin {
 	return Origin{}
 }
 
-// OnCommandLine reports whether the command line has set a flag, not the environment or a file.
+// OnCommandLine reports whether a flag was set on the command line, as opposed to the environment or a configuration
+// file.
 func OnCommandLine(flags *pflag.FlagSet, name string) bool {
 	return OriginOf(flags.Lookup(name)).Source == CommandLine
 }
 
-// Refuse returns an error that names a flag if the command line has set it. A variable or a key of a file
-// may be meant for other commands: Refuse drops its value, with a warning.
+// Refuse rejects a flag that does not apply in the current situation. If the flag was given on the command line, Refuse
+// returns an error. A value from the environment or a configuration file may be intended for other commands, so Refuse
+// only prints a warning and resets the flag.
 func Refuse(f *pflag.Flag, why string, warn io.Writer) error {
 	o := OriginOf(f)
 	if o.Source == CommandLine {
@@ -63,7 +67,8 @@ func Refuse(f *pflag.Flag, why string, warn io.Writer) error {
 	}
 	if o.Source != "" {
 		fmt.Fprintf(warn, "lockstep: warning: %s does not apply: %s\n", o.Name, why)
-		_ = f.Value.Set(f.DefValue) // lists do not take their default, but count as unset
+		// This does not restore the default of a list flag, but the flag still counts as unset afterwards.
+		_ = f.Value.Set(f.DefValue)
 		f.Changed = false
 		delete(f.Annotations, originKey)
 	}
