@@ -9,22 +9,25 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// FlagGroup is a heading in the help of a command, with the flags below it.
+// FlagGroup is a list of flags that a command's help shows under one heading.
 type FlagGroup struct {
 	Title string
-	// Flags are names, each perhaps with the word that stands for its value: "out FILE". A command need not have them all.
+	// Flags lists the names of the flags. A name may be followed by a placeholder for the flag's value, as in "out
+	// FILE". Flags that the command does not have are skipped.
 	Flags []string
 }
 
 // flagTextColumn is the column in which the descriptions of grouped flags begin.
 const flagTextColumn = 30
 
-// GroupedHelp makes the help of cmd begin with its examples, and list its flags in groups; those without a group come first,
-// below "Flags:". The long description is left to `help COMMAND`, which sets *full.
+// GroupedHelp changes a command's help so that it begins with the examples and lists the flags in groups. Flags that
+// belong to no group come first, under the heading "Flags:".
+//
+// The long description is printed only if *full is true. The caller sets *full when the user runs `help COMMAND`.
 func GroupedHelp(cmd *cobra.Command, groups []FlagGroup, full *bool) {
 	inherited := cmd.HelpFunc()
 	cmd.SetHelpFunc(func(c *cobra.Command, args []string) {
-		if c != cmd { // a subcommand
+		if c != cmd { // Subcommands inherit this function, but should keep the ordinary help.
 			inherited(c, args)
 			return
 		}
@@ -57,9 +60,9 @@ func subcommandLines(cmd *cobra.Command) (lines []string) {
 	return section("Commands", lines)
 }
 
-// groupLines lists all visible flags of a command.
+// groupLines formats all visible flags of a command under the headings of their groups.
 func groupLines(cmd *cobra.Command, groups []FlagGroup) (lines []string) {
-	cmd.LocalFlags() // also merges the flags of the parent commands
+	cmd.LocalFlags() // LocalFlags is called for its side effect, which adds the flags of the parent commands to cmd.Flags().
 	grouped := map[string]bool{}
 	for _, g := range groups {
 		var items []string
@@ -89,7 +92,8 @@ func section(title string, items []string) []string {
 	return append([]string{"", title + ":"}, items...)
 }
 
-// flagLines describes a flag. value stands for its value; if it is "", the type does.
+// flagLines formats the help of one flag. The value argument is a placeholder such as FILE. If it is empty, the flag's
+// type is shown instead.
 func flagLines(f *pflag.Flag, value string) []string {
 	if f.Hidden {
 		return nil

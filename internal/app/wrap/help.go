@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// helpWidth is the number of columns of help texts, in a terminal or not.
+// helpWidth is the width of help texts in columns, whether or not the output is a terminal.
 const helpWidth = 80
 
 // Help makes the help of root and its subcommands fit 80 columns.
@@ -28,7 +28,8 @@ func Help(root *cobra.Command) {
 }
 
 func writeHelp(cmd *cobra.Command, lines []string) {
-	_, _ = cmd.OutOrStdout().Write([]byte(strings.Join(lines, "\n") + "\n")) // cobra takes no error from help
+	// Ignore the error, because cobra's help functions cannot return one.
+	_, _ = cmd.OutOrStdout().Write([]byte(strings.Join(lines, "\n") + "\n"))
 }
 
 // isExample reports whether line is one of the examples of cmd.
@@ -49,7 +50,8 @@ func description(text string) (lines []string) {
 	return append(lines, Columns.fill("", 0, words, helpWidth)...)
 }
 
-// listItem wraps a line below the beginning of its last column.
+// listItem wraps a long line of a list, such as a flag with its description. Continuation lines are indented to the
+// start of the line's last column.
 func listItem(line string) []string {
 	if length(line) <= helpWidth {
 		return []string{line}
@@ -65,7 +67,7 @@ func listItem(line string) []string {
 	return Paragraph(strings.TrimRight(line[:at], " "), length(line[:at]), line[at:], helpWidth)
 }
 
-// commandLine breaks a shell command before flags, with backslashes.
+// commandLine wraps a long shell command, preferably before a flag. Each continued line ends with a backslash.
 func commandLine(line string) []string {
 	if length(line) <= helpWidth {
 		return []string{line}

@@ -6,16 +6,17 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
-// Ruler is a way to measure text.
+// Ruler is a method of measuring the width of text.
 type Ruler int
 
-// These are the rulers.
+// These are the methods of measuring text.
 const (
-	Columns Ruler = iota // as a terminal does: 2 for a wide character, 0 for a combining mark
-	Runes                // 1 for each, for pipes and files
+	Columns Ruler = iota // Columns counts terminal columns: 2 for a wide character and 0 for a combining mark.
+	Runes                // Runes counts every rune as 1. It is used for pipes and files.
 )
 
-// wide has the blocks of the East Asian scripts, of the full-width forms, and of most emoji.
+// wide lists the Unicode ranges whose characters take two terminal columns: East Asian scripts, full-width forms and
+// most emoji.
 var wide = []struct{ first, last rune }{
 	{0x1100, 0x115f},   // Hangul Jamo
 	{0x2e80, 0xa4cf},   // CJK, kana and Yi
@@ -26,7 +27,7 @@ var wide = []struct{ first, last rune }{
 	{0xff01, 0xff60},   // full-width forms
 	{0xffe0, 0xffe6},   // full-width signs
 	{0x16fe0, 0x1b2ff}, // Tangut, Khitan and kana
-	{0x1f200, 0x1f64f}, // emoji, as the next three
+	{0x1f200, 0x1f64f}, // This range and the next three are emoji.
 	{0x1f680, 0x1f6ff},
 	{0x1f900, 0x1f9ff},
 	{0x1fa70, 0x1faff},
@@ -57,7 +58,7 @@ func (m Ruler) Width(line string) (width int) {
 	return width
 }
 
-// Head returns the longest beginning of a line that fits width.
+// Head returns the longest prefix of a line that fits within the given width.
 func (m Ruler) Head(line string, width int) string {
 	for at, r := range line {
 		if width -= m.runeWidth(r); width < 0 {
@@ -67,7 +68,7 @@ func (m Ruler) Head(line string, width int) string {
 	return line
 }
 
-// Tail returns the longest end of a line that fits width.
+// Tail returns the longest suffix of a line that fits within the given width.
 func (m Ruler) Tail(line string, width int) string {
 	rest := m.Width(line)
 	for at, r := range line {

@@ -4,7 +4,7 @@ import "strings"
 
 const (
 	columnGap = 2
-	// minWrapped is the narrowest column in which cells are wrapped.
+	// minWrapped is the minimum width of a table column whose cells are wrapped.
 	minWrapped = 30
 )
 
@@ -32,8 +32,8 @@ func Table(rows [][]string, width int) (lines []string) {
 	}
 }
 
-// fitting returns the end of the columns that fit beside the first one, beginning with from. It
-// takes at least one.
+// fitting returns how far a table can extend within the given width: the columns in the range [from, to) fit beside
+// column 0. The range has at least one column if any remain, even if that column is too wide.
 func fitting(widths []int, from, width int) (to int) {
 	if from >= len(widths) {
 		return from
@@ -45,7 +45,7 @@ func fitting(widths []int, from, width int) (to int) {
 	return to
 }
 
-// rowLines formats the first cell of a row and those in [from, to).
+// rowLines formats one row of a table, which consists of its first cell and the cells in the range [from, to).
 func rowLines(row []string, widths []int, from, to, width int) []string {
 	if len(row) == 0 {
 		return []string{""}

@@ -1,6 +1,6 @@
-// Package wrap lays out text for a terminal: paragraphs with a hanging indent, tables, and the help
-// of commands. Widths are counted in its columns. A word that is longer than a line is not broken, so that
-// paths, hashes and settings can be copied.
+// Package wrap lays out text for a terminal: paragraphs with a hanging indent, tables, and the help of commands. Widths
+// are measured in terminal columns. A word that is longer than a line is not broken, so that paths, hashes and settings
+// can be copied.
 package wrap
 
 import (
@@ -9,18 +9,18 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 )
 
-// Paragraph fills lines of at most width columns with the words of text, which begin at column
-// indent. The label stands in the margin of the first line, or on its own line if it is too long.
+// Paragraph wraps text into lines of at most width columns, with a hanging indent. The label is placed in the left
+// margin of the first line. A label that is too long for the margin gets a line of its own.
 func Paragraph(label string, indent int, text string, width int) []string {
 	return Columns.Paragraph(label, indent, text, width)
 }
 
-// Paragraph is the function [Paragraph] with this ruler.
+// Paragraph is like the package-level function [Paragraph], but measures text with the receiver.
 func (m Ruler) Paragraph(label string, indent int, text string, width int) []string {
 	return m.fill(label, indent, remedy.Words(text), width)
 }
 
-// Sentence breaks a line that is wider than width between its words, and indents the rest. A width of 0 is unlimited.
+// Sentence wraps a long line at word boundaries and indents the continuation lines. A width of 0 means no limit.
 func Sentence(line string, width int) []string {
 	const indent = 4
 	words := remedy.Words(line)
