@@ -10,7 +10,8 @@ import (
 
 type adjustKey struct{}
 
-// WithArguments returns a context in which [SpellOut] shows the running command with --adjust, quoted for a shell.
+// WithArguments stores the program's command line in a context. [SpellOut] uses it to suggest the same command with the
+// flag --adjust added, quoted for a shell.
 func WithArguments(ctx context.Context, args []string) context.Context {
 	words := slices.Concat([]string{"lockstep"}, args, []string{"--"})
 	words = slices.Insert(words, slices.Index(words, "--"), "--adjust")[:len(words)]
@@ -20,12 +21,14 @@ func WithArguments(ctx context.Context, args []string) context.Context {
 	return context.WithValue(ctx, adjustKey{}, "run `"+strings.Join(words, " ")+"`")
 }
 
-// ForPython returns a context in which [SpellOut] shows an argument of the Python call that runs the command.
+// ForPython returns a context for a command that the Python package has started. In that context [SpellOut] suggests
+// the Python argument adjust=True instead of a command line.
 func ForPython(ctx context.Context) context.Context {
 	return context.WithValue(ctx, adjustKey{}, "add `adjust=True` to the call")
 }
 
-// SpellOut replaces a job's hint to add --adjust by what the user must type. Outside a command it changes nothing.
+// SpellOut replaces the generic advice to add --adjust in a job's note with exactly what the user must type. It returns
+// the note unchanged unless the context comes from [WithArguments] or [ForPython].
 func SpellOut(ctx context.Context, note string) string {
 	advice, ok := ctx.Value(adjustKey{}).(string)
 	if !ok {

@@ -5,13 +5,14 @@ import (
 	"io"
 )
 
-// CSV writes rows. Files and pipes get the exact cells, and a terminal gets their control characters as escapes.
+// CSV writes rows in CSV format. Files and pipes receive the cells unchanged. On a terminal, control characters are
+// escaped.
 type CSV struct {
 	rows     *csv.Writer
 	terminal bool
 }
 
-// NewCSV returns a writer to out. Call Flush after the last row.
+// NewCSV returns a CSV writer. Call Flush after the last row.
 func NewCSV(out io.Writer) *CSV { return &CSV{csv.NewWriter(Raw(out)), IsTerminal(out)} }
 
 // Write adds a row.

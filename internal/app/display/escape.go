@@ -11,9 +11,12 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 )
 
-// Escape writes the control characters of text as in Go, such as \x1b and \n, except those in keep. They are
-// C0, DEL, C1 (also as single bytes), and Unicode's line separators and bidirectional overrides.
-// Backslashes stay, so escaping twice changes nothing.
+// Escape replaces the control characters of a text with Go escape sequences such as \x1b and \n. Characters that appear
+// in keep are left unchanged.
+//
+// The control characters are C0, DEL, C1 (also as single bytes that are not valid UTF-8), and Unicode's line separators
+// and bidirectional overrides. Backslashes are not escaped, so escaping a text twice has the same result as escaping it
+// once.
 func Escape(text, keep string) string {
 	var b strings.Builder
 	copied := 0
@@ -36,7 +39,8 @@ func isControl(r rune) bool {
 	return unicode.IsControl(r) || '\u2028' <= r && r <= '\u202e' || '\u2066' <= r && r <= '\u2069'
 }
 
-// OneLine escapes all control characters, so that text cannot pass for another line or column.
+// OneLine escapes all control characters, including line breaks and tabs, so that untrusted text cannot forge another
+// line or column of output.
 func OneLine(text string) string { return Escape(text, "") }
 
 func oneLineEach(texts []string) []string {
@@ -47,16 +51,18 @@ func oneLineEach(texts []string) []string {
 	return escaped
 }
 
-// Escaping returns a writer that escapes control characters other than line breaks and tabs. It does so for
-// pipes and files too, since they end up in terminals. A write must consist of whole characters.
+// Escaping returns a writer that escapes all control characters except line breaks and tabs. Output to pipes and files
+// is escaped too, because it is often shown in a terminal later. Each write must consist of whole UTF-8 characters.
 func Escaping(out io.Writer) io.Writer { return Spelling(out, remedy.Flag) }
 
-// Spelling is [Escaping] that also spells the settings in messages for a way of giving jobs.
+// Spelling is like [Escaping], but also rewrites the job settings that messages recommend in the syntax that the user
+// has used, such as a --set flag or a line of a job file.
 func Spelling(out io.Writer, way remedy.Way) io.Writer {
 	return escaping{Raw(out), "\n\t", way, barOf(out)}
 }
 
-// EscapingBoth is [Escaping] for the two outputs of a command. In a terminal, a message on either replaces a bar on the other.
+// EscapingBoth applies [Escaping] to a command's standard output and standard error. If both are terminals, they share
+// the state of the progress bar, so that a message on one stream erases a bar that was drawn on the other.
 func EscapingBoth(stdout, stderr io.Writer) (io.Writer, io.Writer) {
 	stdout = Escaping(stdout)
 	if IsTerminal(stdout) && IsTerminal(stderr) {
@@ -65,16 +71,19 @@ func EscapingBoth(stdout, stderr io.Writer) (io.Writer, io.Writer) {
 	return stdout, Escaping(stderr)
 }
 
-// WayOf returns the way for which a writer spells settings.
+// WayOf returns the syntax in which a writer from [Spelling] shows recommended job settings. For other writers it
+// returns remedy.Flag.
 func WayOf(out io.Writer) remedy.Way {
 	w, _ := out.(escaping)
 	return w.way
 }
 
-// EscapingLines is [Escaping] for a log in which each write is an entry: only a line break at its end stays.
+// EscapingLines is like [Escaping], but for a log in which each write is one entry. It escapes all line breaks except
+// the one at the end of a write.
 func EscapingLines(out io.Writer) io.Writer { return escaping{Raw(out), "\t", remedy.Flag, barOf(out)} }
 
-// Raw returns out without its escaping: for output that programs read, generated text, and our own escape sequences.
+// Raw returns the underlying writer without escaping. Use it for machine-readable output, for generated text, and for
+// our own terminal escape sequences.
 func Raw(out io.Writer) io.Writer {
 	switch w := out.(type) {
 	case escaping:
@@ -85,7 +94,8 @@ func Raw(out io.Writer) io.Writer {
 	return out
 }
 
-// barOf returns the flag that says whether the current line of out has a bar. A writer without one gets a new flag.
+// barOf returns the writer's flag that is set while a progress bar occupies the current line. If the writer does not
+// track progress bars, barOf returns a new flag.
 func barOf(out io.Writer) *atomic.Bool {
 	switch w := out.(type) {
 	case escaping:
@@ -96,11 +106,12 @@ func barOf(out io.Writer) *atomic.Bool {
 	return new(atomic.Bool)
 }
 
+// escaping is the writer that [Escaping] and its variants return.
 type escaping struct {
 	out  io.Writer
 	keep string
 	way  remedy.Way
-	bar  *atomic.Bool // set by Redraw
+	bar  *atomic.Bool // bar is true while a progress bar occupies the current line. Redraw sets it.
 }
 
 func (w escaping) Write(p []byte) (int, error) {

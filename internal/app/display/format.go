@@ -1,9 +1,10 @@
-// Package display formats numbers, tables and progress bars. On a terminal, output fits its width and
-// bars are redrawn in place. Any other writer gets plain lines, for logs and scripts.
+// Package display formats numbers, tables and progress bars. On a terminal, output is fitted to the terminal's width
+// and bars are redrawn in place. Any other writer gets plain lines, for logs and scripts.
 //
-// Text from jobs, data and clusters must not control the terminal. Commands therefore print through [Escaping],
-// and ask for [Raw] where the bytes matter. A writer cannot tell the line breaks in such text from ours:
-// [Table], [Lines] and [Redraw] escape them, and other code calls [OneLine].
+// Text that comes from jobs, data or clusters must not be able to control the terminal. Commands therefore print
+// through [Escaping], and use [Raw] only where the exact bytes matter. An escaping writer cannot distinguish the line
+// breaks in untrusted text from our own, so it passes them all through. [Table], [Lines] and [Redraw] escape line
+// breaks themselves, and other code must call [OneLine].
 package display
 
 import (
@@ -23,10 +24,11 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/number"
 )
 
-// Number formats a number for a person.
+// Number formats a number for human readers.
 func Number(v float64) string { return number.Text(v) }
 
-// Throughput formats records per second. Large models process fewer than one. 0 means unknown.
+// Throughput formats a rate in records per second. Low rates keep their decimals, because a large model may process
+// less than one record per second. A rate of 0 is unknown, and is shown as "-".
 func Throughput(rate float64) string {
 	switch {
 	case !(rate > 0):
@@ -39,7 +41,7 @@ func Throughput(rate float64) string {
 	return Thousands(int64(rate))
 }
 
-// Percent formats a fraction of work. It says 100% only when all is done.
+// Percent formats a fraction as a percentage. It rounds down, so that unfinished work is not shown as 100%.
 func Percent(done float64) string { return fmt.Sprintf("%d%%", int(float64(100*done)+1e-9)) }
 
 // Thousands formats 1234567 as 1,234,567.
@@ -111,7 +113,7 @@ func Dash(s string) string {
 	return s
 }
 
-// FieldsOf returns the fields of a record as name=value, in the order of its JSON form.
+// FieldsOf formats the fields of a struct as name=value strings, with the names and the order of its JSON encoding.
 func FieldsOf(record any) ([]string, error) {
 	text, err := json.Marshal(record)
 	if err != nil {
@@ -133,7 +135,7 @@ func FieldsOf(record any) ([]string, error) {
 			return nil, err
 		}
 		if n, ok := value.(json.Number); ok && strings.ContainsAny(n.String(), ".e") {
-			f, _ := n.Float64() // a valid JSON number
+			f, _ := n.Float64() // This ignores the error, because the decoder has already validated the number.
 			value = Number(f)
 		}
 		pairs = append(pairs, fmt.Sprintf("%v=%v", name, value))
@@ -156,7 +158,7 @@ func Shape(dims []int) string {
 // Roughly formats an estimated number of seconds in one unit, with about two significant digits.
 func Roughly(seconds float64) string { return number.Roughly(seconds) }
 
-// MetricTexts formats metrics with their names, in alphabetical order.
+// MetricTexts formats each metric as the prefix, its name and its value, in alphabetical order of the names.
 func MetricTexts(prefix string, metrics map[string]float64) []string {
 	var out []string
 	for _, name := range slices.Sorted(maps.Keys(metrics)) {

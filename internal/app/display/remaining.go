@@ -3,13 +3,14 @@ package display
 import "time"
 
 const (
-	// rateWindow is between half and all of the time over which a rate is measured. Resumed work is much faster at first.
+	// rateWindow limits how far back the rate of progress is measured, which is over the last one to two windows. An
+	// average since the start would be misleading, because resumed work is much faster at first.
 	rateWindow = 30 * time.Second
-	// minRateTime is the time before the first estimate.
+	// minRateTime is how long progress must be observed before the remaining time is estimated.
 	minRateTime = 2 * time.Second
 )
 
-// remaining estimates the time that an activity still takes.
+// remaining estimates the remaining time of an activity from its recent rate of progress.
 type remaining struct {
 	what string
 	all  int64
@@ -33,7 +34,7 @@ func (r *remaining) update(now time.Time, what string, done, all int64) {
 	r.last = m
 }
 
-// left returns whole seconds, or 0 if the time is unknown.
+// left returns the estimated remaining time, rounded down to whole seconds. It returns 0 if there is no estimate.
 func (r *remaining) left() time.Duration {
 	took, done := r.last.at.Sub(r.first.at), r.last.done-r.first.done
 	if took < minRateTime || done == 0 || r.last.done >= r.all {

@@ -16,7 +16,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/logqueue"
 )
 
-// fileOf returns the file behind the escaping and the queue of out.
+// fileOf unwraps an escaping or queued writer and returns the underlying file, if there is one.
 func fileOf(out io.Writer) (*os.File, bool) {
 	out = Raw(out)
 	if queue, ok := out.(*logqueue.Writer); ok {
@@ -32,8 +32,8 @@ func IsTerminal(out io.Writer) bool {
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
-// TerminalWidth returns the number of columns of out, 80 if the terminal does not say, and 0 if out
-// is not a terminal.
+// TerminalWidth returns the width of the terminal in columns, or 80 if the terminal does not report its width. It
+// returns 0 if out is not a terminal.
 func TerminalWidth(out io.Writer) int {
 	if w, ok := out.(untilDone); ok {
 		out = w.Writer
@@ -48,7 +48,7 @@ func TerminalWidth(out io.Writer) int {
 	return 80
 }
 
-// RulerOf returns the way to measure text for out.
+// RulerOf returns how to measure the width of text for a writer: in columns for a terminal, and in runes otherwise.
 func RulerOf(out io.Writer) wrap.Ruler {
 	if TerminalWidth(out) > 0 {
 		return wrap.Columns
@@ -56,7 +56,7 @@ func RulerOf(out io.Writer) wrap.Ruler {
 	return wrap.Runes
 }
 
-// Warn prints a warning. A terminal gets it wrapped between its words.
+// Warn prints a warning. On a terminal, long lines are wrapped at word boundaries.
 func Warn(out io.Writer, text string) {
 	var lines []string
 	for line := range strings.SplitSeq(text, "\n") {
@@ -65,8 +65,8 @@ func Warn(out io.Writer, text string) {
 	fmt.Fprintln(out, strings.Join(lines, "\n"))
 }
 
-// WrapLine breaks a line that is wider than width, between columns if it can, and indents the rest.
-// A width of 0 is unlimited.
+// WrapLine wraps a long line and indents the continuation lines. It prefers to break at a double space, which separates
+// the fields of a line. A width of 0 means no limit.
 func WrapLine(line string, width int) (lines []string) {
 	const indent = "    "
 	for width > 2*len(indent) && wrap.Columns.Width(line) > width {
@@ -83,17 +83,20 @@ func WrapLine(line string, width int) (lines []string) {
 	return append(lines, line)
 }
 
-// Lines prints each text as one line.
+// Lines prints each string on a line of its own, and escapes any control characters in the strings.
 func Lines(out io.Writer, lines []string) error {
 	_, err := io.WriteString(out, strings.Join(oneLineEach(lines), "\n")+"\n")
 	return err
 }
 
-// eraseRight clears a line from the cursor to its end.
+// eraseRight is the ANSI escape sequence that clears the line to the right of the terminal's cursor.
 const eraseRight = "\x1b[K"
 
-// Redraw replaces the current line of a terminal that has width columns. A width of 0 is unlimited.
-// If out is from [Escaping], the next message replaces that line too; a bare line break keeps it.
+// Redraw overwrites the current line of a terminal with a text, which is clipped to fit the given width. A width of 0
+// means no limit.
+//
+// If the writer comes from [Escaping], the next message overwrites the line in turn. Write a single line break to keep
+// the line on the screen.
 func Redraw(out io.Writer, text string, width int) {
 	if text = OneLine(text); width > 0 {
 		text = Clip(text, width-1)
@@ -108,7 +111,7 @@ func Erase(out io.Writer) { Redraw(out, "", 0) }
 // Clip shortens text to at most width columns.
 func Clip(text string, width int) string { return wrap.Columns.Head(text, width) }
 
-// Bar returns a bar of the given width in columns, including its brackets.
+// Bar returns a progress bar that is filled to the given fraction. The width is in columns and includes the brackets.
 func Bar(share float64, width int) string {
 	inner := max(width-2, 1)
 	full := int(share * float64(inner))
@@ -121,15 +124,17 @@ const (
 	MaxBarWidth = 40
 )
 
-// Redraw intervals.
+// These are the minimum intervals between progress updates. BarEvery applies to a bar on a terminal, and LineEvery to
+// plain lines in a file or pipe.
 const (
 	BarEvery  = 100 * time.Millisecond
 	LineEvery = 5 * time.Second
 )
 
-const Gap = "  " // between parts
+const Gap = "  " // Gap separates the fields of a line of output.
 
-// During shows on a terminal what takes so long, while do runs.
+// During calls do. If out is a terminal, it shows a status text until the call returns, so that the user knows what is
+// taking so long.
 func During(out io.Writer, what string, do func()) {
 	if IsTerminal(out) {
 		Redraw(out, what+" …", TerminalWidth(out))
@@ -153,7 +158,8 @@ func (w untilDone) Write(p []byte) (int, error) {
 	return w.Writer.Write(p)
 }
 
-// AlignedLines formats the first columns of rows as a table, without those that have only a heading.
+// AlignedLines formats the given number of leading columns as a table, and returns its lines. The first row is the
+// heading. A column whose cells are all empty below the heading is omitted.
 func AlignedLines(rows [][]string, columns int) []string {
 	kept := make([][]string, len(rows))
 	for c := range columns {
@@ -169,11 +175,11 @@ func AlignedLines(rows [][]string, columns int) []string {
 		}
 	}
 	var text bytes.Buffer
-	_ = Table(&text, kept) // a buffer does not fail
+	_ = Table(&text, kept) // Writing to a buffer cannot fail.
 	return strings.Split(strings.TrimSuffix(text.String(), "\n"), "\n")
 }
 
-// Widest returns the columns of the widest line.
+// Widest returns the width of the widest line, in terminal columns.
 func Widest(lines []string) (width int) {
 	for _, line := range lines {
 		width = max(width, wrap.Columns.Width(line))

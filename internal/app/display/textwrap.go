@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// WrappedText lays out text that is wrapped to the width of the terminal, or to 80 columns.
+// WrappedText collects headings and paragraphs, and wraps them to the width of the terminal. If the output is not a
+// terminal, the width is 80 columns.
 type WrappedText struct {
 	out   io.Writer
 	width int
@@ -18,7 +19,7 @@ func NewWrappedText(out io.Writer) *WrappedText {
 	return &WrappedText{out: out, width: cmp.Or(TerminalWidth(out), 80)}
 }
 
-// Heading adds a line, after an empty one unless it is the first.
+// Heading adds a heading. Every heading except one at the very start is preceded by an empty line.
 func (p *WrappedText) Heading(text string) {
 	if p.text.Len() > 0 {
 		p.text.WriteString("\n")
@@ -26,7 +27,8 @@ func (p *WrappedText) Heading(text string) {
 	p.text.WriteString(text + "\n")
 }
 
-// Paragraph adds indented text with a label in its margin. A longer label gets its own line.
+// Paragraph adds indented text with a label in its left margin. A label that is too long for the margin gets a line of
+// its own.
 func (p *WrappedText) Paragraph(label string, indent int, text string) {
 	for _, line := range RulerOf(p.out).Paragraph(label, indent, text, p.width) {
 		p.text.WriteString(line + "\n")

@@ -15,27 +15,28 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
-// transfer shows how far a transfer has come: on a terminal in one line, elsewhere now and then.
+// transfer shows the progress of a transfer. On a terminal it redraws a single line. Elsewhere it prints a new line
+// every few seconds.
 type transfer struct {
 	out      io.Writer
 	terminal bool
-	counts   bool // of items instead of bytes
+	counts   bool // counts is true if progress is measured in items instead of bytes.
 
-	mu        sync.Mutex // guards what follows
+	mu        sync.Mutex // mu guards the fields below.
 	what      string
-	passing   bool // what need not be known once it is over
+	passing   bool // passing is true if the progress line is erased at the end instead of being kept.
 	shown     time.Time
-	drawn     bool // whether anything was shown
+	drawn     bool // drawn is true once any progress has been shown.
 	done, all int64
 	estimate  remaining
 }
 
-// NewTransfer returns a Transfer with the label what. Call End after the last update.
+// NewTransfer returns a progress display with the given label. Call End after the last update.
 func NewTransfer(out io.Writer, what string) *transfer {
 	return &transfer{out: out, what: what, terminal: IsTerminal(out), shown: time.Now()}
 }
 
-// Of returns a function that shows how far a call has come with some files.
+// Of returns a progress callback for a client call that processes the given number of files.
 func (t *transfer) Of(files int) client.Progress {
 	return func(doing string, done, all int64) {
 		t.mu.Lock()
@@ -47,11 +48,11 @@ func (t *transfer) Of(files int) client.Progress {
 	}
 }
 
-// Update sets the number of bytes that are done, of all.
+// Update records the number of completed bytes and the total, and shows them unless the previous update was too recent.
 func (t *transfer) Update(done, all int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if done < t.done { // from another goroutine, late
+	if done < t.done { // Ignore a stale update that arrives late from another goroutine.
 		return
 	}
 	t.done, t.all = done, all
@@ -69,7 +70,7 @@ func (t *transfer) show() {
 	t.shown, t.drawn = time.Now(), true
 	text := fmt.Sprintf("%s: %s of %s", t.what, blobstore.Bytes(t.done), blobstore.Bytes(t.all))
 	if t.counts {
-		if text = t.what; t.done > 0 || t.all > 0 { // a stage may have nothing to count
+		if text = t.what; t.done > 0 || t.all > 0 { // Some stages have nothing to count, and show only their label.
 			text += ": " + Thousands(t.done)
 		}
 		if t.all > 0 {
@@ -90,7 +91,8 @@ func (t *transfer) show() {
 	fmt.Fprintln(t.out, OneLine(text))
 }
 
-// End shows the last state, if anything was sent.
+// End finishes the display. A transfer that had any data leaves its final state on the screen. A temporary progress
+// line, such as a counter's, is erased instead.
 func (t *transfer) End() {
 	switch {
 	case t.all == 0 && t.done == 0 && !(t.passing && t.drawn):
@@ -104,7 +106,7 @@ func (t *transfer) End() {
 	}
 }
 
-// NewCounter returns a function that shows on out how many items are done. Call end after the last.
+// NewCounter returns a function that displays how many items have been processed. Call end after the last item.
 func NewCounter(out io.Writer) (show func(doing string, done, total int64), end func()) {
 	t := NewTransfer(out, "")
 	t.counts, t.passing = true, true
@@ -113,19 +115,21 @@ func NewCounter(out io.Writer) (show func(doing string, done, total int64), end 
 			return
 		}
 		t.mu.Lock()
-		t.what, t.done = doing, 0 // each split counts from the start
+		// Reset the count, because each split of a dataset counts from zero and Update ignores a count that goes down.
+		t.what, t.done = doing, 0
 		t.mu.Unlock()
 		t.Update(done, total)
 	}, t.End
 }
 
-// Reading returns a context that shows on out how far this process has read a job's data.
+// Reading returns a context that displays progress while this process reads a job's data. Call end when reading has
+// finished.
 func Reading(ctx context.Context, out io.Writer) (_ context.Context, end func()) {
 	show, end := NewCounter(out)
 	return reports.With(ctx, show), end
 }
 
-// ReadingOnTerminal is showReading that shows nothing unless out is a terminal.
+// ReadingOnTerminal is like [Reading], but shows nothing unless out is a terminal.
 func ReadingOnTerminal(ctx context.Context, out io.Writer) (_ context.Context, end func()) {
 	if !IsTerminal(out) {
 		out = io.Discard
@@ -133,10 +137,11 @@ func ReadingOnTerminal(ctx context.Context, out io.Writer) (_ context.Context, e
 	return Reading(ctx, out)
 }
 
-// Downloads shows the downloads from the hub on out. Call end after the last.
+// Downloads returns callbacks that display the progress of downloads from the model hub. Call end after the last
+// download.
 func Downloads(out io.Writer) (d prepare.Downloads, end func()) {
 	t, current := NewTransfer(out, ""), ""
-	told := map[string]bool{} // a model may be opened more than once
+	told := map[string]bool{} // Print each notice only once, even if the same model is opened several times.
 	d.Notice = func(text string) {
 		if !told[text] {
 			fmt.Fprintln(out, "lockstep:", text)
