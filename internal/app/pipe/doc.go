@@ -1,20 +1,25 @@
-// Package pipe is the protocol between a command and the program that has started it, such as the Python package.
+// Package pipe implements the protocol between a lockstep command and the parent process that started it. The usual
+// parent is the Python package, whose functions train, predict and fit run the program as a child process. Its end of
+// the protocol is in _pipe.py.
 //
-// After "lockstep --pipe COMMAND …", each line of standard output is an [Event]: a JSON object with one field. Standard
-// error is left for crashes. A parent acts on the names of events and the kinds of errors, only displays their texts,
-// and skips the events that it does not know.
+// When the program is started as "lockstep --pipe COMMAND …", each line of standard output is an [Event], which is a
+// JSON object with one field. Events carry the job's plan, progress with the losses of steps, warnings, notices,
+// requests for a callback or for batches, the result, and errors. Standard error is used only for crashes. A parent
+// must base its behavior on the names of events and the kinds of errors, and never on the wording of messages. It skips
+// events that it does not recognize.
 //
-// The parent of a training writes these lines to standard input, which [Read] reads:
+// During a training, the parent writes these lines to the command's standard input, where [Read] parses them:
 //
-//	continue, stop     answers the request Epoch
-//	batch STEP BYTES   answers the request Feed; a safetensors file of that size follows
+//	continue, stop     the callback's answer to an Epoch request
+//	batch STEP BYTES   the answer to a Feed request; a safetensors file of that size follows
 //	end STEP           ends the job before that step
-//	loaded             answers the request Load, and ends the call
+//	loaded             the answer to a Load request; the result now counts as collected
 //	cancel             the user has pressed Ctrl-C
-//	fail               the callback or the loader has failed
-//	leave              the same as the end of the input, which a fork of the parent may delay
+//	fail               the callback or the data loader has raised an exception
+//	leave              the same as closing the input, which a forked copy of the parent may hold open
 //
-// Only cancel and fail stop a job on a cluster, each with its own reason.
+// Only cancel and fail stop a job on a running cluster, and each records its own reason. If the input simply ends, the
+// parent has died, and the job continues.
 //
-// The Python packages up to release 0.8 do not pass --pipe: see [Legacy].
+// The Python packages up to release 0.8 do not pass --pipe, and use an older protocol. See [Legacy].
 package pipe

@@ -8,34 +8,37 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/client"
 )
 
-// Kind tells a parent how to react to an error. It treats a kind that it does not know as Other.
+// Kind classifies an error, so that the parent process can decide how to react. A parent treats an unknown kind as
+// Other.
 type Kind string
 
 // These are the kinds of errors.
 const (
-	Invalid      Kind = "invalid"       // correct the flags, the job or the data
-	Unreachable  Kind = "unreachable"   // try again when the cluster answers
-	JobFailed    Kind = "job_failed"    // the job has ended without a model
-	JobCancelled Kind = "job_cancelled" // somebody else has cancelled it
-	Interrupted  Kind = "interrupted"   // the message says what is kept
-	Other        Kind = "other"
+	Invalid      Kind = "invalid"       // Invalid means that the user must correct the flags, the job or the data.
+	Unreachable  Kind = "unreachable"   // Unreachable means that the cluster did not answer. The call can be retried later.
+	JobFailed    Kind = "job_failed"    // JobFailed means that the job ended without producing a model.
+	JobCancelled Kind = "job_cancelled" // JobCancelled means that somebody else cancelled the job.
+	// Interrupted means that the command was interrupted. The message explains which work was saved.
+	Interrupted Kind = "interrupted"
+	Other       Kind = "other"
 )
 
-// Error says why a command or a request has failed.
+// Error reports to the parent process why a command or a request failed.
 type Error struct {
 	Kind    Kind   `json:"kind"`
 	Message string `json:"message"`
-	// Remedy says what to do, unless Message does.
+	// Remedy is advice for the user. It is empty if there is none, or if Message already includes it.
 	Remedy string `json:"remedy,omitempty"`
 }
 
-// Fail sends an error.
+// Fail sends an error event to the parent process.
 func (p *Pipe) Fail(err error) {
 	message, remedy := usererr.Split(err)
-	_ = p.Send(Event{Error: &Error{kindOf(err), join.Redact(message), join.Redact(remedy)}}) // nobody is left to tell
+	// If sending fails, the parent is gone and there is nobody to report that to.
+	_ = p.Send(Event{Error: &Error{kindOf(err), join.Redact(message), join.Redact(remedy)}})
 }
 
-// WithKind gives err a kind that its type does not show.
+// WithKind wraps an error with an explicit [Kind], for cases in which the kind cannot be derived from the error's type.
 func WithKind(err error, kind Kind) error { return kindError{err, kind} }
 
 type kindError struct {

@@ -10,7 +10,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/batchfile"
 )
 
-// Feeder takes the batches of the parent's loader, as feed.Feeder does.
+// Feeder receives the batches that the parent process sends from its data loader. It is implemented by feed.Feeder.
 type Feeder interface {
 	Buffer() []byte
 	Put(step int64, file []byte)
@@ -18,19 +18,19 @@ type Feeder interface {
 	Fail(error)
 }
 
-// Ending is the way in which a parent has ended a training.
+// Ending describes how the parent process ended a training.
 type Ending int
 
-// These are the endings.
+// These are the ways in which a parent process can end a training.
 const (
-	Left      Ending = iota // or died; a job on a cluster goes on
-	Cancelled               // by the user
-	Failed                  // in a callback or a loader that the job needs
-	Loaded                  // it has the result
+	Left      Ending = iota // Left means that the parent detached or died. A job on a cluster keeps running.
+	Cancelled               // Cancelled means that the user pressed Ctrl-C.
+	Failed                  // Failed means that a callback or data loader failed, and the job cannot continue without it.
+	Loaded                  // Loaded means that the parent has loaded the result.
 )
 
-// Read passes on what the parent of a training sends, until that ends it.
-// stops gets the answers to Epoch, and needs room for one.
+// Read processes the messages from the parent process until the parent ends the training, and returns how it ended.
+// Batches go to the Feeder. Answers to Epoch requests go to the stops channel, which must have a buffer of one.
 func Read(from io.Reader, f Feeder, stops chan<- bool) Ending {
 	in := bufio.NewReader(from)
 	for {
@@ -51,7 +51,7 @@ func Read(from io.Reader, f Feeder, stops chan<- bool) Ending {
 		case "continue", "stop":
 			select {
 			case stops <- word == "stop":
-			default: // it answers nothing
+			default: // An earlier answer is still unread, so no request is waiting for this one. Drop it.
 			}
 			continue
 		}
@@ -64,7 +64,7 @@ func Read(from io.Reader, f Feeder, stops chan<- bool) Ending {
 		if _, err := fmt.Sscanf(line, "batch %d %d\n", &step, &size); err != nil || step < 0 || size < 0 || size > batchfile.MaxBytes {
 			f.Fail(fmt.Errorf("the line %.60q does not announce a batch of at most %d GiB; use a Python package and a program of the same release",
 				line, batchfile.MaxBytes>>30))
-			_, _ = io.Copy(io.Discard, in) // the loader must not block
+			_, _ = io.Copy(io.Discard, in) // Drain the input, so that the parent's data loader does not block while writing.
 			return Left
 		}
 

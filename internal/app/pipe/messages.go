@@ -8,14 +8,16 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 )
 
-// labeled finds the messages with a level label, and their indented lines. The label is the only type that a note has
-// on its way from a coordinator, which may be of another release.
+// labeled matches a log message that begins with "warning:" or "lockstep: note:", together with its indented
+// continuation lines. We have to recognize warnings by this label, because a coordinator, which may run another
+// release, sends its notes as plain text.
 var labeled = regexp.MustCompile(`(?m)^(?:lockstep: note|(?:lockstep: )?warning): (.*(?:\n[ \t].*)*)`)
 
-// Stdout returns the standard output of a command.
+// Stdout returns a writer for the command's standard output, which sends each write as an Output event.
 func (p *Pipe) Stdout() io.Writer { return output{p} }
 
-// Stderr returns the standard error of a command. A warning must be written in one piece.
+// Stderr returns a writer for the command's standard error, which sends each write as a Log event. Warnings are also
+// sent as Warning events, so each warning must be written in a single call.
 func (p *Pipe) Stderr() io.Writer { return log{p} }
 
 type output struct{ pipe *Pipe }
@@ -42,23 +44,25 @@ func (w log) Write(text []byte) (int, error) {
 	return len(text), w.pipe.Send(Event{Log: string(text)})
 }
 
-// Of returns the pipe behind the standard error of a command, or nil.
+// Of returns the Pipe behind a command's standard error. It returns nil if the command was not started with --pipe.
 func Of(stderr io.Writer) *Pipe {
 	w, _ := display.Raw(stderr).(log)
 	return w.pipe
 }
 
-// Notify prints a message that the user must see at once, even if a parent hides the log.
+// Notify prints a message that the user must see immediately. If the command has a parent process, the message is also
+// sent as a Notice event, because the parent may hide the log.
 func Notify(stderr io.Writer, format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	fmt.Fprintln(stderr, "lockstep:", text)
 
 	if p := Of(stderr); p != nil {
-		_ = p.Send(Event{Notice: text}) // nobody is left to tell
+		_ = p.Send(Event{Notice: text}) // If sending fails, the parent is gone and there is nobody to report that to.
 	}
 }
 
-// Phrase returns the wording of a remedy for those who read stderr: users of the command, or of Python.
+// Phrase chooses between two wordings of a piece of advice. It returns the Python wording if the command's standard
+// error goes to a parent process, and the command-line wording otherwise.
 func Phrase(stderr io.Writer, command, python string) string {
 	if Of(stderr) != nil {
 		return python
