@@ -22,7 +22,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
-// NewBench returns the command bench.
+// NewBench returns the `lockstep bench` command.
 func NewBench(r job.Reader) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "bench",
@@ -37,7 +37,8 @@ Only bench job uses a running cluster.`,
 	return cmd
 }
 
-// benchCommand returns the command for a measurement. run calls emit for each record.
+// benchCommand returns a subcommand that runs one benchmark. The run function must call emit with each result, which is
+// then printed as text or JSON.
 func benchCommand(use, short string, run func(ctx context.Context, emit func(any)) error) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
@@ -99,13 +100,13 @@ func newBenchAllReduce() *cobra.Command {
 	return cmd
 }
 
-// addBenchRuns adds the flag --runs.
+// addBenchRuns adds the flag --runs, which sets how often a benchmark is repeated.
 func addBenchRuns(f *pflag.FlagSet, runs *int, normal int) {
 	f.IntVar(runs, "runs", normal, "number of runs, of which the median counts")
-	config.Rename(f.Lookup("runs"), "bench-runs") // elsewhere it names a folder
+	config.Rename(f.Lookup("runs"), "bench-runs") // Other commands use --runs for the folder of recorded runs.
 }
 
-// printAllReduce prints a row of the table of sums, after the heading if it is the first.
+// printAllReduce prints one row of the table of all-reduce results. The first row is preceded by the heading.
 func printAllReduce(out io.Writer, r bench.AllReduceResult, first bool) error {
 	heading, link := "", ""
 	if r.LinkBits > 0 {
@@ -122,7 +123,7 @@ func printAllReduce(out io.Writer, r bench.AllReduceResult, first bool) error {
 	return err
 }
 
-// binarySize writes 4096 as 4 KiB.
+// binarySize formats a byte count in the largest binary unit that divides it, so 4096 becomes "4 KiB".
 func binarySize(n int64) string {
 	for _, u := range []struct {
 		unit string
@@ -135,7 +136,8 @@ func binarySize(n int64) string {
 	return fmt.Sprintf("%d B", n)
 }
 
-// benchProcess returns a function whose command runs a hidden subcommand of bench.
+// benchProcess returns a function that creates a child process, which runs the named hidden subcommand of `lockstep
+// bench`.
 func benchProcess(name string) (func(ctx context.Context, _ int) *exec.Cmd, error) {
 	program, err := os.Executable()
 	if err != nil {
@@ -165,13 +167,13 @@ func newBenchScale() *cobra.Command {
 	f.IntVar(&o.Threads, "threads", 1, "compute threads of each worker")
 	f.StringVar(&o.Arithmetic, "arithmetic", "", "exact or fast (default: exact)")
 	f.BoolVar(&o.Limit, "limit", false, "also measure what the machine allows: workers that wait for each other, but exchange no gradients")
-	config.Rename(f.Lookup("limit"), "scale-limit") // explain also has a number
+	config.Rename(f.Lookup("limit"), "scale-limit") // The explain command uses --limit for a number of records.
 	addBenchRuns(f, &o.Runs, 7)
 	addLink(cmd, &o.Link)
 	return cmd
 }
 
-// addExchange adds the flags for what workers exchange, and when.
+// addExchange adds the flags that set the precision of the exchanged gradients and how often workers exchange them.
 func addExchange(f *pflag.FlagSet, gradients *string, localSteps *int) {
 	f.StringVar(gradients, "gradients", "int32", "what the workers exchange: int32, int16, int8 or int4")
 	f.IntVar(localSteps, "local-steps", 0, "steps that every lane takes by itself")
@@ -203,7 +205,7 @@ func newBenchPredict() *cobra.Command {
 	return cmd
 }
 
-// addLink adds the flags that slow the links between processes.
+// addLink adds the flags that emulate a network's bandwidth and latency between the benchmark's processes.
 func addLink(cmd *cobra.Command, l *netem.Link) {
 	cmd.Flags().Var(&l.Rate, "rate", "make the links between the processes as slow as a network, such as 1Gbit")
 	cmd.Flags().DurationVar(&l.Latency, "latency", 0, "delay what the processes send each other, such as 10ms; ping shows twice as much")
@@ -237,7 +239,7 @@ func newBenchGemm() *cobra.Command {
 	return cmd
 }
 
-// newBenchRank returns the command that runs one rank of bench allreduce.
+// newBenchRank returns the hidden command that runs one process of `lockstep bench allreduce`.
 func newBenchRank() *cobra.Command {
 	return &cobra.Command{
 		Use: "allreduce-rank", Hidden: true, Args: cobra.NoArgs,
@@ -247,7 +249,7 @@ func newBenchRank() *cobra.Command {
 	}
 }
 
-// newScaleRank is one process of bench scale.
+// newScaleRank returns the hidden command that runs one process of `lockstep bench scale`.
 func newScaleRank() *cobra.Command {
 	return &cobra.Command{
 		Use: "scale-rank", Hidden: true, Args: cobra.NoArgs,
@@ -257,7 +259,7 @@ func newScaleRank() *cobra.Command {
 	}
 }
 
-// byteSize is the value of a flag for a number of bytes with a unit.
+// byteSize is a flag value that holds a number of bytes, and accepts units such as MiB.
 type byteSize int64
 
 // String returns the number of bytes without a unit.

@@ -41,7 +41,8 @@ workers, which train starts by itself.
 With --json, each count is an object on its own line, with cores,
 simulated_speedup, measured_speedup if it was measured, and these details.`
 
-// busyFactor is the time of a step on one core, over its CPU time, from which on the machine counts as busy.
+// busyFactor detects that other programs disturbed the measurement. The machine counts as busy if a step on one core
+// takes more than this multiple of its CPU time.
 const busyFactor = 1.5
 
 func newBenchCores(r job.Reader) *cobra.Command {
@@ -90,7 +91,8 @@ func newBenchCores(r job.Reader) *cobra.Command {
 	return cmd
 }
 
-// printCores prints a table of the counts, and the places where the largest loses most.
+// printCores prints a table with one row per number of cores. It then lists the functions in which cores wait longest
+// when the most cores are used.
 func printCores(out io.Writer, results []cores.Result, asJSON bool) (err error) {
 	if asJSON {
 		for _, r := range results {
