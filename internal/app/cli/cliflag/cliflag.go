@@ -1,5 +1,6 @@
-// Package cliflag defines the flags that several commands share: those that change a job file, reach a
-// cluster or size a temporary one. So they have one name and one help text everywhere.
+// Package cliflag defines the flags that several commands share, so that each has the same name and help text
+// everywhere. These flags override fields of a job file, connect to a running cluster, or set the size of a temporary
+// cluster.
 package cliflag
 
 import (
@@ -25,19 +26,20 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// JSON adds --json.
+// JSON adds the flag --json to a command.
 func JSON(cmd *cobra.Command, asJSON *bool) {
 	cmd.Flags().BoolVar(asJSON, "json", false, "print JSON")
 }
 
-// JobFile adds the flags that change a job file.
+// JobFile adds the flags --set and --data-root, which override parts of a job file.
 func JobFile(f *jobfile.File, flags *pflag.FlagSet) {
 	flags.StringArrayVar(&f.Overrides, "set", nil, "replace a field of the job file: --set epochs=2 --set optimizer.adam.lr=0.01")
 	flags.StringVar(&f.DataRoot, "data-root", "",
 		"directory for relative data paths, on the cluster or on this machine, or a URL: https://… or s3://… (default: the job file's)")
 }
 
-// AutoHelp explains the one-line form in the help of the commands that have it.
+// AutoHelp is appended to the help of the commands that accept a data file in place of a job file. It explains how the
+// job is then derived from the data.
 const AutoHelp = `
 
 FILE may also be a table with --target, --anomalies, or --user and --item, or a
@@ -46,11 +48,13 @@ Column types, splits, the model and its training are then chosen from the data.
 --model fine-tunes an encoder on them, or a language model on chats or text.
 ` + "`lockstep init`" + ` writes that job as a file.`
 
-// scale adds the flags that abbreviate --set for the parts of the field scale.
+// scale adds --machines and its related flags. They are shorthands for using --set on the job's scale field, which
+// describes the machines for which the job is planned.
 func scale(flags *pflag.FlagSet) {
 	set := func(field, value string) error {
 		all := flags.Lookup("set").Value
-		return errors.Join(all.Set("scale."+field+"="+value), all.Set("scale.planned=null")) // a resolved job is planned again
+		// Clear scale.planned, so that a job that already has a plan is planned again.
+		return errors.Join(all.Set("scale."+field+"="+value), all.Set("scale.planned=null"))
 	}
 	add := func(name, field, usage string) {
 		flags.Func(name, usage, func(value string) error {
@@ -72,8 +76,8 @@ func scale(flags *pflag.FlagSet) {
 	add("network-latency", "latency", "with --machines: the one-way delay of their links, such as 50ms (default: 0.2ms)")
 }
 
-// AutoJob lets FILE be a table or a folder of images, and adds the flags for the field scale. The
-// command must also have those of JobFile.
+// AutoJob adds the flags that derive a job from a table or a folder of images, and the flags that plan it for several
+// machines. The command must also call [JobFile], because some of these flags are implemented with --set.
 func AutoJob(f *jobfile.File, flags *pflag.FlagSet) {
 	scale(flags)
 	a := &jobfile.Auto{}
@@ -109,12 +113,12 @@ func pretrainedModel(a *jobfile.Auto, flags *pflag.FlagSet) {
 		a.Model = model
 		return nil
 	})
-	config.Rename(flags.Lookup("model"), "language-model") // for bench it names networks
+	config.Rename(flags.Lookup("model"), "language-model") // The bench commands use --model for their reference networks.
 	flags.StringVar(&a.Prompt, "prompt-column", "", "for a language model: the column or key of the prompts (default: prompt)")
 	flags.StringVar(&a.Answer, "answer-column", "", "for a language model: the column or key of the answers (default: completion)")
 }
 
-// Session adds the flags that say how to reach a running cluster.
+// Session adds the flags for connecting to a running cluster.
 func Session(s *connect.Session, f *pflag.FlagSet) {
 	f.StringSliceVarP(&s.Coordinators, "coordinators", "c", []string{fmt.Sprintf("127.0.0.1:%d", connect.BasePort)},
 		"addresses of coordinators, host:port; one is enough. \"joined\" is the cluster of lockstep join, which replaces the default")
@@ -125,33 +129,36 @@ func Session(s *connect.Session, f *pflag.FlagSet) {
 	s.Security.AddProxyFlag(f)
 }
 
-// FollowingSession is Session for a command that follows a job or downloads its model.
+// FollowingSession is like [Session], but also adds --reconnect-timeout. It is for long-running commands that follow a
+// job or download its model.
 func FollowingSession(s *connect.Session, f *pflag.FlagSet) {
 	Session(s, f)
 	f.DurationVar(&s.ReconnectTimeout, "reconnect-timeout", 0, "how long to wait for a cluster that has stopped answering, such as 30m (default: no limit)")
 }
 
-// Upload adds --upload.
+// Upload adds the flag --upload, which controls whether a job's data is sent to the cluster.
 func Upload(u *runner.Upload, f *pflag.FlagSet) {
 	*u = "auto"
 	f.Var(u, "upload", "send the job's data to the cluster: auto if the coordinators do not have identical files, always, or never")
 }
 
-// Runs adds --runs.
+// Runs adds the flag --runs, which selects the folder in which training runs are recorded.
 func Runs(f *runlog.Folder, flags *pflag.FlagSet) {
 	flags.StringVar((*string)(f), "runs", "", "folder in which runs are recorded, or none (default: a folder of this user)")
 }
 
-// LocalCluster adds the flags that size a cluster on this machine, with these defaults.
+// LocalCluster adds the flags that set the size of a cluster on this machine. The coordinators and workers arguments
+// are the default counts.
 func LocalCluster(f *pflag.FlagSet, c *localcluster.Config, coordinators, workers int) {
 	f.IntVar(&c.Coordinators, "coordinators", coordinators, "number of coordinators; with 3, one may fail")
-	config.Rename(f.Lookup("coordinators"), "coordinator-count") // for others it lists addresses
+	// Other commands use --coordinators for a list of addresses.
+	config.Rename(f.Lookup("coordinators"), "coordinator-count")
 	f.IntVarP(&c.Workers, "workers", "n", workers, "number of workers")
 	f.IntVar(&c.Threads, "threads", 0, "threads per worker (default: all cores, divided among the workers)")
 }
 
-// Usage marks err as an error in the command line, and points to the command's help, or to --set if an
-// unknown flag is a field of the job.
+// Usage marks an error as a mistake in the command line, and adds a hint that points to the command's help. If the user
+// gave an unknown flag that has the name of a job field, the hint suggests --set instead.
 func Usage(cmd *cobra.Command, err error) error {
 	if name, ok := strings.CutPrefix(err.Error(), "unknown flag: --"); ok && cmd.Flags().Lookup("set") != nil {
 		oneLine := pflag.NewFlagSet("", pflag.ContinueOnError)
@@ -167,9 +174,10 @@ func Usage(cmd *cobra.Command, err error) error {
 	return usererr.Usage(usererr.Hint(err, "`"+cmd.CommandPath()+" --help` explains the command"))
 }
 
-// settable returns the path at which a field of the job takes a plain value: for a section, that of its first field.
+// settable returns a path for an example of --set that takes a scalar value. This is the field's own name or, for a
+// section that requires a mapping, the path of its first field.
 func settable(field nn.Field) string {
-	if field.Name == "data" { // its fields depend on the format
+	if field.Name == "data" { // The fields of the data section depend on the data format, so use a fixed example.
 		return "data.train"
 	}
 	if field.Type != nn.TypeMapping || len(field.Fields) == 0 || slices.ContainsFunc(field.Fields, func(f nn.Field) bool { return f.Short }) {
@@ -178,7 +186,8 @@ func settable(field nn.Field) string {
 	return field.Name + "." + settable(field.Fields[0])
 }
 
-// OneFile checks the arguments of a command that takes a job file or data. The shell may have expanded a pattern.
+// OneFile checks that a command got exactly one job file or data path. Several arguments usually mean that the shell
+// expanded a pattern, so the error suggests quoting it.
 func OneFile(cmd *cobra.Command, args []string) error {
 	err := cobra.ExactArgs(1)(cmd, args)
 	if len(args) > 1 {

@@ -15,13 +15,13 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
-// Corpus holds the flags that name a corpus to measure retrieval on.
+// Corpus holds the flags that select a corpus on which retrieval quality is measured.
 type Corpus struct {
 	model.Corpus
 	RetrieverName string
 }
 
-// Add adds the flags.
+// Add registers the corpus flags in a flag set.
 func (c *Corpus) Add(f *pflag.FlagSet) {
 	f.StringVar(&c.Dir, "corpus", "", "folder to measure retrieval on, with corpus.jsonl, queries.jsonl and qrels/test.tsv as in BEIR")
 	f.StringVar(&c.Qrels, "qrels", "", "another file with the relevant documents of --corpus")
@@ -40,7 +40,7 @@ func (c *Corpus) Open(ctx context.Context, o model.Options, stderr io.Writer) er
 		return usererr.Usage(errors.New("--candidates must be at least 1"))
 	}
 	err := c.Check()
-	switch info, _ := os.Stat(c.RetrieverName); { // opening reports a model that is missing
+	switch info, _ := os.Stat(c.RetrieverName); { // Ignore the Stat error, because opening the model reports a missing file.
 	case err != nil || c.RetrieverName == "":
 	case hub.IsRef(c.RetrieverName) || info != nil && info.IsDir():
 		d, end := display.Downloads(stderr)
@@ -58,6 +58,6 @@ func (c *Corpus) Open(ctx context.Context, o model.Options, stderr io.Writer) er
 // Close closes the retriever, if there is one.
 func (c *Corpus) Close() {
 	if c.Retriever != nil {
-		_ = c.Retriever.Close() // it only frees memory
+		_ = c.Retriever.Close() // Ignore the error: closing a model only frees memory.
 	}
 }

@@ -2,7 +2,8 @@ package cliflag
 
 import "github.com/lockstep-ml/lockstep/internal/app/wrap"
 
-// Groups returns the flags of the commands that take data in place of a job file, by purpose and in the order of their help.
+// Groups returns the headings under which the help lists flags, in display order. It is used for the commands that
+// accept a data file in place of a job file.
 func Groups() []wrap.FlagGroup {
 	return []wrap.FlagGroup{
 		{Title: "Data", Flags: []string{"target COLUMN", "quantiles LEVELS", "anomalies", "test FILE", "split-group COLUMN", "split-time COLUMN", "data-root DIR"}},
