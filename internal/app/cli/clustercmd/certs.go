@@ -15,7 +15,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
-// NewCerts returns the command certs.
+// NewCerts returns the `lockstep certs` command.
 func NewCerts() *cobra.Command {
 	var dir, role string
 	cmd := &cobra.Command{
@@ -74,6 +74,8 @@ until 'lockstep cluster revoke' revokes them.`,
 	return cmd
 }
 
+// issue creates the certificate of a user or a machine. If no role is given, a user keeps the role of their existing
+// certificate, and a new name gets a machine certificate.
 func issue(dir, name string, hosts []string, role string, now time.Time, info io.Writer) error {
 	if role == "" {
 		var err error
@@ -95,7 +97,8 @@ func issue(dir, name string, hosts []string, role string, now time.Time, info io
 	return secure.IssueUser(dir, name, may, now)
 }
 
-// roleBefore returns the role in the certificate that a new one replaces, or "" if there is none.
+// roleBefore returns the role in a user's existing certificate. It returns "" if the name has no certificate or has a
+// machine certificate.
 func roleBefore(dir, name string) (string, error) {
 	role, err := secure.RoleIn(secure.Files(dir, name).Cert)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && role == secure.Machine {

@@ -15,16 +15,17 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/client"
 )
 
-// tellAgain is the interval in which a command says what it waits for.
+// tellAgain is the interval at which a waiting command prints what it is waiting for.
 const tellAgain = 10 * time.Second
 
-// transferTimeout bounds commands that may copy all models. They end sooner if a transfer stalls.
+// transferTimeout is the timeout of commands that may have to copy all of a cluster's models. They fail sooner if a
+// transfer stalls.
 const transferTimeout = 24 * time.Hour
 
-// manageTimeout bounds other commands of administrators.
+// manageTimeout limits how long `lockstep cluster ready` waits for an answer or for progress.
 const manageTimeout = 2 * time.Minute
 
-// NewCluster returns the command cluster.
+// NewCluster returns the `lockstep cluster` command.
 func NewCluster() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "cluster",
@@ -57,7 +58,8 @@ long as a quorum of the others is alive and has all uploads, checkpoints and mod
 	return cmd
 }
 
-// managing returns a command that changes or saves the group, with do's deadline and flags.
+// managing returns an administrative command that connects to the cluster and calls do. It adds the connection flags,
+// and applies transferTimeout to the whole command.
 func managing(use, short, long string, args int, do func(ctx context.Context, c *client.Client, out io.Writer, args []string) error) *cobra.Command {
 	var s connect.Session
 	cmd := &cobra.Command{

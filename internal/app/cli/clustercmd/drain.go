@@ -50,7 +50,8 @@ checkpoints that only they had. Ctrl-C ends only the waiting.`,
 	return cmd
 }
 
-// awaitDrained waits until the workers are empty, unless one of them has failed to upload a checkpoint.
+// awaitDrained waits until the given workers have finished draining. It returns an error if one of them has failed to
+// upload a checkpoint.
 func awaitDrained(ctx context.Context, c *client.Client, ids []string, info io.Writer) error {
 	for told := time.Now(); ; {
 		nodes, err := c.Nodes(ctx)
@@ -73,7 +74,8 @@ func awaitDrained(ctx context.Context, c *client.Client, ids []string, info io.W
 	}
 }
 
-// tellDraining says what some workers still do, or returns the cause of a failed upload.
+// tellDraining prints what each draining worker is still doing. If a worker has failed to upload a checkpoint, it
+// returns the cause as an error.
 func tellDraining(ctx context.Context, c *client.Client, busy []*pb.Worker, info io.Writer) error {
 	jobs, _, err := c.JobSummaries(ctx, false)
 	for _, w := range busy {

@@ -13,7 +13,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
-// NewHealth returns the command that checks a node. Container engines call it.
+// NewHealth returns the hidden `lockstep health` command, which container engines use as the health check of a
+// coordinator or worker.
 func NewHealth() *cobra.Command {
 	var s connect.Session
 	var service string

@@ -22,18 +22,18 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// NewCancel returns the command cancel.
+// NewCancel returns the `lockstep cancel` command.
 func NewCancel() *cobra.Command {
 	return jobControl("cancel JOB…", "Cancel jobs or searches; the last checkpoints are kept", cancelJobOrSearch)
 }
 
-// NewResume returns the command resume.
+// NewResume returns the `lockstep resume` command.
 func NewResume() *cobra.Command {
 	return jobControl("resume JOB…", "Continue cancelled or failed jobs from their last checkpoints",
 		func(ctx context.Context, c *client.Client, id string) (*pb.Job, error) { return c.Resume(ctx, id) })
 }
 
-// jobControl returns a command that changes jobs and prints their new states.
+// jobControl returns a command that applies an operation to each job in its arguments, and prints the jobs' new states.
 func jobControl(use, short string, do func(context.Context, *client.Client, string) (*pb.Job, error)) *cobra.Command {
 	var s connect.Session
 	var asJSON bool
@@ -63,13 +63,15 @@ func jobControl(use, short string, do func(context.Context, *client.Client, stri
 	return cmd
 }
 
-// keepsCallback reports whether a job waits for its client even after resume, which frees only a suspended job whose client is gone.
+// keepsCallback reports whether a job will keep waiting for its client's callback even after it is resumed. Resuming
+// removes the callback only from a suspended job whose client has gone away.
 func keepsCallback(j *pb.Job) bool {
 	w := oldtext.ClientWait(j)
 	return w.GetKind() == pb.Wait_KIND_CALLBACK && !(w.Suspended && w.ClientLost)
 }
 
-// eachJob calls do for each job, also after the cluster has refused one, and returns all refusals.
+// eachJob calls do for each job id. If the cluster rejects a request, eachJob continues with the other jobs and returns
+// all rejections together. Any other error stops it immediately.
 func eachJob(s *connect.Session, ctx context.Context, ids []string, do func(ctx context.Context, c *client.Client, id string) error) error {
 	var refused []error
 	for _, id := range ids {
@@ -83,7 +85,7 @@ func eachJob(s *connect.Session, ctx context.Context, ids []string, do func(ctx 
 	return errors.Join(refused...)
 }
 
-// NewDelete returns the command delete.
+// NewDelete returns the `lockstep delete` command.
 func NewDelete() *cobra.Command {
 	var s connect.Session
 	cmd := &cobra.Command{
@@ -104,7 +106,7 @@ func NewDelete() *cobra.Command {
 	return cmd
 }
 
-// NewLogs returns the command logs.
+// NewLogs returns the `lockstep logs` command.
 func NewLogs() *cobra.Command {
 	var s connect.Session
 	var asJSON, follow bool
@@ -132,10 +134,10 @@ func showEvent(out io.Writer, e *pb.Event, asJSON bool) error {
 	return err
 }
 
-// WithoutBaseUsage describes the flag --without-base.
+// WithoutBaseUsage is the help text of the flag --without-base.
 const WithoutBaseUsage = "write a small file without the frozen weights, which names the files that have them by their SHA-256"
 
-// NewDownload returns the command download.
+// NewDownload returns the `lockstep download` command.
 func NewDownload() *cobra.Command {
 	var s connect.Session
 	var path string
@@ -169,7 +171,7 @@ func NewDownload() *cobra.Command {
 	return cmd
 }
 
-// NewWatch returns the command watch.
+// NewWatch returns the `lockstep watch` command.
 func NewWatch(r job.Reader) *cobra.Command {
 	var s connect.Session
 	var asJSON bool

@@ -1,5 +1,5 @@
-// Package clustercmd has the commands for a running cluster: those that list and control its jobs and
-// searches, and those that administer its nodes, certificates, limits and backups.
+// Package clustercmd implements the commands that start and operate a cluster. They list and control its jobs and
+// hyperparameter searches, and administer its nodes, certificates, limits and backups.
 package clustercmd
 
 import (
@@ -26,7 +26,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// NewJobs returns the command jobs.
+// NewJobs returns the `lockstep jobs` command.
 func NewJobs() *cobra.Command {
 	var s connect.Session
 	var asJSON, all bool
@@ -36,7 +36,9 @@ func NewJobs() *cobra.Command {
 		Args:  cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return s.Ask(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				pending, err := c.PendingJobs(ctx) // first, so that one that is queued meanwhile is not missed
+				// Fetch the pending submissions before the jobs. In the other order, we would miss a job that is queued
+				// between the two calls.
+				pending, err := c.PendingJobs(ctx)
 				if err != nil {
 					return err
 				}
@@ -70,7 +72,7 @@ func NewJobs() *cobra.Command {
 	return cmd
 }
 
-// showOne shows the job with an id, which may be among those that are not queued yet.
+// showOne prints the details of one job, which may be a pending submission that has not been queued yet.
 func showOne(ctx context.Context, c *client.Client, out io.Writer, id string, pending []*pb.PendingJob, asJSON bool) error {
 	if i := slices.IndexFunc(pending, func(p *pb.PendingJob) bool { return p.Id == id }); i >= 0 {
 		p := jobjson.PendingOf(pending[i])
@@ -113,7 +115,8 @@ func listJobs(out io.Writer, jobs []*pb.Job, pending []*pb.PendingJob, asJSON bo
 	if owned {
 		rows[0] = slices.Insert(rows[0], 1, "OWNER")
 	}
-	var times []time.Time // of the submissions in rows[1:]
+	// times holds the submission time of each row below the heading. It is used to insert pending jobs in order.
+	var times []time.Time
 	for _, j := range jobs {
 		times = append(times, j.GetSubmittedAt().AsTime())
 		var result []string
@@ -145,8 +148,8 @@ func listJobs(out io.Writer, jobs []*pb.Job, pending []*pb.PendingJob, asJSON bo
 	return display.Table(out, rows)
 }
 
-// reasonOf returns the first line of the job's error or reason, or "-" if that says no more
-// than the state.
+// reasonOf returns the REASON cell for the list of jobs. It is the first line of the job's error, first warning or
+// reason, in that order of preference. It is "-" if that line adds nothing to the job's state.
 func reasonOf(j *pb.Job) string {
 	reason := j.GetReason()
 	if w := j.GetWarnings(); len(w) > 0 {
@@ -196,7 +199,7 @@ func showJob(out io.Writer, j *pb.Job) error {
 	}
 	for _, c := range j.GetCheckpoints() {
 		if len(c.GetWorkerIds()) == 0 && !c.GetStored() && !c.GetCopied() {
-			continue // a newer one has replaced it on the coordinators
+			continue // Nobody holds this checkpoint any more, because a newer one has replaced it on the coordinators.
 		}
 		rows = append(rows, []string{"checkpoint", fmt.Sprintf("epoch %d step %d on %s", c.GetCursor().GetEpoch(), c.GetCursor().GetStep(), holders(c))})
 	}
@@ -229,7 +232,7 @@ func showJob(out io.Writer, j *pb.Job) error {
 	return nil
 }
 
-// holders says where a checkpoint is.
+// holders lists the places that have a copy of a checkpoint.
 func holders(c *pb.Checkpoint) string {
 	all := slices.Clone(c.GetWorkerIds())
 	if c.GetStored() {

@@ -22,7 +22,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// limits holds what the user wants to see or change.
+// limits holds the flags of `lockstep cluster limit`.
 type limits struct {
 	connect.Session
 	change pb.LimitRequest
@@ -83,7 +83,8 @@ func (l *limits) run(cmd *cobra.Command) error {
 		if err != nil {
 			return err
 		}
-		if own, _ := l.Resolve(); changes && !l.change.Remove && !own.Security.Enabled() { // Ask has resolved it too
+		// Ignore the error, because Ask has already resolved the session successfully.
+		if own, _ := l.Resolve(); changes && !l.change.Remove && !own.Security.Enabled() {
 			fmt.Fprintln(cmd.ErrOrStderr(), "lockstep: warning: limits do nothing here: this cluster has no certificates, so its jobs have no owners; `lockstep certs` creates some")
 		}
 		if changes && !l.change.Remove && l.change.User != "" {
@@ -100,9 +101,10 @@ func (l *limits) run(cmd *cobra.Command) error {
 	})
 }
 
-// warnUnknown warns if users have joined the cluster, and none has this name.
+// warnUnknown warns about a probably misspelled user name. It prints nothing if the named user has joined the cluster,
+// or if nobody has joined at all.
 func warnUnknown(ctx context.Context, c *client.Client, user string, info io.Writer) {
-	members, _ := c.Identities(ctx) // it is only a hint
+	members, _ := c.Identities(ctx) // Ignore the error, because the list is needed only for a warning.
 	var names []string
 	for _, m := range members {
 		names = append(names, m.GetName())
@@ -130,7 +132,7 @@ func limited(users []*pb.UserLimit, name string) error {
 	return fmt.Errorf("%s has no limits of their own%s", name, suggest.DidYouMean(name, names))
 }
 
-// most is a flag for a limit, which is nil unless the flag is given.
+// most is a flag value for an optional limit. The limit stays nil unless the flag is given.
 type most struct{ limit **int32 }
 
 func (most) Type() string   { return "N" }
@@ -149,7 +151,8 @@ func (m most) Set(text string) error {
 	return nil
 }
 
-// listLimits prints the limits of all users, or only of one.
+// listLimits prints a table of the users' usage and limits. If only is not empty, the table has just the user with that
+// name.
 func listLimits(out io.Writer, users []*pb.UserLimit, only string) error {
 	if only != "" && !slices.ContainsFunc(users, func(u *pb.UserLimit) bool { return u.GetUser() == only }) {
 		users = append(slices.Clone(users), &pb.UserLimit{User: only})
@@ -181,7 +184,7 @@ func upTo(limit *int32) string {
 	return fmt.Sprint("up to ", *limit)
 }
 
-// of returns what a user has, and the first limit that there is.
+// of formats a user's current usage together with the first limit that is set, as in "3 of 8".
 func of(now int32, limits ...*int32) string {
 	for _, limit := range limits {
 		if limit != nil {

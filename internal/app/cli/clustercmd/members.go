@@ -40,7 +40,7 @@ and which workers are connected. Certificates from 'lockstep certs' are not list
 	return cmd
 }
 
-// memberView is a user or worker as the command prints it.
+// memberView describes a user or worker in the output of `lockstep cluster members`.
 type memberView struct {
 	Name        string    `json:"name"`
 	Role        string    `json:"role"`

@@ -22,7 +22,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// NewNodes returns the command nodes.
+// NewNodes returns the `lockstep nodes` command.
 func NewNodes() *cobra.Command {
 	var s connect.Session
 	var asJSON bool
@@ -111,7 +111,8 @@ func listNodes(out io.Writer, nodes *pb.NodesResponse) error {
 	return renew(out, nodes)
 }
 
-// lostModels names the models that no coordinator has, or returns "".
+// lostModels returns a message about the jobs whose model is missing from every coordinator. It returns "" if there are
+// no such jobs.
 func lostModels(nodes *pb.NodesResponse) string {
 	if len(nodes.GetJobsWithoutModel()) == 0 {
 		return ""
@@ -120,7 +121,7 @@ func lostModels(nodes *pb.NodesResponse) string {
 		": start the workers that had it, bring it back with `lockstep cluster restore`, or give it up with `lockstep delete`"
 }
 
-// renew names the machines whose certificates end soon.
+// renew prints a reminder for each node whose certificate expires soon.
 func renew(out io.Writer, nodes *pb.NodesResponse) error {
 	type certified interface {
 		GetId() string

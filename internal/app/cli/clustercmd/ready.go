@@ -23,8 +23,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// A cluster is ready when it has been whole for this time. A worker that was just stopped still
-// counts as alive for a shorter one.
+// steady is how long all expected nodes must stay alive before the cluster counts as ready. It is longer than the time
+// for which a worker that has just been stopped still appears alive.
 const steady = 1500 * time.Millisecond
 
 func newReady() *cobra.Command {
@@ -54,8 +54,9 @@ A model that no coordinator has gets a warning, and delays nothing.`,
 	return cmd
 }
 
-// awaitReady waits until the cluster has been whole for the time steady, during which each coordinator had no backlog at
-// least once. Files that are committed later are on a quorum.
+// awaitReady waits until all coordinators and enough workers have been alive for the duration steady. During that time,
+// each coordinator must have had a copy of all stored files at least once. Once is enough, because files that are
+// committed later are already stored on a quorum.
 func awaitReady(ctx context.Context, list func(context.Context) (*pb.NodesResponse, error), workers int, info io.Writer) error {
 	ctx, cancel := progress.WithStallTimeout(ctx, manageTimeout)
 	defer cancel()
@@ -72,6 +73,8 @@ func awaitReady(ctx context.Context, list func(context.Context) (*pb.NodesRespon
 			since = time.Now()
 			clear(complete)
 		}
+		// Wait for the coordinators that are still copying files. As long as the copying advances, the timeout is
+		// extended.
 		for _, n := range nodes.GetCoordinators() {
 			b, before := n.Backlog, last[n.Id]
 			if complete[n.Id] = complete[n.Id] || b == nil && n.Alive && n.Trouble == ""; b == nil || complete[n.Id] {
@@ -90,7 +93,7 @@ func awaitReady(ctx context.Context, list func(context.Context) (*pb.NodesRespon
 			told = time.Now()
 			fmt.Fprintln(info, "waiting:", missing)
 		}
-		_ = ctxtime.Sleep(ctx, 200*time.Millisecond) // the loop notices the end
+		_ = ctxtime.Sleep(ctx, 200*time.Millisecond) // Ignore the error, because the loop condition checks the context.
 	}
 	if !errors.Is(context.Cause(ctx), progress.ErrStalled) {
 		return ctx.Err()
@@ -98,7 +101,7 @@ func awaitReady(ctx context.Context, list func(context.Context) (*pb.NodesRespon
 	return fmt.Errorf("not ready after %s: %s", manageTimeout, cmp.Or(missing, "no leader answers"))
 }
 
-// remark prints what waiting would not change.
+// remark prints the problems that waiting would not solve, and the state of an upgrade in progress.
 func remark(info io.Writer, nodes *pb.NodesResponse) {
 	if lost := lostModels(nodes); lost != "" {
 		fmt.Fprintln(info, "lockstep: warning:", lost)
@@ -111,7 +114,7 @@ func remark(info io.Writer, nodes *pb.NodesResponse) {
 	}
 }
 
-// refusedWorkers names the workers whose version the leader refuses, or returns "".
+// refusedWorkers lists the workers that the leader rejects because of their version. It returns "" if there are none.
 func refusedWorkers(nodes *pb.NodesResponse) string {
 	var ids []string
 	for _, w := range nodes.GetWorkers() {
@@ -125,14 +128,15 @@ func refusedWorkers(nodes *pb.NodesResponse) string {
 	return suggest.Shortened(ids) + " (`lockstep nodes` says what to install)"
 }
 
-// backlog says what a coordinator has yet to copy.
+// backlog describes the files that a coordinator still has to copy from the others.
 func backlog(c *pb.Coordinator) string {
 	b := c.GetBacklog()
 	return strings.TrimSuffix(fmt.Sprintf("%s lacks copies of %s (%s), including those of %s: %s", c.GetId(), display.Plural(int(b.GetFiles()), "file"),
 		blobstore.Bytes(b.GetBytes()), strings.Join(b.GetNames(), ", "), b.GetProblem()), ": ")
 }
 
-// absent says which coordinators and workers the cluster waits for, or returns "".
+// absent describes why the cluster is not ready, such as a dead coordinator or too few workers. It returns "" if
+// nothing is missing.
 func absent(nodes *pb.NodesResponse, workers int) string {
 	var lost []string
 	for _, n := range nodes.GetCoordinators() {

@@ -58,7 +58,8 @@ already, name it with --keep-cert; that also undoes a revocation of that certifi
 	return cmd
 }
 
-// revoke sends the request unless it is nil, lists the revocations, and says what the request has revoked.
+// revoke sends a revocation request, lists all revocations, and prints a summary of what was just revoked. If the
+// request is nil, it only prints the list.
 func revoke(ctx context.Context, cmd *cobra.Command, c *client.Client, request *pb.RevokeRequest, asJSON bool) (err error) {
 	done := revoked{name: request.GetName(), now: time.Now()}
 	if request != nil {
@@ -76,7 +77,8 @@ func revoke(ctx context.Context, cmd *cobra.Command, c *client.Client, request *
 	if done.tokens, err = c.Tokens(ctx); err == nil {
 		done.members, err = c.Identities(ctx)
 	}
-	if err != nil { // the leader may be of an earlier release
+	// The revocation itself has succeeded, so only warn. A leader of an earlier release may not support these calls.
+	if err != nil {
 		fmt.Fprintf(cmd.ErrOrStderr(), "lockstep: warning: the certificates of %s are revoked; check its tokens with `lockstep token list`: %v\n", done.name, err)
 		return nil
 	}
@@ -88,7 +90,8 @@ func revoke(ctx context.Context, cmd *cobra.Command, c *client.Client, request *
 	return err
 }
 
-// revokeRequest checks the arguments. keep and own are certificate files, and may be empty.
+// revokeRequest checks the arguments and builds the request. The keep argument is the certificate file that stays
+// valid, and own is the caller's certificate file. Either may be empty.
 func revokeRequest(name, keep, own string) (*pb.RevokeRequest, error) {
 	if name == "" || strings.HasSuffix(name, ".pem") {
 		return nil, fmt.Errorf("NAME %q: give the name that the certificate was issued to, such as ben for ben.pem", name)
@@ -110,7 +113,8 @@ func revokeRequest(name, keep, own string) (*pb.RevokeRequest, error) {
 	return r, nil
 }
 
-// revocationView is a revocation in JSON. Only the one that the command has just made has its tokens.
+// revocationView is the JSON form of a revocation. Tokens is set only for the revocation that the command has just
+// made.
 type revocationView struct {
 	secure.Revocation
 	Tokens []string `json:"tokens,omitempty"`

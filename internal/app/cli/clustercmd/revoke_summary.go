@@ -13,17 +13,17 @@ import (
 // revoked is the outcome of `cluster revoke NAME`.
 type revoked struct {
 	name     string
-	tokenIDs []string // that were revoked with it
-	// The state of the cluster afterwards.
+	tokenIDs []string // tokenIDs lists the tokens that were revoked along with the certificates.
+	// These fields describe the cluster after the revocation.
 	tokens  []*pb.Token
 	members []*pb.Identity
 	now     time.Time
 }
 
-// describe returns lines that say what was revoked, and what the administrator has to do.
+// describe returns a summary of what was revoked and of what the administrator should do next.
 func (r revoked) describe() []string {
 	lines := []string{"Revoked the certificates of " + r.name + "."}
-	var valid []string // tokens for workers
+	var valid []string // valid collects the ids of the worker tokens that can still be used.
 	var replace, inSettings bool
 	for _, t := range r.tokens {
 		worker := t.Role == secure.Worker.String()
@@ -53,7 +53,8 @@ func (r revoked) describe() []string {
 	return lines
 }
 
-// describeToken says that a token was revoked, and which workers stay although they have joined with it.
+// describeToken returns a message about a revoked token. It lists the members that joined with the token, because they
+// keep their access.
 func (r revoked) describeToken(t *pb.Token) string {
 	line := fmt.Sprintf("Revoked token %s for the user %s.", t.Id, t.User)
 	if t.User == "" {
@@ -71,7 +72,7 @@ func (r revoked) describeToken(t *pb.Token) string {
 	return line
 }
 
-// abridge lists the first few names.
+// abridge joins the first few names with commas, and adds how many more there are.
 func abridge(names []string) string {
 	const shown = 8
 	if len(names) <= shown {

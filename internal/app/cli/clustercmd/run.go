@@ -35,7 +35,7 @@ checkpoint. All tasks exit with the exit code of COMMAND. On Kubernetes only the
 first pod reports a failure, and the others wait until it is replaced or the Job
 ends.`
 
-// NewRun returns the command run.
+// NewRun returns the `lockstep run` command.
 func NewRun(r job.Reader) *cobra.Command {
 	c := launch.Config{Kinds: r.Kinds, DataCache: r.Decoding.Cache}
 	var ranks int
@@ -74,7 +74,7 @@ func NewRun(r job.Reader) *cobra.Command {
 	}
 
 	f := cmd.Flags()
-	f.SetInterspersed(false) // the flags after COMMAND are its own, even without --
+	f.SetInterspersed(false) // Flags after COMMAND belong to COMMAND, even if the user has left out the "--".
 	f.StringSliceVar(&c.Hosts, "hosts", nil, "start a worker on each of these machines with ssh: HOST,USER@HOST,…; localhost adds this machine")
 	f.StringVar(&c.Dir, "state-dir", "", "folder in which the tasks meet, and which keeps the state of an interrupted launch (default: the working directory)")
 	f.DurationVar(&c.Wait, "wait", 5*time.Minute, "how long to wait for all machines before COMMAND starts without the missing ones")
@@ -87,7 +87,8 @@ func NewRun(r job.Reader) *cobra.Command {
 	return cmd
 }
 
-// completeLaunch adds what the environment says to the settings of a launch, and checks them.
+// completeLaunch fills in the launch settings that come from the environment, such as the rank that Slurm has assigned,
+// and validates the result.
 func completeLaunch(c *launch.Config, ranks int) (err error) {
 	if outer, _ := launchenv.Inside(); outer != nil {
 		return errors.New("this command is already inside `lockstep run`: leave out the inner one")
@@ -99,7 +100,7 @@ func completeLaunch(c *launch.Config, ranks int) (err error) {
 		return err
 	}
 
-	host, _ := os.Hostname() // the worker gets a made-up name if there is none
+	host, _ := os.Hostname() // Ignore the error. Without a host name, the worker gets a generated name.
 	if c.Task, err = launchenv.Detect(os.Getenv, host); err != nil {
 		return err
 	}

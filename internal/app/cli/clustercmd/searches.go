@@ -19,7 +19,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// NewSearches returns the command searches.
+// NewSearches returns the `lockstep searches` command.
 func NewSearches() *cobra.Command {
 	var s connect.Session
 	var asJSON bool
@@ -107,7 +107,8 @@ func showSearch(out io.Writer, s *pb.Search) error {
 	return display.Lines(out, append([]string{""}, display.AlignedLines(rows, len(rows[0]))...))
 }
 
-// cancelJobOrSearch cancels a job or a search. Of a search it returns the fields that a job has too.
+// cancelJobOrSearch cancels the job or hyperparameter search with the given id. For a search, it returns a Job with the
+// fields that jobs and searches have in common.
 func cancelJobOrSearch(ctx context.Context, c *client.Client, id string) (*pb.Job, error) {
 	s, err := c.CancelSearch(ctx, id)
 	var refusal *client.Error

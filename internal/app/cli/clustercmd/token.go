@@ -27,7 +27,7 @@ import (
 // tokenLifetime is how long a token is valid by default.
 const tokenLifetime = 24 * time.Hour
 
-// NewToken returns the command token.
+// NewToken returns the `lockstep token` command.
 func NewToken() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "token",
@@ -40,7 +40,7 @@ until 'lockstep cluster revoke' revokes their certificates.`, 1, revokeToken))
 	return cmd
 }
 
-// tokenView is a token as the commands print it.
+// tokenView describes a join token in the output of the commands.
 type tokenView struct {
 	ID        string     `json:"id"`
 	Role      string     `json:"role"`
@@ -49,7 +49,7 @@ type tokenView struct {
 	Expires   *time.Time `json:"expires,omitempty"`
 	Uses      int64      `json:"uses"`
 	CreatedBy string     `json:"created_by,omitempty"`
-	Token     string     `json:"token,omitempty"` // known only when it is created
+	Token     string     `json:"token,omitempty"` // Token is the secret text, which is available only when the token is created.
 }
 
 func viewOfToken(t *pb.Token, now time.Time) tokenView {
@@ -65,7 +65,7 @@ func viewOfToken(t *pb.Token, now time.Time) tokenView {
 	return v
 }
 
-// until says when the token expires.
+// until formats the token's expiry time, or returns "-" if the token does not expire.
 func (v tokenView) until() string {
 	if v.Expires == nil {
 		return "-"
@@ -73,13 +73,14 @@ func (v tokenView) until() string {
 	return v.Expires.Local().Format("2006-01-02 15:04")
 }
 
-// tokenRequest holds the flags of token create.
+// tokenRequest holds the flags of `lockstep token create`.
 type tokenRequest struct {
 	user, role string
 	validFor   time.Duration
 }
 
-// create has the cluster accept a new token, and returns it with the addresses of all coordinators, since some may be down.
+// create generates a join token and registers it with the cluster. It also returns the addresses to join at. They cover
+// all coordinators, because some may be down when the token is used.
 func (r tokenRequest) create(ctx context.Context, c *client.Client) (v tokenView, address string, err error) {
 	token := join.NewToken(r.user == "")
 	if token.Worker {
@@ -120,7 +121,9 @@ valid for as long as the coordinators have it as their --token.`,
 				return createAhead(cmd, authority, asJSON)
 			case !given("user") && given("role") && r.role != secure.Worker.String():
 				return usererr.Usage(fmt.Errorf("--role %s is for a user: name them with --user", r.role))
-			case !given("user"): // LOCKSTEP_USER must not turn a token for workers into a user's
+			// Ignore a user name from the environment or a file. LOCKSTEP_USER must not turn a worker token into a user
+			// token.
+			case !given("user"):
 				r.user = ""
 			}
 			return s.Ask(cmd.Context(), func(ctx context.Context, c *client.Client) error {
@@ -142,7 +145,8 @@ valid for as long as the coordinators have it as their --token.`,
 	return cmd
 }
 
-// createAhead prints a token for the flag --token of coordinators.
+// createAhead creates and prints a worker token for a cluster that is not running yet. The coordinators accept the
+// token when they are started with it as --token.
 func createAhead(cmd *cobra.Command, dir string, asJSON bool) error {
 	if err := secure.GenerateCA(dir, time.Now()); err == nil {
 		fmt.Fprintf(cmd.ErrOrStderr(), "%s has a new authority\n", dir)
@@ -159,7 +163,8 @@ func createAhead(cmd *cobra.Command, dir string, asJSON bool) error {
 	return printToken(cmd, v, "give it to coordinators and workers as --token, and "+dir+" to the coordinators as --authority", asJSON)
 }
 
-// printToken prints the token alone on standard output, so that it can go into a file.
+// printToken prints only the token on standard output, so that it can be redirected to a file. The advice goes to
+// standard error.
 func printToken(cmd *cobra.Command, v tokenView, advice string, asJSON bool) error {
 	if asJSON {
 		return display.JSONLine(cmd.OutOrStdout(), v)

@@ -17,7 +17,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// NewTrace returns the command trace.
+// NewTrace returns the `lockstep trace` command.
 func NewTrace() *cobra.Command {
 	var s connect.Session
 	var out string
@@ -60,7 +60,8 @@ about the last thousand steps, also of a job that has ended, until they train an
 	return cmd
 }
 
-// WriteTrace writes the timeline of a job's last steps. It warns of workers that have none.
+// WriteTrace writes a timeline of a job's most recent steps to a file. It warns about workers whose timeline could not
+// be fetched.
 func WriteTrace(ctx context.Context, c *client.Client, j *pb.Job, path string, warn io.Writer) error {
 	if len(j.GetMembers()) == 0 {
 		return fmt.Errorf("job %s has not trained yet", j.GetId())
@@ -84,14 +85,15 @@ func WriteTrace(ctx context.Context, c *client.Client, j *pb.Job, path string, w
 	return outfile.Replace(path, func(w io.Writer) error { return json.NewEncoder(w).Encode(traceOf(workers)) })
 }
 
-// trace is a file in the trace event format of Chrome, as a JSON object. Each worker is a process
-// in it, with a thread for its training loop and one for its ring. Times start with the first event.
+// trace is the content of a file in Chrome's trace event format. Each worker appears as a process with two threads, one
+// for its training loop and one for its all-reduce ring. Times are relative to the first event.
 type trace struct {
 	Events []traceEvent `json:"traceEvents"`
 	Unit   string       `json:"displayTimeUnit"`
 }
 
-// traceEvent is a complete event (phase X) or names a process or thread (phase M).
+// traceEvent is one event in Chrome's trace event format. Phase "X" is a span with a duration, and phase "M" is
+// metadata such as the name of a process or thread.
 type traceEvent struct {
 	Name     string         `json:"name"`
 	Phase    string         `json:"ph"`
@@ -102,14 +104,14 @@ type traceEvent struct {
 	Args     map[string]any `json:"args"`
 }
 
-// traced is what one worker did.
+// traced is the timeline of one worker.
 type traced struct {
 	rank   int
 	worker string
 	*pb.TraceResponse
 }
 
-// at returns when a span began.
+// at returns the wall-clock time at which a span began.
 func (w traced) at(s *pb.Span) time.Time {
 	return w.GetClockStart().AsTime().Add(time.Duration(s.GetBeginNanos()))
 }
@@ -130,7 +132,7 @@ func traceOf(workers []traced) trace {
 	return t
 }
 
-// The threads of a worker.
+// These are the thread ids under which a worker's spans appear in the trace.
 const (
 	loopThread = 1
 	ringThread = 2

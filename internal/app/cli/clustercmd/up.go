@@ -42,7 +42,7 @@ authority to two more machines, and run up with --join there.
 The settings of coordinators and workers apply. Further workers add 1, 2, … to
 the port in an address.`
 
-// NewUp returns the command up.
+// NewUp returns the `lockstep up` command.
 func NewUp(r job.Reader) *cobra.Command {
 	u := &sharedUp{config: localcluster.Config{DataCache: r.Decoding.Cache}}
 	cmd := &cobra.Command{
@@ -64,7 +64,7 @@ func NewUp(r job.Reader) *cobra.Command {
 			default:
 				err = u.runPlain(cmd)
 			}
-			if cmd.Context().Err() != nil { // Ctrl-C is the normal end
+			if cmd.Context().Err() != nil { // Ctrl-C is the normal way to stop this command, so it is not an error.
 				fmt.Fprintln(cmd.OutOrStdout(), "stopped")
 				return nil
 			}
@@ -90,25 +90,28 @@ func (u *sharedUp) addFlags(cmd *cobra.Command) {
 	f.String("worker-advertise", "", "address at which others reach the first worker (default: --worker-listen)")
 	f.BoolVar(&u.unattended, "unattended", false, "for service managers: print no token, and fail instead of guessing an address while there is no default route")
 	service.AddFlag(f)
-	// The plain names are those of the daemons.
+	// In the environment and in files, the names listen, advertise and join already belong to the coordinator and
+	// worker commands.
 	config.Rename(f.Lookup("listen"), "up-listen")
 	config.Rename(f.Lookup("advertise"), "up-advertise")
 	config.Rename(f.Lookup("join"), "join-address")
 	u.settings = addSettings(cmd)
 }
 
-// listens reports whether others may join.
+// listens reports whether the user has set --listen, which lets other machines join. A listen setting that was intended
+// for the coordinator or worker command does not count.
 func (u *sharedUp) listens() bool {
 	f := u.settings.flags.Lookup("listen")
 	return f.Changed && !config.OriginOf(f).Borrowed
 }
 
-// configure completes the configuration of the processes.
+// configure fills in and validates the configuration of the local coordinator and worker processes.
 func (u *sharedUp) configure(listens bool) (err error) {
 	if u.settings.flags.Changed("data-cache") {
 		u.config.DataCache = u.settings.value("data-cache")
 	}
-	if step, _ := time.ParseDuration(u.settings.value("stop-timeout")); listens || step > 0 { // the flag has checked it
+	// Ignore the error, because the flag has already validated the duration.
+	if step, _ := time.ParseDuration(u.settings.value("stop-timeout")); listens || step > 0 {
 		u.config.StopGrace = service.HandOver + step
 	}
 	u.config.Settings, u.config.Ready = u.settings.args, runner.Ready
@@ -129,7 +132,8 @@ func (u *sharedUp) runPlain(cmd *cobra.Command) (err error) {
 			return err
 		}
 		defer lock.Close()
-		if exists(dir, memberName) { // without TLS, every user of the machine would be its administrator
+		// Refuse to start a TLS cluster without TLS, because every user of this machine would become its administrator.
+		if exists(dir, memberName) {
 			return usererr.Usage(fmt.Errorf("%s has a cluster with TLS: start it with --listen HOST:PORT, as before, or give another --dir", dir))
 		}
 	}
@@ -144,7 +148,8 @@ func (u *sharedUp) runPlain(cmd *cobra.Command) (err error) {
 	return cluster.Supervise(cmd.Context(), u.info)
 }
 
-// lockDir creates the directory of a cluster, and keeps others out of it until the result is closed.
+// lockDir creates a cluster's directory and locks it against other `lockstep up` processes. Closing the result releases
+// the lock.
 func lockDir(dir string) (io.Closer, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, usererr.Usage(fmt.Errorf("--dir: %w", err))
@@ -177,7 +182,8 @@ func describe(out io.Writer, c *localcluster.Cluster) {
 	listProcesses(out, c)
 	flag := ""
 	usual := connect.Session{Coordinators: []string{fmt.Sprintf("127.0.0.1:%d", connect.BasePort)}, Joined: &connect.Joined{Addressed: func() bool { return false }}}
-	usual, _ = usual.Resolve() // where commands go without flags
+	// Find the cluster that commands use by default. If it is another one, the printed example needs --coordinators.
+	usual, _ = usual.Resolve()
 	if all := strings.Join(c.Coordinators(), ","); c.Coordinators()[0] != usual.Coordinators[0] {
 		flag = " --coordinators " + all
 	}

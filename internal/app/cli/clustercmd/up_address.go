@@ -14,10 +14,10 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
-// workerPort is the port of the first worker of up minus that of its coordinator.
+// workerPort is the offset of the first worker's port from the coordinator's port.
 const workerPort = 100
 
-// findAddresses checks --listen, and fills in the other addresses.
+// findAddresses validates --listen, and derives the coordinator's local and advertised addresses from it.
 func (u *sharedUp) findAddresses(ctx context.Context) error {
 	u.listen = address.WithPort(u.listen, strconv.Itoa(connect.BasePort))
 	host, port, err := net.SplitHostPort(u.listen)
@@ -31,7 +31,9 @@ func (u *sharedUp) findAddresses(ctx context.Context) error {
 	if err := l.Close(); err != nil {
 		return err
 	}
-	if own := l.Addr().String(); secure.Loopback(own) && !secure.Loopback(u.listen) { // as /etc/hosts of Debian has it
+	// The host name resolves to a loopback address, as it does in Debian's /etc/hosts. Other machines could not
+	// connect.
+	if own := l.Addr().String(); secure.Loopback(own) && !secure.Loopback(u.listen) {
 		return fmt.Errorf("--listen %s: on this machine that is %s, which no other can reach; give --listen :%s --advertise %[1]s", u.listen, own, port)
 	}
 	if join.Unspecified(host) {
@@ -44,14 +46,14 @@ func (u *sharedUp) findAddresses(ctx context.Context) error {
 	return join.CheckAddresses([]string{u.advertise})
 }
 
-// ownHost returns the address of a coordinator that listens on all.
+// ownHost chooses one of this machine's IP addresses for a coordinator that listens on all interfaces.
 func (u *sharedUp) ownHost(ctx context.Context) (string, error) {
 	ip, warning := address.Own()
 	switch u.chosen = u.advertise == ""; {
 	case u.join != "":
 		ip = join.OwnAddress(ctx, []string{u.join})
 	case warning == "" || !u.chosen:
-	case u.unattended: // the network of a machine that boots may not be up yet
+	case u.unattended: // During boot the network may not be up yet, so fail instead of guessing an address.
 		return "", errors.New("this machine has no default route: try again when its network is up, or give --advertise")
 	default:
 		fmt.Fprintln(u.info, "lockstep: warning:", warning)
@@ -59,8 +61,9 @@ func (u *sharedUp) ownHost(ctx context.Context) (string, error) {
 	return ip.String(), nil
 }
 
-// keepAddress advertises the address that the cluster knows, if up has chosen another one of this machine. The
-// others might not reach that.
+// keepAddress keeps advertising the address under which the cluster already knows this coordinator, as long as this
+// machine still has that address. It only overrides an address that was chosen automatically, which the other nodes
+// might not be able to reach.
 func (u *sharedUp) keepAddress(m member) {
 	known := m.address(u.config.Dir)
 	_, port, _ := net.SplitHostPort(u.listen)
@@ -69,7 +72,7 @@ func (u *sharedUp) keepAddress(m member) {
 	}
 }
 
-// hosts returns the addresses at which the coordinator listens, for its certificate.
+// hosts returns the hosts on which the coordinator listens, which its certificate must cover.
 func (u *sharedUp) hosts() (all []string) {
 	if host, _, _ := net.SplitHostPort(u.listen); !join.Unspecified(host) {
 		return []string{host}
@@ -80,7 +83,8 @@ func (u *sharedUp) hosts() (all []string) {
 	return all
 }
 
-// workerAddress returns the address for a worker to listen on: its usual port, or any if that is taken.
+// workerAddress returns the listen address of the worker with index i. If the worker's default port is in use, it
+// returns port 0, which picks a free port.
 func (u *sharedUp) workerAddress(i int) string {
 	if given := u.settings.value("worker-listen"); given != "" {
 		return nthPort(given, i)

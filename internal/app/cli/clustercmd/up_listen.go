@@ -27,18 +27,19 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// sharedUp is `up --listen`: a coordinator and workers on this machine, in a cluster that others join.
-// Its directory has
+// sharedUp holds the state of `lockstep up`. With --listen, the command runs one coordinator and some workers on this
+// machine, in a cluster that other machines can join. The cluster's directory then contains:
 //
-//	authority/   ca.pem and ca-key.pem, unless --authority names another place
-//	admin/       the identity of the user admin, which is issued anew at each start
-//	member.json  see member
+//	authority/   the certificate authority (ca.pem and ca-key.pem), unless --authority points elsewhere
+//	admin/       the identity of the user admin, which is reissued at each start
+//	member.json  the coordinator's name and peers; see the type member
 //	c1/, w1/, …  the data directories of the processes, whose logs are in logs/
 type sharedUp struct {
 	listen, advertise, authority, join string
-	// local is the coordinator's address for this machine, which may not reach a forwarded port.
+	// local is the address at which processes on this machine reach the coordinator. The advertised address may be a
+	// forwarded port that is not reachable from here.
 	local      string
-	chosen     bool // up has chosen advertise among the addresses of this machine
+	chosen     bool // chosen is true if the advertised address was picked automatically instead of being given by the user.
 	unattended bool
 
 	config   localcluster.Config
@@ -46,7 +47,7 @@ type sharedUp struct {
 	info     io.Writer
 }
 
-// run runs the processes until ctx ends or the coordinator keeps failing.
+// run runs the coordinator and the workers until the command is interrupted or the coordinator keeps failing.
 func (u *sharedUp) run(cmd *cobra.Command) error {
 	if err := u.complete(cmd); err != nil {
 		return usererr.Usage(err)
@@ -57,12 +58,15 @@ func (u *sharedUp) run(cmd *cobra.Command) error {
 	}
 	defer lock.Close()
 	m, err := u.member(cmd.Context())
+	// Another coordinator may join under our chosen name before we do. In that case, try again with the next name.
 	for err == nil {
 		fresh := !exists(u.config.Dir, m.ID)
 		if err = u.runAs(cmd, m); !errors.Is(err, errNameTaken) {
 			break
 		}
-		if !fresh { // it may have been a member at another address, so its data stay
+		// The data directory existed before, and may belong to a member that had another address. Renaming would delete
+		// it, so stop instead.
+		if !fresh {
 			return errors.Join(usererr.Hint(err, "run this command again, with --join"), os.Remove(u.memberFile()))
 		}
 		err = u.rename(cmd.Context(), &m)
@@ -70,7 +74,7 @@ func (u *sharedUp) run(cmd *cobra.Command) error {
 	return err
 }
 
-// runAs is run for a member. It stops its processes before it returns.
+// runAs starts the given coordinator and the workers, and supervises them. It stops the processes before it returns.
 func (u *sharedUp) runAs(cmd *cobra.Command, m member) (err error) {
 	token, err := u.standingToken(m)
 	if err != nil {
@@ -94,7 +98,8 @@ func (u *sharedUp) runAs(cmd *cobra.Command, m member) (err error) {
 	return cluster.Supervise(cmd.Context(), u.info)
 }
 
-// unlessExit runs start. It gives up with the cause if a process stops meanwhile.
+// unlessExit calls start. If one of the cluster's processes exits in the meantime, it cancels the call and returns the
+// reason for the exit.
 func unlessExit(ctx context.Context, cluster *localcluster.Cluster, start func(context.Context) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -106,7 +111,9 @@ func unlessExit(ctx context.Context, cluster *localcluster.Cluster, start func(c
 	case exit := <-cluster.Exits():
 		cancel()
 		if <-ready == nil {
-			return nil // it has said that it is ready, and restarts the process
+			// Startup succeeded anyway and the cluster was announced as ready, so leave it to the supervisor to restart
+			// the process.
+			return nil
 		}
 		return exit
 	}
@@ -143,11 +150,14 @@ func (u *sharedUp) complete(cmd *cobra.Command) error {
 	return err
 }
 
-// admin issues the identity of the user admin, and returns a session with it. An empty id stands for any cluster.
+// admin issues a certificate for the user admin into dir, and returns a session that uses it. If clusterID is empty,
+// the certificate is not tied to a particular cluster.
 func (u *sharedUp) admin(dir, authority, clusterID string, coordinators []string, aliases ...string) (*connect.Session, error) {
 	id, err := join.Issue(dir, authority, secure.Subject{Name: secure.Admin.String(), Role: secure.Admin, Cluster: clusterID}, coordinators, time.Now(), aliases...)
 	if machine.KindOf(err) == machine.DiskFull {
-		if former, _ := join.Load(dir); former != nil { // without one the first error says more
+		// The disk is full, so reuse the previous identity. If there is none, keep the original error, which is more
+		// informative.
+		if former, _ := join.Load(dir); former != nil {
 			id, err = former, nil
 		}
 	}
@@ -157,7 +167,8 @@ func (u *sharedUp) admin(dir, authority, clusterID string, coordinators []string
 	return &connect.Session{Coordinators: id.Record().Coordinators, Security: id.Security(secure.Config{}), Log: u.info}, nil
 }
 
-// start waits for the group, starts the workers, and says how others join.
+// start completes the startup once the coordinator process is running. It waits until the coordinator is part of its
+// group, starts the workers, and prints how other machines can join.
 func (u *sharedUp) start(ctx context.Context, out io.Writer, cluster *localcluster.Cluster, m member, admin *connect.Session) error {
 	if err := u.enterGroup(ctx, &m, *admin); err != nil {
 		return err
@@ -177,7 +188,7 @@ func (u *sharedUp) start(ctx context.Context, out io.Writer, cluster *localclust
 			return err
 		}
 		m.Cluster = nodes.ClusterId
-		_ = u.save(m) // after a failure the next start tries again
+		_ = u.save(m) // Ignore the error, because the next start saves the file again.
 		listProcesses(out, cluster)
 		usage := u.usage(u.remember(m, nodes))
 		if u.unattended {
@@ -196,7 +207,8 @@ func (u *sharedUp) start(ctx context.Context, out io.Writer, cluster *localclust
 // errStarting means that a worker of this machine has not connected yet.
 var errStarting = errors.New("the workers of this machine have not connected; their logs say why")
 
-// await repeats try while the cluster is not ready for it. Coordinators on other machines may come back at any time.
+// await retries an operation for as long as the cluster is unreachable or the local workers are still starting. There
+// is no timeout, because coordinators on other machines may come back at any time.
 func (u *sharedUp) await(ctx context.Context, try func() error) error {
 	for told := time.Now(); ; {
 		err := try()
@@ -213,7 +225,7 @@ func (u *sharedUp) await(ctx context.Context, try func() error) error {
 	}
 }
 
-// workersAlive returns errStarting unless all workers of this machine are among the living nodes.
+// workersAlive returns errStarting unless the cluster reports all workers of this machine as alive.
 func workersAlive(cluster *localcluster.Cluster, nodes *pb.NodesResponse) error {
 	for _, p := range cluster.Processes()[1:] {
 		name := cluster.NodeName(p.Name)
@@ -227,7 +239,7 @@ func workersAlive(cluster *localcluster.Cluster, nodes *pb.NodesResponse) error 
 	return nil
 }
 
-// remember makes the user of this machine the admin.
+// remember stores an admin identity in the user's home directory, so that later commands use this cluster by default.
 func (u *sharedUp) remember(m member, nodes *pb.NodesResponse) error {
 	h, err := home.Open()
 	if err != nil {
@@ -236,8 +248,10 @@ func (u *sharedUp) remember(m member, nodes *pb.NodesResponse) error {
 	return u.rememberIn(h, m, nodes)
 }
 
-// rememberIn makes the user of a home the admin. It leaves an identity from a token, which they might not get again,
-// and that of a cluster on another machine which shares the home.
+// rememberIn stores an admin identity for this cluster in the given home directory.
+//
+// It refuses to overwrite two kinds of identity. One was obtained with a token, so the user might not be able to get it
+// again. The other belongs to a cluster on another machine that shares the home directory.
 func (u *sharedUp) rememberIn(h home.Home, m member, nodes *pb.NodesResponse) error {
 	authority, err := secure.OpenAuthority(m.Authority)
 	if err != nil {
@@ -261,7 +275,8 @@ func (u *sharedUp) rememberIn(h home.Home, m member, nodes *pb.NodesResponse) er
 	return h.MarkUser()
 }
 
-// usage says how to use the cluster, given the result of remember.
+// usage returns instructions for using the cluster. The argument is the error from storing the admin identity in the
+// user's home directory. If that failed, the instructions include the connection flags.
 func (u *sharedUp) usage(remembered error) string {
 	text := "Commands on this machine use the cluster as admin; in another terminal:\n  lockstep example digits               # writes examples/digits\n  lockstep submit examples/digits/job.yaml --watch"
 	if remembered != nil {

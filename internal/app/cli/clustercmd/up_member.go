@@ -26,26 +26,30 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/client"
 )
 
-// memberName is the file of a member. Only directories of `up --listen` have it.
+// memberName is the name of the file that stores the coordinator's membership. Only directories created by `lockstep up
+// --listen` have this file.
 const memberName = "member.json"
 
-// claimWait is how long a new cluster with an existing authority waits before it is ready. A group that has a
-// member at its address calls within that time, and the coordinator then stops.
+// claimWait is how long a new cluster waits before it is declared ready, if its certificate authority already existed.
+// An earlier group of coordinators may still have a member at this address. That group contacts the new coordinator
+// within this time, and the coordinator then stops.
 const claimWait = 3 * time.Second
 
-// member is what `up --listen` remembers of its coordinator, so that it starts again with --listen alone.
+// member is the state that `lockstep up --listen` saves about its coordinator, so that a restart needs no flag other
+// than --listen.
 type member struct {
 	ID        string `json:"id"`
-	Authority string `json:"authority"` // its directory
-	// Peers has the group as of the last --join, and this coordinator.
+	Authority string `json:"authority"` // Authority is the directory of the certificate authority.
+	// Peers maps coordinator names to addresses. It holds the group as of the last --join, including this coordinator.
 	Peers map[string]string `json:"peers,omitempty"`
-	// Waiting means that the group has not added it yet or, without Peers, that claimWait has not passed.
+	// Waiting is true while the coordinator is not yet an established member. With Peers, the group has not added it
+	// yet. Without Peers, it is bootstrapping a new cluster and claimWait has not elapsed.
 	Waiting bool `json:"waiting,omitempty"`
-	// Cluster is the id of its cluster, once that has been ready.
+	// Cluster is the cluster's id. It is empty until the cluster has been ready once.
 	Cluster string `json:"cluster,omitempty"`
 }
 
-// args returns the arguments of the coordinator.
+// args returns the command-line arguments for the coordinator process.
 func (m member) args() []string {
 	args := []string{"--authority", m.Authority}
 	for _, id := range slices.Sorted(maps.Keys(m.Peers)) {
@@ -61,13 +65,14 @@ func (u *sharedUp) memberFile() string { return filepath.Join(u.config.Dir, memb
 
 func (u *sharedUp) save(m member) error {
 	text, err := json.Marshal(m)
-	if old, _ := os.ReadFile(u.memberFile()); err != nil || bytes.Equal(old, text) { // the disk may be full
+	// Do not rewrite an unchanged file, so that a restart works even if the disk is full.
+	if old, _ := os.ReadFile(u.memberFile()); err != nil || bytes.Equal(old, text) {
 		return err
 	}
 	return atomicfile.Write(u.memberFile(), atomicfile.Bytes(text))
 }
 
-// readMember returns the member of a directory, or the zero value if there is none.
+// readMember reads the membership file in a cluster's directory. It returns the zero value if the file does not exist.
 func readMember(dir string) (m member, err error) {
 	path := filepath.Join(dir, memberName)
 	text, err := os.ReadFile(path)
@@ -80,15 +85,18 @@ func readMember(dir string) (m member, err error) {
 	return m, nil
 }
 
-// address returns what the member of a directory has advertised last, or "".
+// address returns the address that the coordinator last advertised, or "" if that is unknown. The dir argument is the
+// cluster's directory.
 func (m member) address(dir string) string {
-	if id, _ := join.Load(join.NodeDir(filepath.Join(dir, m.ID))); m.Peers[m.ID] == "" && id != nil { // the coordinator replaces a damaged one
+	// Ignore the error, because the coordinator replaces a damaged identity when it starts.
+	if id, _ := join.Load(join.NodeDir(filepath.Join(dir, m.ID))); m.Peers[m.ID] == "" && id != nil {
 		return id.Record().Coordinators[0]
 	}
 	return m.Peers[m.ID]
 }
 
-// member returns the coordinator of the directory. A new one bootstraps a cluster, or is to join that of --join.
+// member loads or creates the membership of this machine's coordinator, and saves it. A new coordinator bootstraps a
+// cluster or, with --join, prepares to join an existing one.
 func (u *sharedUp) member(ctx context.Context) (m member, err error) {
 	if m, err = readMember(u.config.Dir); err != nil {
 		return m, err
@@ -101,7 +109,8 @@ func (u *sharedUp) member(ctx context.Context) (m member, err error) {
 		return m, usererr.Usage(fmt.Errorf("the cluster in %s needs its authority, which is not in %s: name its place with --authority, "+
 			"or copy ca.pem and ca-key.pem there, from another coordinator or your own copy", u.config.Dir, m.Authority))
 	}
-	if m.Cluster != "" && len(m.Peers) == 0 && !exists(u.config.Dir, m.ID) { // it has lost its data, and would bootstrap again
+	// The coordinator has lost its data and would bootstrap a cluster again, so treat that cluster as new.
+	if m.Cluster != "" && len(m.Peers) == 0 && !exists(u.config.Dir, m.ID) {
 		m.Cluster, m.Waiting = "", true
 	}
 	switch {
@@ -109,7 +118,9 @@ func (u *sharedUp) member(ctx context.Context) (m member, err error) {
 		err = usererr.Usage(fmt.Errorf("%s has several coordinators, and --listen runs one: leave out --listen, or give another --dir", u.config.Dir))
 	case m.ID == "" && u.join != "" && exists(u.config.Dir, "c1"):
 		err = usererr.Usage(fmt.Errorf("%s has a cluster of its own: leave out --join, or give another --dir", u.config.Dir))
-	case m.ID == "" && u.join == "": // it keeps the jobs of an up without --listen
+	// Bootstrap a new cluster. The name c1 preserves the jobs of an earlier `lockstep up` without --listen in this
+	// directory.
+	case m.ID == "" && u.join == "":
 		m.ID = "c1"
 		if err = secure.GenerateCA(m.Authority, time.Now()); errors.Is(err, fs.ErrExist) {
 			err, m.Waiting = nil, !exists(u.config.Dir, m.ID)
@@ -118,9 +129,11 @@ func (u *sharedUp) member(ctx context.Context) (m member, err error) {
 		}
 	case m.ID == "":
 		err = u.findGroup(ctx, &m, u.joinAt())
-	case u.join != "" && m.Waiting && len(m.Peers) == 0: // its own cluster was never ready
+	// The coordinator bootstrapped a cluster that never became ready, so it may join another one instead.
+	case u.join != "" && m.Waiting && len(m.Peers) == 0:
 		if err = u.findGroup(ctx, &m, u.joinAt()); err == nil && exists(u.config.Dir, "c1") {
-			dir := filepath.Join(u.config.Dir, "c1") // it is kept, because somebody may have copied data there since
+			// Rename the old data directory instead of deleting it, because somebody may have copied data into it.
+			dir := filepath.Join(u.config.Dir, "c1")
 			err = atomicfile.Rename(dir, filepath.Join(u.config.Dir, fmt.Sprint("former-c1-", time.Now().Unix())))
 		}
 	case u.join != "" && !m.Waiting && !exists(u.config.Dir, m.ID) && u.startAfresh(ctx, &m):
@@ -133,7 +146,8 @@ func (u *sharedUp) member(ctx context.Context) (m member, err error) {
 	return m, u.save(m)
 }
 
-// startAfresh makes a coordinator without data a newcomer, if the group answers and no longer has a member at its address.
+// startAfresh lets a coordinator that has lost its data rejoin as a new member, and reports whether that is possible.
+// It requires that the group answers and no longer has a member at this address.
 func (u *sharedUp) startAfresh(ctx context.Context, m *member) bool {
 	next := member{Authority: m.Authority}
 	if u.findGroup(ctx, &next, u.joinAt()) != nil {
@@ -145,7 +159,8 @@ func (u *sharedUp) startAfresh(ctx context.Context, m *member) bool {
 
 func (u *sharedUp) joinAt() []string { return strings.Split(u.join, ",") }
 
-// findGroup asks the cluster at some addresses for its coordinators, and gives m the next name.
+// findGroup prepares a coordinator to join the cluster at the given addresses. It records the cluster's coordinators as
+// the member's peers, and gives the member the next free name, such as c4.
 func (u *sharedUp) findGroup(ctx context.Context, m *member, at []string) error {
 	admin, err := u.admin(filepath.Join(u.config.Dir, "admin"), m.Authority, "", at)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -159,7 +174,7 @@ func (u *sharedUp) findGroup(ctx context.Context, m *member, at []string) error 
 		last := 0
 		count := func(id string) {
 			var n int
-			_, _ = fmt.Sscanf(id, "c%d", &n) // other names count as 0
+			_, _ = fmt.Sscanf(id, "c%d", &n) // A name that is not of the form cN leaves n at 0.
 			last = max(last, n)
 		}
 		m.Peers, m.Waiting = map[string]string{}, true
@@ -177,13 +192,16 @@ func (u *sharedUp) findGroup(ctx context.Context, m *member, at []string) error 
 		m.Peers[m.ID] = u.advertise
 		return err
 	})
-	if errors.Is(err, client.ErrUnreachable) { // far beyond the limit no connection succeeds, so the leader cannot say it
+	// The leader rejects a coordinator whose latency is too high. At a much higher latency we cannot even connect to
+	// hear that, so give the hint here.
+	if errors.Is(err, client.ErrUnreachable) {
 		return usererr.Hint(err, "if ping shows a round trip above 500 ms, this machine is too far away for a coordinator: choose one nearer to the others")
 	}
 	return err
 }
 
-// awaitClaims lets claimWait pass from the moment that a new cluster has a leader, however slowly it starts.
+// awaitClaims waits for claimWait, which gives an existing group time to contact a coordinator that has taken its
+// member's address. The wait begins only when the new cluster has a leader, so that a slow start does not shorten it.
 func (u *sharedUp) awaitClaims(ctx context.Context, m member, admin connect.Session) error {
 	return admin.Talk(ctx, func(ctx context.Context, c *client.Client) error {
 		if err := u.await(ctx, func() error { _, err := c.Nodes(ctx); return err }); err != nil {
@@ -196,19 +214,21 @@ func (u *sharedUp) awaitClaims(ctx context.Context, m member, admin connect.Sess
 	})
 }
 
-// others returns the addresses of the other coordinators that m knows.
+// others returns the addresses of the member's peers, without this coordinator's own address.
 func (u *sharedUp) others(m member) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Values(m.Peers)), func(a string) bool { return a == u.advertise })
 }
 
-// errNameTaken means that another coordinator has joined under the name first: choose the next one.
+// errNameTaken means that another coordinator has joined under the chosen name first. The caller should retry with the
+// next free name.
 var errNameTaken = errors.New("another coordinator has this name")
 
-// add has the group add this machine's coordinator.
+// add asks the group to add this machine's coordinator. It returns errNameTaken if a coordinator at another address has
+// the same name.
 func (u *sharedUp) add(ctx context.Context, c *client.Client, id string) error {
 	err := c.AddCoordinator(ctx, id, u.advertise)
 	if refusal, ok := errors.AsType[*client.Error](err); ok && refusal.Code == codes.FailedPrecondition {
-		nodes, _ := c.Nodes(ctx) // without an answer the refusal stands
+		nodes, _ := c.Nodes(ctx) // If this call fails, we just return the original refusal.
 		for _, n := range nodes.GetCoordinators() {
 			if n.Id == id && n.Address != u.advertise {
 				return fmt.Errorf("%s: %w, at %s", id, errNameTaken, n.Address)
@@ -218,7 +238,8 @@ func (u *sharedUp) add(ctx context.Context, c *client.Client, id string) error {
 	return err
 }
 
-// rename gives the next name to a coordinator that the group has never added, and deletes its data directory.
+// rename gives the next free name to a coordinator that the group has never added, and deletes the data directory of
+// its old name.
 func (u *sharedUp) rename(ctx context.Context, m *member) error {
 	if err := os.RemoveAll(filepath.Join(u.config.Dir, m.ID)); err != nil {
 		return err
@@ -229,7 +250,8 @@ func (u *sharedUp) rename(ctx context.Context, m *member) error {
 	return u.save(*m)
 }
 
-// enterGroup has the group add a coordinator that waits for that.
+// enterGroup completes the membership of a new coordinator. A joining coordinator asks the group to add it, and a
+// bootstrapping one waits in case an existing group claims its address. An established member needs neither.
 func (u *sharedUp) enterGroup(ctx context.Context, m *member, admin connect.Session) error {
 	if !m.Waiting {
 		return nil
@@ -240,7 +262,8 @@ func (u *sharedUp) enterGroup(ctx context.Context, m *member, admin connect.Sess
 	admin.Coordinators = u.others(*m)
 	err := admin.Talk(ctx, func(ctx context.Context, c *client.Client) error { return u.add(ctx, c, m.ID) })
 	if refusal, ok := errors.AsType[*client.Error](err); ok && refusal.Code == codes.FailedPrecondition {
-		// The coordinator has got nothing from the group, and starts afresh.
+		// The coordinator has received no state from the group yet. Remove the membership file, so that the next
+		// attempt starts from scratch.
 		return errors.Join(usererr.Hint(err, "correct that, and run this command again; the coordinators must reach "+u.advertise), os.Remove(u.memberFile()))
 	} else if err != nil {
 		return err

@@ -21,9 +21,10 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// How up finds its cluster again after the machine has got another name or address.
+// This file lets `lockstep up` find its cluster again after the machine's name or address has changed.
 
-// reclaim gives a machine that was renamed its folder back: that of a stopped cluster with the address of --listen.
+// reclaim finds this machine's cluster folder again after the host name has changed. It takes over the folder of a
+// stopped cluster whose coordinator had the address given by --listen.
 func (u *sharedUp) reclaim() error {
 	if u.config.Dir != "" {
 		return nil
@@ -33,12 +34,13 @@ func (u *sharedUp) reclaim() error {
 		return err
 	}
 	listen := address.WithPort(u.listen, strconv.Itoa(connect.BasePort))
-	_, port, _ := net.SplitHostPort(listen) // findAddresses reports a wrong one
+	_, port, _ := net.SplitHostPort(listen) // Ignore the error, because findAddresses reports a malformed address later.
 	return h.Reclaim(home.Cluster, func(dir string) bool {
-		m, _ := readMember(dir) // a damaged one has no address
+		m, _ := readMember(dir) // Ignore the error. A damaged file yields no address, so its folder does not match.
 		known := m.address(dir)
 		same := known == address.WithPort(cmp.Or(u.advertise, listen), port) || address.IsOwn(known) && strings.HasSuffix(known, ":"+port)
-		if !same || secure.Loopback(known) { // every machine has that
+		// Every machine has a loopback address, so a match on it does not identify this machine.
+		if !same || secure.Loopback(known) {
 			return false
 		}
 		lock, err := lockDir(dir)
@@ -46,7 +48,9 @@ func (u *sharedUp) reclaim() error {
 	})
 }
 
-// locateGroup updates the addresses of m: its own, and those that a coordinator at --join knows, which needs no quorum.
+// locateGroup updates the saved peer addresses of a coordinator that is restarting. It records the coordinator's own
+// current address. With --join, it also fetches the others' addresses from a running coordinator, which works even
+// without a quorum.
 func (u *sharedUp) locateGroup(ctx context.Context, m *member) error {
 	if u.join != "" && !m.Waiting {
 		switch peers, err := u.askAddresses(ctx, *m); {
@@ -64,7 +68,8 @@ func (u *sharedUp) locateGroup(ctx context.Context, m *member) error {
 	return nil
 }
 
-// askAddresses returns the addresses of m's group, from the first of its coordinators in --join that answers.
+// askAddresses returns the addresses of all coordinators in the member's group. It asks each address in --join in turn,
+// until a coordinator of the same group answers.
 func (u *sharedUp) askAddresses(ctx context.Context, m member) (map[string]string, error) {
 	options, err := secure.DialOptions(join.Files(join.NodeDir(filepath.Join(u.config.Dir, m.ID)), secure.Config{}))
 	if err != nil {
@@ -92,5 +97,6 @@ func stateAt(ctx context.Context, at string, options []grpc.DialOption) (*pb.Sta
 		return nil, err
 	}
 	defer conn.Close()
-	return pb.NewGroupClient(conn).State(ctx, &pb.StateRequest{}, grpc.WaitForReady(true)) // it may be starting
+	// Wait for the connection, because the coordinator may still be starting.
+	return pb.NewGroupClient(conn).State(ctx, &pb.StateRequest{}, grpc.WaitForReady(true))
 }

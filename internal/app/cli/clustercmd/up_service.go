@@ -20,7 +20,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// install is `up --service`. It does here what may fail for a mistake of the user, and leaves the rest to the service.
+// install implements `lockstep up --service`. Steps that can fail because of a user's mistake run in this process,
+// where the user sees the error. The service does the rest.
 func (u *sharedUp) install(cmd *cobra.Command) error {
 	if err := u.reclaim(); err != nil {
 		return err
@@ -39,7 +40,8 @@ func (u *sharedUp) install(cmd *cobra.Command) error {
 	}, func(ctx context.Context) error { return u.greet(ctx, cmd.OutOrStdout(), s, m) })
 }
 
-// prepare founds the cluster, or finds its group, and sets the flags that the service must not choose anew.
+// prepare creates the cluster, or finds the group to join, before the service is installed. It also stores
+// automatically chosen values in the flags, so that the service does not choose different ones.
 func (u *sharedUp) prepare(cmd *cobra.Command, s *service.Service) (m member, err error) {
 	if err := u.complete(cmd); err != nil {
 		return m, usererr.Usage(err)
@@ -68,7 +70,8 @@ func (u *sharedUp) prepare(cmd *cobra.Command, s *service.Service) (m member, er
 	return m, errors.Join(err, u.save(m), cmd.Flags().Set("authority", m.Authority))
 }
 
-// copyAuthority copies an authority to a directory, unless that has it.
+// copyAuthority copies a certificate authority to another directory. It does nothing if the destination already holds
+// the same authority.
 func copyAuthority(from, to string) error {
 	source, err := secure.OpenAuthority(from)
 	if err != nil {
@@ -92,9 +95,11 @@ func copyAuthority(from, to string) error {
 	return nil
 }
 
-// greet waits until the service is ready, makes the user its admin, and prints the line for other machines.
+// greet waits until the newly installed service is ready. It then stores an admin identity for the user, and prints the
+// command with which other machines join.
 func (u *sharedUp) greet(ctx context.Context, out io.Writer, s *service.Service, m member) error {
-	dir, err := os.MkdirTemp("", "lockstep-admin-") // the service has the one in its directory
+	// Use a temporary admin identity, because the one in the cluster's directory belongs to the service.
+	dir, err := os.MkdirTemp("", "lockstep-admin-")
 	if err != nil {
 		return err
 	}
@@ -129,7 +134,8 @@ func (u *sharedUp) greet(ctx context.Context, out io.Writer, s *service.Service,
 // workersJoined reports whether all workers of this machine have a certificate.
 func (u *sharedUp) workersJoined() bool {
 	for i := range u.config.Workers {
-		if id, _ := join.Load(join.NodeDir(filepath.Join(u.config.Dir, fmt.Sprintf("w%d", i+1)))); id == nil { // it may be joining
+		// Ignore the error, because the worker may be in the middle of joining.
+		if id, _ := join.Load(join.NodeDir(filepath.Join(u.config.Dir, fmt.Sprintf("w%d", i+1)))); id == nil {
 			return false
 		}
 	}

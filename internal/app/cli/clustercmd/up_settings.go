@@ -18,15 +18,17 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// upSettings gives up the flags of the commands coordinator and worker, and passes their values on. A flag that
-// is added to a daemon needs no change here, unless up must set it itself.
+// upSettings lets `lockstep up` accept the flags of the coordinator and worker commands, and forwards their values to
+// the processes that it starts. A new flag of those commands needs no change here, unless `lockstep up` must set that
+// flag itself.
 type upSettings struct {
-	flags *pflag.FlagSet // all of up
-	// coordinator and worker have the flags that up passes on, with the daemon's own help.
+	flags *pflag.FlagSet // flags holds all flags of `lockstep up`.
+	// coordinator and worker hold the flags that are forwarded to each kind of process, with their original help texts.
 	coordinator, worker *pflag.FlagSet
 }
 
-// inapplicable returns the flags of the daemons that up does not pass on, with the reasons.
+// inapplicable returns the flags that `lockstep up` rejects, each with the reason to show to the user. The result
+// depends on whether --listen is set.
 func inapplicable(listens bool) map[string]string {
 	const (
 		ownTLS    = "up issues its certificates itself; with --listen it takes an --authority"
@@ -49,7 +51,7 @@ func inapplicable(listens bool) map[string]string {
 	return why
 }
 
-// addSettings adds the flags of the daemons to those that cmd has.
+// addSettings adds the flags of the coordinator and worker commands to cmd, except for names that cmd already defines.
 func addSettings(cmd *cobra.Command) upSettings {
 	s := upSettings{cmd.Flags(), pflag.NewFlagSet("", pflag.ContinueOnError), pflag.NewFlagSet("", pflag.ContinueOnError)}
 	var own []string
@@ -80,7 +82,8 @@ func addSettings(cmd *cobra.Command) upSettings {
 	return s
 }
 
-// check names the settings that cannot apply.
+// check rejects the flags that do not apply to `lockstep up`. A flag on the command line is an error, while a setting
+// from the environment or a file only causes a warning.
 func (s upSettings) check(listens bool, warn io.Writer) error {
 	var errs []error
 	for _, name := range []string{"listen", "advertise", "join"} {
@@ -98,7 +101,8 @@ func (s upSettings) check(listens bool, warn io.Writer) error {
 // value returns the value of a flag as text.
 func (s upSettings) value(name string) string { return s.flags.Lookup(name).Value.String() }
 
-// args returns the arguments for a process, such as c1 or w2.
+// args returns the command-line arguments for a process. The process's name is cN for a coordinator and wN for a
+// worker.
 func (s upSettings) args(process string) (args []string) {
 	number, isWorker := strings.CutPrefix(process, "w")
 	takes := s.coordinator
@@ -129,14 +133,16 @@ func (s upSettings) args(process string) (args []string) {
 	return args
 }
 
-// workerShare divides the value of a flag, which is a budget of the whole machine, among the workers.
+// workerShare returns one worker's part of a budget that a flag sets for the whole machine.
 func (s upSettings) workerShare(name string) string {
-	total, _ := strconv.ParseFloat(s.value(name), 64) // the flags have checked both
+	// Ignore the errors, because the flags have already validated both numbers.
+	total, _ := strconv.ParseFloat(s.value(name), 64)
 	workers, _ := strconv.Atoi(s.value("workers"))
 	return strconv.FormatFloat(total/float64(max(workers, 1)), 'g', -1, 64)
 }
 
-// nthPort adds n to the port of an address. It leaves port 0 alone, and a malformed address, which the worker refuses.
+// nthPort adds n to the port of an address. Port 0 is left unchanged. A malformed address is also left unchanged, so
+// that the worker reports it.
 func nthPort(address string, n int) string {
 	host, port, _ := net.SplitHostPort(address)
 	if first, _ := strconv.Atoi(port); first > 0 {
@@ -145,7 +151,7 @@ func nthPort(address string, n int) string {
 	return address
 }
 
-// usage prints the flags in groups.
+// usage prints the usage text, with the flags grouped by the kind of process to which they apply.
 func (s upSettings) usage(cmd *cobra.Command) error {
 	groups := make([]pflag.FlagSet, 4)
 	own, coordinator, worker, both := &groups[0], &groups[1], &groups[2], &groups[3]

@@ -17,15 +17,17 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/client"
 )
 
-// minValidity is the remaining lifetime that a token needs for up to print it again.
+// minValidity is how much longer a saved join token must be valid for `lockstep up` to reuse it.
 const minValidity = time.Hour
 
-// tokenFile returns the file with the last token of up. Jobs cannot read a data directory.
+// tokenFile returns the path of the file in which `lockstep up` saves its latest join token. The file is in the
+// coordinator's data directory, because jobs are not allowed to read there.
 func (u *sharedUp) tokenFile(m member) string { return filepath.Join(u.config.Dir, m.ID, "join-token") }
 
-// token returns the last token of up if workers can still join with it, and otherwise a new one.
+// token returns a join token for workers. It reuses the saved token if that is still valid for long enough, and
+// otherwise creates a new one.
 func (u *sharedUp) token(ctx context.Context, c *client.Client, m member) (v tokenView, err error) {
-	last, _ := join.ReadToken(u.tokenFile(m)) // there is none at first
+	last, _ := join.ReadToken(u.tokenFile(m)) // Ignore the error, because the file does not exist on the first start.
 	err = u.await(ctx, func() error {
 		all, err := c.Tokens(ctx)
 		if err != nil {
@@ -43,23 +45,24 @@ func (u *sharedUp) token(ctx context.Context, c *client.Client, m member) (v tok
 	return v, err
 }
 
-// keptToken is token, and saves the result for the next start.
+// keptToken returns a join token for workers, and saves it so that the next start can reuse it.
 func (u *sharedUp) keptToken(ctx context.Context, c *client.Client, m member) (tokenView, error) {
 	v, err := u.token(ctx, c, m)
 	if err != nil {
 		return v, err
 	}
-	_ = atomicfile.WritePrivate(u.tokenFile(m), []byte(v.Token+"\n")) // a full disk only costs another token
+	// Ignore the error. If the disk is full, the next start simply creates another token.
+	_ = atomicfile.WritePrivate(u.tokenFile(m), []byte(v.Token+"\n"))
 	return v, nil
 }
 
-// joinLine prints how to add a machine.
+// joinLine prints the command with which another machine joins the cluster.
 func (u *sharedUp) joinLine(out io.Writer, token tokenView) {
 	fmt.Fprintf(out, "\nready. To add a machine, run there until %s:\n  lockstep join %s --token %s\n", token.until(), u.advertise, token.Token)
 }
 
-// startWorkers starts the workers of this machine. Only one without a usable certificate gets a token, and one
-// that was revoked stays out.
+// startWorkers starts the workers of this machine. A worker gets a join token only if it has no usable certificate. A
+// worker whose certificate was revoked is not started.
 func (u *sharedUp) startWorkers(ctx context.Context, c *client.Client, cluster *localcluster.Cluster, m member) error {
 	authority, err := secure.OpenAuthority(m.Authority)
 	if err != nil {
@@ -71,7 +74,7 @@ func (u *sharedUp) startWorkers(ctx context.Context, c *client.Client, cluster *
 	for i := range u.config.Workers {
 		name, token := fmt.Sprintf("w%d", i+1), tokenView{}
 		dir := join.NodeDir(filepath.Join(u.config.Dir, name))
-		id, _ := join.Load(dir) // if it is damaged, the worker joins again
+		id, _ := join.Load(dir) // Ignore the error, because a worker with a damaged identity simply joins again.
 		if id == nil || id.Check(time.Now()) != nil || !id.Security(secure.Config{}).Trusts(authority.Fingerprint()) {
 			if token, err = u.keptToken(ctx, c, m); err != nil {
 				return err
@@ -79,7 +82,9 @@ func (u *sharedUp) startWorkers(ctx context.Context, c *client.Client, cluster *
 		} else if _, err := id.Renew(ctx, secure.Config{}, u.local); errors.Is(err, join.ErrRefused) {
 			fmt.Fprintf(u.info, "lockstep: warning: worker %s was revoked, and is not started; to let it join again, delete %s and restart up\n", id.Record().Name, dir)
 			continue
-		} else if errors.Is(err, join.ErrOtherCluster) { // the coordinator has lost its data, and its workers follow it
+		} else if errors.Is(err, join.ErrOtherCluster) {
+			// The coordinator has lost its data and bootstrapped a new cluster. Forget the old identity, so that the worker
+			// joins the new cluster.
 			if token, err = u.keptToken(ctx, c, m); err == nil {
 				err = join.Forget(dir)
 			}
@@ -94,8 +99,8 @@ func (u *sharedUp) startWorkers(ctx context.Context, c *client.Client, cluster *
 	return nil
 }
 
-// standingToken returns the variable that gives the coordinator the token of --token. Unlike an argument, other
-// users cannot read it.
+// standingToken returns the environment variable that passes the value of --token to the coordinator. We do not pass it
+// as an argument, because other users of the machine can read a process's arguments.
 func (u *sharedUp) standingToken(m member) ([]string, error) {
 	f := u.settings.flags.Lookup("token")
 	if f.Value.String() == "" {
@@ -110,9 +115,11 @@ func (u *sharedUp) standingToken(m member) ([]string, error) {
 		err = fmt.Errorf("%v is not for the workers of this cluster; `lockstep token create --authority %s` prints one", token, m.Authority)
 	}
 	if err != nil {
-		return nil, config.Refuse(f, err.Error(), u.info) // a variable or key may be meant for join
+		// A token from the environment or a file may be intended for `lockstep join`, so it only causes a warning.
+		return nil, config.Refuse(f, err.Error(), u.info)
 	}
-	if _, err := os.Stat(f.Value.String()); err == nil { // the coordinator hides the file from jobs
+	// If the token came from a file, pass the path, so that the coordinator can hide that file from jobs.
+	if _, err := os.Stat(f.Value.String()); err == nil {
 		return []string{config.Env("token") + "=" + f.Value.String()}, nil
 	}
 	return []string{config.Env("token") + "=" + token.Text()}, nil

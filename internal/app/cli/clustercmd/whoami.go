@@ -15,8 +15,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
-// identityDir returns the directory of the identity of the user or the worker in the home directory,
-// and the directory above a worker's, which has its data.
+// identityDir returns the directory in which `lockstep join` stores the user's or the worker's identity. For a worker
+// it also returns the data directory, which contains the identity directory.
 func identityDir(worker bool) (dir, dataDir string, err error) {
 	if !worker {
 		dir, err = join.Home("user")
@@ -26,7 +26,7 @@ func identityDir(worker bool) (dir, dataDir string, err error) {
 	return join.NodeDir(h.Joined()), h.Joined(), err
 }
 
-// NewWhoami returns the command whoami.
+// NewWhoami returns the `lockstep whoami` command.
 func NewWhoami() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
@@ -72,7 +72,7 @@ func NewWhoami() *cobra.Command {
 	return cmd
 }
 
-// NewLeave returns the command leave.
+// NewLeave returns the `lockstep leave` command.
 func NewLeave() *cobra.Command {
 	return &cobra.Command{
 		Use:   "leave [user|worker]",
@@ -85,7 +85,8 @@ invalidates copies of a key, with 'lockstep cluster revoke'.`,
 		ValidArgs: []string{join.Kind(false), join.Kind(true)},
 		Args:      cobra.MatchAll(cobra.MaximumNArgs(1), cobra.OnlyValidArgs),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			for _, worker := range []bool{true, false} { // the worker first, which may refuse
+			// Handle the worker first, because leaving fails while the worker is running.
+			for _, worker := range []bool{true, false} {
 				if len(args) == 0 || args[0] == join.Kind(worker) {
 					if err := leave(cmd, worker); err != nil {
 						return err

@@ -16,7 +16,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// NewWorkers returns the command workers.
+// NewWorkers returns the `lockstep workers` command.
 func NewWorkers() *cobra.Command {
 	var s connect.Session
 	var asJSON bool
@@ -85,7 +85,7 @@ func listWorkers(out io.Writer, workers []jobjson.Worker, jobs []*pb.Job) error 
 	return display.Table(out, rows)
 }
 
-// loadCells returns the cells of a worker from RECORDS/S on.
+// loadCells returns a worker's cells in the table of workers, from the column RECORDS/S to the last column.
 func loadCells(w jobjson.Worker) []string {
 	cells := []string{"-", "-", "-", "-", "-", "-", "-", "-", "-", "-"}
 	l := w.Load
@@ -101,7 +101,7 @@ func loadCells(w jobjson.Worker) []string {
 	}
 	step := 0.0
 	for part, seconds := range l.StepSeconds {
-		if part != "ring" { // which goes on beside the others
+		if part != "ring" { // The ring all-reduce overlaps with the other phases, so it does not add to the step time.
 			step += seconds
 		}
 	}
@@ -125,7 +125,7 @@ func loadCells(w jobjson.Worker) []string {
 	return cells
 }
 
-// roughSize writes a number of bytes with three digits, such as 1.25 GB.
+// roughSize formats a number of bytes with three significant digits, such as 1.25 GB.
 func roughSize(n float64) string {
 	for _, u := range []struct {
 		unit string
