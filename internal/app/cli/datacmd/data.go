@@ -40,7 +40,7 @@ as in ` + "`lockstep validate --json`." + `
 
 The subcommands manage datasets that a cluster keeps under a name, for all jobs.`
 
-// NewData returns the command data.
+// NewData returns the `lockstep data` command.
 func NewData(r job.Reader) *cobra.Command {
 	f := jobfile.File{Reader: r}
 	var asJSON bool
@@ -52,7 +52,9 @@ func NewData(r job.Reader) *cobra.Command {
 		Args:    cliflag.OneFile,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f.Path, f.Log = args[0], cmd.ErrOrStderr()
-			if !typedTrainingFlag(cmd) { // settings of the environment for train do not change the profile of a table
+			// Ignore training settings that come only from the environment or a file. They are intended for `lockstep
+			// train`, and must not change how a table is profiled.
+			if !typedTrainingFlag(cmd) {
 				*f.Auto = jobfile.Auto{Target: f.Auto.Target}
 			}
 			err := f.WithoutPlaces(describe(cmd, &f, asJSON))
@@ -69,7 +71,8 @@ func NewData(r job.Reader) *cobra.Command {
 	return cmd
 }
 
-// typedTrainingFlag reports whether the command line has a flag of the one-line command, other than --target.
+// typedTrainingFlag reports whether the command line has any flag that derives a job from data, such as --horizon or
+// --model. The flag --target does not count.
 func typedTrainingFlag(cmd *cobra.Command) (typed bool) {
 	training := pflag.NewFlagSet("", pflag.ContinueOnError)
 	cliflag.AutoJob(new(jobfile.File), training)
@@ -77,7 +80,7 @@ func typedTrainingFlag(cmd *cobra.Command) (typed bool) {
 	return typed
 }
 
-// describe prints the profile of a table, or the data of a job.
+// describe prints the column profile of a plain table, or a summary of the data that a job would train on.
 func describe(cmd *cobra.Command, f *jobfile.File, asJSON bool) error {
 	switch table, err := f.PlainTable(cmd.Context()); {
 	case err != nil:
@@ -138,7 +141,7 @@ func printWarnings(out io.Writer, warnings []dataset.Warning) error {
 	return display.Text(out, strings.Join(lines, ""))
 }
 
-// printPart describes one split, and ends with an empty line.
+// printPart describes one split of the data, such as the test set, followed by an empty line.
 func printPart(out io.Writer, name string, p *dataset.Part) error {
 	how := ""
 	if p.Encoding != "" {
@@ -170,7 +173,8 @@ func printPart(out io.Writer, name string, p *dataset.Part) error {
 	return err
 }
 
-// typeOf returns the type of a column, with the named input that has it.
+// typeOf formats a column's type for display. It adds the column's shape, or the name of the network input that the
+// column belongs to.
 func typeOf(c dataset.PartColumn) string {
 	switch {
 	case c.Shape != nil:

@@ -11,15 +11,16 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 )
 
-// summaryView is the JSON of a job's data.
+// summaryView is the output of `lockstep data --json` for a job.
 type summaryView struct {
 	*dataset.Summary
 	Sample []dataset.Piece `json:"sample,omitempty"`
-	// Table has the inferred columns of an automatic job.
+	// Table holds the inferred column types if the job was derived from a table.
 	Table *profile.Table `json:"table,omitempty"`
 }
 
-// printSample shows a record with its special tokens. Tokens with a loss are in brackets, and green on a terminal.
+// printSample prints a tokenized training record, including its special tokens. Tokens that contribute to the loss are
+// enclosed in brackets, and are green on a terminal.
 func printSample(out io.Writer, pieces []dataset.Piece) error {
 	if len(pieces) == 0 {
 		return nil
@@ -43,9 +44,9 @@ func printSample(out io.Writer, pieces []dataset.Piece) error {
 	return err
 }
 
-// visible escapes control characters, and leaves out the middle of a long text.
+// visible prepares a text for display. It escapes control characters and omits the middle of a long text.
 func visible(text string) string {
-	const keep = 1000 // characters at each end
+	const keep = 1000 // This many characters are kept at each end.
 	if all := []rune(text); len(all) > 3*keep {
 		text = fmt.Sprintf("%s[… %s …]%s", string(all[:keep]), display.Plural(len(all)-2*keep, "more character"), string(all[len(all)-keep:]))
 	}

@@ -28,15 +28,16 @@ import (
 )
 
 const (
-	// profileWidth is the width of the description of a table.
+	// profileWidth is the width of a table's printed profile, in terminal columns.
 	profileWidth = 80
-	// maxNameWidth is the width at which the name of a column is cut.
+	// maxNameWidth is the width at which column names are truncated.
 	maxNameWidth = 22
-	// wordTags is the task of a target with a tag for each word of another column.
+	// wordTags is the task of token classification, in which the target column has one tag for each word of a text
+	// column.
 	wordTags profile.Task = "word_tags"
 )
 
-// describeTable prints the profile of the table at f.path.
+// describeTable prints the profile of the table at f.Path, which shows each column's inferred type and statistics.
 func describeTable(cmd *cobra.Command, f *jobfile.File, spec *job.Spec, asJSON bool) error {
 	out := cmd.OutOrStdout()
 	ctx, end := display.ReadingOnTerminal(cmd.Context(), cmd.ErrOrStderr())
@@ -53,7 +54,8 @@ func describeTable(cmd *cobra.Command, f *jobfile.File, spec *job.Spec, asJSON b
 	return printProfile(out, t)
 }
 
-// profileTable describes the table at f.Path, with the tasks that train finds for its targets.
+// profileTable computes the profile of the table at f.Path. Each target column is annotated with the task, such as
+// regression, that `lockstep train` would choose for it.
 func profileTable(ctx context.Context, f *jobfile.File, spec *job.Spec) (*profile.Table, error) {
 	if dataset.IsCoNLL(spec.Data.Train.Path) && len(f.Overrides) == 0 {
 		return nil, fmt.Errorf("%s is a CoNLL file, not a table; describe it with a text encoder: `lockstep data %s --model MODEL`", spec.Data.Train.Path, remedy.ShellWord(f.Path))
@@ -78,8 +80,9 @@ func profileTable(ctx context.Context, f *jobfile.File, spec *job.Spec) (*profil
 	return t, draft.Review(ctx, spec, f.DataRoot, t)
 }
 
-// trainedTable returns the table as validate and train see it, with all their warnings about the data. It returns nil if
-// there is no such job; the table still has its profile then.
+// trainedTable returns a table's profile as `lockstep validate` and `lockstep train` would compute it, including all
+// their warnings about the data. It returns nil if no job can be derived from the table, and the caller then falls back
+// to the plain profile.
 func trainedTable(ctx context.Context, f jobfile.File, profiled *profile.Table) *profile.Table {
 	f.Log = io.Discard
 	spec, request, err := f.Read(ctx)
@@ -89,7 +92,8 @@ func trainedTable(ctx context.Context, f jobfile.File, profiled *profile.Table) 
 
 	t := f.Table
 	for i, c := range profiled.Columns {
-		if t.Columns[i].Type == draft.TypeID { // the model chooses which categories get embeddings
+		// Restore the profiled type. The type id only records that the chosen model gives this category an embedding.
+		if t.Columns[i].Type == draft.TypeID {
 			t.Columns[i].Type, t.Columns[i].HighCardinality = c.Type, c.HighCardinality
 		}
 	}
@@ -99,7 +103,7 @@ func trainedTable(ctx context.Context, f jobfile.File, profiled *profile.Table) 
 	return t
 }
 
-// addWarnings adds the warnings that t lacks.
+// addWarnings adds warnings to a table's profile, skipping those that the profile already has.
 func addWarnings(t *profile.Table, warnings []dataset.Warning) {
 	known := t.Warnings
 	for _, w := range warnings {
@@ -115,7 +119,7 @@ func addWarnings(t *profile.Table, warnings []dataset.Warning) {
 	}
 }
 
-// printProfile describes a table within profileWidth columns.
+// printProfile prints a table's profile in lines of at most profileWidth columns.
 func printProfile(out io.Writer, t *profile.Table) error {
 	head := fmt.Sprintf("%s, %s", strings.Replace(countRecords(t.Rows), "record", "row", 1), display.Plural(len(t.Columns), "column"))
 	if t.Separator != "" {
@@ -145,8 +149,8 @@ func printProfile(out io.Writer, t *profile.Table) error {
 	return display.Lines(out, lines)
 }
 
-// summarized returns the columns that get a line. Of a wide table, those are the targets and the first three of each
-// type; the others get one line together.
+// summarized selects the columns that get their own line in a table's profile. For a table with many columns, these are
+// the targets and the first three columns of each type. The second result is a line that counts the omitted columns.
 func summarized(columns []profile.Column) (shown []profile.Column, rest []string) {
 	if len(columns) <= defaults.WideColumns {
 		return columns, nil
@@ -187,7 +191,7 @@ func taskName(c profile.Column) string {
 	return "regression"
 }
 
-// columnLines returns a line for each column, below a heading.
+// columnLines formats a heading and one line of statistics for each column of a table.
 func columnLines(ruler wrap.Ruler, columns []profile.Column) (lines []string) {
 	rows := [][5]string{{"COLUMN", "TYPE", "MISSING", "DISTINCT", "VALUES"}}
 	for _, c := range columns {
@@ -211,7 +215,8 @@ func columnLines(ruler wrap.Ruler, columns []profile.Column) (lines []string) {
 	return lines
 }
 
-// profileValues summarizes the values of a column, after the reason for its type unless they show it.
+// profileValues summarizes a column's values, for example by their range or by some examples. If the values do not make
+// the column's type obvious, the reason for the type comes first.
 func profileValues(c profile.Column) string {
 	var examples []string
 	for _, e := range c.Examples {
@@ -234,7 +239,8 @@ func profileValues(c profile.Column) string {
 	return display.Dash(strings.Join(examples, ", "))
 }
 
-// rounded formats a number to the given number of significant digits, but keeps its whole integer part.
+// rounded formats a number with the given number of significant digits. It does not round away digits before the
+// decimal point unless the magnitude exceeds 1e12.
 func rounded(v float64, digits int) string {
 	if text := fmt.Sprintf("%.*g", digits, v); !strings.Contains(text, "e+") || v > 1e12 || v < -1e12 {
 		return text
@@ -242,12 +248,13 @@ func rounded(v float64, digits int) string {
 	return fmt.Sprintf("%.0f", v)
 }
 
-// clipLine returns text as one line that fits width.
+// clipLine collapses a text into a single line and truncates it to the given width.
 func clipLine(ruler wrap.Ruler, text string, width int) string {
 	return ruler.Shorten(display.OneLine(strings.Join(strings.Fields(text), " ")), width)
 }
 
-// PrintTypes prints the columns of an automatic job's table, for a command that goes on to show the warnings of its data.
+// PrintTypes prints the inferred column types if the job was derived from a table. It omits the warnings that the
+// calling command will print anyway when it reads the data.
 func PrintTypes(f *jobfile.File, out io.Writer) error { return printTypes(f, out, false) }
 
 func printTypes(f *jobfile.File, out io.Writer, allWarnings bool) error {

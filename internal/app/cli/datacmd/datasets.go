@@ -30,7 +30,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// The commands for named datasets: lockstep data add, list and remove.
+// This file implements `lockstep data add`, `list` and `remove`, which manage the named datasets of a cluster.
 
 func newDataAdd() *cobra.Command {
 	var s connect.Session
@@ -72,7 +72,8 @@ them again makes the next version. A job uses the newest, unless its file names 
 	return cmd
 }
 
-// addData adds files to a dataset. With nil labels it keeps those that it has.
+// addData uploads files as a version of a named dataset. The required argument lists the labels that a worker must have
+// to receive the data. If it is nil, the dataset keeps its current labels.
 func addData(ctx context.Context, c *client.Client, name string, required []string, files map[string]string, out, info io.Writer) (err error) {
 	t := display.NewTransfer(info, "")
 	show := t.Of(len(files))
@@ -113,8 +114,8 @@ func addData(ctx context.Context, c *client.Client, name string, required []stri
 
 func dataRef(v *pb.DataVersion) string { return fmt.Sprintf("%s@%d", v.GetName(), v.GetVersion()) }
 
-// gather returns the files at some paths and addresses, by their paths within a dataset.
-// Remote ones are copied to this machine first.
+// gather collects the files at the given local paths and URLs. The result maps each file's path within the dataset to
+// its path on this machine. Remote files are downloaded first.
 func gather(ctx context.Context, names []string, info io.Writer) (map[string]string, error) {
 	files := map[string]string{}
 	for _, name := range names {
@@ -160,7 +161,8 @@ func copyRemote(ctx context.Context, address string, info io.Writer) (string, er
 	return place, nil
 }
 
-// filesBelow returns the files in a folder by their paths within it. A file itself has the path "".
+// filesBelow lists the files in a folder, keyed by their paths relative to the folder. If place is a single file, its
+// key is "".
 func filesBelow(ctx context.Context, place string) (map[string]string, error) {
 	info, err := os.Stat(place)
 	if err != nil {
@@ -174,7 +176,8 @@ func filesBelow(ctx context.Context, place string) (map[string]string, error) {
 	}
 	files := map[string]string{}
 	top := os.DirFS(place)
-	hidden := func(name string) bool { return strings.HasPrefix(path.Base(name), ".") } // any other file may matter to a later job
+	// Skip only hidden files, because a later job might need any other file.
+	hidden := func(name string) bool { return strings.HasPrefix(path.Base(name), ".") }
 	return files, inventory.Walk(ctx, top, ".", hidden, func(f inventory.File) error {
 		if f.Type.IsDir() {
 			return nil

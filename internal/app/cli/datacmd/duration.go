@@ -15,7 +15,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
-// printDuration prints the estimated durations of a job, and advice on the settings that limit them. r may be nil.
+// printDuration prints a job's estimated training time on different numbers of machines, with advice on the settings
+// that limit its speed. It prints nothing if the report is nil.
 func printDuration(out io.Writer, r *estimate.Report) error {
 	if r == nil {
 		return nil
@@ -56,7 +57,8 @@ func printDuration(out io.Writer, r *estimate.Report) error {
 	return display.Text(out, strings.Join(advice, "\n"))
 }
 
-// plannedTimesNote says why the ratio of two estimated times differs from the speedup of a plan.
+// plannedTimesNote returns a note that explains why the speedup reported for a job's plan differs from the ratio of the
+// times in the table of estimates.
 func plannedTimesNote(scale *job.Scale, cores int) string {
 	note := "all rows are for the planned job, even on one machine; the speedup above is over the job without a plan"
 	if scale.Cores != cores {
@@ -66,8 +68,9 @@ func plannedTimesNote(scale *job.Scale, cores int) string {
 	return note
 }
 
-// clusterNotes compares a job with a running cluster, if the job has asked one or the user has addressed one.
-// The job is valid without that cluster, so a failure is only a warning.
+// clusterNotes returns notes on how a job would run on a running cluster. It does so only if the cluster's workers were
+// already fetched to plan the job, or if the user gave --coordinators. The job is valid without that cluster, so a
+// failure is only a warning.
 func clusterNotes(ctx context.Context, f *jobfile.File, c *jobfile.Checked, addressed bool) []string {
 	workers := f.Workers
 	if workers == nil && addressed {

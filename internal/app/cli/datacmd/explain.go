@@ -15,13 +15,15 @@ import (
 )
 
 const (
-	// maxExplainedValue is the width of a value in the table; --resolved and --json have all of it.
+	// maxExplainedValue is the width at which a setting's value is truncated in the table. The flags --resolved and
+	// --json show the full value.
 	maxExplainedValue = 28
-	// minReasonWidth is the room that reasons need for a column of their own.
+	// minReasonWidth is the minimum width that must be available to print the reasons in a separate column.
 	minReasonWidth = 40
 )
 
-// printExplained prints the settings of a resolved job with their origins and reasons, and then its notes.
+// printExplained prints each setting of a job with its value, who chose it and why. Notes about the job follow the
+// table.
 func printExplained(out io.Writer, spec *job.Spec) error {
 	rows := [][]string{{"SETTING", "VALUE", "ORIGIN", "REASON"}}
 	for _, s := range resolve.Settings(spec) {
@@ -36,8 +38,8 @@ func printExplained(out io.Writer, spec *job.Spec) error {
 	return nil
 }
 
-// printSettings prints rows of setting, value, origin and reason, below their heading. A terminal that is too narrow
-// for four columns gets two, so that each reason stays beside its value. A width of 0 is unlimited.
+// printSettings prints a table with the columns setting, value, origin and reason. If the terminal is too narrow for
+// four columns, they are merged into two, so that each reason stays beside its value. A width of 0 means no limit.
 func printSettings(out io.Writer, rows [][]string, width int) error {
 	if width == 0 || display.Widest(display.AlignedLines(rows, 3))+len(display.Gap)+minReasonWidth <= width {
 		return display.Table(out, rows)
@@ -55,7 +57,8 @@ func printSettings(out io.Writer, rows [][]string, width int) error {
 	return display.Lines(out, lines)
 }
 
-// spellingNote says that the version of a resolved job has no normal form; otherwise it is "".
+// spellingNote warns that a job has an old version, in which the model's hash depends on the order and spelling of the
+// job's fields. It returns "" for versions that normalize the job.
 func spellingNote(spec *job.Spec) string {
 	v := defaults.Of(spec).Version
 	if v.Table().NormalForm {
@@ -65,7 +68,7 @@ func spellingNote(spec *job.Spec) string {
 		v.Release(), remedy.Set("version", defaults.Newest.Release()))
 }
 
-// printSideEffects says what else the settings that a job names have changed.
+// printSideEffects prints notes about defaults that changed as a consequence of the job's explicit settings.
 func printSideEffects(out io.Writer, spec *job.Spec) {
 	for _, note := range defaults.Of(spec).Notes {
 		fmt.Fprintln(out, "\n"+note)

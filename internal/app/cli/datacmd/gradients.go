@@ -16,8 +16,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// writeGradients computes one step on the first training records of a job, and writes its nn.Inspection to a
-// safetensors file.
+// writeGradients runs one training step on a job's first records, and writes the resulting gradients, buffers and
+// losses to a safetensors file.
 func writeGradients(ctx context.Context, jobFile string, j *prepare.Job, path string) error {
 	if err := outfile.Guard(ctx, outfile.Named("--gradients", path), outfile.Job(jobFile, j.Spec, j.Root)); err != nil {
 		return err
@@ -66,7 +66,8 @@ func inspect(ctx context.Context, j *prepare.Job) (none nn.Inspection, err error
 	return t.Inspect(b)
 }
 
-// firstBatch returns the first records of a set in their order, divided evenly among the lanes.
+// firstBatch returns a batch with the first records of a dataset, without shuffling. The records are divided evenly
+// among the lanes, which are the job's fixed slices of every batch.
 func firstBatch(set *dataset.Set, records, lanes int) (*nn.Batch, error) {
 	sampler, err := shard.Sequential(set.Manifest(), 1, records)
 	if err != nil {

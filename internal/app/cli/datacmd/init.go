@@ -29,7 +29,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
-// NewInit returns the command init.
+// NewInit returns the `lockstep init` command.
 func NewInit(r job.Reader) *cobra.Command {
 	f := jobfile.File{Reader: r}
 	var out string
@@ -45,7 +45,7 @@ folder with one subfolder of images per class, the data of a language model with
 		Args:    cliflag.OneFile,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f.Path = args[0]
-			if out == "-" { // the usual name of standard output
+			if out == "-" { // By convention, "-" means standard output.
 				out = ""
 			}
 			if _, err := os.Stat(out); err == nil && !force {
@@ -61,11 +61,12 @@ folder with one subfolder of images per class, the data of a language model with
 	return cmd
 }
 
-// initJob writes the completed job to the file out, or prints it.
+// initJob derives a complete job file and writes it to the path out. If out is empty, it prints the job file instead.
 func initJob(cmd *cobra.Command, f *jobfile.File, out string) error {
 	spec, _, root, err := f.Load(cmd.Context())
 	if err == nil {
-		err = outfile.Guard(cmd.Context(), outfile.Named("--out", out), outfile.Job("", spec, root), f.Folder(spec, root)) // --force may complete a job file in place
+		// The input job file is not protected from being overwritten, because --force may complete it in place.
+		err = outfile.Guard(cmd.Context(), outfile.Named("--out", out), outfile.Job("", spec, root), f.Folder(spec, root))
 	}
 	if err != nil {
 		return err
@@ -98,7 +99,7 @@ func initJob(cmd *cobra.Command, f *jobfile.File, out string) error {
 	return display.Text(cmd.OutOrStdout(), fmt.Sprintf("wrote %s; `lockstep train %s` trains it", out, remedy.ShellPath(out)))
 }
 
-// movedTo returns a job whose relative paths start from dir instead of root.
+// movedTo returns a copy of a job in which paths that were relative to root are relative to dir.
 func movedTo(spec *job.Spec, root, dir string) (*job.Spec, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
@@ -118,7 +119,8 @@ func movedTo(spec *job.Spec, root, dir string) (*job.Spec, error) {
 	return spec.With(moved...)
 }
 
-// jobComments returns the comments of an automatic job, by field. table may be nil.
+// jobComments returns the comments for a generated job file, keyed by field path. The table's profile supplies a
+// comment for each column, and may be nil.
 func jobComments(table *profile.Table) map[string]string {
 	comments := map[string]string{
 		"name":                   "Written by `lockstep init`. `lockstep validate FILE` checks this job, `lockstep train FILE` trains it.",

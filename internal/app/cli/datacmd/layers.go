@@ -15,7 +15,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// NewLayers returns the command layers.
+// NewLayers returns the `lockstep layers` command.
 func NewLayers(r job.Reader) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
@@ -69,7 +69,8 @@ func names(entries []nn.Entry) []string {
 	return out
 }
 
-// listEntries prints each entry's summary, shapes and fields, under the heading of its class.
+// listEntries prints the summary, shapes and fields of each catalog entry, under a heading for each class such as
+// layers or losses.
 func listEntries(out io.Writer, entries []nn.Entry) error {
 	const nameWidth = 20
 	p := display.NewWrappedText(out)
@@ -88,7 +89,8 @@ func listEntries(out io.Writer, entries []nn.Entry) error {
 	return p.Flush()
 }
 
-// preset returns the default of a field, such as "=3", or "=?" if the field is required.
+// preset formats a field's default value as a suffix for its name, such as "=3". It returns "=?" if the field is
+// required.
 func preset(f nn.Field) string {
 	switch {
 	case f.Required:
@@ -115,8 +117,8 @@ func describeEntries(out io.Writer, entries []nn.Entry) error {
 	return p.Flush()
 }
 
-// describeFields describes fields, each followed by its own fields. within is the path of the
-// field that contains them, with a dot at its end.
+// describeFields prints the description of each field, followed by those of its nested fields. The within argument is
+// the path of the enclosing field, with a trailing dot.
 func describeFields(p *display.WrappedText, within string, fields []nn.Field) {
 	const nameWidth = 20
 	for _, f := range fields {

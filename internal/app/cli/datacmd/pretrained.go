@@ -11,7 +11,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// compactLayers returns the table of a network with one row for the backbone of each pretrained model.
+// compactLayers shortens a network's table of layers by merging the backbone layers of each pretrained model into a
+// single row.
 func compactLayers(spec *job.Spec, rows []nn.Row) (compact []nn.Row) {
 	backbone := map[string]*job.Pretrained{}
 	for i, p := range spec.Pretrained {
@@ -37,7 +38,8 @@ func compactLayers(spec *job.Spec, rows []nn.Row) (compact []nn.Row) {
 	return compact
 }
 
-// printResolved prints a job with pretrained models as it will run, without checksums and configurations.
+// printResolved prints a job with all defaults filled in, if the job uses a pretrained model. It omits checksums and
+// the models' configurations.
 func printResolved(out io.Writer, spec *job.Spec) error {
 	if len(spec.Pretrained) == 0 {
 		return nil

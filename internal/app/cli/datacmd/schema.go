@@ -9,7 +9,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
-// NewSchema returns the command schema.
+// NewSchema returns the `lockstep schema` command.
 func NewSchema(r job.Reader) *cobra.Command {
 	return &cobra.Command{
 		Use:   "schema",

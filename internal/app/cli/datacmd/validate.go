@@ -1,5 +1,5 @@
-// Package datacmd has the commands for job files and their data before a training: init, validate, layers,
-// schema, and data with the named datasets of a cluster.
+// Package datacmd implements the commands that prepare and inspect job files and their data before training: init,
+// validate, layers, schema and data. The data command also manages the named datasets of a cluster.
 package datacmd
 
 import (
@@ -59,7 +59,7 @@ With --json, one object is printed. If there are problems, its only field is
 problems, a list of objects with file and message. They also have line, column and
 source (the text of the line) for a problem in the file, or set for one in --set.`
 
-// NewValidate returns the command validate.
+// NewValidate returns the `lockstep validate` command.
 func NewValidate(r job.Reader) *cobra.Command {
 	var session connect.Session
 	f := jobfile.File{Reader: r, Survey: session.Survey}
@@ -121,7 +121,8 @@ type problemsView struct {
 	Problems job.Problems `json:"problems"`
 }
 
-// problemsOf returns the problems in err, or err itself as a single problem.
+// problemsOf returns the list of job problems that an error contains. Any other error is converted to a list with a
+// single problem.
 func problemsOf(file string, err error) job.Problems {
 	var ps job.Problems
 	if !errors.As(err, &ps) {
@@ -132,40 +133,43 @@ func problemsOf(file string, err error) job.Problems {
 
 // checkedView is the output of validate --json for a job without problems.
 type checkedView struct {
-	Name          string   `json:"name"`
-	Records       int64    `json:"records"`
-	TestRecords   int64    `json:"test_records"`
-	Validation    int64    `json:"validation_records,omitempty"`
-	Input         []int    `json:"input"`
-	Classes       []string `json:"classes,omitempty"` // in the order of the network's outputs
-	Layers        []nn.Row `json:"layers"`
-	Parameters    int      `json:"parameters"`
-	Trained       int      `json:"trained"`         // number of parameters that are trained
-	Int8          int      `json:"int8,omitempty"`  // number of frozen parameters that are quantized
-	Mixed         int      `json:"mixed,omitempty"` // number of parameters that train in mixed precision
-	Features      int      `json:"features"`        // numbers per record that workers cache of the output of frozen layers
-	StepsPerEpoch int      `json:"steps_per_epoch"`
-	RefitSteps    int      `json:"refit_steps,omitempty"` // after Steps
-	Steps         int      `json:"steps"`
-	Epochs        int      `json:"epochs"`
-	GlobalBatch   int      `json:"global_batch"`
-	Lanes         int      `json:"lanes"`
+	Name        string   `json:"name"`
+	Records     int64    `json:"records"`
+	TestRecords int64    `json:"test_records"`
+	Validation  int64    `json:"validation_records,omitempty"`
+	Input       []int    `json:"input"`
+	Classes     []string `json:"classes,omitempty"` // Classes lists the class names in the order of the network's outputs.
+	Layers      []nn.Row `json:"layers"`
+	Parameters  int      `json:"parameters"`
+	Trained     int      `json:"trained"`         // number of parameters that are trained
+	Int8        int      `json:"int8,omitempty"`  // number of frozen parameters that are quantized
+	Mixed       int      `json:"mixed,omitempty"` // number of parameters that train in mixed precision
+	// Features is the number of values per record in the output of the frozen layers, which workers can cache.
+	Features      int `json:"features"`
+	StepsPerEpoch int `json:"steps_per_epoch"`
+	// RefitSteps counts the steps of the final retraining on all rows, in addition to Steps.
+	RefitSteps  int `json:"refit_steps,omitempty"`
+	Steps       int `json:"steps"`
+	Epochs      int `json:"epochs"`
+	GlobalBatch int `json:"global_batch"`
+	Lanes       int `json:"lanes"`
 
-	// Inputs and Outputs are absent unless the job names them.
+	// Inputs and Outputs are present only if the job defines named inputs or outputs.
 	Inputs  []shard.Feature `json:"inputs,omitempty"`
 	Outputs []outputView    `json:"outputs,omitempty"`
 
-	// Resolved is the job with its defaults, as YAML, if it is automatic, or has a pretrained model, Muon or the field scale.
+	// Resolved is the job as YAML, with all defaults filled in. It is present only if the job was derived from the
+	// data, or uses a pretrained model, the Muon optimizer or the scale field.
 	Resolved string `json:"resolved,omitempty"`
-	// Settings is absent without --explain.
+	// Settings explains each of the job's settings. It is present only with --explain.
 	Settings []defaults.Setting `json:"settings,omitempty"`
-	// Notes say what else the named settings have changed.
+	// Notes lists the defaults that changed as a consequence of the job's explicit settings.
 	Notes []string `json:"notes,omitempty"`
-	// Table has the inferred columns of an automatic job.
+	// Table holds the inferred column types if the job was derived from a table.
 	Table *profile.Table `json:"table,omitempty"`
 
 	Duration *estimate.Report `json:"duration,omitempty"`
-	// ClusterNotes compare the job with the workers of a running cluster.
+	// ClusterNotes describes how the job would run on the workers of a running cluster.
 	ClusterNotes []string `json:"cluster_notes,omitempty"`
 
 	Start    *weights.Report   `json:"start,omitempty"`
@@ -189,7 +193,7 @@ func outputViews(c *jobfile.Checked) (all []outputView) {
 	return all
 }
 
-// inputRows returns the first rows of the table of layers.
+// inputRows returns the rows for the network's inputs, which begin the table of layers.
 func (v checkedView) inputRows() [][]string {
 	if len(v.Inputs) == 0 {
 		return [][]string{{"-", "input", display.Shape(v.Input), "-"}}
@@ -205,7 +209,7 @@ func (v checkedView) inputRows() [][]string {
 	return rows
 }
 
-// printNamed lists the columns of named inputs and the targets of outputs.
+// printNamed prints the columns that feed each named input, and the target and loss of each named output.
 func (v checkedView) printNamed(out io.Writer) {
 	if len(v.Inputs)+len(v.Outputs) > 0 {
 		fmt.Fprintln(out)
@@ -312,7 +316,8 @@ func printChecked(c *jobfile.Checked, out io.Writer, allLayers bool) error {
 		display.Plural(v.Lanes, "lane"), v.Name))
 }
 
-// maskedNote counts the training answers that marks take the loss from. It is "" if there are none.
+// maskedNote reports how many answers in the training chats are marked to be excluded from the loss. It returns "" if
+// there are none.
 func maskedNote(data *dataset.Summary) string {
 	if data == nil || data.Train.Text == nil || data.Train.Text.Masked == nil {
 		return ""
@@ -325,7 +330,7 @@ func maskedNote(data *dataset.Summary) string {
 	return "the training data have " + strings.Join(counts, ", and ")
 }
 
-// classLine lists the first classes in the order of the network's outputs.
+// classLine formats the first few class names, in the order of the network's outputs.
 func classLine(names []string) string {
 	const most = 12
 	line := "classes: " + strings.Join(names[:min(len(names), most)], ", ")
@@ -338,7 +343,7 @@ func classLine(names []string) string {
 	return line
 }
 
-// keptOf explains which records workers cache the output of frozen layers for.
+// keptOf returns a sentence that explains for which records the workers cache the output of frozen layers.
 func keptOf(c *jobfile.Checked, features int) string {
 	records := "for training and test records"
 	if len(c.Spec.Augment) > 0 {
@@ -350,7 +355,8 @@ func keptOf(c *jobfile.Checked, features int) string {
 	return fmt.Sprintf("frozen layers compute %s per record, which workers cache %s", display.Plural(features, "number"), records)
 }
 
-// printExport says, before training, what export --hf would refuse or note for a pretrained model.
+// printExport warns before training if `lockstep export --hf` would refuse the fine-tuned model or export it with a
+// caveat.
 func printExport(c *jobfile.Checked, out io.Writer) {
 	if len(c.Spec.Pretrained) == 0 {
 		return
