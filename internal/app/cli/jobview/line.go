@@ -15,17 +15,18 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// part is a part of a line. If the line is too long for the terminal, the parts with the
-// highest weight are left out first. Parts of weight 0 always stay.
+// part is one field of a status line. If the line is too long for the terminal, the parts with the highest weight are
+// dropped first. Parts with weight 0 are never dropped.
 type part struct {
 	text   string
 	weight int
 }
 
-// always returns parts that always stay.
+// always returns parts that are never dropped from a line, however narrow the terminal is.
 func always(texts ...string) []part { return weighing(0, texts...) }
 
-// weighing returns parts of the same weight. The last of them is left out first.
+// weighing returns a part with the given weight for each text. If the line is too long, later parts are dropped before
+// earlier ones of the same weight.
 func weighing(weight int, texts ...string) []part {
 	parts := make([]part, len(texts))
 	for i, t := range texts {
@@ -34,8 +35,7 @@ func weighing(weight int, texts ...string) []part {
 	return parts
 }
 
-// fit joins parts to a line, and leaves out parts until it has at most width columns. A width
-// of 0 means no limit.
+// fit joins parts into a line, and drops parts until the line has at most width columns. A width of 0 means no limit.
 func fit(width int, parts []part) string {
 	parts = slices.Clone(parts)
 	for {
@@ -55,7 +55,8 @@ func fit(width int, parts []part) string {
 	}
 }
 
-// EpochLine returns the measurements of an epoch, or of the start, in at most width columns; 0 means no limit.
+// EpochLine formats the losses and metrics of an epoch, or of the evaluation before training. Less important fields are
+// dropped to fit the given width. A width of 0 means no limit.
 func EpochLine(e *pb.EpochResult, epochs int32, width int) string {
 	digits := len(fmt.Sprint(epochs))
 	parts := always(fmt.Sprintf("epoch %*d/%d", digits, e.GetEpoch()+1, epochs), "train: loss "+display.Number(e.GetTrainLoss()))
@@ -76,13 +77,14 @@ func EpochLine(e *pb.EpochResult, epochs int32, width int) string {
 	if e.GetKept() {
 		parts = append(parts, always("best")...)
 	}
-	if s := e.GetSeconds(); s > 0 { // unknown if the workers changed during the epoch
+	if s := e.GetSeconds(); s > 0 { // The duration is unknown if the set of workers changed during the epoch.
 		parts = append(parts, part{fmt.Sprintf("%.1f s", s), 2})
 	}
 	return fit(width, parts)
 }
 
-// newestResult returns the held-out loss and metrics of the newest epoch for the bar, or nil if it has none.
+// newestResult returns the parts of the progress line that show the latest epoch's validation or test results. It
+// returns nil if that epoch has neither.
 func newestResult(history []*pb.EpochResult) []part {
 	if len(history) == 0 {
 		return nil
@@ -96,14 +98,17 @@ func newestResult(history []*pb.EpochResult) []part {
 	return nil
 }
 
-// status returns a line with the fraction of the steps that are done, loss, metrics, speed and
-// time left. On a terminal, whose width is not 0, a bar fills the rest of the line.
+// status returns the progress line of a running job, with the percentage done, the loss, metrics, throughput and
+// remaining time. On a terminal, a progress bar fills the space that is left. A width of 0 means that the output is not
+// a terminal.
 func (p *progress) status(j *pb.Job, now time.Time, width int) string {
 	total, step, share := p.specs.TotalSteps(j), p.position(j), 0.0
 
 	var result []part
-	ofEpoch, ofSpeed := 2, 0 // weights
-	if p.condenses(j) {      // no other line has the epoch and its result
+	// These are the weights of the epoch and speed fields. Higher weights are dropped first from a narrow line.
+	ofEpoch, ofSpeed := 2, 0
+	// Epochs are not printed on lines of their own, so the progress line must show the epoch and its result.
+	if p.condenses(j) {
 		result, ofEpoch = newestResult(j.GetHistory()), 1
 	}
 	if result != nil {
@@ -119,7 +124,7 @@ func (p *progress) status(j *pb.Job, now time.Time, width int) string {
 		share = min(step/float64(total), 1)
 		parts = append(parts, weighing(ofSpeed, fmt.Sprintf("%3.0f%%", 100*share))...)
 	}
-	if p.long && int64(step) < total { // like the epoch, the one that is being computed
+	if p.long && int64(step) < total { // Show the number of the step in progress, as we do for the epoch.
 		parts = append(parts, weighing(ofSpeed, fmt.Sprintf("step %d/%d", int64(step)+1, total))...)
 	}
 	if p.point != nil {
@@ -147,10 +152,13 @@ func (p *progress) status(j *pb.Job, now time.Time, width int) string {
 	return display.Bar(share, min(room, display.MaxBarWidth)) + display.Gap + line
 }
 
-// timeLeft returns the estimate of the time until a job has done its total steps, if there is one yet.
+// timeLeft returns the part of the progress line that estimates the job's remaining time. It returns nil if too little
+// progress has been observed.
 func (p *progress) timeLeft(j *pb.Job, now time.Time, total int64) []part {
 	step, end, label := p.position(j), float64(total), "ETA "
-	if slow := float64(uncachedSteps(p.specs.Spec(j), j)); slow > 0 && step <= slow && slow < end { // the later steps cannot be told from these
+	// The first epoch fills the feature cache and is much slower than the others. Its speed does not predict theirs, so
+	// estimate only the end of this epoch.
+	if slow := float64(uncachedSteps(p.specs.Spec(j), j)); slow > 0 && step <= slow && slow < end {
 		end, label = slow, "epoch ETA "
 	}
 	done := step - p.first.step
@@ -161,11 +169,13 @@ func (p *progress) timeLeft(j *pb.Job, now time.Time, total int64) []part {
 	return always(label + left.Round(time.Second).String())
 }
 
-// minDone is the part of a step from which on the time left is estimated.
+// minDone is the progress, in steps, that must be observed before the remaining time is estimated.
 const minDone = 0.05
 
-// NaiveTexts formats the metrics of the naive forecast that were also measured for the model. If
-// there is none, it returns the forecast's rmse or accuracy. The seasonal naive forecast follows, if there is one.
+// NaiveTexts formats the metrics of a job's naive baseline, for comparison with the model. For a forecast, it shows the
+// metrics that were also measured for the model, or the baseline's rmse or accuracy if they have none in common. The
+// metrics of the seasonal naive forecast follow, if there are any. For a recommender, it shows all metrics of
+// recommending the most popular items.
 func NaiveTexts(naive, measured map[string]float64) []string {
 	if _, recommends := naive["ndcg_at_10"]; recommends {
 		return display.MetricTexts("most popular items ", naive)
@@ -190,7 +200,8 @@ func NaiveTexts(naive, measured map[string]float64) []string {
 	return append(display.MetricTexts("naive forecast ", beside), display.MetricTexts("seasonal naive forecast ", seasonal)...)
 }
 
-// EpochsDone returns the finished epochs of a job for a list, and how far a running one is in all its steps.
+// EpochsDone formats a job's finished and total epochs for the list of jobs. For a running job it adds the percentage
+// of all steps that are done.
 func EpochsDone(j *pb.Job) string {
 	text := fmt.Sprintf("%d/%d", runs.Epochs(j.GetHistory()), j.GetEpochs())
 	if !running(j) {
@@ -202,7 +213,8 @@ func EpochsDone(j *pb.Job) string {
 	return text
 }
 
-// ProgressText returns the cursor of a job, and how a running one advances.
+// ProgressText describes the epoch and step that a job has reached. For a running job it adds the progress within the
+// current step and the throughput.
 func ProgressText(j *pb.Job) string {
 	text := fmt.Sprintf("epoch %d of %d, step %d of %d", j.GetCursor().GetEpoch(), j.GetEpochs(), j.GetCursor().GetStep(), j.GetStepsPerEpoch())
 	if n := runner.RefitSteps(j); n > 0 && j.GetCursor().GetEpoch() < j.GetEpochs() {

@@ -20,45 +20,48 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// progress prints the progress of a job. On a terminal, the last line is a bar that is
-// redrawn. Otherwise, a plain line appears every few seconds. Epochs and changes of state or
-// members get lines that stay. Many epochs would push everything else off a terminal, so there the bar
-// shows their results, and only the epoch that gave the model gets a line.
+// progress prints the progress of a job. On a terminal, the last line is a bar that is redrawn in place. Otherwise a
+// plain line is printed every few seconds. Finished epochs and changes of the job's state or workers get permanent
+// lines.
+//
+// A job with many epochs would scroll everything else off a terminal. In that case the bar shows the latest results
+// instead, and only the epoch that produced the model gets a line.
 type progress struct {
 	specs runner.SpecCache
 	out   io.Writer
-	width func() int // columns of the terminal; 0 if out is not a terminal
+	width func() int // width returns the terminal's width in columns, or 0 if out is not a terminal.
 	now   func() time.Time
 
 	state      pb.JobState
 	generation uint64
 	reason     string
-	warnings   []string // that were printed and still hold
+	warnings   []string // warnings holds the job's current warnings, which have already been printed.
 	rollbacks  int
-	repeats    bool          // the job may be computing steps again, for which no points come
+	repeats    bool          // repeats is true while the job may be recomputing steps, for which no new measurements arrive.
 	epochs     int           // number of epochs seen
-	point      *pb.StepPoint // the newest
-	long       bool          // steps take so long that the progress within them is shown
-	bar        bool          // the current line has a bar
+	point      *pb.StepPoint // point is the measurement of the most recent step.
+	long       bool          // long is true if steps are so slow that progress within a step is shown.
+	bar        bool          // bar is true while a progress bar occupies the current line.
 	drawn      time.Time
-	first      sample // the first one seen, for the estimate of the time left
+	first      sample // first is the sample from which speed is measured to estimate the remaining time.
 }
 
-// maxListedEpochs is the number of epochs up to which a terminal gets a line for each.
+// maxListedEpochs is the largest number of epochs for which a terminal still shows one line per epoch.
 const maxListedEpochs = 5
 
-// sample is the number of steps done at a time.
+// sample records how many steps were done at a point in time.
 type sample struct {
 	at   time.Time
 	step float64
 }
 
-// NewProgress returns a Progress that prints to out. Call Close after the last update.
+// NewProgress returns a progress display that prints to out. Call Close after the last update.
 func NewProgress(r job.Reader, out io.Writer) *progress {
 	return &progress{specs: runner.SpecCache{Reader: r}, out: out, width: func() int { return display.TerminalWidth(out) }, now: time.Now}
 }
 
-// Update prints what is new. j is the current job, points are the new ones.
+// Update prints whatever has changed in a job. It takes the job's current state and the step measurements that have
+// arrived since the previous call.
 func (p *progress) Update(j *pb.Job, points []*pb.StepPoint) {
 	if n := len(points); n > 0 {
 		p.point, p.repeats = points[n-1], false
@@ -82,12 +85,13 @@ func (p *progress) Update(j *pb.Job, points []*pb.StepPoint) {
 	}
 }
 
-// condenses reports whether the results of the epochs go into the bar.
+// condenses reports whether epoch results are shown in the progress bar instead of on separate lines.
 func (p *progress) condenses(j *pb.Job) bool {
 	return p.width() > 0 && j.GetEpochs() > maxListedEpochs
 }
 
-// lastEpoch prints the epoch that a condensed job has ended with: that of its model, or else the newest.
+// lastEpoch prints one epoch when a job ends whose epochs were shown only in the progress bar. It prints the epoch that
+// produced the model or, if the job did not succeed, the latest epoch.
 func (p *progress) lastEpoch(j *pb.Job) {
 	history := j.GetHistory()
 	switch {
@@ -95,13 +99,15 @@ func (p *progress) lastEpoch(j *pb.Job) {
 	case j.GetState() == pb.JobState_JOB_STATE_FAILED, j.GetState() == pb.JobState_JOB_STATE_CANCELLED:
 		p.epoch(history[len(history)-1], j.GetEpochs())
 	case j.GetState() == pb.JobState_JOB_STATE_SUCCEEDED:
-		if e := runs.Result(j); e.GetEpoch() >= 0 { // the start has its line, and the result has the held-out metrics
+		// The evaluation before training (a negative epoch) has already been printed. Validation and test metrics are
+		// omitted here, because the final result shows them.
+		if e := runs.Result(j); e.GetEpoch() >= 0 {
 			p.epoch(&pb.EpochResult{Epoch: e.Epoch, TrainLoss: e.TrainLoss, TrainMetrics: e.TrainMetrics, Kept: e.Kept}, j.GetEpochs())
 		}
 	}
 }
 
-// setbacks prints new warnings, and moves the bar back if the job has gone back.
+// setbacks prints new warnings, and moves the progress bar back if the job has returned to an earlier step.
 func (p *progress) setbacks(j *pb.Job) {
 	for _, w := range j.GetWarnings() {
 		if !slices.Contains(p.warnings, w) {
@@ -121,7 +127,7 @@ func (p *progress) setbacks(j *pb.Job) {
 	}
 }
 
-// changes prints a line if the job's state, reason or members have changed.
+// changes prints a line if the job's state, the reason for that state, or its set of workers has changed.
 func (p *progress) changes(j *pb.Job) {
 	if j.GetState() == p.state && j.GetGeneration() == p.generation && (j.GetReason() == p.reason || running(j)) {
 		return
@@ -142,7 +148,7 @@ func (p *progress) changes(j *pb.Job) {
 	p.line(fmt.Sprintf("%s  running  on %s: %s", j.GetId(), display.Plural(len(ids), "worker"), strings.Join(ids, ", ")))
 }
 
-// stateLine prints the state of a job. In a terminal, its reason is wrapped beside it.
+// stateLine prints a job's state and the reason for it. On a terminal, a long reason is wrapped beside the state.
 func (p *progress) stateLine(j *pb.Job) {
 	state, reason := jobjson.State(j.GetState()), j.GetReason()
 	text := j.GetId() + display.Gap + state
@@ -161,7 +167,8 @@ func (p *progress) stateLine(j *pb.Job) {
 
 func running(j *pb.Job) bool { return j.GetState() == pb.JobState_JOB_STATE_RUNNING }
 
-// position returns the steps that are done, with the part of the current one.
+// position returns the number of finished steps. If steps are slow, it includes the finished fraction of the current
+// step.
 func (p *progress) position(j *pb.Job) float64 {
 	if !p.long {
 		return float64(p.point.GetGlobalStep())
@@ -169,7 +176,7 @@ func (p *progress) position(j *pb.Job) float64 {
 	return max(float64(p.point.GetGlobalStep()), float64(runner.FinishedSteps(j))+j.GetStepFraction())
 }
 
-// draw draws the bar or prints a status line, unless the last one is too recent.
+// draw redraws the progress bar or prints a status line, unless the previous update was too recent.
 func (p *progress) draw(j *pb.Job) {
 	now, every := p.now(), display.LineEvery
 	width := p.width()
@@ -181,6 +188,8 @@ func (p *progress) draw(j *pb.Job) {
 	}
 	p.drawn = now
 	step, slow := p.position(j), float64(uncachedSteps(p.specs.Spec(j), j))
+	// Restart the speed measurement if the job has gone back, or has just finished the slow steps that fill its feature
+	// cache.
 	if p.first.at.IsZero() || step < p.first.step || slow > 0 && p.first.step <= slow && step > slow {
 		p.first = sample{now, step}
 	}
@@ -193,7 +202,7 @@ func (p *progress) draw(j *pb.Job) {
 	p.bar = true
 }
 
-// epoch prints the measurements of an epoch. A narrow terminal gets them in several lines.
+// epoch prints the losses and metrics of an epoch, wrapped if the terminal is narrow.
 func (p *progress) epoch(e *pb.EpochResult, epochs int32) {
 	width := max(p.width()-1, 0)
 	for _, text := range display.WrapLine(EpochLine(e, epochs, width), width) {
@@ -201,7 +210,7 @@ func (p *progress) epoch(e *pb.EpochResult, epochs int32) {
 	}
 }
 
-// line prints a line that stays, in place of the bar if there is one.
+// line prints a permanent line. If a progress bar is showing, the line replaces it.
 func (p *progress) line(text string) {
 	if p.bar {
 		display.Erase(p.out)
@@ -214,7 +223,7 @@ func (p *progress) line(text string) {
 	fmt.Fprintln(p.out, display.OneLine(text))
 }
 
-// Close moves the cursor to a new line if the current one has a bar.
+// Close ends the current line if it shows a progress bar, so that later output starts on a new line.
 func (p *progress) Close() {
 	if p.bar {
 		fmt.Fprintln(p.out)
@@ -222,8 +231,8 @@ func (p *progress) Close() {
 	}
 }
 
-// uncachedSteps returns the number of steps in which a job fills its feature cache, or 0 if it has none.
-// They take many times as long as later ones.
+// uncachedSteps returns the number of initial steps during which a job fills its feature cache, which stores the output
+// of frozen layers. These steps take many times as long as later ones. It returns 0 if the job does not use the cache.
 func uncachedSteps(spec *job.Spec, j *pb.Job) int64 {
 	if spec == nil || spec.Workers.Features == 0 || len(spec.Augment) > 0 || spec.Data.Refit ||
 		!slices.ContainsFunc(spec.Pretrained, func(p job.Pretrained) bool { return p.Mode == pretrained.Frozen }) {

@@ -13,8 +13,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// ProgressEvents returns an observer that sends the progress to a parent program: while the job runs at most as
-// often as a bar is drawn, and otherwise for every update.
+// ProgressEvents returns an observer that sends a job's progress to the parent process. While the job is running,
+// events are limited to the rate at which a progress bar is redrawn. In any other state, every update is sent.
 func ProgressEvents(r job.Reader, parent *pipe.Pipe, withLosses bool) runner.Observer {
 	var point *pb.StepPoint
 	var printed time.Time
@@ -33,11 +33,12 @@ func ProgressEvents(r job.Reader, parent *pipe.Pipe, withLosses bool) runner.Obs
 		printed = time.Now()
 		s := pipe.Progress{Steps: specs.TotalSteps(j), Doing: cmp.Or(j.GetReason(), jobjson.State(j.GetState())), Warnings: j.GetWarnings()}
 		s.Step = max(float64(point.GetGlobalStep()), float64(runner.FinishedSteps(j))+j.GetStepFraction())
-		if s.Steps > 0 { // the cursor passes the end of a last epoch that is cut short
+		if s.Steps > 0 { // If the last epoch is cut short, the job's position moves past the total number of steps.
 			s.Step = min(s.Step, float64(s.Steps))
 		}
 		switch {
-		case j.GetState() == pb.JobState_JOB_STATE_SUCCEEDED: // it may have stopped early
+		// Report the actual number of steps, because the job may have stopped early.
+		case j.GetState() == pb.JobState_JOB_STATE_SUCCEEDED:
 			s.Steps = runner.NewResult(j, 0, 0).Steps
 			s.Step = float64(s.Steps)
 		case running(j) && point != nil:
@@ -52,13 +53,14 @@ func ProgressEvents(r job.Reader, parent *pipe.Pipe, withLosses bool) runner.Obs
 	}
 }
 
-// lossLog collects the losses of a job in the order of their steps.
+// lossLog collects a job's training losses in step order until they are sent to the parent process.
 type lossLog struct {
 	last   int64
 	unsent []pipe.Loss
 }
 
-// update adds the next points. Epochs before them, as of an earlier call, have only their mean.
+// update adds the losses of newly measured steps. For epochs that ended before those steps, such as epochs trained by
+// an earlier call, only the epoch's mean loss is available and is added instead.
 func (l *lossLog) update(history []*pb.EpochResult, points []*pb.StepPoint) {
 	for _, e := range history {
 		if len(points) == 0 || e.GlobalStep < points[0].GlobalStep {

@@ -23,13 +23,14 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Healthy jobs repeat a step now and then. The result mentions repeats from this number and this fraction of the steps on.
+// A step is repeated when its gradients overflow, which happens occasionally even in healthy jobs. The result mentions
+// repeated steps only if they reach both this count and this fraction of all steps.
 const (
 	minRepeats          = 5
 	minRepeatedFraction = 0.05
 )
 
-// Watch shows a job until it has ended, and returns it.
+// Watch shows a job's progress until the job ends, and returns its final state.
 func Watch(ctx context.Context, c *client.Client, r job.Reader, id string, out io.Writer, observers ...runner.Observer) (*pb.Job, error) {
 	p := NewProgress(r, out)
 	defer p.Close()
@@ -56,8 +57,9 @@ func WatchJSON(ctx context.Context, c *client.Client, id string, out io.Writer) 
 	return runner.ClusterOutcome(last)
 }
 
-// Conclude prints the validation and test results of a job's model, or returns an error if the job did not succeed.
-// learned is from the model file, or nil if that is not at hand.
+// Conclude prints the validation and test results of a job's model, or returns an error if the job did not succeed. The
+// learned argument holds the findings on held-out records that the model file stores. It is nil if they are not
+// available.
 func Conclude(j *pb.Job, out io.Writer, learned *model.HeldOut, baselines ...*dataset.Baseline) error {
 	if err := runner.ClusterOutcome(j); err != nil {
 		return err
@@ -65,7 +67,8 @@ func Conclude(j *pb.Job, out io.Writer, learned *model.HeldOut, baselines ...*da
 	return display.Lines(out, conclusion(j, learned, baselines, display.TerminalWidth(out)))
 }
 
-// conclusion returns the lines of a result. A terminal, whose width is not 0, gets one line for each split, and only one changed answer.
+// conclusion returns the lines of a job's final result. A width of 0 means that the output is not a terminal. A
+// terminal gets a compact form, with one line per split and only one example of an answer that training changed.
 func conclusion(j *pb.Job, learned *model.HeldOut, baselines []*dataset.Baseline, width int) (lines []string) {
 	if n := j.GetRepeatedSteps(); n >= minRepeats && float64(n) >= minRepeatedFraction*float64(runner.FinishedSteps(j)) {
 		lines = append(lines, "repeated steps "+display.Thousands(n)+": gradients grew suddenly, which cost time; the learning rate may be too high")
@@ -95,7 +98,7 @@ func conclusion(j *pb.Job, learned *model.HeldOut, baselines []*dataset.Baseline
 	return append(wrapped, "weights sha256:"+j.GetWeightsSha256())
 }
 
-// splitLines returns the loss and the metrics of a split.
+// splitLines formats the loss and the metrics of the validation or test split.
 func splitLines(split string, loss float64, metrics map[string]float64, width int) []string {
 	first := []string{split + " loss " + display.Number(loss)}
 	if width == 0 {
@@ -104,7 +107,8 @@ func splitLines(split string, loss float64, metrics map[string]float64, width in
 	return display.WrapLine(strings.Join(append(first, display.MetricTexts("", metrics)...), display.Gap), width)
 }
 
-// learnedLines says what a job did with its held-out records.
+// learnedLines formats the findings on a job's held-out records. On a terminal it shows only the first of the answers
+// that training changed.
 func learnedLines(j *pb.Job, learned *model.HeldOut, width int) []string {
 	if width == 0 || learned == nil || learned.Answers == nil || len(learned.Answers.Changed) == 0 {
 		return runner.HeldOutLines(j, learned)
@@ -114,8 +118,8 @@ func learnedLines(j *pb.Job, learned *model.HeldOut, width int) []string {
 	return append(runner.HeldOutLines(j, &brief), changeLines(learned.Answers.Changed[0], width)...)
 }
 
-// compareWithStart returns a sentence if the model is worse than its start weights, or else "".
-// model is the result of the model's parameters.
+// compareWithStart returns a warning if the trained model has a higher held-out loss than the initial weights had.
+// Otherwise it returns "". The arguments are the evaluation results of the initial weights and of the final model.
 func compareWithStart(start, model *pb.EpochResult) string {
 	if start == nil || start.GetSeen() {
 		return ""
