@@ -20,13 +20,15 @@ type classCounts struct {
 type classCount struct {
 	Class   string `json:"class"`
 	Records int64  `json:"records"`
-	// Probability is the mean probability of the class for these records, 0 if there are none.
+	// Probability is the mean predicted probability of the class over the records assigned to it. It is 0 if there are
+	// no such records.
 	Probability jobjson.Number `json:"probability"`
 
 	sum float64
 }
 
-// newClassCounts returns empty counts for a model that predicts one class per record.
+// newClassCounts returns zeroed counts for each of a model's classes. It returns an error unless the model predicts
+// exactly one class per record.
 func newClassCounts(m *model.Model) (*classCounts, error) {
 	if n := len(m.Outputs()); n > 1 {
 		return nil, usererr.Usage(fmt.Errorf("--tally counts the classes of one output, but %s has %d; use --format csv instead", m.Name(), n))

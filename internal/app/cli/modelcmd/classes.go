@@ -10,12 +10,13 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-const maxSquare = 12 // the maximum number of classes in a printed confusion matrix
+const maxSquare = 12 // maxSquare is the maximum number of classes for which the confusion matrix is printed.
 
-// classView holds the measurements of one class.
+// classView holds the evaluation metrics of one class.
 type classView struct {
-	Class     string         `json:"class"`
-	Records   jobjson.Number `json:"records"` // the sum of their weights, if they have any
+	Class string `json:"class"`
+	// Records is the number of records, or the sum of their weights if they are weighted.
+	Records   jobjson.Number `json:"records"`
 	Precision jobjson.Number `json:"precision"`
 	Recall    jobjson.Number `json:"recall"`
 	F1        jobjson.Number `json:"f1"`
@@ -49,8 +50,8 @@ func viewConfusion(c *nn.Confusion) [][]jobjson.Number {
 	return rows
 }
 
-// printClasses prints precision, recall and F1 of each class, unless there are more than
-// maxListed, and the confusion matrix, unless there are more than maxSquare.
+// printClasses prints each class's precision, recall and F1, followed by the confusion matrix. It prints nothing for
+// more than display.MaxListed classes, and omits the matrix for more than maxSquare classes.
 func printClasses(out io.Writer, c *nn.Confusion, names []string) error {
 	if c == nil || c.Classes > display.MaxListed {
 		return nil

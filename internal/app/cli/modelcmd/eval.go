@@ -47,7 +47,7 @@ Its answers are scored against theirs: exact match, valid and equal JSON, the ri
 and arguments, and chrF as sacrebleu computes it. The model that training started from
 stands beside it, with some answers that changed.`
 
-// NewEval returns the command eval.
+// NewEval returns the `lockstep eval` command.
 func NewEval(r job.Reader) *cobra.Command {
 	u := modelUse{job: jobfile.File{Reader: r}}
 	var labels string
@@ -125,7 +125,7 @@ func (u *modelUse) eval(cmd *cobra.Command, labels string, scoring model.Scoring
 	return m.printEvaluation(cmd.OutOrStdout(), e, series, ranks, answers, asJSON)
 }
 
-// evaluate evaluates the model on new records or on those of the job.
+// evaluate evaluates the model on the file given by --records or, without that flag, on a split of the job's data.
 func (o *opened) evaluate(ctx context.Context, labels string) (e *model.Evaluation, err error) {
 	if o.use.records != "" {
 		files := dataset.Files{Path: o.use.records}
@@ -177,20 +177,21 @@ func (o *opened) printEvaluation(out io.Writer, e *model.Evaluation, series *run
 
 // evaluationView is the output of eval --json.
 type evaluationView struct {
-	Job     string `json:"job"`
-	Data    string `json:"data"` // test, train or new
+	Job string `json:"job"`
+	// Data is "test", "validation" or "train" for a split of the job's data, and "new" for --records.
+	Data    string `json:"data"`
 	Records int64  `json:"records"`
-	// Skipped lists what was left out of new files.
+	// Skipped lists the records of --records that were left out of the evaluation.
 	Skipped []dataset.Skipped `json:"skipped,omitempty"`
 	Loss    jobjson.Number    `json:"loss"`
 	Metrics jobjson.Metrics   `json:"metrics"`
-	// Naive holds the metrics of the naive forecast for a series.
+	// Naive holds the metrics of the naive baseline forecast for time series.
 	Naive jobjson.Metrics `json:"naive,omitempty"`
-	// Series holds the errors of a forecaster by series.
+	// Series holds a forecasting model's errors for each time series.
 	Series *runner.SeriesReport `json:"series,omitempty"`
-	// Retrieval holds the metrics of a model of embeddings or a reranker.
+	// Retrieval holds the retrieval metrics of an embedding model or a reranker.
 	Retrieval *runner.RetrievalReport `json:"retrieval,omitempty"`
-	// Answers holds the scores of what a language model generates.
+	// Answers holds the scores of the answers that a language model generated.
 	Answers *model.Answers `json:"answers,omitempty"`
 	// Classes and Confusion are absent if the network does not predict classes.
 	// Confusion[i][j] is the number of records of class i that were assigned to class j.
@@ -199,7 +200,8 @@ type evaluationView struct {
 	WeightsSHA256 string             `json:"weights_sha256"`
 }
 
-// labelledStream returns the records that eval measures series or answers on.
+// labelledStream returns the evaluation records with their targets, for measuring forecasts or scoring a language
+// model's answers.
 func (o *opened) labelledStream() (*dataset.Stream, error) {
 	if o.use.records == "" {
 		return o.stream()

@@ -10,13 +10,14 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
 
-// addScoring adds the flags of eval for the answers of a language model.
+// addScoring adds the flags that control how `lockstep eval` scores a language model's answers.
 func addScoring(cmd *cobra.Command, s *model.Scoring) {
 	cmd.Flags().IntVar(&s.Records, "answers", 100, "let a language model answer a random sample of this many records, and score the answers; 0 for none")
 	cmd.Flags().IntVar(&s.MaxTokens, "length", 0, "maximum number of tokens of such an answer (default: twice the expected answer's, and 32 more)")
 }
 
-// scoreAnswers returns the scores of a language model's answers, or nil.
+// scoreAnswers lets a language model answer a sample of the records, and scores the answers. It returns nil for other
+// models, or if --answers is 0.
 func (o *opened) scoreAnswers(ctx context.Context, s model.Scoring) (*model.Answers, error) {
 	if !o.Writes() || s.Records == 0 {
 		return nil, nil
@@ -28,7 +29,8 @@ func (o *opened) scoreAnswers(ctx context.Context, s model.Scoring) (*model.Answ
 	if o.file != nil {
 		s.Start = func() (*model.Model, error) {
 			start, err := o.openStart(ctx)
-			if err != nil && ctx.Err() == nil { // the model's own scores are worth having
+			// Only warn, because the trained model's scores are useful even without the comparison.
+			if err != nil && ctx.Err() == nil {
 				fmt.Fprintln(o.use.stderr(), "lockstep: warning: the start model is left out:", err)
 				return nil, nil
 			}
@@ -38,7 +40,8 @@ func (o *opened) scoreAnswers(ctx context.Context, s model.Scoring) (*model.Answ
 	return o.ScoreAnswers(ctx, records, s)
 }
 
-// openStart opens the model that training started from: that of --job, or else the one on the hub that the file names.
+// openStart opens the model from which training started. With --job, these are the job's initial weights. Otherwise it
+// is the Hugging Face model that the model file refers to.
 func (o *opened) openStart(ctx context.Context) (*model.Model, error) {
 	u, spec := *o.use, o.TrainingJob()
 	switch {

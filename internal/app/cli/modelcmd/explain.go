@@ -27,7 +27,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// explaining holds the flags of explain.
+// explaining holds the flags of `lockstep explain`.
 type explaining struct {
 	output string
 	class  string
@@ -37,7 +37,7 @@ type explaining struct {
 	asJSON bool
 }
 
-// NewExplain returns the command explain.
+// NewExplain returns the `lockstep explain` command.
 func NewExplain(r job.Reader) *cobra.Command {
 	u := modelUse{job: jobfile.File{Reader: r}}
 	var e explaining
@@ -91,7 +91,8 @@ test data when the values of a column are shuffled.`,
 	flags.StringVar(&e.class, "class", "", "class to explain (default: the likeliest of each record)")
 	flags.IntVar(&e.limit, "limit", 5, "stop after this many records; 0 for all")
 	flags.IntVar(&e.top, "top", 10, "number of columns to print, the largest effects first; 0 for all")
-	config.Rename(flags.Lookup("top"), "top-columns") // predict also takes the word all
+	// The predict command also has --top, but accepts "all" as well as a number.
+	config.Rename(flags.Lookup("top"), "top-columns")
 	flags.StringVarP(&e.out, "out", "o", "", "image to write for models of images: why.png")
 	cliflag.JSON(cmd, &e.asJSON)
 	return cmd
@@ -104,7 +105,7 @@ func (e *explaining) check() error {
 	return nil
 }
 
-// explained is one line of explain --json.
+// explained is the explanation of one record, which `lockstep explain --json` prints as one line.
 type explained struct {
 	Record      int64            `json:"record"`
 	Line        int              `json:"line,omitempty"`
@@ -114,11 +115,12 @@ type explained struct {
 	Class       string           `json:"class,omitempty"`
 	Probability *jobjson.Number  `json:"probability,omitempty"`
 	Values      []jobjson.Number `json:"values,omitempty"`
-	Of          string           `json:"of,omitempty"` // the class that the effects speak for
+	Of          string           `json:"of,omitempty"` // Of is the class that is being explained. Positive effects favor it.
 	Effects     []effect         `json:"effects,omitempty"`
-	Change      *jobjson.Number  `json:"change,omitempty"` // what the effects add up to
-	Map         *effectMap       `json:"map,omitempty"`
-	Error       string           `json:"error,omitempty"`
+	// Change is the sum of the effects, which is the difference from a neutral baseline.
+	Change *jobjson.Number `json:"change,omitempty"`
+	Map    *effectMap      `json:"map,omitempty"`
+	Error  string          `json:"error,omitempty"`
 }
 
 type effect struct {
@@ -127,16 +129,17 @@ type effect struct {
 	Effect  jobjson.Number `json:"effect"`
 	Missing bool           `json:"missing,omitempty"`
 	Unknown bool           `json:"unknown,omitempty"`
-	Column  string         `json:"column,omitempty"` // of a word
+	// Column is set if the effect belongs to a word, and names the text column that contains it.
+	Column string `json:"column,omitempty"`
 }
 
 type effectMap struct {
 	Width   int              `json:"width"`
 	Height  int              `json:"height"`
-	Effects []jobjson.Number `json:"effects"` // row by row
+	Effects []jobjson.Number `json:"effects"` // Effects holds the heat map in row-major order.
 }
 
-// records explains the predictions for some records.
+// records explains the model's prediction for each input record, up to --limit.
 func (e *explaining) records(ctx context.Context, out, warn io.Writer, m *opened) error {
 	_, err := m.Picture()
 	if pictures := err == nil; pictures && e.out == "" && !e.asJSON {
@@ -220,8 +223,8 @@ func newExplained(x model.Explanation, err error) explained {
 	return v
 }
 
-// print shows the effects of columns as bars, and those of words in colors. named says that
-// words are shown with the name of their column.
+// print prints one record's explanation. The effects of columns are drawn as bars, and on a terminal the effects of
+// words are shown as colors. If named is true, words are labeled with the name of their column.
 func (e *explaining) print(out io.Writer, x model.Explanation, named bool) error {
 	largest := 0.0
 	for _, f := range x.Effects {
@@ -246,7 +249,8 @@ func (e *explaining) print(out io.Writer, x model.Explanation, named bool) error
 	return errors.Join(display.Table(out, rows), errorOf(fmt.Fprintln(out)))
 }
 
-// printTexts prints each text in colors, and returns the effects that are not those of words.
+// printTexts prints each text with its words colored by their effects. It returns the remaining effects, which belong
+// to whole columns.
 func printTexts(out io.Writer, effects []model.Effect, largest float64, named bool) (others []model.Effect) {
 	for len(effects) > 0 {
 		column, n := effects[0].Column, 1
@@ -266,7 +270,7 @@ func printTexts(out io.Writer, effects []model.Effect, largest float64, named bo
 	return others
 }
 
-// marked returns text with a note if the model read a replacement for it.
+// marked appends "(missing)" or "(unknown)" to a value for which the model saw a placeholder instead.
 func marked(text string, e model.Effect) string {
 	switch {
 	case e.Missing:
@@ -274,12 +278,13 @@ func marked(text string, e model.Effect) string {
 	case e.Unknown:
 		text += " (unknown)"
 	}
-	return strings.Join(strings.Fields(text), " ") // a line break or tab would break the table
+	// Collapse white space, because a line break or tab would break the table.
+	return strings.Join(strings.Fields(text), " ")
 }
 
 func errorOf(_ int, err error) error { return err }
 
-// bar draws an effect: to the left what speaks against, to the right what speaks for.
+// bar draws an effect as a horizontal bar, which extends left for a negative effect and right for a positive one.
 func bar(size, largest float64) string {
 	const half = 12
 	n := 0
@@ -292,7 +297,7 @@ func bar(size, largest float64) string {
 	return strings.Repeat(" ", half) + "│" + strings.Repeat("█", n)
 }
 
-// coloured writes words on a background: green speaks for, red against.
+// coloured formats words with a colored background, which is green for a positive effect and red for a negative one.
 func coloured(words []model.Effect, largest float64) string {
 	var b strings.Builder
 	for _, w := range words {

@@ -8,7 +8,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
 
-// drawMaps draws each image with its map beside it, the images enlarged to be seen.
+// drawMaps draws one row per image, with the image on the left and its heat map on the right. Small images are
+// enlarged.
 func drawMaps(all []*model.EffectMap) image.Image {
 	p := all[0].Picture
 	zoom := max(1, 224/max(p.Width, p.Height))
@@ -32,7 +33,7 @@ func drawMaps(all []*model.EffectMap) image.Image {
 	return out
 }
 
-// tinted mixes a grey pixel with red for a positive effect and blue for a negative one.
+// tinted converts a pixel to grey, and tints it red for a positive effect or blue for a negative one.
 func tinted(c color.RGBA, size, largest float64) color.RGBA {
 	grey := float64(0.299*float64(c.R)) + float64(0.587*float64(c.G)) + float64(0.114*float64(c.B))
 	share := 0.0

@@ -37,7 +37,7 @@ sentence-transformers, with its labels, tokenizer or preprocessing, and a model 
 with LoRA merged, its tokenizer and its chat template. Beside NAME.gguf it writes
 NAME.Modelfile, for "ollama create".`
 
-// NewExport returns the command export.
+// NewExport returns the `lockstep export` command.
 func NewExport(r job.Reader) *cobra.Command {
 	u := modelUse{job: jobfile.File{Reader: r}}
 	var toONNX, toSafetensors, toFolder, toGGUF, ggufType string
@@ -88,7 +88,7 @@ func NewExport(r job.Reader) *cobra.Command {
 	return cmd
 }
 
-// exportLoaded writes the formats that need the model in memory.
+// exportLoaded loads the model and writes the formats that need it in memory, which are all formats except GGUF.
 func exportLoaded(cmd *cobra.Command, u *modelUse, toONNX, toSafetensors, toFolder string, raw bool, options model.HuggingFaceOptions) error {
 	m, err := u.open(cmd.Context())
 	if err != nil {
@@ -110,7 +110,8 @@ func exportLoaded(cmd *cobra.Command, u *modelUse, toONNX, toSafetensors, toFold
 		return err
 	}
 	if check := tasks.Of(m.Job()).ONNX; check != nil && toONNX != "" {
-		if warning, _ := check(m); warning != "" { // WriteONNX has returned any error
+		// Ignore the error, because writing the ONNX file would already have failed with it.
+		if warning, _ := check(m); warning != "" {
 			fmt.Fprintln(cmd.ErrOrStderr(), "lockstep: warning:", warning)
 		}
 	}
@@ -120,7 +121,8 @@ func exportLoaded(cmd *cobra.Command, u *modelUse, toONNX, toSafetensors, toFold
 	return err
 }
 
-// int8Note comes before the result of Model.ExportDifference.
+// int8Note begins the note that is printed when an int8 model is exported. The measured difference from
+// Model.ExportDifference follows it.
 const int8Note = "exports have the original weights, not int8 ones; other programs give the results of --precision float32."
 
 // exportFolder writes a Hugging Face folder.
@@ -142,7 +144,7 @@ func exportFolder(cmd *cobra.Command, m *opened, dir string, o model.HuggingFace
 	return err
 }
 
-// export writes the files whose names are not empty.
+// export writes the model as ONNX and as safetensors. A format is skipped if its path is empty.
 func export(out io.Writer, m *model.Model, toONNX, toSafetensors string) error {
 	if toSafetensors != "" {
 		if err := outfile.Replace(toSafetensors, m.WriteSafetensors); err != nil {
@@ -167,7 +169,7 @@ func export(out io.Writer, m *model.Model, toONNX, toSafetensors string) error {
 	return err
 }
 
-// exportRaw writes the graph that takes the columns of a table.
+// exportRaw writes an ONNX graph that includes the preprocessing, so that it accepts the raw columns of a table.
 func exportRaw(out io.Writer, m *model.Model, path string) error {
 	if err := m.CheckRawONNX(); err != nil {
 		return usererr.Usage(err)
@@ -179,7 +181,8 @@ func exportRaw(out io.Writer, m *model.Model, path string) error {
 	return err
 }
 
-// encodingNote returns a line for a network whose numbers need more than their shift and scale.
+// encodingNote warns that the exported graph expects numeric features as quantile ranks. It returns "" if the features
+// are only shifted and scaled.
 func encodingNote(m *model.Model) string {
 	ranked := func(c shard.Column) bool { return len(c.Quantiles) > 0 && !c.Token }
 	if m.Data() == nil || !slices.ContainsFunc(m.Data().Fit.Columns, ranked) {
@@ -193,7 +196,8 @@ func encodingNote(m *model.Model) string {
 	return note + "\n"
 }
 
-// promptNote returns a line about a prompt that the model puts before its texts, which a graph cannot.
+// promptNote warns that the exported graph does not prepend the model's prompt to texts, so the user must do that. It
+// returns "" if the model has no prompt.
 func promptNote(prompts map[string]string, data *shard.Manifest) string {
 	if prompts["query"] != prompts["document"] {
 		return fmt.Sprintf("note: the graph does not add the model's prompts; put %q before each query that you tokenize, and %q before each document\n", prompts["query"], prompts["document"])
@@ -208,7 +212,7 @@ func promptNote(prompts map[string]string, data *shard.Manifest) string {
 	return ""
 }
 
-// batchShape returns the shape of a batch of any size, such as Nx1x28x28.
+// batchShape formats the shape of a batch of records, with N for the batch size, as in Nx1x28x28.
 func batchShape(record []int) string {
 	if len(record) == 0 {
 		return "N"

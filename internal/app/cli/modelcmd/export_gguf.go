@@ -18,7 +18,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
 
-// exportGGUF writes a GGUF file and its Modelfile.
+// exportGGUF writes a language model as a GGUF file, together with a Modelfile for Ollama.
 func exportGGUF(cmd *cobra.Command, u modelUse, path, matrices string) error {
 	if err := u.guard(cmd.Context()); err != nil {
 		return err
@@ -56,13 +56,14 @@ func exportGGUF(cmd *cobra.Command, u modelUse, path, matrices string) error {
 	return err
 }
 
-// int8Notes returns the measured difference of a model in int8 from its exports. It loads the model only if memory is ample.
+// int8Notes returns a note on how much an int8 model's results differ from those of its export, which has the original
+// weights. Measuring that requires loading the model, so it is skipped if memory is short.
 func (u modelUse) int8Notes(ctx context.Context, streamed model.Parts) []string {
 	plan, err := streamed.Job.CheckInput(dataset.InputOf(streamed.Data), 1)
 	if err != nil || plan.Int8Weights() == 0 {
 		return nil
 	}
-	const bytesPerWeight = 8 // in int8 and in float32, with a margin
+	const bytesPerWeight = 8 // Each weight is held both in int8 and in float32, and the rest is a safety margin.
 	if memory := machine.Memory(); memory > 0 && bytesPerWeight*float64(plan.Int8Weights()) > float64(memory) {
 		return []string{int8Note + " Memory is too small to measure the difference."}
 	}
@@ -75,7 +76,8 @@ func (u modelUse) int8Notes(ctx context.Context, streamed model.Parts) []string 
 	return differenceNotes(m.Model)
 }
 
-// differenceNotes is int8Notes for a model that is loaded.
+// differenceNotes returns a note on how much a loaded int8 model's results differ from those of its export. It returns
+// nil if there is nothing to report.
 func differenceNotes(m *model.Model) []string {
 	if measured := m.ExportDifference(); measured != "" {
 		return []string{int8Note + " " + measured}
@@ -83,7 +85,8 @@ func differenceNotes(m *model.Model) []string {
 	return nil
 }
 
-// modelfileName returns a name that is free or has this text already. Users edit Modelfiles, and did not name this one.
+// modelfileName chooses a name for an Ollama Modelfile that is either unused or already has the given content. We never
+// overwrite a different Modelfile, because the user may have edited it and did not choose this name.
 func modelfileName(stem, text string) (name string, notes []string) {
 	name = stem + ".Modelfile"
 	for n := 2; ; n++ {
@@ -94,7 +97,8 @@ func modelfileName(stem, text string) (name string, notes []string) {
 	}
 }
 
-// streamedParts returns the parts of a model file, whose matrices stay on disk. Data is nil if the file is not all that describes the model.
+// streamedParts reads the parts of a model file while leaving its weight matrices on disk. The result's Data field is
+// nil if the file alone does not describe the model, and the caller must then load the model in full.
 func (u *modelUse) streamedParts() (parts model.Parts, err error) {
 	if u.path == "" || u.isPublished() || u.job.Path != "" || len(u.job.Overrides) > 0 {
 		return parts, nil
@@ -105,7 +109,7 @@ func (u *modelUse) streamedParts() (parts model.Parts, err error) {
 	}
 	parts.Name, parts.Weights = model.NameOf(u.path), file.Weights
 	if parts.Job, err = u.spec(file); err == nil {
-		parts.Data, _ = file.Data() // open says what is wrong
+		parts.Data, _ = file.Data() // Ignore the error. The caller then falls back to open, which reports it.
 	}
 	return parts, err
 }

@@ -46,19 +46,19 @@ With --json, one object is printed: job, prompt, text (what follows the prompt),
 finish_reason (stop at an end token or a stop string, or length), seed, weights_sha256, and
 tool_calls if the text has calls of the form <tool_call>…</tool_call>.`
 
-// generating holds the flags of generate.
+// generating holds the flags of `lockstep generate`.
 type generating struct {
 	prompt string
 	system string
 	raw    bool
 	stops  []string
-	tools  string            // a file
-	chat   model.ChatOptions // with the content of that file
+	tools  string            // tools is the path of a JSON file with the functions that the model may call.
+	chat   model.ChatOptions // chat holds the functions that were read from the tools file.
 	choice model.Choice
 	json   bool
 }
 
-// NewGenerate returns the command generate.
+// NewGenerate returns the `lockstep generate` command.
 func NewGenerate(r job.Reader) *cobra.Command {
 	u := modelUse{job: jobfile.File{Reader: r}}
 	var g generating
@@ -84,7 +84,7 @@ func NewGenerate(r job.Reader) *cobra.Command {
 				if g.prompt, err = readPrompt(cmd.Context(), cmd.InOrStdin()); err != nil {
 					return err
 				}
-				if g.chats(m) { // the line break that ends a file is not part of the message
+				if g.chats(m) { // The trailing line break of a file is not part of the chat message.
 					g.prompt = strings.TrimRight(g.prompt, "\r\n")
 				}
 			}
@@ -109,7 +109,7 @@ func NewGenerate(r job.Reader) *cobra.Command {
 	return cmd
 }
 
-// check reports what is wrong with the flags, whatever the model is.
+// check validates the flags that can be checked without loading the model.
 func (g *generating) check() error {
 	switch {
 	case g.choice.MaxTokens < 1:
@@ -132,7 +132,7 @@ func (g *generating) check() error {
 	return nil
 }
 
-// readPrompt reads a prompt until the end of in, or until ctx ends.
+// readPrompt reads a prompt until EOF. It returns early if ctx is cancelled.
 func readPrompt(ctx context.Context, in io.Reader) (string, error) {
 	type result struct {
 		text []byte
@@ -150,11 +150,11 @@ func readPrompt(ctx context.Context, in io.Reader) (string, error) {
 		if r.err == nil && len(r.text) > longestPrompt {
 			return "", usererr.Usage(fmt.Errorf("the prompt is longer than %d bytes", longestPrompt))
 		}
-		return strings.TrimPrefix(string(r.text), "\ufeff"), r.err // some editors write a byte order mark
+		return strings.TrimPrefix(string(r.text), "\ufeff"), r.err // Drop the byte order mark that some editors write.
 	}
 }
 
-// chats reports whether the prompt goes through the chat template.
+// chats reports whether the prompt is wrapped in the model's chat template.
 func (g *generating) chats(m *opened) bool {
 	return g.system != "" || g.tools != "" || m.Chats() && !g.raw
 }
@@ -182,7 +182,8 @@ func (g *generating) start(m *opened) (*model.Continuation, error) {
 	return m.ChatWith(append(messages, model.Message{Role: "user", Content: g.prompt}), g.chat, g.choice)
 }
 
-// run prints the answer, or the prompt and its continuation.
+// run generates and prints text. A chat model's answer is printed alone, while a plain continuation is printed after
+// its prompt.
 func (g *generating) run(ctx context.Context, out, warn io.Writer, m *opened) error {
 	text, err := g.start(m)
 	switch {
@@ -217,7 +218,7 @@ func (g *generating) run(ctx context.Context, out, warn io.Writer, m *opened) er
 	return errors.Join(err, ended)
 }
 
-// writeTokens generates the tokens and writes each of them at once.
+// writeTokens generates tokens, and writes each one as soon as it is available.
 func writeTokens(ctx context.Context, out io.Writer, text *model.Continuation) error {
 	for ctx.Err() == nil {
 		next, err := text.Next()

@@ -7,7 +7,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 )
 
-// guard refuses outputs that are inputs, as far as those are known before the model is loaded.
+// guard returns an error if an output file would overwrite one of the command's inputs. It checks the inputs that are
+// known before the model is loaded.
 func (u *modelUse) guard(ctx context.Context) error {
 	inputs := []outfile.Input{outfile.Files("--records", u.records), outfile.Model(u.path)}
 	if u.records == "-" {
@@ -16,7 +17,8 @@ func (u *modelUse) guard(ctx context.Context) error {
 	return outfile.Guard(ctx, u.outputs, append(inputs, outfile.Job(u.job.Path, nil, ""))...)
 }
 
-// guard refuses outputs among the files of the job and of the records. Which they are depends on the model.
+// guard returns an error if an output file would overwrite a data file of the job or one of the input records. This
+// check needs the loaded model, which determines what those files are.
 func (o *opened) guard(ctx context.Context) error {
 	u := o.use
 	var inputs []outfile.Input
@@ -27,18 +29,21 @@ func (o *opened) guard(ctx context.Context) error {
 	case o.checked != nil:
 		inputs = append(inputs, outfile.Job("", o.checked.Spec, o.checked.Root))
 	case u.isPublished():
-		for _, name := range o.Job().Models() { // with the commit, and the base of an adapter
+		// These names include the model's commit and, for an adapter, its base model.
+		for _, name := range o.Job().Models() {
 			inputs = append(inputs, outfile.Model(name))
 		}
-	case err == nil && info.Mode().IsRegular(): // a pipe can be read only once
-		spec, _, _ := u.job.Decode() // load has reported an error
+	// Decode the job again only if it is a regular file, because a pipe can be read only once.
+	case err == nil && info.Mode().IsRegular():
+		spec, _, _ := u.job.Decode() // Ignore the error, because loading the model would already have reported it.
 		root, _ := u.job.Root()
 		inputs = append(inputs, outfile.Job("", spec, root))
 	}
 	return outfile.Guard(ctx, u.outputs, inputs...)
 }
 
-// open opens the model, which the caller must close, unless an output is one of the inputs.
+// open loads the model, and returns an error if one of the command's outputs would overwrite an input. The caller must
+// close the model.
 func (u *modelUse) open(ctx context.Context) (*opened, error) {
 	if err := u.guard(ctx); err != nil {
 		return nil, err

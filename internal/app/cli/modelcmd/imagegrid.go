@@ -13,8 +13,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
 
-// Images smaller than tileSide pixels are enlarged, up to that size. Grey seams separate
-// them.
+// In a grid, small images are enlarged by an integer factor to a height of at most tileSide pixels. The images are
+// separated by grey lines, which are seam pixels wide and have the brightness seamGrey.
 const (
 	tileSide = 56
 	seam     = 4
@@ -24,13 +24,13 @@ const (
 // maxTiles is the maximum number of images in a grid.
 const maxTiles = 1 << 16
 
-// grid is an image of several images of the same size in rows and columns.
+// grid arranges images of equal size in rows and columns, to form one large image.
 type grid struct {
 	height, width, columns, zoom int
 	image                        *image.RGBA
 }
 
-// newGrid returns an empty grid for images of the size of p.
+// newGrid returns an empty grid whose tiles fit images of the same size as the given one.
 func newGrid(p model.Picture, columns, rows int) *grid {
 	g := &grid{height: p.Height, width: p.Width, columns: columns, zoom: max(1, tileSide/p.Height)}
 	at := g.tile(rows*columns - 1)
@@ -39,14 +39,14 @@ func newGrid(p model.Picture, columns, rows int) *grid {
 	return g
 }
 
-// tile returns the place of image i.
+// tile returns the rectangle of the i-th image in the grid, counting row by row.
 func (g *grid) tile(i int) image.Rectangle {
 	w, h := g.width*g.zoom, g.height*g.zoom
 	x, y := seam+i%g.columns*(w+seam), seam+i/g.columns*(h+seam)
 	return image.Rect(x, y, x+w, y+h)
 }
 
-// put draws p as image i.
+// put draws an image into the i-th tile of the grid.
 func (g *grid) put(i int, p model.Picture) {
 	from, at := p.Image(), g.tile(i)
 	for y := range at.Dy() {
@@ -58,7 +58,7 @@ func (g *grid) put(i int, p model.Picture) {
 
 func (g *grid) write(w io.Writer) error { return png.Encode(w, g.image) }
 
-// parseGrid parses columns and rows, such as 8x6.
+// parseGrid parses a grid size of the form COLUMNSxROWS, such as 8x6.
 func parseGrid(text string) (columns, rows int, err error) {
 	var rest string
 	n, _ := fmt.Sscanf(text+" .", "%dx%d %s", &columns, &rows, &rest)
@@ -68,7 +68,8 @@ func parseGrid(text string) (columns, rows int, err error) {
 	return columns, rows, nil
 }
 
-// writeIDXHeader writes the header of an IDX file for count images like p.
+// writeIDXHeader writes the header of an IDX file, the format of MNIST, for count images with the same shape as the
+// given one.
 func writeIDXHeader(w io.Writer, p model.Picture, count int) error {
 	dims := []int{count, p.Channels, p.Height, p.Width}
 	if p.Channels == 1 {

@@ -23,14 +23,14 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
 
-// importing holds the flags of import.
+// importing holds the flags of `lockstep import`.
 type importing struct {
-	to    string // NAME of the files to write
-	input []int  // the shape of a record; nil if the file fixes it
+	to    string // to is the path of the two output files, without their extensions.
+	input []int  // input is the shape of one record from --input, or nil to use the shape in the ONNX file.
 	records
 }
 
-// NewImport returns the command import.
+// NewImport returns the `lockstep import` command.
 func NewImport() *cobra.Command {
 	var i importing
 	var input string
@@ -118,12 +118,12 @@ func (i *importing) read(path string) (*importer.Network, error) {
 	return n, nil
 }
 
-// files returns the paths of the two outputs.
+// files returns the paths of the job file and the weights file that the import writes.
 func (i *importing) files() (text, weights string) {
 	return filepath.FromSlash(i.to) + ".yaml", filepath.FromSlash(i.to) + ".safetensors"
 }
 
-// run writes NAME.yaml and NAME.safetensors.
+// run imports an ONNX file, and writes its network to NAME.yaml and its weights to NAME.safetensors.
 func (i *importing) run(out io.Writer, path string) error {
 	n, err := i.read(path)
 	if err != nil {
@@ -134,15 +134,19 @@ func (i *importing) run(out io.Writer, path string) error {
 		return err
 	}
 	described := metadata != nil
-	if n.Input.Padding != nil { // tokens are never described
+	// This overwrites nothing, because describe returns no metadata for a network that reads tokens.
+	if n.Input.Padding != nil {
 		metadata = map[string]string{model.MetaPadded: "true"}
 	}
 	var scaling, comment string
-	if n.Foreign && !described { // a job inherits the scaling that the weights file describes
+	// Warn about the default scaling of inputs. If the weights file describes the scaling, a job inherits it and needs
+	// no warning.
+	if n.Foreign && !described {
 		scaling = "note: " + scalingNote(n.Input) + "\n"
 		comment = "# Note: " + scalingNote(n.Input) + ".\n"
 	}
-	name := strings.TrimPrefix(job.Setting{Value: jobName(i.to)}.Override(), "=") // in quotes if it resembles a number
+	// Format the name as YAML, which quotes it if it looks like a number.
+	name := strings.TrimPrefix(job.Setting{Value: jobName(i.to)}.Override(), "=")
 	text, weights := i.files()
 	if err := outfile.Replace(text, func(w io.Writer) error {
 		_, err := fmt.Fprintf(w, "# The network of %s. Each record is %s%s.\n# The job still needs data, loss, optimizer, epochs and global_batch.\n%sname: %s\n%sstart: {weights: %s}\n",
@@ -166,7 +170,7 @@ func (i *importing) run(out io.Writer, path string) error {
 	return err
 }
 
-// tokensOf describes the input of a network that reads tokens. It returns "" for others.
+// tokensOf returns a phrase with the vocabulary size of a network that reads tokens. It returns "" for other networks.
 func tokensOf(vocabulary int) string {
 	if vocabulary == 0 {
 		return ""
@@ -174,10 +178,10 @@ func tokensOf(vocabulary int) string {
 	return fmt.Sprintf(" tokens from a vocabulary of %d", vocabulary)
 }
 
-// jobName turns the name of a file into a valid name for a job. It is another one, because
-// train writes its model under the name of the job, and would replace the imported weights.
+// jobName derives a valid job name from a file name, and appends "-tuned". The names must differ because training saves
+// its model under the job's name, which would overwrite the imported weights.
 func jobName(path string) string {
-	const most, more = 63, "-tuned" // characters of a name
+	const most, more = 63, "-tuned" // A job name may have at most 63 characters.
 	name := strings.Map(func(r rune) rune {
 		switch {
 		case r >= 'a' && r <= 'z' || r >= '0' && r <= '9':

@@ -9,7 +9,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// trainingNotes says where training the imported network may differ from training the original.
+// trainingNotes returns notes on how training the imported network may differ from training the original.
 func trainingNotes(n *importer.Network) string {
 	var b strings.Builder
 	if len(n.Frozen) > 0 {
@@ -21,7 +21,8 @@ func trainingNotes(n *importer.Network) string {
 	return b.String()
 }
 
-// exportNotes says what PyTorch's exporter has lost of a module, and how to keep it.
+// exportNotes returns notes on what PyTorch's ONNX exporter has dropped from a module, such as dropout, and on how to
+// avoid that.
 func exportNotes(d importer.Differences) string {
 	var notes []string
 	if d.NoDropout {
@@ -48,7 +49,7 @@ func exportNotes(d importer.Differences) string {
 	return strings.Join(notes, "\n") + "\n  to train a PyTorch module, use lockstep.torch.fit, or export it in training mode and unoptimized: see docs/guides/onnx.md\n"
 }
 
-// scalingNote says how a job rescales the data of a network by default, and how to turn that off.
+// scalingNote explains how a job rescales a network's input data by default, and how to change that.
 func scalingNote(in nn.Value) string {
 	switch {
 	case in.Tokens > 0:
@@ -59,7 +60,7 @@ func scalingNote(in nn.Value) string {
 	return "a job standardizes the columns and the numeric target of a table; if the network works with raw numbers, use " + remedy.Set("data.normalise", "none") + " and " + remedy.Set("data.normalise_target", "none")
 }
 
-// firstNames lists a few names, and counts the others.
+// firstNames joins the first few names with commas, and adds how many more there are.
 func firstNames(names []string) string {
 	const maxNames = 5
 	list := strings.Join(names[:min(len(names), maxNames)], ", ")

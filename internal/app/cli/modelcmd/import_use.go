@@ -21,16 +21,16 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// records holds the flags that say how records become what an imported network reads. An
-// ONNX file does not say it.
+// records holds the flags that describe how raw records are preprocessed for an imported network. An ONNX file does not
+// contain that information.
 type records struct {
-	mean, std []float64 // of images, as the fields of the data section
+	mean, std []float64 // mean and std normalize images, like the fields of the same names in a job's data section.
 	scale     string
-	columns   []string // of tables
-	classes   string   // a file with their names
+	columns   []string // columns lists the table columns that the network reads.
+	classes   string   // classes is the path of a file with the class names.
 }
 
-// check reports flags that no network can have.
+// check validates the flags that can be checked without reading the network.
 func (r *records) check() error {
 	switch {
 	case !slices.Contains([]string{"", "unit", "none"}, r.scale):
@@ -41,9 +41,8 @@ func (r *records) check() error {
 	return nil
 }
 
-// describe returns the metadata of a model file, with which predict can apply the network.
-// They are nil if more must be known of its records than the flags say: then it needs a job
-// file.
+// describe returns the metadata that turns the imported weights into a complete model file, which `lockstep predict`
+// can use directly. It returns nil if the flags do not describe the preprocessing. The network then needs a job file.
 func (r *records) describe(n *importer.Network) (map[string]string, error) {
 	if len(r.columns) == 0 {
 		r.columns = n.Columns
@@ -89,7 +88,7 @@ func (r *records) describe(n *importer.Network) (map[string]string, error) {
 	return model.Metadata(spec, m)
 }
 
-// advice says how the file is used, or what else must be known for that.
+// advice returns a line that shows how to apply the imported model, or which flags are still needed for that.
 func (r *records) advice(n *importer.Network, file string, described bool) string {
 	switch {
 	case !described && isImage(n.Input):
@@ -102,7 +101,8 @@ func (r *records) advice(n *importer.Network, file string, described bool) strin
 	return fmt.Sprintf("apply it to images: lockstep predict %s --records FOLDER\n", file)
 }
 
-// section returns the data section for the records, or "" if the flags do not describe them.
+// section returns the YAML for a job's data section that matches the preprocessing flags. It returns "" if the flags do
+// not describe the records.
 func (r *records) section(in nn.Value) (string, error) {
 	s, given := in.Shape, len(r.mean)+len(r.std) > 0 || r.scale != ""
 	fits := func(v []float64) bool { return len(v) < 2 || len(v) == s[0] }
@@ -130,7 +130,8 @@ func isImage(in nn.Value) bool {
 	return in.Tokens == 0 && len(in.Shape) == 3 && (in.Shape[0] == 1 || in.Shape[0] == 3)
 }
 
-// numbersField writes a field of a mapping if it is given.
+// numbersField formats a list of numbers as an additional field of a YAML flow mapping. It returns "" if the list is
+// empty.
 func numbersField(name string, v []float64) string {
 	if len(v) == 0 {
 		return ""
@@ -142,9 +143,12 @@ func numbersField(name string, v []float64) string {
 	return fmt.Sprintf(", %s: [%s]", name, strings.Join(words, ", "))
 }
 
-// targetOf says what the output of a network means: classes if they have names, if their
-// probabilities are given, or for an image with several numbers. Several numbers of sigmoid
-// are not: any of them may hold for a record.
+// targetOf guesses an imported network's target type and loss from its output.
+//
+// A vector of outputs is a classification if class names were given, if the network ends in a softmax, or if its input
+// is an image. The exception is a vector that ends in a sigmoid, because several of its labels may apply to one record.
+// A single output is a binary classification if it ends in a sigmoid or has two class names. Everything else is a
+// regression.
 func targetOf(n *importer.Network, names []string) (target shard.Target, loss string) {
 	output, ending := n.Output, n.Model[len(n.Model)-1].Kind
 	classes := len(names) > 0 || len(n.Input.Shape) == 3 || ending == "softmax" || ending == "log_softmax"
@@ -160,13 +164,13 @@ func targetOf(n *importer.Network, names []string) (target shard.Target, loss st
 	return shard.Target{Kind: shard.Value, Shape: output}, "mse"
 }
 
-// readNames reads a file with a name on each line.
+// readNames reads a file with one class name per line.
 func readNames(path string) ([]string, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
-	defer f.Close() // read only: nothing can be lost
+	defer f.Close() // The file is only read, so an error from Close does not matter.
 	text, err := textfile.NewText(func() (*bufio.Reader, error) {
 		_, err := f.Seek(0, io.SeekStart)
 		return bufio.NewReader(f), err

@@ -14,7 +14,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
 
-// columns prints how much worse the model is without each column.
+// columns prints the permutation importance of each column, which is how much worse the model does when the column's
+// values are shuffled.
 func (e *explaining) columns(ctx context.Context, out io.Writer, m *opened) error {
 	stream, err := m.stream()
 	if err != nil {

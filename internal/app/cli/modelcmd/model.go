@@ -1,4 +1,4 @@
-// Package modelcmd has the commands that use a trained or pretrained model: eval, predict, explain, sample,
+// Package modelcmd implements the commands that use a trained or pretrained model: eval, predict, explain, sample,
 // generate, serve, export and import.
 package modelcmd
 
@@ -27,46 +27,50 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// modelUse holds what the commands that use a model have in common: the model file, its job,
-// and the records to use it on.
+// modelUse holds the settings that all commands that use a model share: the model file, its job, and the records to
+// apply the model to.
 type modelUse struct {
-	path          string // the model file; "" for the weights that the job starts from
-	job           jobfile.File
-	split         string           // test, validation or train; "" if the command reads no records of the job
-	records       string           // a file of new records instead of a split, or ""; - means input
-	input         io.Reader        // standard input
-	stderr        func() io.Writer // for warnings
-	outputs       []outfile.Output // the files that the command writes
-	threads       int
-	precision     string // as in model.Options
-	prompt        string // as in model.Options
-	threshold     string // as in model.Options
-	maxTokens     int    // as in model.Options
-	choosesPrompt bool   // the command has the flag for it
+	path    string // path is the model file. If it is empty, the job's initial weights are used.
+	job     jobfile.File
+	split   string           // split is "test", "validation" or "train". It is empty if the command never reads the job's data.
+	records string           // records is a file of new records to use instead of a split, or "-" for standard input. It may be empty.
+	input   io.Reader        // standard input
+	stderr  func() io.Writer // stderr returns the writer for warnings.
+	outputs []outfile.Output // the files that the command writes
+	threads int
+	// precision, prompt, threshold and maxTokens are passed on in the fields of model.Options with the same names.
+	precision     string
+	prompt        string
+	threshold     string
+	maxTokens     int
+	choosesPrompt bool // choosesPrompt is true if the command has the --prompt flag for embedding models.
 
-	published prepare.Use // the columns, if path is a pretrained model
-	labeled   bool        // the records have targets
+	published prepare.Use // published holds the columns to read if path refers to a pretrained model.
+	labeled   bool        // labeled is true if the records include their targets.
 
-	promptColumn, answerColumn string // of a language model's records; "" for those of its training
+	// promptColumn and answerColumn select the columns of a language model's records. If empty, the columns from
+	// training are used.
+	promptColumn, answerColumn string
 }
 
-// addJob adds the flags that name the job.
+// addJob adds --job and the flags that override parts of the job file.
 func (u *modelUse) addJob(cmd *cobra.Command) {
 	cmd.Flags().StringVarP(&u.job.Path, "job", "j", "", "job file that the model was trained with; not needed if the model file contains it")
 	cliflag.JobFile(&u.job, cmd.Flags())
 	u.stderr = cmd.ErrOrStderr
 }
 
-// addFlags also adds the flags that choose records of the job.
+// addFlags adds the flags for a command that can read the job's data: the job flags, --data to choose a split, and the
+// compute flags.
 func (u *modelUse) addFlags(cmd *cobra.Command) {
 	u.addJob(cmd)
 	u.split = "test"
 	cmd.Flags().Var((*split)(&u.split), "data", "which records of the job: test, validation or train")
-	config.Rename(cmd.Flags().Lookup("data"), "data-split") // docker-compose.yml takes LOCKSTEP_DATA for a folder
+	config.Rename(cmd.Flags().Lookup("data"), "data-split") // docker-compose.yml already uses LOCKSTEP_DATA for a folder.
 	u.addCompute(cmd)
 }
 
-// split is the flag that chooses records of the job.
+// split is the value of the flag --data, which selects the test, validation or training split of a job's data.
 type split string
 
 func (s *split) String() string { return string(*s) }
@@ -81,7 +85,7 @@ func (s *split) Set(name string) error {
 	return nil
 }
 
-// addCompute adds the flags that say how the model computes.
+// addCompute adds the flags for the number of threads and the numeric precision of inference.
 func (u *modelUse) addCompute(cmd *cobra.Command) {
 	cmd.Flags().IntVar(&u.threads, "threads", 0, "compute threads (default: all cores)")
 	cmd.Flags().Var((*precision)(&u.precision), "precision", "float32, or int8 for less memory; by default as the model was trained")
@@ -91,12 +95,12 @@ func (u *modelUse) options() model.Options {
 	return model.Options{Threads: u.threads, ISA: os.Getenv("LOCKSTEP_ISA"), Precision: u.precision, Prompt: u.prompt, Threshold: u.threshold, MaxTokens: u.maxTokens}
 }
 
-// addThreshold adds the flag for the decision threshold of two classes.
+// addThreshold adds the flag for a binary classifier's decision threshold.
 func (u *modelUse) addThreshold(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&u.threshold, "threshold", "", "of two classes, predict the rarer from this probability on: auto (chosen in training), 0.2 or CLASS=0.2")
 }
 
-// takeArgs takes the arguments MODEL and FILE, which stands for --records FILE.
+// takeArgs stores the optional positional arguments MODEL and FILE. FILE is a shorthand for --records FILE.
 func (u *modelUse) takeArgs(cmd *cobra.Command, args []string) error {
 	if len(args) > 0 {
 		u.path = args[0]
@@ -110,7 +114,7 @@ func (u *modelUse) takeArgs(cmd *cobra.Command, args []string) error {
 	return cmd.Flags().Set("records", args[1])
 }
 
-// checkRecords reports what is wrong with --records.
+// checkRecords validates --records and its combination with other flags.
 func (u *modelUse) checkRecords(cmd *cobra.Command) error {
 	switch flags := cmd.Flags(); {
 	case flags.Changed("records") && u.records == "":
@@ -125,18 +129,19 @@ func (u *modelUse) checkRecords(cmd *cobra.Command) error {
 	return nil
 }
 
-// opened is an open model with its job.
+// opened is a loaded model together with its job and the command's settings.
 type opened struct {
 	*model.Model
 	use     *modelUse
-	file    *model.File      // nil for the weights that the job starts from
-	checked *jobfile.Checked // the job with its data; nil if the data was not read
+	file    *model.File      // file is the model file, or nil if the model was not loaded from one.
+	checked *jobfile.Checked // checked is the job with its data. It is nil if the job's data was not read.
 }
 
-// load loads the model for open. It reads the data of the job only if the
-// command needs records of the job, or if the model file does not say how the training data
-// was encoded. It returns an error if the data is encoded differently from the training data:
-// with other classes, columns or statistics the predictions would be wrong.
+// load loads the model, without the checks of output files that open adds.
+//
+// It reads the job's data only if the command needs the job's records, or if the model file does not record how the
+// training data was encoded. It returns an error if the job's data is encoded differently from the training data,
+// because different classes, columns or statistics would make the predictions wrong.
 func (u *modelUse) load(ctx context.Context) (*opened, error) {
 	if u.job.Overrides = append(u.job.Overrides, u.columnOverrides()...); u.isPublished() {
 		return u.openPublished(ctx)
@@ -149,7 +154,7 @@ func (u *modelUse) load(ctx context.Context) (*opened, error) {
 			return nil, u.unreadable(err)
 		}
 		parts.Weights, parts.SHA256 = o.file.Weights, o.file.SHA256
-		parts.Provenance, _ = o.file.Provenance() // a model works without
+		parts.Provenance, _ = o.file.Provenance() // Ignore the error, because a model is usable without its provenance.
 		u.inheritPrecision(o.file)
 	}
 	if parts.Job, err = u.spec(o.file); err != nil {
@@ -173,7 +178,8 @@ func (u *modelUse) load(ctx context.Context) (*opened, error) {
 		if o.file != nil && !o.file.CodedAs(parts.Data) {
 			return nil, u.otherData(errors.New("its classes, columns or statistics differ"))
 		}
-		if o.file != nil && parts.Data.Fit.Padded && !o.file.Padded() { // the model counts the padding
+		// The model was trained without masking its padding tokens, so it must not mask them now either.
+		if o.file != nil && parts.Data.Fit.Padded && !o.file.Padded() {
 			data := *parts.Data
 			data.Fit.Padded = false
 			parts.Data, parts.Plan = &data, nil
@@ -181,7 +187,8 @@ func (u *modelUse) load(ctx context.Context) (*opened, error) {
 	}
 	options := u.options()
 	options.Column = strings.Join(u.published.Text, ",")
-	if u.readsJob() && parts.Job.Contrastive() && len(parts.Data.Fit.Tokenizers) > 0 { // its anchors have that prompt
+	// The job's records are embedded by their anchor texts, which use the query prompt.
+	if u.readsJob() && parts.Job.Contrastive() && len(parts.Data.Fit.Tokenizers) > 0 {
 		options.Prompt = "query"
 	}
 	if o.Model, err = model.New(parts, options); err != nil {
@@ -195,7 +202,8 @@ func (u *modelUse) load(ctx context.Context) (*opened, error) {
 	return o, nil
 }
 
-// warnIfLearned warns if the job's records are no longer held out from the model.
+// warnIfLearned warns if the model has already seen the job's test or validation records, through a refit on all rows
+// or through calibration.
 func (o *opened) warnIfLearned() {
 	if o.checked == nil || o.use.records != "" || o.use.split != "test" && o.use.split != "validation" {
 		return
@@ -210,11 +218,13 @@ func (o *opened) warnIfLearned() {
 	}
 }
 
-// spec returns the job from the command line or, if there is none, from the model file.
+// spec returns the job from the file given by --job or, without that flag, the job stored in the model file.
 func (u *modelUse) spec(f *model.File) (*job.Spec, error) {
 	if u.job.Path != "" {
 		spec, _, err := u.job.Decode()
-		if err == nil && f != nil && !spec.Pinned() && (u.split == "" || u.records != "") { // the file has it resolved
+		// The job's data is not needed, so use the model file's copy of the job, which already has its defaults filled
+		// in.
+		if err == nil && f != nil && !spec.Pinned() && (u.split == "" || u.records != "") {
 			return f.Job(u.job.Reader, u.columnOverrides())
 		}
 		if f != nil {
@@ -238,7 +248,7 @@ func (u *modelUse) spec(f *model.File) (*job.Spec, error) {
 	return spec, nil
 }
 
-// prepare reads the data of the job, and adds it and the network to the parts of the model.
+// prepare reads the job's data, and fills in the job, the data's description and the network in the model's parts.
 func (u *modelUse) prepare(ctx context.Context, f *model.File, p *model.Parts) (*jobfile.Checked, error) {
 	if u.job.Path == "" {
 		return nil, usererr.Usage(fmt.Errorf("--job is missing: %s does not say how its data was encoded, so the training data is needed", u.path))
@@ -251,9 +261,9 @@ func (u *modelUse) prepare(ctx context.Context, f *model.File, p *model.Parts) (
 		spec = f.KeepRules(spec)
 	}
 	spec = withoutDefaultPrecision(spec)
-	if p.Data != nil { // with the image decoder, tokenizer and splitter that the model was trained with
+	if p.Data != nil { // Read the data with the image decoder, tokenizer and random split that the model was trained with.
 		spec.Data = spec.Data.As(p.Data.Fit)
-	} else if u.path != "" { // a model file without a fit is older than the second splitter
+	} else if u.path != "" { // A model file that does not record its data's encoding predates version 2 of the random split.
 		spec.Data.Splitter = 1
 	}
 	c, err := jobfile.CheckData(ctx, spec, request.GetDataRoot())
@@ -261,7 +271,7 @@ func (u *modelUse) prepare(ctx context.Context, f *model.File, p *model.Parts) (
 		return nil, err
 	}
 	j := c.Job
-	if p.Weights == nil { // the model is what the job starts from
+	if p.Weights == nil { // There is no model file, so load the job's initial weights.
 		if j, err = j.WithWeights(); err != nil {
 			return nil, usererr.Usage(err)
 		}
@@ -301,15 +311,15 @@ func (u *modelUse) unreadable(err error) error {
 	return usererr.Usage(err)
 }
 
-// otherData returns the error for a model that was trained on other data. why says how the
-// data differs.
+// otherData returns the error for a model that was trained on different data than the job has. The argument describes
+// the difference.
 func (u *modelUse) otherData(why error) error {
 	return usererr.Usage(usererr.Hint(fmt.Errorf("%s was trained on other data than that of %s: %w", u.path, u.jobName(), why),
 		"use the job file, data and --set that it was trained with; predict --records FILE reads new records"))
 
 }
 
-// manifest returns the manifest of the data that --data names.
+// manifest returns the manifest of the split that --data selects.
 func (o *opened) manifest() (*shard.Manifest, error) {
 	m := map[string]*shard.Manifest{"train": o.checked.Train, "validation": o.checked.Valid, "test": o.checked.Test}[o.use.split]
 	if m == nil {
@@ -318,7 +328,7 @@ func (o *opened) manifest() (*shard.Manifest, error) {
 	return m, nil
 }
 
-// badData marks an error in the user's data as a usage error.
+// badData marks an error as a usage error if it was caused by the user's data.
 func badData(err error) error {
 	var bad *dataset.Error
 	if errors.As(err, &bad) {
@@ -327,7 +337,7 @@ func badData(err error) error {
 	return err
 }
 
-// stream returns the records of --records or, without it, those of --data.
+// stream returns the records of the file given by --records or, without that flag, of the split that --data selects.
 func (o *opened) stream() (s *dataset.Stream, err error) {
 	if o.use.records != "" {
 		if o.use.records == "-" {

@@ -11,7 +11,8 @@ func isPipe(path string) bool {
 	return err == nil && info.Mode()&fs.ModeNamedPipe != 0
 }
 
-// pipeReader opens a pipe when it is first read, because that waits for a writer, and closes it at its end.
+// pipeReader reads from a named pipe. It opens the pipe only on the first read, because opening blocks until there is a
+// writer. It closes the pipe at EOF or after an error.
 type pipeReader struct {
 	path string
 	file *os.File
@@ -25,7 +26,7 @@ func (r *pipeReader) Read(p []byte) (n int, err error) {
 		}
 	}
 	if n, err = r.file.Read(p); err != nil {
-		r.file.Close() // read only: nothing can be lost
+		r.file.Close() // The file is only read, so an error from Close does not matter.
 	}
 	return n, err
 }

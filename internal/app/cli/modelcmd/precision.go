@@ -8,7 +8,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
 
-// precision is the flag for model.Options.Precision.
+// precision is the value of the flag --precision, which is float32 or int8.
 type precision string
 
 func (p *precision) String() string { return string(*p) }
@@ -23,25 +23,29 @@ func (p *precision) Set(name string) error {
 	return nil
 }
 
-// inheritPrecision gives the job of --job the precision that f was trained in, unless it names one.
+// inheritPrecision makes the job given by --job use the precision in which the model file was trained, unless the job
+// sets a precision itself.
 func (u *modelUse) inheritPrecision(f *model.File) {
 	if u.job.Path == "" || u.precision == model.Float32 {
 		return
 	}
 	trained, err := f.Job(u.job.Reader, nil)
-	if err != nil || !trained.Net.Int8 && !trained.Net.Mixed { // old files have no job
+	// Ignore the error, because old model files do not contain their job.
+	if err != nil || !trained.Net.Int8 && !trained.Net.Mixed {
 		return
 	}
 	name := model.Int8
 	if trained.Net.Mixed {
 		name = "mixed"
 	}
-	if given, _, err := u.job.Decode(); err == nil && !given.Has("precision") { // spec reports the error
+	// Ignore a decoding error here, because the spec method reports it.
+	if given, _, err := u.job.Decode(); err == nil && !given.Has("precision") {
 		u.job.Overrides = append(slices.Clip(u.job.Overrides), "precision="+name)
 	}
 }
 
-// withoutDefaultPrecision keeps a job that only applies weights from getting the precision of a new training.
+// withoutDefaultPrecision sets a job's precision to float32 if it would otherwise be chosen automatically. The
+// automatic choice is meant for new trainings, and must not affect a job that only applies existing weights.
 func withoutDefaultPrecision(spec *job.Spec) *job.Spec {
 	if spec.Has("precision") || len(spec.Pretrained) == 0 && spec.Scale == nil {
 		return spec

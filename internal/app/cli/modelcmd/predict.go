@@ -91,7 +91,7 @@ row-major order, their shape, and for the classes of positions their probabiliti
 For an autoencoder of images, --out FILE.png draws the records in rows, and below each row
 what the model made of them.`
 
-// predicting holds the flags of predict.
+// predicting holds the flags of `lockstep predict`.
 type predicting struct {
 	limit         int64
 	tally         bool
@@ -102,10 +102,10 @@ type predicting struct {
 	verbatim      bool
 	repeat        bool
 	out, grid     string
-	columns, rows int // of --grid, if out is a .png
+	columns, rows int // columns and rows are parsed from --grid. They are 0 unless the output is a PNG image.
 }
 
-// NewPredict returns the command predict.
+// NewPredict returns the `lockstep predict` command.
 func NewPredict(r job.Reader) *cobra.Command {
 	u := modelUse{job: jobfile.File{Reader: r}}
 	var p predicting
@@ -161,7 +161,7 @@ func NewPredict(r job.Reader) *cobra.Command {
 	return cmd
 }
 
-// check reports what is wrong with the flags, whatever the model is.
+// check validates the flags that can be checked without loading the model, and determines the output format.
 func (p *predicting) check() error {
 	if p.limit < 0 {
 		return usererr.Usage(fmt.Errorf("--limit %d: expected a number of records, or 0 for all", p.limit))
@@ -221,7 +221,7 @@ func (p *predicting) run(ctx context.Context, out, warn io.Writer, m *opened) er
 	return p.print(ctx, out, warn, m)
 }
 
-// print writes the predictions, or their tally.
+// print writes the predictions or, with --tally, the number of records predicted for each class.
 func (p *predicting) print(ctx context.Context, out, warn io.Writer, m *opened) error {
 	if p.tally {
 		t, err := newClassCounts(m.Model)
@@ -234,7 +234,7 @@ func (p *predicting) print(ctx context.Context, out, warn io.Writer, m *opened) 
 		}
 		return c.report(warn, err)
 	}
-	out = display.Raw(out) // each format does its own escaping
+	out = display.Raw(out) // Write without the general escaping, because each output format does its own.
 	w := p.predictionWriter(out, m)
 	if p.format == formatArray {
 		return p.writeArray(ctx, out, warn, m, w.layout.Array)
@@ -253,22 +253,23 @@ func (p *predicting) print(ctx context.Context, out, warn io.Writer, m *opened) 
 	return c.report(warn, errors.Join(err, w.close(warn)))
 }
 
-// predictionWriter returns the writer of the predictions.
+// predictionWriter returns a writer for predictions in the format that the flags select.
 func (p *predicting) predictionWriter(out io.Writer, m *opened) *predictionWriter {
 	q := answer.Request{Keep: p.keep, Top: math.MaxInt, New: m.use.records != ""}
 	if q.Targets = !q.New && !m.Plan().OwnTarget() && !m.Embeds(); p.top != "all" {
-		q.Top, _ = strconv.Atoi(p.top) // check has validated it
+		q.Top, _ = strconv.Atoi(p.top) // Ignore the error, because check has validated the flag.
 	}
 	return &predictionWriter{out: out, format: p.format, verbatim: p.verbatim, model: m.Model, request: q, layout: tasks.Layout(m, q)}
 }
 
-// each calls f for each record up to the limit, with its prediction or an error.
+// each predicts the records up to --limit, and calls f with each record's prediction or error.
 func (p *predicting) each(ctx context.Context, m *opened, f func(model.Prediction, error) error) (c failures, err error) {
 	records, err := m.stream()
 	if err != nil {
 		return c, err
 	}
-	if records.Keep = p.keep; m.Writes() { // or it would answer a whole batch
+	// Limit the input of a language model, which would otherwise generate answers for a whole batch.
+	if records.Keep = p.keep; m.Writes() {
 		records.Limit = p.limit
 	}
 	for prediction, err := range m.PredictStream(ctx, records) {
@@ -288,7 +289,7 @@ func (p *predicting) each(ctx context.Context, m *opened, f func(model.Predictio
 	return c, nil
 }
 
-// warnOfRecords prints warnings about records that a model is applied to.
+// warnOfRecords prints the warnings about a model's input records.
 func warnOfRecords(warn io.Writer, warnings []dataset.Warning) {
 	for _, w := range warnings {
 		_, message := w.FieldPath()
@@ -296,7 +297,7 @@ func warnOfRecords(warn io.Writer, warnings []dataset.Warning) {
 	}
 }
 
-// failures counts the records that could not be predicted, and collects the warnings of the others.
+// failures counts the records that could not be predicted, and collects the warnings about the other records.
 type failures struct {
 	records, failed int64
 	first           error
@@ -313,8 +314,8 @@ func (c *failures) count(err error) {
 	}
 }
 
-// report warns of the failures. It returns stopped, the error that ended the command early, or
-// else an error if no record could be predicted.
+// report prints the collected warnings and the number of failed records. If stopped is not nil, it is the error that
+// ended the command early, and is returned. Otherwise report returns an error only if every record failed.
 func (c *failures) report(warn io.Writer, stopped error) error {
 	warnOfRecords(warn, c.warnings.Warnings())
 	switch {

@@ -16,7 +16,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
 
-// writeArray writes the predictions as a .npy file. Its header has their number, so they go to a temporary file first.
+// writeArray writes the predictions as a NumPy .npy file. The file's header must contain the number of records, so the
+// predictions are collected in a temporary file first.
 func (p *predicting) writeArray(ctx context.Context, out, warn io.Writer, m *opened, a *answer.Array) (err error) {
 	spool, err := os.CreateTemp("", "lockstep-*.predictions")
 	if err != nil {
@@ -42,7 +43,8 @@ func (p *predicting) writeArray(ctx context.Context, out, warn io.Writer, m *ope
 	return err
 }
 
-// appendRecord appends the elements of a prediction. A record with an error gets NaN, or the class -1.
+// appendRecord appends one record's prediction in the binary format of a .npy file. A record that could not be
+// predicted is filled with NaN, or with -1 for classes.
 func appendRecord(b []byte, a *answer.Array, r answer.Row) []byte {
 	var values []float64
 	switch {

@@ -23,20 +23,20 @@ import (
 // foldColumn is the column of out-of-fold predictions that holds the number of the fold.
 const foldColumn = "fold"
 
-// FoldPredictions writes the out-of-fold predictions of a cross-validation, as predict would.
+// FoldPredictions writes the out-of-fold predictions of a cross-validation, in the same formats as `lockstep predict`.
 type FoldPredictions struct{ predict predicting }
 
-// AddFlags adds the flags of cv that ask for predictions.
+// AddFlags adds the flags with which `lockstep cv` writes out-of-fold predictions.
 func (o *FoldPredictions) AddFlags(f *pflag.FlagSet) {
 	f.StringVarP(&o.predict.out, "out", "o", "", "file for the out-of-fold predictions: .csv, .parquet, .json or .jsonl")
 	f.StringSliceVar(&o.predict.keep, "keep", nil, "columns to write beside the predictions: --keep id,name")
 	f.StringVar(&o.predict.top, "top", "", "write this many of the likeliest classes with their probabilities, or all")
 }
 
-// File returns the file for the predictions, or "" if the user wants none.
+// File returns the output file for the predictions, or "" if none was requested.
 func (o *FoldPredictions) File() string { return o.predict.out }
 
-// Check reports what is wrong with the flags.
+// Check validates the flags for the out-of-fold predictions.
 func (o *FoldPredictions) Check() error {
 	if o.predict.out == "" {
 		return nil
@@ -54,7 +54,8 @@ func (o *FoldPredictions) Check() error {
 	return outfile.Check(o.predict.out)
 }
 
-// CheckKept reports a column of --keep that the data lacks, before any fold is trained.
+// CheckKept returns an error if --keep lists a column that the data does not have. Call it before training, so that the
+// mistake is found early.
 func (o *FoldPredictions) CheckKept(ctx context.Context, j *prepare.Job) error {
 	if o.predict.out == "" || len(o.predict.keep) == 0 {
 		return nil
@@ -67,7 +68,7 @@ func (o *FoldPredictions) CheckKept(ctx context.Context, j *prepare.Job) error {
 	return records.Each(ctx, func(*dataset.Record) error { return nil })
 }
 
-// Write writes what the model of each fold predicts for its test records.
+// Write applies each fold's model to that fold's test records, and writes all predictions as one table.
 func (o *FoldPredictions) Write(ctx context.Context, out io.Writer, v *crossval.CrossValidation, folds []*crossval.Fold, root string) error {
 	columns, warn := o.predict, v.On.Log
 	columns.keep = append([]string{foldColumn}, o.predict.keep...)

@@ -17,13 +17,13 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
 
-// The formats of predictions.
+// These are the output formats of predictions.
 const (
 	formatText    = "text"    // one readable line per record
 	formatCSV     = "csv"     // a table with column names
-	formatJSON    = "json"    // one array
+	formatJSON    = "json"    // a single JSON array
 	formatLines   = "jsonl"   // JSON Lines: one object per record
-	formatParquet = "parquet" // the table of formatCSV, with types
+	formatParquet = "parquet" // the same table as CSV, with typed columns
 	formatArray   = "npy"     // one NumPy array
 )
 
@@ -31,30 +31,32 @@ func formats() []string {
 	return []string{formatText, formatCSV, formatJSON, formatLines, formatParquet, formatArray}
 }
 
-// predictionWriter writes predictions in one of the formats.
+// predictionWriter writes predictions as text, CSV, JSON or Parquet.
 type predictionWriter struct {
 	out      io.Writer
 	format   string
-	verbatim bool // cells that look like formulas are not escaped
+	verbatim bool // verbatim disables the escaping of CSV cells that look like spreadsheet formulas.
 	model    *model.Model
 	request  answer.Request
 	layout   answer.Layout
 
 	form    answer.Form
-	fields  []answer.Field // of the form; nil before the first row
+	fields  []answer.Field // fields lists the fields of each output row. It is nil until the first row is written.
 	csv     *display.CSV
 	parquet *parquetfile.Writer
 
-	rows, escaped int  // the number of rows, and of cells that were escaped
-	lostIDs       bool // a record has an id, but the table has no column for it
+	rows, escaped int  // rows counts the rows written, and escaped counts the CSV cells that were escaped.
+	lostIDs       bool // lostIDs is true if some record has an id but the table has no id column.
 }
 
-// lacksLogits reports whether the predictions are the logits of a language model, and the format is not JSON, which alone has them.
+// lacksLogits reports whether the output format is unable to hold the predictions. A language model that is applied to
+// its job's records predicts logits, which only the JSON formats include.
 func (w *predictionWriter) lacksLogits() bool {
 	return w.model.Writes() && !w.request.New && w.format != formatLines && w.format != formatJSON
 }
 
-// begin chooses the fields for the first prediction, and writes the names of a table's columns.
+// begin chooses the output fields from the first prediction, and writes the header of a CSV or Parquet table. Later
+// calls do nothing.
 func (w *predictionWriter) begin(first *model.Prediction) (err error) {
 	if w.fields != nil {
 		return nil
@@ -80,7 +82,7 @@ func (w *predictionWriter) begin(first *model.Prediction) (err error) {
 	return err
 }
 
-// write writes the rows of a prediction, or of the error of its record.
+// write writes the output rows for one record, which contain either its prediction or its error.
 func (w *predictionWriter) write(p model.Prediction, bad error) error {
 	err := w.begin(&p)
 	w.lostIDs = w.lostIDs || p.ID != "" && !w.request.IDs && w.form == answer.Table
@@ -117,7 +119,8 @@ func (w *predictionWriter) writeRow(row answer.Row) error {
 	return err
 }
 
-// writeCSV puts an apostrophe before cells that a spreadsheet would evaluate, and writes them.
+// writeCSV writes one CSV row. Unless --verbatim is set, a cell that a spreadsheet would evaluate as a formula gets a
+// leading apostrophe.
 func (w *predictionWriter) writeCSV(cells []string) error {
 	for i, cell := range cells {
 		if !w.verbatim && outfile.IsFormula(cell) {
@@ -128,7 +131,7 @@ func (w *predictionWriter) writeCSV(cells []string) error {
 	return w.csv.Write(cells)
 }
 
-// close completes the output, and tells the user of escaped cells and lost ids.
+// close finishes the output, and warns if cells were escaped or record ids were dropped.
 func (w *predictionWriter) close(warn io.Writer) error {
 	err := w.begin(&model.Prediction{})
 	switch {
@@ -152,7 +155,7 @@ func (w *predictionWriter) close(warn io.Writer) error {
 	return err
 }
 
-// topRows keeps the n records of the highest rank, in memory for 2n.
+// topRows collects the n records with the highest rank. It holds at most 2n records in memory.
 type topRows struct {
 	n    int
 	rank func(*model.Prediction) float64
@@ -166,7 +169,7 @@ func (t *topRows) add(p model.Prediction, bad error) error {
 	return nil
 }
 
-// sorted returns the rows, the highest first. Those with an error come last.
+// sorted returns the top n rows in descending order of rank. Rows with an error come last.
 func (t *topRows) sorted() []answer.Row {
 	rank := func(row answer.Row) float64 {
 		if row.Err != nil {

@@ -14,24 +14,25 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 )
 
-// predictRequest is a line of input of predict --repeat, which Model of the Python package runs. Its fields replace
-// the flags of their names.
+// predictRequest is one line of input to `lockstep predict --repeat`, which the Python package's Model class runs to
+// keep a model loaded. Each field overrides the flag of the same name.
 type predictRequest struct {
 	Records string   `json:"records"`
 	Top     string   `json:"top"`
 	Keep    []string `json:"keep"`
 }
 
-// predictReply answers a predictRequest of a package up to release 0.8, with what the command would have printed.
+// predictReply is the reply format for Python packages up to release 0.8. It contains the output that the predict
+// command would have printed.
 type predictReply struct {
 	Stdout string `json:"stdout"`
 	Stderr string `json:"stderr"`
 	Error  string `json:"error,omitempty"`
-	Usage  bool   `json:"usage,omitempty"` // the error is in the request or its records
+	Usage  bool   `json:"usage,omitempty"` // Usage is true if the error was caused by the request or its records.
 }
 
-// answerRequests answers requests until in ends. That also stops the current one, because its sender has died.
-// The goroutine that reads lives until then.
+// answerRequests answers prediction requests until the input ends. The end of the input means that the parent process
+// has died, so it also cancels the request in progress. The goroutine that reads the input runs until then.
 func (p *predicting) answerRequests(ctx context.Context, in io.Reader, stdout, stderr io.Writer, m *opened) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
@@ -64,7 +65,8 @@ func (p *predicting) answerRequests(ctx context.Context, in io.Reader, stdout, s
 	}
 }
 
-// reply answers a request. It fails only if the parent is gone.
+// reply answers one request. Prediction errors are sent to the parent process, so reply itself fails only if the parent
+// is gone.
 func (p *predicting) reply(ctx context.Context, r predictRequest, stdout, stderr io.Writer, m *opened) error {
 	if parent := pipe.Of(stderr); parent != nil {
 		if err := p.runRequest(ctx, r, stdout, stderr, m); err != nil {

@@ -18,7 +18,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
-// addColumns adds the flags that name the columns which a published model or a language model reads.
+// addColumns adds the flags that select the input columns of a pretrained model or a language model.
 func (u *modelUse) addColumns(cmd *cobra.Command, labeled bool) {
 	cmd.Flags().StringSliceVar(&u.published.Text, "text", nil, "for a pretrained MODEL or one of embeddings: the column with the text, or the two of a pair (default: text, or the column of the anchors)")
 	cmd.Flags().StringVar(&u.promptColumn, "prompt-column", "", "for a language model: the column or key of the prompts (default: as in training, or prompt)")
@@ -28,7 +28,7 @@ func (u *modelUse) addColumns(cmd *cobra.Command, labeled bool) {
 	}
 }
 
-// columnOverrides returns the fields of the job that --prompt-column and --answer-column stand for.
+// columnOverrides translates --prompt-column and --answer-column into overrides of the job's fields.
 func (u *modelUse) columnOverrides() (overrides []string) {
 	if u.promptColumn != "" {
 		overrides = append(overrides, fmt.Sprintf("data.prompt=%q", u.promptColumn))
@@ -39,7 +39,8 @@ func (u *modelUse) columnOverrides() (overrides []string) {
 	return overrides
 }
 
-// isPublished reports whether the model is on the hub or the folder of a model or an adapter, and not a model file.
+// isPublished reports whether the model is in Hugging Face format instead of a lockstep model file. That is the case
+// for an hf:// reference, and for a local folder with a model or an adapter.
 func (u *modelUse) isPublished() bool {
 	_, err := os.Stat(filepath.Join(u.path, "config.json"))
 	if err != nil {
@@ -61,7 +62,8 @@ func (u *modelUse) openPublished(ctx context.Context) (*opened, error) {
 	}
 	m, err := model.OpenPretrained(ctx, use, u.options())
 	var problems job.Problems
-	if errors.As(err, &problems) { // their places are in a job that the user has not seen
+	// Drop the file positions, because they refer to a generated job that the user has never seen.
+	if errors.As(err, &problems) {
 		err = nil
 		for _, p := range problems {
 			err = errors.Join(err, finding.Finding{Kind: p.Finding.Kind, Problem: p.Message})
@@ -74,7 +76,8 @@ func (u *modelUse) openPublished(ctx context.Context) (*opened, error) {
 	return &opened{Model: m, use: u}, nil
 }
 
-// explainColumns adds the remedy to the error of a published model, or one that embeds, whose columns a table lacks.
+// explainColumns adds a hint about --text to an error that reports a missing column. It does so only for pretrained
+// models and embedding models, whose columns that flag selects.
 func (u *modelUse) explainColumns(err error, embeds bool) error {
 	switch {
 	case !errors.Is(err, finding.NoColumn):

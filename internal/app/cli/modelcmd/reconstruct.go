@@ -10,8 +10,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
 
-// reconstruct draws records in rows and, below each row, the output of an autoencoder. For a
-// denoising autoencoder it also draws the noisy input, between the two.
+// reconstruct writes an image with rows of input records, and the autoencoder's reconstructions below each row. For a
+// denoising autoencoder, a row with the noisy inputs lies between the two.
 func reconstruct(ctx context.Context, warn io.Writer, m *opened, path string, columns, rows int) error {
 	records, err := m.stream()
 	if err != nil {
@@ -19,7 +19,7 @@ func reconstruct(ctx context.Context, warn io.Writer, m *opened, path string, co
 	}
 	var c failures
 	var g *grid
-	each, done := 2, 0 // grid rows per row of records; records drawn
+	each, done := 2, 0 // each is the number of grid rows per row of records, and done counts the records drawn so far.
 	for r, err := range m.Reconstruct(ctx, records) {
 		var bad *model.RecordError
 		switch {

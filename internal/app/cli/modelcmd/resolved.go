@@ -6,10 +6,10 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
 
-// asTrained returns a job file with what it leaves open filled in as it was for a model. Resolving it
-// again would use today's defaults, and so give another network or other columns.
+// asTrained fills in a job file's unspecified settings with the values that were used when a model was trained.
+// Applying today's defaults instead could produce a different network or different columns.
 func asTrained(f jobfile.File, p *model.Provenance) *jobfile.File {
-	given, _, err := f.Decode() // Read reports the error
+	given, _, err := f.Decode() // If decoding fails, the caller's Read reports the error.
 	if err != nil || p == nil || given.Pinned() {
 		return &f
 	}

@@ -14,13 +14,14 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
 
-// addPrompt adds the flag that chooses the prompt of a model of embeddings.
+// addPrompt adds the flag --prompt, which selects the prefix that an embedding model puts before each text.
 func (u *modelUse) addPrompt(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&u.prompt, "prompt", "", "for text embeddings: the name of the prompt before each text, such as query or document (default: default)")
 	u.choosesPrompt = true
 }
 
-// notePrompts says that the texts get neither of a model's prompts for retrieval, unless the user has chosen so.
+// notePrompts prints a note if an embedding model has special prompts for queries and documents, but the user has not
+// chosen one with --prompt.
 func (u *modelUse) notePrompts(m *model.Model) {
 	all := m.Prompts()
 	if u.choosesPrompt && u.prompt == "" && !u.readsJob() && (all["query"] != all["default"] || all["document"] != all["default"]) {
@@ -29,10 +30,11 @@ func (u *modelUse) notePrompts(m *model.Model) {
 	}
 }
 
-// readsJob reports whether the records are those of the job.
+// readsJob reports whether the command reads a split of the job's data, as opposed to a file of new records.
 func (u *modelUse) readsJob() bool { return u.split != "" && u.records == "" }
 
-// rank measures retrieval on the records that eval reads. The report is nil for models that do not rank.
+// rank computes retrieval metrics on the evaluation records. It returns nil unless the model is an embedding model or a
+// reranker.
 func (o *opened) rank(ctx context.Context) (*runner.RetrievalReport, error) {
 	if !o.Ranks() {
 		return nil, nil
@@ -49,7 +51,7 @@ func (o *opened) rank(ctx context.Context) (*runner.RetrievalReport, error) {
 	return runner.NewRetrievalReport(r, nil), err
 }
 
-// evalCorpus is eval with --corpus.
+// evalCorpus implements `lockstep eval --corpus`, which measures retrieval on a corpus of documents and queries.
 func (u *modelUse) evalCorpus(cmd *cobra.Command, c *cliflag.Corpus, asJSON bool) error {
 	if u.records != "" || cmd.Flags().Changed("data") {
 		return usererr.Usage(errors.New("--corpus names the texts to evaluate on; remove --records and --data"))

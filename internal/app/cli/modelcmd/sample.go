@@ -17,15 +17,15 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
 
-// sampling holds the flags of sample.
+// sampling holds the flags of `lockstep sample`.
 type sampling struct {
 	out, grid     string
 	count         int
 	seed          uint64
-	columns, rows int // of --grid; 0 for an IDX file
+	columns, rows int // columns and rows are parsed from --grid. They are 0 if the output is an IDX file.
 }
 
-// NewSample returns the command sample.
+// NewSample returns the `lockstep sample` command.
 func NewSample(r job.Reader) *cobra.Command {
 	u := modelUse{job: jobfile.File{Reader: r}}
 	var s sampling
@@ -67,7 +67,7 @@ every machine and for any number of images.`,
 	return cmd
 }
 
-// check says what is wrong with what was asked for, whatever the model.
+// check validates the flags that can be checked without loading the model.
 func (s *sampling) check() error {
 	ending := strings.ToLower(filepath.Ext(s.out))
 	switch {
@@ -88,7 +88,7 @@ func (s *sampling) check() error {
 	return nil
 }
 
-// sampled is the number of images per batch.
+// sampled is the number of images that are generated in one batch.
 const sampled = 256
 
 // write generates the images and writes the file.
@@ -120,7 +120,7 @@ func (s *sampling) write(m *opened) error {
 	return outfile.Replace(s.out, g.write)
 }
 
-// each generates the images and calls f with each.
+// each generates the images in batches, and calls f with every image and its index.
 func (s *sampling) each(m *opened, f func(i int, p model.Picture) error) error {
 	for first := 0; first < s.count; first += sampled {
 		pictures, err := m.Sample(s.seed, first, min(s.count-first, sampled))

@@ -47,14 +47,14 @@ be loaded, the old one stays. Ctrl-C and SIGTERM finish the requests in flight.
 An address other than loopback needs --token-file or --https-cert. docs/guides/serve.md
 describes the APIs and the limits.`
 
-// minTokenLength keeps tokens from being guessed.
+// minTokenLength is the minimum length of the bearer token, which makes it hard to guess.
 const minTokenLength = 16
 
-// serveGCPercent is GOGC for a small model. With Go's default, a busy server would collect garbage
-// every few hundred requests, and shrink the stacks of its connections each time.
+// serveGCPercent is the GOGC value for serving a small model. With Go's default, a busy server would collect garbage
+// every few hundred requests, and each collection would shrink the stacks of its connections' goroutines.
 const serveGCPercent = 400
 
-// serving holds the flags of serve.
+// serving holds the flags of `lockstep serve`.
 type serving struct {
 	use       modelUse
 	cluster   connect.Session
@@ -65,7 +65,7 @@ type serving struct {
 	cert, key string
 }
 
-// NewServe returns the command serve.
+// NewServe returns the `lockstep serve` command.
 func NewServe(r job.Reader) *cobra.Command {
 	s := serving{use: modelUse{job: jobfile.File{Reader: r}}}
 	cmd := &cobra.Command{
@@ -102,7 +102,7 @@ func NewServe(r job.Reader) *cobra.Command {
 	return cmd
 }
 
-// configure checks the flags and completes s.conf.
+// configure validates the flags and builds the server's configuration from them.
 func (s *serving) configure() error {
 	c := &s.conf
 	base, _, _ := strings.Cut(filepath.Base(s.use.path), "@")
@@ -143,7 +143,7 @@ func (s *serving) configure() error {
 
 func (s *serving) run(cmd *cobra.Command) error {
 	hangups := make(chan os.Signal, 1)
-	signal.Ignore(syscall.SIGHUP) // so that it no longer stops the command
+	signal.Ignore(syscall.SIGHUP) // SIGHUP should reload the model, so first remove the handler that stops the command.
 	signal.Notify(hangups, syscall.SIGHUP)
 	defer signal.Stop(hangups)
 
@@ -184,7 +184,7 @@ func (s *serving) run(cmd *cobra.Command) error {
 	return server.Run(ctx, l, hangups)
 }
 
-// openModel is open for a caller that needs only the model.
+// openModel is like open, but returns only the model.
 func (u *modelUse) openModel(ctx context.Context) (*model.Model, error) {
 	o, err := u.open(ctx)
 	if err != nil {
@@ -193,7 +193,7 @@ func (u *modelUse) openModel(ctx context.Context) (*model.Model, error) {
 	return o.Model, nil
 }
 
-// openJob downloads and opens the model of the job that MODEL names.
+// openJob treats the MODEL argument as a job id. It downloads that job's model from the cluster and opens it.
 func (s *serving) openJob(ctx context.Context) (*model.Model, error) {
 	dir, err := os.MkdirTemp("", "lockstep-serve-*")
 	if err != nil {
