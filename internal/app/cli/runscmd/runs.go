@@ -1,5 +1,5 @@
-// Package runscmd has the commands for the recorded runs of this machine: runs, which lists, compares,
-// exports and deletes them, and ui, which serves them in a browser.
+// Package runscmd implements the commands for the training runs recorded on this machine. `lockstep runs` lists,
+// compares, exports and deletes them, and `lockstep ui` shows them in a browser.
 package runscmd
 
 import (
@@ -30,7 +30,7 @@ type keptRuns struct {
 	asJSON bool
 }
 
-// NewRuns returns the command runs.
+// NewRuns returns the `lockstep runs` command.
 func NewRuns() *cobra.Command {
 	var k keptRuns
 	var name string
@@ -139,7 +139,8 @@ func (k *keptRuns) newShow() *cobra.Command {
 	}
 }
 
-// runLines describes a run in the folder dir, with the results of its model and of each epoch.
+// runLines formats the details of a run, with the results of its model and of each epoch. The dir argument is the
+// folder that contains all runs.
 func runLines(r *runs.Run, dir string, width int) []string {
 	rows := [][]string{{"run", r.ID}, {"state", r.Job.State}, {"job file", r.File}, {"settings", strings.Join(r.Settings, " ")}}
 	if t := r.Trial; t != nil {
@@ -154,7 +155,7 @@ func runLines(r *runs.Run, dir string, width int) []string {
 	var lines []string
 	for i, line := range display.AlignedLines(rows, 2) {
 		if slices.Contains([]string{"job file", "model", "weights", "folder"}, rows[i][0]) {
-			lines = append(lines, line) // in one piece, so that it can be copied
+			lines = append(lines, line) // Do not wrap paths and hashes, so that they can be copied.
 		} else {
 			lines = append(lines, display.WrapLine(line, width)...)
 		}
@@ -265,7 +266,9 @@ func (k *keptRuns) newDelete() *cobra.Command {
 				return err
 			}
 			ids := make([]string, len(args))
-			for i, id := range args { // before any is deleted, after which a beginning may mean another run
+			// Resolve all ids before deleting anything. An id may be a prefix, which could match a different run after
+			// a deletion.
+			for i, id := range args {
 				if ids[i], err = s.Find(id); err != nil {
 					return usererr.Usage(err)
 				}
@@ -281,7 +284,8 @@ func (k *keptRuns) newDelete() *cobra.Command {
 	}
 }
 
-// describeModel names the model file of a run, and says so if the file no longer holds that model.
+// describeModel returns the path of a run's model file, with a note if the file has been overwritten or removed since
+// the run.
 func describeModel(r *runs.Run) string {
 	if r.Model == "" || remote.Is(r.Model) || runlog.HasDigest(r.Model, r.Job.WeightsSHA256) {
 		return display.Dash(r.Model)

@@ -15,8 +15,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 )
 
-// writeRunsCSV writes a row for each run, with a column for each result and setting that any of
-// them has. What a run lacks is empty, and so is an undefined result.
+// writeRunsCSV writes one row per run, with a column for every result and setting that any of the runs has. Missing
+// values and NaN results are written as empty cells.
 func writeRunsCSV(out io.Writer, all []runs.Summary) error {
 	head := []string{"run", "name", "state", "epoch", "epochs", "submitted_at", "seconds", "search", "trial", "best"}
 	cells, settings := make([]map[string]string, len(all)), map[string]bool{}
@@ -40,7 +40,8 @@ func writeRunsCSV(out io.Writer, all []runs.Summary) error {
 	for _, run := range cells {
 		row := make([]string, len(head))
 		for i, column := range head {
-			if row[i] = run[column]; outfile.IsFormula(row[i]) { // a spreadsheet would evaluate it
+			// Escape text that a spreadsheet would evaluate as a formula.
+			if row[i] = run[column]; outfile.IsFormula(row[i]) {
 				row[i] = "'" + row[i]
 			}
 		}
@@ -56,7 +57,7 @@ func writeRunsCSV(out io.Writer, all []runs.Summary) error {
 	return w.Flush()
 }
 
-// runCells returns the cells of a run by their columns.
+// runCells returns the CSV cells of a run, keyed by column name.
 func runCells(r runs.Summary) map[string]string {
 	cells := map[string]string{"run": r.ID, "name": r.Name, "state": r.State, "epoch": fmt.Sprint(r.Epoch), "epochs": fmt.Sprint(r.Epochs)}
 	if r.SubmittedAt != nil {

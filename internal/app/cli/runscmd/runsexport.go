@@ -47,6 +47,6 @@ old copy.`,
 		},
 	}
 	cmd.Flags().StringVar(&to.Dir, "mlflow", "", "folder to write to, such as mlruns")
-	_ = cmd.MarkFlagRequired("mlflow") // the flag is there
+	_ = cmd.MarkFlagRequired("mlflow") // This cannot fail, because the flag has just been defined.
 	return cmd
 }

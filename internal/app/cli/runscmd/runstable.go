@@ -15,16 +15,17 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 )
 
-// printRuns lists runs with a column for each split. If that is wider than width, the results and
-// settings of each run go on lines below it instead. A width of 0 is unlimited.
+// printRuns prints a table of runs with a column of results for each split. If the table is too wide, each run's
+// results and settings are printed on separate lines below the run. A width of 0 means no limit.
 func printRuns(out io.Writer, all []runs.Summary, width int, now time.Time) error {
-	const firstDetail = 5 // the columns from here on may move
+	const firstDetail = 5 // In a narrow terminal, the columns from this index on move to separate lines.
 	rows := [][]string{{"RUN", "STATE", "EPOCHS", "AGE", "TRIAL", "VALIDATION", "TEST", "TRAINING", "SETTINGS"}}
 	for _, r := range all {
 		row := []string{r.ID, r.State, fmt.Sprintf("%d/%d", r.Epoch, r.Epochs), display.Ago(timestamppb.New(r.UpdatedAt), now), trialText(r.Trial)}
 		for _, split := range runs.Splits() {
 			results := r.Results[split]
-			if split == "training" && len(r.Results) > 1 { // held-out results say more
+			// Omit training results if there are validation or test results, which are more informative.
+			if split == "training" && len(r.Results) > 1 {
 				results = nil
 			}
 			row = append(row, strings.Join(splitTexts(split, results), "  "))
@@ -76,7 +77,8 @@ func comparisonLines(rows [][]string, width int) (lines []string) {
 	return lines
 }
 
-// trialText names the part of a run in a search, such as "3 best"; "" if it has none.
+// trialText describes a run's role in a hyperparameter search, such as "3 best" for a winning third trial. It returns
+// "" if the run is not part of a search.
 func trialText(t *runs.Trial) string {
 	if t == nil {
 		return ""

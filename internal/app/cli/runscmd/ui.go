@@ -24,11 +24,11 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
-// uiPort is the port of the web UI on this machine. Trainings use it too, so that an open browser
-// tab follows the next one.
+// uiPort is the default port of the web UI on this machine. Training commands serve their UI on the same port, so that
+// an open browser tab shows the next training too.
 const uiPort = 7480
 
-// NewUI returns the command ui.
+// NewUI returns the `lockstep ui` command.
 func NewUI(r job.Reader) *cobra.Command {
 	var k keptRuns
 	var cluster connect.Session
@@ -73,7 +73,8 @@ does not need.`,
 	return cmd
 }
 
-// handler returns the web UI of the recorded runs or, if coordinators are given, of a cluster.
+// handler returns the HTTP handler of the web UI. It serves the runs recorded on this machine or, if coordinators are
+// given, proxies the UI of their cluster.
 func (k *keptRuns) handler(cluster connect.Session, r job.Reader) (http.Handler, error) {
 	if len(cluster.Coordinators) > 0 {
 		cluster, err := cluster.Resolve()
@@ -94,9 +95,11 @@ func (k *keptRuns) handler(cluster connect.Session, r job.Reader) (http.Handler,
 	return web.Handler(web.Config{Runs: s, Examine: runlog.Examiner(s, r)}), err
 }
 
-// privateUI returns the guard of a web UI on this machine, which shows this user's data or acts with their certificate.
+// privateUI returns the access control for a web UI on this machine. Access must be restricted because the UI shows the
+// user's data, or acts on a cluster with the user's certificate.
 func privateUI() *web.Private {
-	file, _ := join.Home("ui-token") // without a home, the token is not kept
+	// Ignore the error. Without a home directory, the access token only lasts as long as this process.
+	file, _ := join.Home("ui-token")
 	return web.NewPrivate(file)
 }
 
@@ -113,8 +116,8 @@ func serveUI(ctx context.Context, l net.Listener, server *http.Server) error {
 	return nil
 }
 
-// ServeWhileTraining returns a function that serves the web UI of these runs while a training goes on, and says
-// where. Its caller must call stop. Without runs there is no web UI.
+// ServeWhileTraining returns a function that starts the web UI for a folder of runs and prints its URL. The caller must
+// call stop when the training ends. If runs are not being recorded, no web UI is started.
 func ServeWhileTraining(f runlog.Folder, out io.Writer) func(context.Context) (stop func()) {
 	return func(ctx context.Context) func() {
 		ctx, cancel := context.WithCancel(ctx)
@@ -124,22 +127,23 @@ func ServeWhileTraining(f runlog.Folder, out io.Writer) func(context.Context) (s
 	}
 }
 
-// ServeUntilInterrupt serves the web UI of these runs until Ctrl-C, if there is a person to look at it.
+// ServeUntilInterrupt serves the web UI for a folder of runs until the user presses Ctrl-C. It does nothing unless the
+// output is a terminal, because otherwise nobody is there to look.
 func ServeUntilInterrupt(f runlog.Folder, ctx context.Context, out io.Writer) {
 	if display.IsTerminal(out) {
 		serveRuns(f, ctx, out, "the web UI stays until Ctrl-C: %s\n")()
 	}
 }
 
-// serveRuns says with this text where the web UI of these runs is, and returns the function that serves
-// it until ctx ends. Without runs that does nothing.
+// serveRuns opens a port for the web UI and prints its URL, using text as the format string. It returns a function that
+// serves the UI until ctx ends. If runs are not being recorded, that function does nothing.
 func serveRuns(f runlog.Folder, ctx context.Context, out io.Writer, text string) func() {
 	s, ok, err := f.Store()
 	if err != nil || !ok {
-		return func() {} // keep tells the user
+		return func() {} // The code that records the run reports any error to the user.
 	}
 	l, err := listenUI(uiPort)
-	if err != nil { // the port is taken
+	if err != nil { // The default port is probably in use, so pick a free one.
 		l, err = listenUI(0)
 	}
 	if err != nil {
