@@ -24,8 +24,9 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// attachment holds the hidden flags with which lockstep.train of the Python package runs train and submit.
-// Both then serve no web UI, and talk to their parent process as the package pipe describes.
+// attachment holds the hidden flags that the Python package passes when it runs train or submit as a child process.
+// Such an attached command serves no web UI, and communicates with its parent process through the protocol of package
+// pipe.
 type attachment struct {
 	attached    bool
 	categorical []string
@@ -35,8 +36,8 @@ type attachment struct {
 	follows     string
 	wantsPlan   bool
 
-	pipe   *pipe.Pipe    // nil unless attached
-	loaded chan struct{} // closed when the parent has the result
+	pipe   *pipe.Pipe    // pipe is the connection to the parent process. It is nil unless the command is attached.
+	loaded chan struct{} // loaded is closed when the parent process confirms that it has loaded the result.
 }
 
 func (a *attachment) addFlags(f *pflag.FlagSet) {
@@ -53,14 +54,18 @@ func (a *attachment) addFlags(f *pflag.FlagSet) {
 	f.Lookup("follows").Hidden = true
 }
 
-// submit trains on a running cluster, which keeps the run and the checkpoints.
+// submit trains a job on a running cluster for the parent process. No run or checkpoint is stored locally, because the
+// cluster keeps them.
 func (a attachment) submit(cmd *cobra.Command, f jobfile.File, on runner.Target, out string, fresh bool) error {
 	t := trainCommand{parent: a, Training: training.Training{File: f, On: on, Out: out, Runs: runlog.None, Resume: training.Resumption{Dir: training.NoCheckpoints, Fresh: fresh}}}
 	return t.executeAttached(cmd)
 }
 
+// executeAttached trains a job on behalf of a parent process, which receives the progress and may supply batches and
+// callbacks.
 func (t *trainCommand) executeAttached(cmd *cobra.Command) error {
-	signal.Ignore(syscall.SIGPIPE) // there is a checkpoint to save after the parent has died
+	// If the parent dies, writing to it must not kill this process, which still has to save a checkpoint.
+	signal.Ignore(syscall.SIGPIPE)
 	t.File.Log, t.On.Session.Log = cmd.ErrOrStderr(), cmd.ErrOrStderr()
 	ctx, end := t.parent.open(cmd)
 	defer end(nil)
@@ -83,7 +88,7 @@ func (t *trainCommand) executeAttached(cmd *cobra.Command) error {
 	t.Feeder.Callbacks = t.Steps
 	t.parent.loaded = make(chan struct{})
 	stops := make(chan bool, 1)
-	go func() { // a read cannot be interrupted, so this may end only with the process
+	go func() { // A read from standard input cannot be interrupted, so this goroutine may run until the process exits.
 		switch pipe.Read(cmd.InOrStdin(), t.Feeder, stops) {
 		case pipe.Cancelled:
 			end(nil)
@@ -102,7 +107,7 @@ func (t *trainCommand) executeAttached(cmd *cobra.Command) error {
 		t.Supervisor = &training.Supervisor{File: t.parent.epochFile, Decide: askParent(t.parent.pipe, stops)}
 	}
 
-	if spec, _, err := t.File.Decode(); err == nil { // execute reports the error
+	if spec, _, err := t.File.Decode(); err == nil { // Ignore a decoding error here, because execute reports it.
 		if types := intake.AsCategories(spec, t.parent.categorical); types != "" {
 			t.File.Overrides = append(t.File.Overrides, types)
 		}
@@ -112,7 +117,8 @@ func (t *trainCommand) executeAttached(cmd *cobra.Command) error {
 	return t.File.WithoutPlaces(t.execute(display.ForPython(ctx), cmd.OutOrStdout(), cmd.ErrOrStderr()))
 }
 
-// announcePlan sends the plan of a resolved job to the parent.
+// announcePlan sends the batch size, step count, learning rate and warmup that were chosen for a job to the parent
+// process.
 func (a *attachment) announcePlan(spec *job.Spec, stepsPerEpoch int) {
 	steps, _ := spec.Length(stepsPerEpoch)
 	_ = a.pipe.Send(pipe.Event{Plan: &pipe.Plan{
@@ -121,20 +127,21 @@ func (a *attachment) announcePlan(spec *job.Spec, stepsPerEpoch int) {
 	}})
 }
 
-// open sets the pipe, and returns the context of the training.
+// open connects to the parent process. It returns the context for the training, and the function that cancels it.
 func (a *attachment) open(cmd *cobra.Command) (context.Context, context.CancelCauseFunc) {
 	if a.pipe = pipe.Of(cmd.ErrOrStderr()); a.pipe != nil {
 		return context.WithCancelCause(cmd.Context())
 	}
 
-	// For Ctrl-C, a package up to release 0.8 closes the input and sends SIGTERM. So every end cancels, whatever its cause.
+	// A Python package up to release 0.8 signals Ctrl-C by closing the input and sending SIGTERM. We cannot distinguish
+	// that from detaching, so the cause is dropped and every ending cancels the job.
 	a.pipe = pipe.Legacy(cmd.OutOrStdout())
 	ctx, cancel := context.WithCancel(context.WithoutCancel(cmd.Context()))
 	context.AfterFunc(cmd.Context(), cancel)
 	return ctx, func(error) { cancel() }
 }
 
-// awaitLoaded asks the parent to load the result, and waits until it has, or is gone.
+// awaitLoaded asks the parent process to load the result. It waits until the parent confirms that, or goes away.
 func (a *attachment) awaitLoaded(ctx context.Context) error {
 	_ = a.pipe.Send(pipe.Event{Load: true})
 	select {
@@ -145,7 +152,7 @@ func (a *attachment) awaitLoaded(ctx context.Context) error {
 	}
 }
 
-// withOutcome marks the error of a job that has ended without a model.
+// withOutcome tags the error of a failed or cancelled job with the matching error kind for the parent process.
 func withOutcome(err error, j *pb.Job) error {
 	switch j.GetState() {
 	case pb.JobState_JOB_STATE_FAILED:
@@ -156,7 +163,8 @@ func withOutcome(err error, j *pb.Job) error {
 	return err
 }
 
-// askParent returns Supervisor.Decide for the parent process.
+// askParent returns a function for training.Supervisor.Decide. It sends an epoch's results to the parent's callback,
+// and waits for the decision whether to stop.
 func askParent(parent *pipe.Pipe, stops <-chan bool) func(context.Context, *pb.EpochResult) (bool, error) {
 	return func(ctx context.Context, e *pb.EpochResult) (bool, error) {
 		request := &pipe.Callback{Epoch: jobjson.EpochOf(e), Partial: e.Partial}

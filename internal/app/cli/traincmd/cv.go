@@ -37,14 +37,14 @@ With --json, progress goes to stderr, and stdout has one object: folds (each as
 from train --json, with fold, train_records, test_records and test, the job's
 data.test), loss, metrics and baselines (each with mean and std).`
 
-// cvCommand holds the flags of cv.
+// cvCommand holds the flags of `lockstep cv`, which runs a cross-validation.
 type cvCommand struct {
 	crossval.CrossValidation
 	predict modelcmd.FoldPredictions
 	asJSON  bool
 }
 
-// NewCV returns the command cv.
+// NewCV returns the `lockstep cv` command.
 func NewCV(r job.Reader) *cobra.Command {
 	v := cvCommand{CrossValidation: crossval.CrossValidation{File: jobfile.File{Reader: r}, On: runner.Target{Reader: r, Local: localcluster.Config{Coordinators: 1}}}}
 	cmd := &cobra.Command{

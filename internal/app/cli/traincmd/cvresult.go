@@ -11,7 +11,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 )
 
-// foldLine returns the result of the fold as text.
+// foldLine formats the test results of one cross-validation fold as a line of text.
 func foldLine(f *crossval.Fold, folds int) string {
 	words := []string{fmt.Sprintf("fold %d/%d", f.Number, folds)}
 	if f.TestRecords > 0 {
@@ -24,7 +24,7 @@ func foldLine(f *crossval.Fold, folds int) string {
 	return strings.Join(words, display.Gap)
 }
 
-// describeFolds says how the folds are made.
+// describeFolds returns a line with the number of folds and the way in which the data was divided among them.
 func describeFolds(folds []*crossval.Fold) string {
 	how := "at random"
 	switch test := folds[0].Spec.Data.Test; {

@@ -18,7 +18,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
-// NewDemo returns the command demo.
+// NewDemo returns the `lockstep demo` command.
 func NewDemo(r job.Reader) *cobra.Command {
 	t := trainCommand{Training: training.Training{File: jobfile.File{Reader: r}, On: runner.Target{Reader: r}, Example: true, Resume: training.Resumption{Dir: training.NoCheckpoints}}}
 	cmd := &cobra.Command{
@@ -50,7 +50,9 @@ Run it again with --workers 1 or --workers 3: the hash is the same.`,
 			t.File.Path = filepath.Join(dir, "job.yaml")
 			if t.Out == "" {
 				t.Out = filepath.Join(os.TempDir(), "lockstep-demo", "digits.safetensors")
-				if outfile.Check(t.Out) != nil { // the folder is another user's
+				// The folder in the shared temporary directory may belong to another user, so fall back to a unique
+				// name.
+				if outfile.Check(t.Out) != nil {
 					t.Out = dir + ".safetensors"
 				}
 			}

@@ -30,7 +30,7 @@ type exampleOptions struct {
 	mirror       string
 }
 
-// NewExample returns the command example.
+// NewExample returns the `lockstep example` command.
 func NewExample() *cobra.Command {
 	var o exampleOptions
 	cmd := &cobra.Command{
@@ -129,8 +129,9 @@ func (o exampleOptions) write(cmd *cobra.Command, e examples.Example, folder str
 	return err
 }
 
-// download adds public data to the folder, and reports whether all are there. A failed download is only a warning:
-// scripts on machines without internet access write an example, and then train it with --data-root.
+// download fetches an example's public datasets into its folder, and reports whether all of them are now present. An
+// unavailable download is only a warning, because scripts on offline machines write an example and then train it with
+// --data-root.
 func (o exampleOptions) download(ctx context.Context, log io.Writer, datasets []exampledata.Dataset, folder string) (bool, error) {
 	if o.noData {
 		fmt.Fprintln(log, strings.Join(exampledata.URLs(datasets), "\n"))
@@ -155,8 +156,8 @@ func (o exampleOptions) download(ctx context.Context, log io.Writer, datasets []
 const offlineRemedy = `  check the connection, or set HTTPS_PROXY or --mirror, and repeat the command;
   or run it on another machine, and copy the folder. The example digits needs no download`
 
-// unpack copies a tree of files to a folder. It refuses to replace files that differ, and then
-// writes nothing.
+// unpack copies a tree of files to a folder. If any file already exists there with different content, it returns an
+// error without writing anything.
 func unpack(folder string, files fs.FS) error {
 	texts := map[string][]byte{}
 	err := fs.WalkDir(files, ".", func(path string, d fs.DirEntry, err error) error {

@@ -10,20 +10,25 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
-// fitInfo holds the facts that lockstep.torch needs before it writes the job of a module. Nothing in it depends on a cluster,
-// so a call stays the same job while machines are upgraded.
+// fitInfo holds the information that the Python module lockstep.torch needs before it writes the job for a PyTorch
+// module. None of it depends on a cluster, so the same Python call produces the same job even while the cluster is
+// being upgraded.
 type fitInfo struct {
-	// CheckpointDir is empty if no checkpoints are kept.
+	// CheckpointDir is the folder with the checkpoints of interrupted trainings. It is empty if checkpoints are
+	// disabled.
 	CheckpointDir string       `json:"checkpoint_dir"`
 	Interrupted   []resume.Fit `json:"interrupted,omitempty"`
-	// Precisions has the further fields of a new job with each precision. The job is complete, so resolving adds none.
-	// With other fields, the interrupted calls of release 0.8 would not continue.
+	// Precisions maps each precision, such as int8, to the extra fields that a new job needs for it. The job that
+	// Python writes is already complete, so no defaults are added later. The fields must not change, or trainings that
+	// were interrupted under release 0.8 could not be resumed.
 	Precisions map[string]map[string]int `json:"precisions"`
-	// Follows tells this program from release 0.9, which lacks the flag --follows, start.epoch and scaled intervals.
+	// Follows is always true, and lets Python distinguish this program from release 0.9. That release lacks the flag
+	// --follows, the field start.epoch and scaled intervals.
 	Follows bool `json:"follows"`
 }
 
-// NewFitInfo returns the hidden command fit-info, which prints a fitInfo for the name of a job.
+// NewFitInfo returns the hidden `lockstep fit-info` command, which the Python package calls. It takes a job name and
+// prints a fitInfo as JSON.
 func NewFitInfo(r job.Reader) *cobra.Command {
 	var store resume.Store
 	cmd := &cobra.Command{
@@ -35,7 +40,8 @@ func NewFitInfo(r job.Reader) *cobra.Command {
 			info := fitInfo{Precisions: map[string]map[string]int{"mixed": quantized, "int8": quantized}, Follows: true}
 
 			if store.Dir == "" {
-				store.Dir, _ = resume.DefaultDir() // train warns if there is none
+				// Ignore the error, because `lockstep train` warns if there is no checkpoint folder.
+				store.Dir, _ = resume.DefaultDir()
 			}
 			if store.Dir != training.NoCheckpoints {
 				info.CheckpointDir, info.Interrupted = store.Dir, store.Fits(r, args[0])

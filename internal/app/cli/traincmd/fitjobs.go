@@ -16,18 +16,21 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// maxFitJobs bounds the job files that fit-jobs downloads and decodes.
+// maxFitJobs is the maximum number of job files that `lockstep fit-jobs` downloads and decodes.
 const maxFitJobs = 16
 
-// fitJob is a job of a PyTorch module on a cluster. Seed and Draws are as in resume.Fit, but a job has no Draws
-// if it has ended for good, or if its call has asked for them.
+// fitJob describes a cluster job that trains a PyTorch module, so that a repeated Python call can find and continue it.
+//
+// Draws is the number of epochs of data that were written in advance (see resume.PlannedDraws). It is 0 if the job can
+// no longer be continued, or if the Python call set draws explicitly.
 type fitJob struct {
 	Job   string `json:"job"`
 	Seed  uint64 `json:"seed"`
 	Draws int    `json:"draws,omitempty"`
 }
 
-// NewFitJobs returns the hidden command fit-jobs, which prints a fitJob for each of a cluster's last jobs with a name, newest first.
+// NewFitJobs returns the hidden `lockstep fit-jobs` command, which the Python package calls. It prints the cluster's
+// most recent jobs with a given name as JSON, newest first.
 func NewFitJobs(r job.Reader) *cobra.Command {
 	var s connect.Session
 	cmd := &cobra.Command{
@@ -48,7 +51,8 @@ func NewFitJobs(r job.Reader) *cobra.Command {
 	return cmd
 }
 
-// fitJobs leaves out the jobs before the oldest that can continue.
+// fitJobs returns the cluster's most recent jobs with the given name, newest first. It goes back no further than the
+// oldest job that can still be continued.
 func fitJobs(ctx context.Context, c *client.Client, r job.Reader, name string) (found []fitJob, err error) {
 	continues := func(j *pb.Job) bool {
 		uncollected := j.OptimizerSha256 != ""
@@ -68,7 +72,9 @@ func fitJobs(ctx context.Context, c *client.Client, r job.Reader, name string) (
 			return nil, err
 		}
 		spec, err := r.Decode(j.Id, j.SpecYaml, nil)
-		if err != nil { // of another program, so no call of this one continues it
+		// Skip a job that this program cannot decode. Another program submitted it, so it cannot be continued from
+		// here.
+		if err != nil {
 			continue
 		}
 
@@ -81,5 +87,6 @@ func fitJobs(ctx context.Context, c *client.Client, r job.Reader, name string) (
 	return found, nil
 }
 
-// namesDraws reports whether an override is of the field draws. From release 0.9 on, fit repeats that argument as one.
+// namesDraws reports whether a job override sets the field draws. Since release 0.9, lockstep.torch.fit adds such an
+// override when its caller passes the draws argument.
 func namesDraws(setting string) bool { return strings.HasPrefix(setting, "draws=") }

@@ -19,8 +19,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
-// useLaunch makes a command use the cluster of `lockstep run`, if that has started it. A command line that names
-// another cluster takes precedence.
+// useLaunch directs a command to the temporary cluster of `lockstep run`, if the command is running inside `lockstep
+// run`. A different cluster on the command line takes precedence.
 func useLaunch(cmd *cobra.Command, on *runner.Target) error {
 	flags := cmd.Flags()
 	launch, err := launchenv.Inside()
@@ -42,8 +42,9 @@ func useLaunch(cmd *cobra.Command, on *runner.Target) error {
 	return nil
 }
 
-// warnOfCopy warns if a launcher such as srun has started the same training in several tasks, which a user who expects
-// one distributed training would not otherwise notice. The caller must call release when the training has ended.
+// warnOfCopy warns if a launcher such as srun has started the same training in several tasks. A user who expects one
+// distributed training would otherwise not notice that each task trains its own copy. The caller must call release when
+// the training has ended.
 func warnOfCopy(ctx context.Context, spec *job.Spec, root string, log io.Writer) (release func()) {
 	host, _ := os.Hostname()
 	task, invalid := launchenv.Detect(os.Getenv, host)
@@ -53,7 +54,7 @@ func warnOfCopy(ctx context.Context, spec *job.Spec, root string, log io.Writer)
 	}
 	files, err := prepare.Digests(ctx, spec, root)
 	if err != nil {
-		return func() {} // the training reports it
+		return func() {} // The training will run into the same error and report it.
 	}
 
 	other, release := task.Claim(filepath.Join(shared.Dir, "tasks"), fmt.Sprint(string(spec.Canonical()), files))

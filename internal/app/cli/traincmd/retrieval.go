@@ -15,7 +15,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
 
-// mayRank reports whether a job may be one of embeddings or of a reranker, without reading anything.
+// mayRank reports whether a job might train an embedding model or a reranker. It looks only at the job's fields, and
+// reads no files.
 func mayRank(spec *job.Spec) bool {
 	table, ok := spec.Data.Options.(*dataset.CSV)
 	if !ok {
@@ -30,7 +31,7 @@ func mayRank(spec *job.Spec) bool {
 	return texts > 1 || spec.TakesStartModel()
 }
 
-// openCorpus checks before training what it can of --corpus.
+// openCorpus validates --corpus as far as possible before training starts, and opens the retriever.
 func (t *trainCommand) openCorpus(ctx context.Context, spec *job.Spec) error {
 	switch c := &t.corpus; {
 	case c.Dir == "" || spec.TakesStartModel():
@@ -42,8 +43,9 @@ func (t *trainCommand) openCorpus(ctx context.Context, spec *job.Spec) error {
 	return t.corpus.Open(ctx, model.Options{}, t.On.Log)
 }
 
-// measureRetrieval measures the trained model and the one that the job started from: on --corpus, or else
-// on the test or the validation records. The model is safe by now, so a failure is only a warning.
+// measureRetrieval computes retrieval metrics for the trained model and for the model that the job started from. It
+// uses --corpus if given, and otherwise the test or validation records. The model has already been saved, so a failure
+// is only a warning.
 func (t *trainCommand) measureRetrieval(ctx context.Context, spec *job.Spec, root string) *runner.RetrievalReport {
 	if !mayRank(spec) || t.corpus.Dir == "" && spec.Data.Test.IsZero() && spec.Data.Validation.IsZero() {
 		return nil

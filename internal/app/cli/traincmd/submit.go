@@ -36,7 +36,7 @@ With --watch or --out, it waits for a cluster that stops answering. If the comma
 ends before its job, the same command attaches to that job and queues no other,
 even if the job has succeeded meanwhile.`
 
-// NewSubmit returns the command submit.
+// NewSubmit returns the `lockstep submit` command.
 func NewSubmit(r job.Reader) *cobra.Command {
 	on, f := runner.Target{Remote: true}, jobfile.File{Reader: r}
 	var follow, fresh, asJSON bool
@@ -62,7 +62,8 @@ func NewSubmit(r job.Reader) *cobra.Command {
 			if (follow || model != "") && !fresh {
 				on.Attach = runner.AttachUnfinished
 			}
-			if on.Launch != nil && !fresh { // `lockstep run` cancels the jobs of an interrupted launch
+			// An interrupted `lockstep run` cancels its jobs, so running it again must also pick up cancelled jobs.
+			if on.Launch != nil && !fresh {
 				on.Attach = runner.AttachCancelled
 			}
 
@@ -104,7 +105,9 @@ func NewSubmit(r job.Reader) *cobra.Command {
 						return err
 					}
 				}
-				if on.Launch == nil || model != "" { // otherwise `lockstep run` has yet to save the model
+				// Inside `lockstep run` without --out, the result does not count as delivered, because `lockstep run`
+				// still has to save the model.
+				if on.Launch == nil || model != "" {
 					c.Delivered(ctx, answer.GetJobId())
 				}
 				return nil
@@ -123,7 +126,8 @@ func NewSubmit(r job.Reader) *cobra.Command {
 	return cmd
 }
 
-// submitted prints the id of a queued job, and follows the job if asked to.
+// submitted prints the notes and the id of a newly queued job. If follow is true, it then shows the job's progress
+// until the job ends.
 func submitted(ctx context.Context, cmd *cobra.Command, c *runner.Conn, r job.Reader, spec *job.Spec, answer *pb.SubmitResponse, follow, asJSON bool) (err error) {
 	out := cmd.OutOrStdout()
 	for _, note := range answer.GetNotes() {
@@ -148,8 +152,8 @@ func submitted(ctx context.Context, cmd *cobra.Command, c *runner.Conn, r job.Re
 	return jobview.Conclude(j, out, runner.ScoredAnswers(ctx, c.Client, j))
 }
 
-// printBaselines prints the metrics of the constant predictions, as the leader has found them. The job
-// is queued already, so a failure is not reported.
+// printBaselines prints the metrics of trivial predictors, such as always predicting the mean, which the leader has
+// computed for a job. The job is already queued, so errors are ignored.
 func printBaselines(ctx context.Context, c *client.Client, id string, out io.Writer) {
 	d, err := c.Describe(ctx, id)
 	var about prepare.About

@@ -1,5 +1,5 @@
-// Package traincmd has the flags and the output of the commands that train: demo, example, train, submit,
-// cv, tune and verify. Their logic is in the packages of internal/app, which pkg/lockstep calls too.
+// Package traincmd implements the flags and the output of the training commands: demo, example, train, submit, cv, tune
+// and verify. Their logic is in other packages of internal/app, which the Go API in pkg/lockstep also calls.
 package traincmd
 
 import (
@@ -42,17 +42,17 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// trainCommand holds the flags of train and demo.
+// trainCommand holds the flags of `lockstep train` and `lockstep demo`.
 type trainCommand struct {
 	training.Training
 	unfinished bool
-	trace      string // file for a timeline; empty if there is to be none
+	trace      string // trace is the file for a profiling timeline, or empty if none was requested.
 	asJSON     bool
 	corpus     cliflag.Corpus
 	parent     attachment
 }
 
-// NewTrain returns the command train.
+// NewTrain returns the `lockstep train` command.
 func NewTrain(r job.Reader) *cobra.Command {
 	t := trainCommand{Training: training.Training{File: jobfile.File{Reader: r}, On: runner.Target{Reader: r}}}
 	cmd := &cobra.Command{
@@ -130,9 +130,10 @@ func (t *trainCommand) addResumeFlags(f *pflag.FlagSet) {
 	f.StringVar(&t.Resume.Dir, "checkpoint-dir", "", "folder for the checkpoints from which interrupted trainings continue, or none (default: a folder of this user)")
 }
 
-// useLaunch trains on the cluster of `lockstep run`, if there is one. That cluster then keeps the checkpoints.
+// useLaunch directs the training to the temporary cluster of `lockstep run`, if the command is running inside it. That
+// cluster then keeps the checkpoints.
 func (t *trainCommand) useLaunch(cmd *cobra.Command) error {
-	if t.unfinished { // it trains nothing, and reads a checkpoint of this machine
+	if t.unfinished { // With --unfinished nothing is trained, and the checkpoint is read from this machine.
 		return nil
 	}
 	if err := useLaunch(cmd, &t.On); err != nil || t.On.Launch == nil {
@@ -140,7 +141,8 @@ func (t *trainCommand) useLaunch(cmd *cobra.Command) error {
 	}
 
 	t.Resume.Dir = training.NoCheckpoints
-	if t.parent.attached { // the job must outlive the temporary files of a script
+	// Always upload the data of a Python script, because its files may be temporary and the job must outlive them.
+	if t.parent.attached {
 		t.On.Send = "always"
 	}
 	return nil
@@ -152,7 +154,8 @@ func (t *trainCommand) execute(ctx context.Context, stdout, stderr io.Writer) er
 	if t.asJSON {
 		t.Notes = stderr
 	}
-	t.ExamineLater = !t.parent.attached // the data of a script may be temporary files
+	// A Python script's data may be in temporary files, so it cannot be examined after the training.
+	t.ExamineLater = !t.parent.attached
 	t.Resume.SaveLast = t.parent.attached
 	ctx = digest.With(ctx, t.File.Reader.Decoding.Cache)
 	spec, request, err := t.Read(ctx)
@@ -178,7 +181,9 @@ func (t *trainCommand) execute(ctx context.Context, stdout, stderr io.Writer) er
 			return err
 		}
 	}
-	var scored *model.HeldOut // with the answers that changed, which the model file lacks
+	// scored holds the scores of a language model's answers. Unlike the model file, it includes examples of answers
+	// that training changed.
+	var scored *model.HeldOut
 	t.Ended = func(ctx context.Context, c *client.Client, j *pb.Job) {
 		if scored = runner.ScoredAnswers(ctx, c, j); t.trace != "" {
 			t.writeTrace(ctx, c, j)
@@ -190,12 +195,14 @@ func (t *trainCommand) execute(ctx context.Context, stdout, stderr io.Writer) er
 	}
 	p := jobview.NewProgress(t.File.Reader, show)
 	t.Observe, t.Resume.Draining = p.Update, t.awaitSecondInterrupt
-	if t.parent.attached { // the parent shows the progress
+	if t.parent.attached { // The parent process shows the progress, so we start neither a progress bar nor the web UI.
 		t.Observe, t.On.Started = jobview.ProgressEvents(t.File.Reader, t.parent.pipe, t.Steps.GetWithLosses()), nil
 	}
 
 	printed := false
-	if t.parent.attached && pipe.Of(stderr) != nil { // a package up to release 0.8 confirms nothing
+	// Wait for the parent to confirm that it has loaded the result. Python packages up to release 0.8 have no such pipe
+	// and never confirm.
+	if t.parent.attached && pipe.Of(stderr) != nil {
 		t.Confirm = func(ctx context.Context, r *training.Result) error {
 			printed = true
 			if err := t.printResult(ctx, r, scored, spec, root, stdout); err != nil {
@@ -208,7 +215,8 @@ func (t *trainCommand) execute(ctx context.Context, stdout, stderr io.Writer) er
 	r, err := t.Run(ctx, spec, request)
 	if p.Close(); err != nil {
 		if r != nil && t.asJSON {
-			_ = t.printJSON(stdout, r) // Ctrl-C may have ended the reader
+			// Ignore the error, because Ctrl-C may also have stopped the process that reads our output.
+			_ = t.printJSON(stdout, r)
 			return withOutcome(err, r.Last)
 		}
 		return err
@@ -219,11 +227,13 @@ func (t *trainCommand) execute(ctx context.Context, stdout, stderr io.Writer) er
 	return t.printResult(ctx, r, scored, spec, root, stdout)
 }
 
-// printResult completes the result of a job that has succeeded from its model, and prints it. scored may be nil.
+// printResult prints the result of a successful job, after adding information from the model file. The scored argument
+// holds the scores of a language model's answers, and may be nil.
 func (t *trainCommand) printResult(ctx context.Context, r *training.Result, scored *model.HeldOut, spec *job.Spec, root string, stdout io.Writer) error {
 	var recorded model.Provenance
 	out, err := os.Stat(t.Out)
-	readable := err != nil || out.Mode().IsRegular() // reading a pipe would wait forever
+	// Do not read the model back if --out is a pipe, because the read would block forever.
+	readable := err != nil || out.Mode().IsRegular()
 	if readable {
 		recorded = t.provenance()
 	} else if t.Out != os.DevNull {
@@ -234,7 +244,9 @@ func (t *trainCommand) printResult(ctx context.Context, r *training.Result, scor
 	if r.HeldOut = cmp.Or(scored, recorded.HeldOut); r.HeldOut != nil {
 		r.Warnings = runner.Shortfalls(r.Last, r.HeldOut)
 	}
-	if readable && (!t.On.Remote || t.On.Launch != nil) { // Python shows neither, and its machine may be too small for the model
+	// Skip these measurements when Python trains on a remote cluster. Python does not show them, and this machine may
+	// be too small to load the model.
+	if readable && (!t.On.Remote || t.On.Launch != nil) {
 		r.Series = t.measureSeries(ctx, spec, root)
 		r.Retrieval = t.measureRetrieval(ctx, spec, root)
 	}
@@ -261,12 +273,14 @@ func (t *trainCommand) writeTrace(ctx context.Context, c *client.Client, j *pb.J
 	}
 }
 
-// awaitSecondInterrupt tells the user that the workers are saving, and returns a context that another Ctrl-C ends.
+// awaitSecondInterrupt is called after the first Ctrl-C. It prints that the workers are saving a checkpoint, and
+// returns a context that a second Ctrl-C cancels.
 func (t *trainCommand) awaitSecondInterrupt(ctx context.Context) (context.Context, context.CancelFunc) {
-	signal.Ignore(syscall.SIGPIPE) // Ctrl-C also ends the tee of "train | tee log"
+	// In "lockstep train | tee log", Ctrl-C also kills tee. Writing to the broken pipe must not kill this process.
+	signal.Ignore(syscall.SIGPIPE)
 	ctx, end := signal.NotifyContext(ctx, os.Interrupt)
 	if display.IsTerminal(t.On.Log) {
-		fmt.Fprintln(t.On.Log) // after the progress bar
+		fmt.Fprintln(t.On.Log) // End the line of the progress bar.
 	}
 	fmt.Fprintln(t.On.Log, "lockstep: finishing the current step and saving a checkpoint; another Ctrl-C stops at once")
 	return ctx, end
@@ -284,26 +298,28 @@ func (t *trainCommand) printUnfinished(ctx context.Context, spec *job.Spec, root
 	return err
 }
 
-// provenance returns what the trained model records, without its long lists. It is zero if the file cannot be read.
+// provenance returns the training metadata stored in the output model file, without its long lists of numbers. It
+// returns the zero value if the file cannot be read.
 func (t *trainCommand) provenance() (p model.Provenance) {
 	f, err := os.Open(t.Out)
-	if err != nil { // it may be in S3
+	if err != nil { // The output may be an S3 URL instead of a local file.
 		return p
 	}
-	defer f.Close() // read only: nothing can be lost
+	defer f.Close() // The file is only read, so an error from Close does not matter.
 	_, metadata, err := safetensors.ReadHead(f)
 	if err != nil || json.Unmarshal([]byte(metadata[startmodel.MetaProvenance]), &p) != nil || p.HeldOut == nil {
 		return p
 	}
-	p.HeldOut.Series = nil // Result.Series has them
+	p.HeldOut.Series = nil // The errors per series are reported in Result.Series instead.
 	if scales := p.HeldOut.Anomalies; scales != nil {
-		scales.Sample = nil // thousands of numbers
+		scales.Sample = nil // The sample has thousands of numbers, which would bloat the result.
 	}
 	return p
 }
 
-// measureSeries measures the trained model of series on the test or else the validation records, if
-// the job has any. The model is safe by now, so a failure is only a warning.
+// measureSeries computes a forecasting model's errors for each time series. It uses the test records or, if there are
+// none, the validation records, and returns nil if the job has neither. The model has already been saved, so a failure
+// is only a warning.
 func (t *trainCommand) measureSeries(ctx context.Context, spec *job.Spec, root string) (r *runner.SeriesReport) {
 	data := spec.Data
 	if tasks.Of(spec).Reads != task.Series || data.Test.IsZero() && data.Validation.IsZero() {

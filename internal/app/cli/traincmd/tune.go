@@ -25,10 +25,10 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
-// tuneCommand holds the flags of tune.
+// tuneCommand holds the flags of `lockstep tune`, which runs a hyperparameter search.
 type tuneCommand struct {
 	tuning.Tuning
-	attach string // id of the search
+	attach string // attach is the id of an existing search to follow.
 	asJSON bool
 }
 
@@ -57,7 +57,7 @@ the id of a search, and lockstep searches lists all.
 --lr searches for the learning rate alone, in short trainings, without a search
 section.`
 
-// NewTune returns the command tune.
+// NewTune returns the `lockstep tune` command.
 func NewTune(r job.Reader) *cobra.Command {
 	t := tuneCommand{Tuning: tuning.Tuning{File: jobfile.File{Reader: r}, On: runner.Target{Reader: r, Local: localcluster.Config{Coordinators: 1}}}}
 	cmd := &cobra.Command{
@@ -104,7 +104,8 @@ func NewTune(r job.Reader) *cobra.Command {
 	return cmd
 }
 
-// execute searches where the flags say, and prints the result.
+// execute runs the hyperparameter search on this machine or on a cluster, depending on the flags, and prints the
+// result.
 func (t *tuneCommand) execute(cmd *cobra.Command) error {
 	flags, stdout, stderr := cmd.Flags(), cmd.OutOrStdout(), cmd.ErrOrStderr()
 	show := stdout
@@ -136,18 +137,20 @@ func (t *tuneCommand) execute(cmd *cobra.Command) error {
 	return t.print(stdout, r, err)
 }
 
-// onCluster reports whether the flags ask for a search on a running cluster. Coordinators from the
-// environment or a file do not count if the command line has a flag of local searches.
+// onCluster reports whether the search should run on an existing cluster. Coordinators from the environment or a file
+// are ignored if the command line has a flag that only local searches use.
 func (t *tuneCommand) onCluster(flags *pflag.FlagSet) bool {
 	addresses := strings.Join(t.On.Session.Coordinators, ",")
-	_, notCount := strconv.Atoi(addresses) // for train and up, LOCKSTEP_COORDINATORS may be a number
+	// LOCKSTEP_COORDINATORS may hold a count that is intended for `lockstep train` or `lockstep up`, instead of
+	// addresses.
+	_, notCount := strconv.Atoi(addresses)
 	if !flags.Changed("coordinators") || addresses == "" || notCount == nil {
 		return false
 	}
 	return config.OnCommandLine(flags, "coordinators") || len(localFlags(flags)) == 0
 }
 
-// localFlags returns the flags of the command line that only a local search uses.
+// localFlags returns the flags on the command line that apply only to a search on this machine.
 func localFlags(flags *pflag.FlagSet) []string {
 	return slices.DeleteFunc([]string{"workers", "threads", "study"}, func(name string) bool { return !config.OnCommandLine(flags, name) })
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
 )
 
-// line describes a trial that is done.
+// line formats the settings and the outcome of a finished trial.
 func (t *tuneCommand) line(trial tune.Trial) string {
 	text := fmt.Sprintf("trial %d/%d  %s  ", trial.Number+1, t.Plan.Trials, strings.Join(trial.Settings, " "))
 	if trial.Number == tune.BaselineNumber {
@@ -32,17 +32,17 @@ func (t *tuneCommand) line(trial tune.Trial) string {
 	return text + t.resultText(&trial)
 }
 
-// resultText formats the result of a trial: validation loss 0.25.
+// resultText formats a trial's objective, as in "validation loss 0.25".
 func (t *tuneCommand) resultText(trial *tune.Trial) string {
 	return t.Objective.String() + " " + display.Number(float64(t.Objective.Signed(trial.Result)))
 }
 
-// print prints the result of a search, unless that has ended with an error.
+// print prints the result of a hyperparameter search. If the search failed, it returns the error instead.
 func (t *tuneCommand) print(out io.Writer, r *tuning.Result, err error) error {
 	switch {
 	case err != nil:
 		return err
-	case r.Best == nil && t.asJSON: // detached
+	case r.Best == nil && t.asJSON: // With --detach there is no best trial yet, so print only the id of the search.
 		return display.JSONLine(out, map[string]string{"search": r.Search})
 	case r.Best == nil:
 		_, err := fmt.Fprintln(out, r.Search)
@@ -53,7 +53,7 @@ func (t *tuneCommand) print(out io.Writer, r *tuning.Result, err error) error {
 	return t.printSummary(out, r)
 }
 
-// printSummary writes the result of a search for a person.
+// printSummary prints the result of a hyperparameter search in human-readable form.
 func (t *tuneCommand) printSummary(out io.Writer, r *tuning.Result) error {
 	fmt.Fprintln(out)
 	if len(r.Trials) < t.Plan.Trials {
@@ -83,10 +83,10 @@ func (t *tuneCommand) printSummary(out io.Writer, r *tuning.Result) error {
 	return nil
 }
 
-// rootFlag returns the flag that the written job file needs to find the data; empty if it lies
-// beside the job file that was searched.
+// rootFlag returns the --data-root flag that is needed to train the best job file. It returns "" if that file is in the
+// same folder as the original job file, so that its relative paths still work.
 func (t *tuneCommand) rootFlag() string {
-	if t.File.Path == "" { // attached: only the user knows where the data is on this machine
+	if t.File.Path == "" { // With --attach we have no job file, so we do not know where the data is on this machine.
 		return " --data-root DIR"
 	}
 	if t.File.DataRoot == "" && filepath.Dir(t.Out) == filepath.Dir(t.File.Path) {

@@ -17,7 +17,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
-// NewVerify returns the command verify.
+// NewVerify returns the `lockstep verify` command.
 func NewVerify(r job.Reader) *cobra.Command {
 	v := verify.Verification{On: runner.Target{Reader: r, Send: "auto", Local: localcluster.Config{Coordinators: 1}}}
 	var asJSON, show bool
@@ -52,7 +52,7 @@ equal_tensors, tensors, settings, only_spelling, notes.`,
 			if err != nil {
 				return err
 			}
-			defer file.Close() // read only: nothing can be lost
+			defer file.Close() // The file is only read, so an error from Close does not matter.
 			if out := cmd.OutOrStdout(); show && display.IsTerminal(out) {
 				return provenance.Print(out, p)
 			} else if show {

@@ -15,10 +15,10 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
-// maxShownSettings is the number of differing settings that are printed without --json.
+// maxShownSettings is the maximum number of differing settings that are printed without --json.
 const maxShownSettings = 20
 
-// compareModels runs verify with two model files.
+// compareModels implements `lockstep verify` with two model files, which compares their tensors and jobs.
 func compareModels(cmd *cobra.Command, r job.Reader, a, b string, asJSON bool) error {
 	for _, flag := range []string{"show", "data-only", "set", "base"} {
 		if cmd.Flags().Changed(flag) {
