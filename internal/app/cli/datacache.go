@@ -10,7 +10,7 @@ import (
 // dataCache returns the directory in which commands and their local clusters share prepared
 // datasets, or "" if there is none.
 func dataCache() string {
-	for _, name := range []string{"data-cache", "image-cache"} { // the latter is its name in earlier releases
+	for _, name := range []string{"data-cache", "image-cache"} { // Earlier releases called the setting image-cache.
 		if dir, set := os.LookupEnv(config.Env(name)); set {
 			return dir
 		}

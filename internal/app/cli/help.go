@@ -11,7 +11,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/wrap"
 )
 
-// setHelp gives the program two levels of help. The flags -h and --help print the short one, and the command help all of it.
+// setHelp gives the program two levels of help. The flags -h and --help print a short version, and `lockstep help`
+// prints the full version.
 func setHelp(root *cobra.Command) {
 	full := new(bool)
 	root.InitDefaultHelpCmd()
@@ -36,7 +37,8 @@ func setHelp(root *cobra.Command) {
 	})
 }
 
-// groupFlags groups the flags of the commands that take data in place of a job file, which have dozens.
+// groupFlags makes the help list flags by topic for the commands that accept a data file in place of a job file. These
+// commands have dozens of flags, and are recognized by having --horizon and --machines.
 func groupFlags(cmd *cobra.Command, full *bool) {
 	if cmd.Flags().Lookup("horizon") != nil && cmd.Flags().Lookup("machines") != nil {
 		wrap.GroupedHelp(cmd, cliflag.Groups(), full)
@@ -46,7 +48,8 @@ func groupFlags(cmd *cobra.Command, full *bool) {
 	}
 }
 
-// firstScreen returns the help for a newcomer: the commands of the README, in less than 24 lines of 80 columns.
+// firstScreen returns the short help for newcomers. It lists only the commands that the README uses, and takes fewer
+// than 24 lines of 80 columns.
 func firstScreen(root *cobra.Command) string {
 	var text strings.Builder
 	list := func(title string, names ...string) {

@@ -1,7 +1,10 @@
-// Package cli implements the lockstep command. Its subcommands start clusters, submit and
-// watch jobs, and use trained models. `lockstep help` explains terms and commands, and
-// README.md shows them in use. Programs with their own layers or recipes have the same
-// commands.
+// Package cli implements the lockstep command. Its subcommands start clusters, submit and watch jobs, and use trained
+// models. `lockstep help` explains terms and commands, and README.md shows them in use. A custom program that adds its
+// own layers or recipes gets the same commands through [Program].
+//
+// Each group of commands has a subpackage. These packages handle only flags, signals and output. The operations
+// themselves are in the other packages of internal/app, so a command and the function of pkg/lockstep with the same
+// name run the same code.
 package cli
 
 import (
@@ -26,24 +29,24 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// Exit codes, for scripts.
+// These are the program's exit codes, which scripts can rely on.
 const (
-	exitFailed      = 1   // the command failed
-	exitUsage       = 2   // the command line, a job file or a config file is wrong; nothing was started
-	exitUndecided   = 3   // verify found a mismatch that a difference between releases can explain
-	exitInterrupted = 130 // Ctrl-C, SIGTERM or SIGHUP
+	exitFailed      = 1   // The command failed.
+	exitUsage       = 2   // The command line, a job file or a config file is invalid. Nothing was started.
+	exitUndecided   = 3   // The verify command found a mismatch that a difference between releases could explain.
+	exitInterrupted = 130 // The command was stopped by Ctrl-C, SIGTERM or SIGHUP.
 )
 
-// Program describes a program that has the lockstep commands.
+// Program is a command-line program that offers the lockstep commands, possibly with custom layers and recipes.
 type Program struct {
-	// Kinds adds layers and recipes to those that job files may name.
+	// Kinds holds the custom layers and recipes that job files may use in addition to the built-in ones.
 	Kinds nn.Kinds
 }
 
 // Main runs the command in os.Args and returns the exit code of the process. Ctrl-C, SIGTERM
 // and the closing of the terminal stop the command.
 func (p Program) Main() int {
-	cobra.EnableCommandSorting = false // help keeps the order of root, for newcomers
+	cobra.EnableCommandSorting = false // List commands in the order in which they are added, which is chosen for newcomers.
 	machine.LimitThreads()
 	ctx, stop := untilSignal(daemon.Begin(p.Kinds))
 	root := p.root()
@@ -52,6 +55,8 @@ func (p Program) Main() int {
 		defer flush()
 	}
 
+	// With --pipe, the command was started by another program such as the Python package. All output then goes to that
+	// parent process as events.
 	args := os.Args[1:]
 	var parent *pipe.Pipe
 	if len(args) > 0 && args[0] == pipe.Flag {
@@ -75,18 +80,18 @@ func (p Program) Main() int {
 	return report(root.ErrOrStderr(), err, interrupted)
 }
 
-// runsDaemon reports whether args name a command that serves others until it is stopped.
+// runsDaemon reports whether the arguments select a server command, which runs until it is stopped.
 func runsDaemon(root *cobra.Command, args []string) bool {
 	cmd, _, err := root.Find(args)
 	return err == nil && cmd.Parent() == root && slices.Contains([]string{"coordinator", "worker", "up", "join", "serve", "ui"}, cmd.Name())
 }
 
-// reader returns a reader for job files that knows the program's kinds.
+// reader returns a reader for job files that accepts the program's custom layers and recipes.
 func (p Program) reader() job.Reader {
 	return job.Reader{Kinds: p.Kinds, Decoding: dataset.Decoding{Cache: dataCache()}}
 }
 
-// execute runs the command that args name. Control characters in its output are escaped.
+// execute runs the command that the arguments select. Control characters in the command's output are escaped.
 func execute(ctx context.Context, root *cobra.Command, args []string) error {
 	root.SetArgs(args)
 	stdout, stderr := display.EscapingBoth(root.OutOrStdout(), root.ErrOrStderr())
@@ -103,7 +108,7 @@ func execute(ctx context.Context, root *cobra.Command, args []string) error {
 	return spelledError{err, display.WayOf(cmd.ErrOrStderr())}
 }
 
-// interruptionText replaces the error of a command that a signal has stopped.
+// interruptionText returns the message to print instead of the error when a signal has stopped a command.
 func interruptionText(err error) string {
 	if stopped, ok := errors.AsType[usererr.Interruption](err); ok {
 		return "interrupted; " + stopped.Error()

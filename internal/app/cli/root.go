@@ -49,7 +49,7 @@ machines, put ` + "`lockstep run --`" + ` before any of these commands; its help
 Every flag can also be set by an environment variable (LOCKSTEP_DATA_ROOT for
 --data-root), or in the YAML file that --config names.`
 
-// Groups of commands in the help.
+// These are the ids of the groups under which the help lists the commands.
 const (
 	groupStart   = "start"
 	groupCluster = "cluster"
@@ -64,7 +64,7 @@ func (p Program) root() *cobra.Command {
 		Short:         "Train neural networks on several machines, with bit-identical results",
 		Long:          about,
 		Version:       buildinfo.Version(),
-		SilenceErrors: true, // Main reports them
+		SilenceErrors: true, // Main prints errors itself.
 		SilenceUsage:  true,
 		Args:          cobra.NoArgs,
 		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
@@ -109,7 +109,8 @@ func (p Program) root() *cobra.Command {
 	return root
 }
 
-// node makes the command of a daemon a subcommand. `up` and `train` start their clusters with these.
+// node prepares the coordinator or worker command for use as a subcommand. `lockstep up` and `lockstep train` run these
+// subcommands to start their clusters.
 func node(cmd *cobra.Command) *cobra.Command {
 	cmd.GroupID = groupCluster
 	return daemon.CompleteAddresses(cmd)

@@ -9,8 +9,9 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
 )
 
-// untilSignal returns a context that the first of stopSignals ends. Only Ctrl-C cancels a job on a
-// cluster, so the others give the cause runner.ErrDetached.
+// untilSignal returns a context that is cancelled when the process receives one of the stopSignals. Only Ctrl-C should
+// cancel a job on a running cluster. The other signals therefore set the cause runner.ErrDetached, which leaves the job
+// running.
 func untilSignal(parent context.Context) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(parent)
 	signals := make(chan os.Signal, 1)
@@ -33,8 +34,8 @@ func untilSignal(parent context.Context) (_ context.Context, stop func()) {
 	}
 }
 
-// stopSignals returns the signals that stop a command. SIGHUP is not among them if nohup has
-// made the process ignore it.
+// stopSignals returns the signals that stop a command. SIGHUP is omitted if the process already ignores it, as it does
+// under nohup.
 func stopSignals() []os.Signal {
 	all := []os.Signal{os.Interrupt, syscall.SIGTERM}
 	if !signal.Ignored(syscall.SIGHUP) {

@@ -11,10 +11,12 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 )
 
-// wayOf returns how a command has been given its job. Beside other overrides a remedy is a flag too, because they
-// would replace an edit of the job file. The Python client spells the flags itself.
+// wayOf chooses the syntax in which messages recommend job settings. A user who passed only a job file is shown a line
+// for that file. A user who passed data or any --set flag is shown a flag, because a --set flag would override an edit
+// of the file. The Python client also gets flags, and translates them itself.
 func wayOf(cmd *cobra.Command) remedy.Way {
-	if pipe.Of(cmd.ErrOrStderr()) != nil || os.Getenv("LOCKSTEP_CALLER") == "python" { // the latter up to release 0.8
+	// Python packages up to release 0.8 set LOCKSTEP_CALLER instead of using a pipe.
+	if pipe.Of(cmd.ErrOrStderr()) != nil || os.Getenv("LOCKSTEP_CALLER") == "python" {
 		return remedy.Flag
 	}
 
@@ -28,7 +30,8 @@ func wayOf(cmd *cobra.Command) remedy.Way {
 	return remedy.JobFile
 }
 
-// spelledError is an error whose remedies are spelled for a way of giving jobs.
+// spelledError rewrites the job settings that an error recommends in the syntax that the user has used, such as a --set
+// flag or a line of a job file.
 type spelledError struct {
 	error
 	way remedy.Way

@@ -12,14 +12,15 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 )
 
-// habits are words for which other programs have the same commands, with one word for each.
+// habits maps command names that users know from other programs to one canonical verb for each action.
 var habits = map[string]string{
 	"rm": "remove", "del": "remove", "delete": "remove",
 	"ls": "list", "ps": "list", "status": "list",
 	"kill": "cancel", "stop": "cancel",
 }
 
-// elsewhere says which command does what the words of habits mean, where it has another name.
+// elsewhere maps command lines that users are likely to guess to the command that performs the action. The keys use the
+// canonical verbs of habits.
 var elsewhere = map[string]string{
 	"lockstep remove":       "lockstep delete",
 	"lockstep list":         "lockstep jobs",
@@ -32,21 +33,23 @@ var elsewhere = map[string]string{
 	"lockstep runs logs":    "lockstep runs show",
 }
 
-// unknownCommand returns an error if a command line that failed has a word in the place of a
-// subcommand that is none. It names the command that was probably meant. People expect subcommands
-// of jobs, too, which has none.
+// unknownCommand checks whether a command line failed because it contains an unknown subcommand. If so, it returns an
+// error that suggests the command that was probably meant. The jobs command is checked too, although it has no
+// subcommands, because users expect some.
 func unknownCommand(root *cobra.Command, line []string) error {
 	cmd, rest, err := root.Find(line)
 	if err != nil || !cmd.HasSubCommands() && cmd.Name() != "jobs" {
 		return err
 	}
-	cmd.FParseErrWhitelist.UnknownFlags = true // they belong to the command that was meant
+	// Ignore unknown flags, because they probably belong to the command that the user meant.
+	cmd.FParseErrWhitelist.UnknownFlags = true
 	if err := cmd.ParseFlags(rest); err != nil || cmd.Flags().NArg() == 0 {
 		return nil
 	}
 	word := cmd.Flags().Arg(0)
 	near := closestCommand(cmd, word)
-	if cmd.ValidateArgs([]string{word}) == nil { // it can be a file or a job
+	// The command accepts an argument, so the word may be a file name or a job id instead of a subcommand.
+	if cmd.ValidateArgs([]string{word}) == nil {
 		if _, err := os.Stat(word); err == nil || near == "" || filepath.Ext(word) != "" {
 			return nil
 		}
@@ -61,7 +64,8 @@ func unknownCommand(root *cobra.Command, line []string) error {
 	return usererr.Usage(usererr.Hint(fmt.Errorf("unknown command %q for %q", word, cmd.CommandPath()), todo))
 }
 
-// closestCommand returns the command that a word after cmd probably means, or "".
+// closestCommand returns the command that the user probably meant by an unknown subcommand of cmd. It returns "" if
+// there is no good guess.
 func closestCommand(cmd *cobra.Command, word string) string {
 	word = strings.ToLower(word)
 	usual := word
