@@ -12,16 +12,16 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 )
 
-// habits maps command names that users know from other programs to one canonical verb for each action.
-var habits = map[string]string{
+// synonyms maps command names that users know from other programs to one canonical verb for each action.
+var synonyms = map[string]string{
 	"rm": "remove", "del": "remove", "delete": "remove",
 	"ls": "list", "ps": "list", "status": "list",
 	"kill": "cancel", "stop": "cancel",
 }
 
-// elsewhere maps command lines that users are likely to guess to the command that performs the action. The keys use the
-// canonical verbs of habits.
-var elsewhere = map[string]string{
+// guessedCommands maps command lines that users are likely to guess to the command that performs the action. The keys
+// use the canonical verbs of the synonyms map.
+var guessedCommands = map[string]string{
 	"lockstep remove":       "lockstep delete",
 	"lockstep list":         "lockstep jobs",
 	"lockstep jobs list":    "lockstep jobs",
@@ -69,10 +69,10 @@ func unknownCommand(root *cobra.Command, line []string) error {
 func closestCommand(cmd *cobra.Command, word string) string {
 	word = strings.ToLower(word)
 	usual := word
-	if w := habits[word]; w != "" {
+	if w := synonyms[word]; w != "" {
 		usual = w
 	}
-	if other := elsewhere[cmd.CommandPath()+" "+usual]; other != "" {
+	if other := guessedCommands[cmd.CommandPath()+" "+usual]; other != "" {
 		return other
 	}
 	var names []string

@@ -56,15 +56,15 @@ func Env(flag string) string {
 // Setting returns the name under which a flag is looked up in the environment and in configuration files. This is the
 // flag's own name unless [Rename] has changed it.
 func Setting(f *pflag.Flag) string {
-	if name := f.Annotations[renamed]; len(name) > 0 {
+	if name := f.Annotations[settingKey]; len(name) > 0 {
 		return name[0]
 	}
 	return f.Name
 }
 
-// renamed is the key of the flag annotation in which Rename stores a flag's name for the environment and configuration
-// files.
-const renamed = "lockstep-setting"
+// settingKey is the key of the flag annotation in which Rename stores a flag's name for the environment and
+// configuration files.
+const settingKey = "lockstep-setting"
 
 // Rename gives a flag a different name in the environment and in configuration files. Use it when another command has a
 // flag with the same name but a different meaning, because all commands share the variables and files.
@@ -74,7 +74,7 @@ func Rename(f *pflag.Flag, name string) {
 	if f.Annotations == nil {
 		f.Annotations = map[string][]string{}
 	}
-	f.Annotations[renamed] = []string{name}
+	f.Annotations[settingKey] = []string{name}
 }
 
 // Alias adds a hidden alias, so that a flag's former name keeps working on the command line, in the environment and in
@@ -115,7 +115,7 @@ func AliasOf(f *pflag.Flag) string {
 // configuration file. It reports all problems at once.
 func apply(root, cmd *cobra.Command, lookup func(string) (string, bool)) error {
 	var errs []error
-	cmd.Flags().Visit(func(f *pflag.Flag) { note(f, Origin{Source: CommandLine, Name: "--" + f.Name}) })
+	cmd.Flags().Visit(func(f *pflag.Flag) { recordOrigin(f, Origin{Source: CommandLine, Name: "--" + f.Name}) })
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		if isSet(f) || f.Name == "help" {
 			return
@@ -125,7 +125,7 @@ func apply(root, cmd *cobra.Command, lookup func(string) (string, bool)) error {
 			if err := set(cmd.Flags(), f, []string{value}); err != nil {
 				errs = append(errs, fmt.Errorf("environment variable %s=%q: %w", Env(name), value, err))
 			}
-			note(f, Origin{Source: Environment, Name: Env(name)})
+			recordOrigin(f, Origin{Source: Environment, Name: Env(name)})
 		} else if value, ok := lookup(Env(f.Name)); ok {
 			setIfFits(cmd.Flags(), f, []string{value}, Origin{Source: Environment, Name: Env(f.Name)})
 		}
@@ -173,7 +173,7 @@ func fromFile(root, cmd *cobra.Command, path string, source []byte) error {
 			if err := set(cmd.Flags(), f, s.values); err != nil {
 				errs = append(errs, fmt.Errorf("%s: %s: %w", s.at, s.key, err))
 			}
-			note(f, s.origin())
+			recordOrigin(f, s.origin())
 		}
 	}
 	return errors.Join(errs...)
@@ -187,7 +187,7 @@ func setIfFits(flags *pflag.FlagSet, f *pflag.Flag, values []string, o Origin) {
 		return
 	}
 	o.Borrowed = true
-	note(f, o)
+	recordOrigin(f, o)
 }
 
 // set assigns values to a flag. A flag that is neither a list nor a map requires exactly one value.

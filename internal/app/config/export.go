@@ -38,15 +38,15 @@ func Values(f *pflag.Flag) []string {
 func Args(f *pflag.Flag) (args []string) {
 	for _, value := range Values(f) {
 		if kind := f.Value.Type(); kind == "stringSlice" || kind == mapType && strings.Count(value, "=") > 1 {
-			value = field(value)
+			value = quoteCSV(value)
 		}
 		args = append(args, "--"+f.Name+"="+value)
 	}
 	return args
 }
 
-// field quotes a list or map item if necessary, because pflag parses such values as CSV.
-func field(item string) string {
+// quoteCSV quotes a list or map item if necessary, because pflag parses such values as CSV.
+func quoteCSV(item string) string {
 	if strings.ContainsAny(item, ",\"\n") {
 		return `"` + strings.ReplaceAll(item, `"`, `""`) + `"`
 	}
@@ -59,7 +59,7 @@ func FileValues(f *pflag.Flag) []string {
 	values := slices.Clone(Values(f))
 	for i := range values {
 		if kind := f.Value.Type(); kind == "stringSlice" && len(values) == 1 || kind == mapType && strings.Count(strings.Join(values, ""), "=") > 1 {
-			values[i] = field(values[i])
+			values[i] = quoteCSV(values[i])
 		}
 	}
 	return values

@@ -32,10 +32,10 @@ type Origin struct {
 // originKey is the key of the flag annotation that stores the flag's Origin.
 const originKey = "lockstep-origin"
 
-// note records where a flag's value came from.
-func note(f *pflag.Flag, o Origin) {
+// recordOrigin records where a flag's value came from.
+func recordOrigin(f *pflag.Flag, o Origin) {
 	if a, ok := f.Value.(alias); ok {
-		note(a.of, o)
+		recordOrigin(a.of, o)
 	}
 	if f.Annotations == nil {
 		f.Annotations = map[string][]string{}

@@ -24,7 +24,7 @@ type transfer struct {
 
 	mu        sync.Mutex // mu guards the fields below.
 	what      string
-	passing   bool // passing is true if the progress line is erased at the end instead of being kept.
+	temporary bool // temporary is true if the progress line is erased at the end instead of being kept.
 	shown     time.Time
 	drawn     bool // drawn is true once any progress has been shown.
 	done, all int64
@@ -41,7 +41,7 @@ func (t *transfer) Of(files int) client.Progress {
 	return func(doing string, done, all int64) {
 		t.mu.Lock()
 		if what := doing + " " + Plural(files, "file"); what != t.what {
-			t.what, t.done, t.passing = what, 0, doing != "sending"
+			t.what, t.done, t.temporary = what, 0, doing != "sending"
 		}
 		t.mu.Unlock()
 		t.Update(done, all)
@@ -95,8 +95,8 @@ func (t *transfer) show() {
 // line, such as a counter's, is erased instead.
 func (t *transfer) End() {
 	switch {
-	case t.all == 0 && t.done == 0 && !(t.passing && t.drawn):
-	case !t.passing:
+	case t.all == 0 && t.done == 0 && !(t.temporary && t.drawn):
+	case !t.temporary:
 		t.show()
 		if t.terminal {
 			fmt.Fprintln(t.out)
@@ -109,7 +109,7 @@ func (t *transfer) End() {
 // NewCounter returns a function that displays how many items have been processed. Call end after the last item.
 func NewCounter(out io.Writer) (show func(doing string, done, total int64), end func()) {
 	t := NewTransfer(out, "")
-	t.counts, t.passing = true, true
+	t.counts, t.temporary = true, true
 	return func(doing string, done, total int64) {
 		if doing == "" {
 			return
@@ -152,7 +152,7 @@ func Downloads(out io.Writer) (d prepare.Downloads, end func()) {
 		if what := "downloading " + path.Base(file); file != current {
 			t.End()
 			t, current = NewTransfer(out, what), file
-			t.passing = total >= 0 && total < 1<<20
+			t.temporary = total >= 0 && total < 1<<20
 		}
 		t.Update(done, max(done, total))
 	}

@@ -15,8 +15,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/client"
 )
 
-// tellAgain is the interval at which a waiting command prints what it is waiting for.
-const tellAgain = 10 * time.Second
+// waitMessageInterval is the interval at which a waiting command prints what it is waiting for.
+const waitMessageInterval = 10 * time.Second
 
 // transferTimeout is the timeout of commands that may have to copy all of a cluster's models. They fail sooner if a
 // transfer stalls.
@@ -34,11 +34,11 @@ func NewCluster() *cobra.Command {
 		Args:  cobra.NoArgs,
 	}
 	cmd.AddCommand(
-		managing("add NAME=HOST:PORT", "Add a coordinator to the running group", `Add a coordinator to the running group. Start it first, with --join, a new --data-dir,
+		adminCommand("add NAME=HOST:PORT", "Add a coordinator to the running group", `Add a coordinator to the running group. Start it first, with --join, a new --data-dir,
 and --peers with the current coordinators and itself.`, 1, addCoordinator),
-		managing("remove NAME", "Remove a coordinator from the running group", `Remove a coordinator from the running group, then stop it. It may be lost already, as
+		adminCommand("remove NAME", "Remove a coordinator from the running group", `Remove a coordinator from the running group, then stop it. It may be lost already, as
 long as a quorum of the others is alive and has all uploads, checkpoints and models.`, 1, removeCoordinator),
-		managing("replace OLD NEW=HOST:PORT", "Replace a coordinator by another", "Add the coordinator NEW to the running group, then remove OLD, which may be lost.", 2,
+		adminCommand("replace OLD NEW=HOST:PORT", "Replace a coordinator by another", "Add the coordinator NEW to the running group, then remove OLD, which may be lost.", 2,
 			func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
 				if err := addCoordinator(ctx, c, out, args[1:]); err != nil {
 					return err
@@ -58,9 +58,9 @@ long as a quorum of the others is alive and has all uploads, checkpoints and mod
 	return cmd
 }
 
-// managing returns an administrative command that connects to the cluster and calls do. It adds the connection flags,
-// and applies transferTimeout to the whole command.
-func managing(use, short, long string, args int, do func(ctx context.Context, c *client.Client, out io.Writer, args []string) error) *cobra.Command {
+// adminCommand returns an administrative command that connects to the cluster and calls do. It adds the connection
+// flags, and applies transferTimeout to the whole command.
+func adminCommand(use, short, long string, args int, do func(ctx context.Context, c *client.Client, out io.Writer, args []string) error) *cobra.Command {
 	var s connect.Session
 	cmd := &cobra.Command{
 		Use: use, Short: short, Long: long, Args: cobra.ExactArgs(args),

@@ -53,7 +53,7 @@ checkpoints that only they had. Ctrl-C ends only the waiting.`,
 // awaitDrained waits until the given workers have finished draining. It returns an error if one of them has failed to
 // upload a checkpoint.
 func awaitDrained(ctx context.Context, c *client.Client, ids []string, info io.Writer) error {
-	for told := time.Now(); ; {
+	for lastPrinted := time.Now(); ; {
 		nodes, err := c.Nodes(ctx)
 		if err != nil {
 			return err
@@ -62,9 +62,9 @@ func awaitDrained(ctx context.Context, c *client.Client, ids []string, info io.W
 		if len(busy) == 0 {
 			return nil
 		}
-		if time.Since(told) >= tellAgain {
-			told = time.Now()
-			if err := tellDraining(ctx, c, busy, info); err != nil {
+		if time.Since(lastPrinted) >= waitMessageInterval {
+			lastPrinted = time.Now()
+			if err := reportDraining(ctx, c, busy, info); err != nil {
 				return err
 			}
 		}
@@ -74,9 +74,9 @@ func awaitDrained(ctx context.Context, c *client.Client, ids []string, info io.W
 	}
 }
 
-// tellDraining prints what each draining worker is still doing. If a worker has failed to upload a checkpoint, it
+// reportDraining prints what each draining worker is still doing. If a worker has failed to upload a checkpoint, it
 // returns the cause as an error.
-func tellDraining(ctx context.Context, c *client.Client, busy []*pb.Worker, info io.Writer) error {
+func reportDraining(ctx context.Context, c *client.Client, busy []*pb.Worker, info io.Writer) error {
 	jobs, _, err := c.JobSummaries(ctx, false)
 	for _, w := range busy {
 		if w.GetJobId() != "" {

@@ -40,7 +40,7 @@ func TestCoordinatorBehind(t *testing.T) {
 	if got := list.String(); !strings.Contains(got, "behind") || !strings.Contains(got, "1.2") || !strings.Contains(got, "c2 takes no part in decisions: it has edition 1") {
 		t.Errorf("lockstep nodes says:\n%s", got)
 	}
-	if got := absent(nodes, 0); got != "coordinator c2 takes no part: it has edition 1" {
+	if got := notReadyReason(nodes, 0); got != "coordinator c2 takes no part: it has edition 1" {
 		t.Errorf("lockstep cluster ready waits for %q", got)
 	}
 }
@@ -58,7 +58,7 @@ func TestListLimits(t *testing.T) {
 		}
 	}
 	for name, want := range map[string]string{"anna": "", "": "", "ana": `did you mean "anna"`, "ben": "ben has no limits of their own"} {
-		if err := limited(users, name); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+		if err := checkHasLimits(users, name); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("remove the limits of %q: %v, want %q", name, err, want)
 		}
 	}
@@ -83,7 +83,7 @@ func TestListJobs(t *testing.T) {
 func TestLimitValues(t *testing.T) {
 	for text, want := range map[string]int32{"0": 0, "16": 16, "none": -1} {
 		var limit *int32
-		if err := (most{&limit}).Set(text); err != nil || *limit != want {
+		if err := (limitFlag{&limit}).Set(text); err != nil || *limit != want {
 			t.Errorf("%s gives %v, %v", text, limit, err)
 		}
 	}

@@ -55,9 +55,9 @@ Above --max-workers jobs shrink, are suspended or wait. A job above --max-jobs o
 	}
 	cliflag.Session(&l.Session, cmd.Flags())
 	f := cmd.Flags()
-	f.Var(most{&l.change.Workers}, "max-workers", "maximum number of workers that train the user's jobs at once; none lifts this limit")
-	f.Var(most{&l.change.Jobs}, "max-jobs", "maximum number of jobs of the user that wait or run; none lifts this limit")
-	f.Var(most{&l.change.Priority}, "max-priority", "highest priority of the user's jobs; none lifts this limit")
+	f.Var(limitFlag{&l.change.Workers}, "max-workers", "maximum number of workers that train the user's jobs at once; none lifts this limit")
+	f.Var(limitFlag{&l.change.Jobs}, "max-jobs", "maximum number of jobs of the user that wait or run; none lifts this limit")
+	f.Var(limitFlag{&l.change.Priority}, "max-priority", "highest priority of the user's jobs; none lifts this limit")
 	f.BoolVar(&l.change.Remove, "remove", false, "forget the limits of the user")
 	cliflag.JSON(cmd, &l.asJSON)
 	return cmd
@@ -75,7 +75,7 @@ func (l *limits) run(cmd *cobra.Command) error {
 			if err != nil {
 				return err
 			}
-			if err := limited(users, l.change.User); err != nil {
+			if err := checkHasLimits(users, l.change.User); err != nil {
 				return usererr.Usage(err)
 			}
 		}
@@ -114,8 +114,8 @@ func warnUnknown(ctx context.Context, c *client.Client, user string, info io.Wri
 	}
 }
 
-// limited returns an error if a user has no limits that could be removed.
-func limited(users []*pb.UserLimit, name string) error {
+// checkHasLimits returns an error if a user has no limits that could be removed.
+func checkHasLimits(users []*pb.UserLimit, name string) error {
 	var names []string
 	for _, u := range users {
 		if u.Workers == nil && u.Jobs == nil && u.Priority == nil {
@@ -132,14 +132,14 @@ func limited(users []*pb.UserLimit, name string) error {
 	return fmt.Errorf("%s has no limits of their own%s", name, suggest.DidYouMean(name, names))
 }
 
-// most is a flag value for an optional limit. The limit stays nil unless the flag is given.
-type most struct{ limit **int32 }
+// limitFlag is a flag value for an optional limit. The limit stays nil unless the flag is given.
+type limitFlag struct{ limit **int32 }
 
-func (most) Type() string   { return "N" }
-func (most) String() string { return "" }
+func (limitFlag) Type() string   { return "N" }
+func (limitFlag) String() string { return "" }
 
 // Set implements pflag.Value.
-func (m most) Set(text string) error {
+func (m limitFlag) Set(text string) error {
 	n, err := strconv.ParseInt(text, 10, 32)
 	switch {
 	case text == "none":
@@ -171,7 +171,7 @@ func listLimits(out io.Writer, users []*pb.UserLimit, only string) error {
 				rows = append(rows, []string{"(all others)", upTo(u.Workers), upTo(u.Jobs), upTo(u.Priority)})
 			}
 		case only == "" || u.GetUser() == only:
-			rows = append(rows, []string{u.GetUser(), of(u.GetWorkersNow(), u.Workers, others.Workers), of(u.GetJobsNow(), u.Jobs, others.Jobs), upTo(cmp.Or(u.Priority, others.Priority))})
+			rows = append(rows, []string{u.GetUser(), usageText(u.GetWorkersNow(), u.Workers, others.Workers), usageText(u.GetJobsNow(), u.Jobs, others.Jobs), upTo(cmp.Or(u.Priority, others.Priority))})
 		}
 	}
 	return display.Table(out, rows)
@@ -184,8 +184,8 @@ func upTo(limit *int32) string {
 	return fmt.Sprint("up to ", *limit)
 }
 
-// of formats a user's current usage together with the first limit that is set, as in "3 of 8".
-func of(now int32, limits ...*int32) string {
+// usageText formats a user's current usage together with the first limit that is set, as in "3 of 8".
+func usageText(now int32, limits ...*int32) string {
 	for _, limit := range limits {
 		if limit != nil {
 			return fmt.Sprintf("%d of %d", now, *limit)

@@ -108,7 +108,7 @@ func listNodes(out io.Writer, nodes *pb.NodesResponse) error {
 			return err
 		}
 	}
-	return renew(out, nodes)
+	return warnOfExpiry(out, nodes)
 }
 
 // lostModels returns a message about the jobs whose model is missing from every coordinator. It returns "" if there are
@@ -121,8 +121,8 @@ func lostModels(nodes *pb.NodesResponse) string {
 		": start the workers that had it, bring it back with `lockstep cluster restore`, or give it up with `lockstep delete`"
 }
 
-// renew prints a reminder for each node whose certificate expires soon.
-func renew(out io.Writer, nodes *pb.NodesResponse) error {
+// warnOfExpiry prints a reminder for each node whose certificate expires soon.
+func warnOfExpiry(out io.Writer, nodes *pb.NodesResponse) error {
 	type certified interface {
 		GetId() string
 		GetCertificateEnds() *timestamppb.Timestamp

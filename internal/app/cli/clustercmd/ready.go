@@ -23,9 +23,9 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// steady is how long all expected nodes must stay alive before the cluster counts as ready. It is longer than the time
-// for which a worker that has just been stopped still appears alive.
-const steady = 1500 * time.Millisecond
+// readyDelay is how long all expected nodes must stay alive before the cluster counts as ready. It is longer than the
+// time for which a worker that has just been stopped still appears alive.
+const readyDelay = 1500 * time.Millisecond
 
 func newReady() *cobra.Command {
 	var s connect.Session
@@ -54,13 +54,13 @@ A model that no coordinator has gets a warning, and delays nothing.`,
 	return cmd
 }
 
-// awaitReady waits until all coordinators and enough workers have been alive for the duration steady. During that time,
-// each coordinator must have had a copy of all stored files at least once. Once is enough, because files that are
+// awaitReady waits until all coordinators and enough workers have been alive for the duration readyDelay. During that
+// time, each coordinator must have had a copy of all stored files at least once. Once is enough, because files that are
 // committed later are already stored on a quorum.
 func awaitReady(ctx context.Context, list func(context.Context) (*pb.NodesResponse, error), workers int, info io.Writer) error {
 	ctx, cancel := progress.WithStallTimeout(ctx, manageTimeout)
 	defer cancel()
-	since, told, missing := time.Now(), time.Time{}, ""
+	since, lastPrinted, missing := time.Now(), time.Time{}, ""
 	complete, last := map[string]bool{}, map[string]*pb.Backlog{}
 	for ctx.Err() == nil {
 		nodes, err := list(ctx)
@@ -69,7 +69,7 @@ func awaitReady(ctx context.Context, list func(context.Context) (*pb.NodesRespon
 		} else if err != nil {
 			return err
 		}
-		if missing = absent(nodes, workers); missing != "" {
+		if missing = notReadyReason(nodes, workers); missing != "" {
 			since = time.Now()
 			clear(complete)
 		}
@@ -85,12 +85,12 @@ func awaitReady(ctx context.Context, list func(context.Context) (*pb.NodesRespon
 				progress.Advance(ctx)
 			}
 		}
-		if missing == "" && time.Since(since) >= steady {
-			remark(info, nodes)
+		if missing == "" && time.Since(since) >= readyDelay {
+			printReadyNotes(info, nodes)
 			return nil
 		}
-		if missing != "" && time.Since(told) >= tellAgain {
-			told = time.Now()
+		if missing != "" && time.Since(lastPrinted) >= waitMessageInterval {
+			lastPrinted = time.Now()
 			fmt.Fprintln(info, "waiting:", missing)
 		}
 		_ = ctxtime.Sleep(ctx, 200*time.Millisecond) // Ignore the error, because the loop condition checks the context.
@@ -101,8 +101,8 @@ func awaitReady(ctx context.Context, list func(context.Context) (*pb.NodesRespon
 	return fmt.Errorf("not ready after %s: %s", manageTimeout, cmp.Or(missing, "no leader answers"))
 }
 
-// remark prints the problems that waiting would not solve, and the state of an upgrade in progress.
-func remark(info io.Writer, nodes *pb.NodesResponse) {
+// printReadyNotes prints the problems that waiting would not solve, and the state of an upgrade in progress.
+func printReadyNotes(info io.Writer, nodes *pb.NodesResponse) {
 	if lost := lostModels(nodes); lost != "" {
 		fmt.Fprintln(info, "lockstep: warning:", lost)
 	}
@@ -135,9 +135,9 @@ func backlog(c *pb.Coordinator) string {
 		blobstore.Bytes(b.GetBytes()), strings.Join(b.GetNames(), ", "), b.GetProblem()), ": ")
 }
 
-// absent describes why the cluster is not ready, such as a dead coordinator or too few workers. It returns "" if
-// nothing is missing.
-func absent(nodes *pb.NodesResponse, workers int) string {
+// notReadyReason describes why the cluster is not ready, such as a dead coordinator or too few workers. It returns ""
+// if nothing is missing.
+func notReadyReason(nodes *pb.NodesResponse, workers int) string {
 	var lost []string
 	for _, n := range nodes.GetCoordinators() {
 		switch {

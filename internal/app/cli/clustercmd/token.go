@@ -35,7 +35,7 @@ func NewToken() *cobra.Command {
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 		Args:  cobra.NoArgs,
 	}
-	cmd.AddCommand(newTokenCreate(), newTokenList(), managing("revoke ID", "Revoke a token", `Revoke a token, so that nobody else can join with it. Those who have joined stay,
+	cmd.AddCommand(newTokenCreate(), newTokenList(), adminCommand("revoke ID", "Revoke a token", `Revoke a token, so that nobody else can join with it. Those who have joined stay,
 until 'lockstep cluster revoke' revokes their certificates.`, 1, revokeToken))
 	return cmd
 }

@@ -66,7 +66,7 @@ func WriteTrace(ctx context.Context, c *client.Client, j *pb.Job, path string, w
 	if len(j.GetMembers()) == 0 {
 		return fmt.Errorf("job %s has not trained yet", j.GetId())
 	}
-	var workers []traced
+	var workers []workerTrace
 	var errs []error
 	for rank, m := range j.GetMembers() {
 		answer, err := c.Trace(ctx, j.GetId(), m.GetWorkerId())
@@ -74,7 +74,7 @@ func WriteTrace(ctx context.Context, c *client.Client, j *pb.Job, path string, w
 			errs = append(errs, err)
 			continue
 		}
-		workers = append(workers, traced{rank, m.GetWorkerId(), answer})
+		workers = append(workers, workerTrace{rank, m.GetWorkerId(), answer})
 	}
 	if len(workers) == 0 {
 		return errors.Join(errs...)
@@ -104,19 +104,19 @@ type traceEvent struct {
 	Args     map[string]any `json:"args"`
 }
 
-// traced is the timeline of one worker.
-type traced struct {
+// workerTrace is the timeline of one worker.
+type workerTrace struct {
 	rank   int
 	worker string
 	*pb.TraceResponse
 }
 
 // at returns the wall-clock time at which a span began.
-func (w traced) at(s *pb.Span) time.Time {
+func (w workerTrace) at(s *pb.Span) time.Time {
 	return w.GetClockStart().AsTime().Add(time.Duration(s.GetBeginNanos()))
 }
 
-func traceOf(workers []traced) trace {
+func traceOf(workers []workerTrace) trace {
 	var first time.Time
 	for _, w := range workers {
 		for _, s := range w.GetSpans() {
@@ -138,7 +138,7 @@ const (
 	ringThread = 2
 )
 
-func (t *trace) add(w traced, first time.Time) {
+func (t *trace) add(w workerTrace, first time.Time) {
 	process := w.rank + 1
 	name := func(kind string, thread int, key string, value any) {
 		t.Events = append(t.Events, traceEvent{Name: kind, Phase: "M", Process: process, Thread: thread, Args: map[string]any{key: value}})

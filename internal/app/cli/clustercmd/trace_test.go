@@ -12,7 +12,7 @@ import (
 )
 
 func TestTrace(t *testing.T) {
-	got, err := json.Marshal(traceOf([]traced{{1, "w2", &pb.TraceResponse{ClockStart: timestamppb.New(time.Unix(100, 0)), Spans: []*pb.Span{
+	got, err := json.Marshal(traceOf([]workerTrace{{1, "w2", &pb.TraceResponse{ClockStart: timestamppb.New(time.Unix(100, 0)), Spans: []*pb.Span{
 		{Phase: "forward", Step: 7, BeginNanos: 1500, Nanos: 2250},
 		{Phase: "ring", Step: 7, BeginNanos: 2000, Nanos: 1000},
 	}}}}))

@@ -44,7 +44,7 @@ the port in an address.`
 
 // NewUp returns the `lockstep up` command.
 func NewUp(r job.Reader) *cobra.Command {
-	u := &sharedUp{config: localcluster.Config{DataCache: r.Decoding.Cache}}
+	u := &upCommand{config: localcluster.Config{DataCache: r.Decoding.Cache}}
 	cmd := &cobra.Command{
 		Use:   "up",
 		Short: "Run a cluster on this machine; with --listen, others can join",
@@ -75,7 +75,7 @@ func NewUp(r job.Reader) *cobra.Command {
 	return cmd
 }
 
-func (u *sharedUp) addFlags(cmd *cobra.Command) {
+func (u *upCommand) addFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	cliflag.LocalCluster(f, &u.config, 1, 2)
 	f.IntVar(&u.config.Port, "port", connect.BasePort, "port of the first coordinator; 0 picks free ports")
@@ -100,13 +100,13 @@ func (u *sharedUp) addFlags(cmd *cobra.Command) {
 
 // listens reports whether the user has set --listen, which lets other machines join. A listen setting that was intended
 // for the coordinator or worker command does not count.
-func (u *sharedUp) listens() bool {
+func (u *upCommand) listens() bool {
 	f := u.settings.flags.Lookup("listen")
 	return f.Changed && !config.OriginOf(f).Borrowed
 }
 
 // configure fills in and validates the configuration of the local coordinator and worker processes.
-func (u *sharedUp) configure(listens bool) (err error) {
+func (u *upCommand) configure(listens bool) (err error) {
 	if u.settings.flags.Changed("data-cache") {
 		u.config.DataCache = u.settings.value("data-cache")
 	}
@@ -122,7 +122,7 @@ func (u *sharedUp) configure(listens bool) (err error) {
 }
 
 // runPlain runs a cluster without TLS, on loopback.
-func (u *sharedUp) runPlain(cmd *cobra.Command) (err error) {
+func (u *upCommand) runPlain(cmd *cobra.Command) (err error) {
 	if err := errors.Join(u.settings.check(false, u.info), u.configure(false)); err != nil {
 		return usererr.Usage(err)
 	}
@@ -133,7 +133,7 @@ func (u *sharedUp) runPlain(cmd *cobra.Command) (err error) {
 		}
 		defer lock.Close()
 		// Refuse to start a TLS cluster without TLS, because every user of this machine would become its administrator.
-		if exists(dir, memberName) {
+		if exists(dir, memberFileName) {
 			return usererr.Usage(fmt.Errorf("%s has a cluster with TLS: start it with --listen HOST:PORT, as before, or give another --dir", dir))
 		}
 	}

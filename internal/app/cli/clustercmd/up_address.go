@@ -14,11 +14,11 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
-// workerPort is the offset of the first worker's port from the coordinator's port.
-const workerPort = 100
+// workerPortOffset is the offset of the first worker's port from the coordinator's port.
+const workerPortOffset = 100
 
 // findAddresses validates --listen, and derives the coordinator's local and advertised addresses from it.
-func (u *sharedUp) findAddresses(ctx context.Context) error {
+func (u *upCommand) findAddresses(ctx context.Context) error {
 	u.listen = address.WithPort(u.listen, strconv.Itoa(connect.BasePort))
 	host, port, err := net.SplitHostPort(u.listen)
 	if n, _ := strconv.ParseUint(port, 10, 16); err != nil || n == 0 {
@@ -47,7 +47,7 @@ func (u *sharedUp) findAddresses(ctx context.Context) error {
 }
 
 // ownHost chooses one of this machine's IP addresses for a coordinator that listens on all interfaces.
-func (u *sharedUp) ownHost(ctx context.Context) (string, error) {
+func (u *upCommand) ownHost(ctx context.Context) (string, error) {
 	ip, warning := address.Own()
 	switch u.chosen = u.advertise == ""; {
 	case u.join != "":
@@ -64,7 +64,7 @@ func (u *sharedUp) ownHost(ctx context.Context) (string, error) {
 // keepAddress keeps advertising the address under which the cluster already knows this coordinator, as long as this
 // machine still has that address. It only overrides an address that was chosen automatically, which the other nodes
 // might not be able to reach.
-func (u *sharedUp) keepAddress(m member) {
+func (u *upCommand) keepAddress(m member) {
 	known := m.address(u.config.Dir)
 	_, port, _ := net.SplitHostPort(u.listen)
 	if _, knownPort, _ := net.SplitHostPort(known); u.chosen && knownPort == port && address.IsOwn(known) {
@@ -73,7 +73,7 @@ func (u *sharedUp) keepAddress(m member) {
 }
 
 // hosts returns the hosts on which the coordinator listens, which its certificate must cover.
-func (u *sharedUp) hosts() (all []string) {
+func (u *upCommand) hosts() (all []string) {
 	if host, _, _ := net.SplitHostPort(u.listen); !join.Unspecified(host) {
 		return []string{host}
 	}
@@ -85,11 +85,11 @@ func (u *sharedUp) hosts() (all []string) {
 
 // workerAddress returns the listen address of the worker with index i. If the worker's default port is in use, it
 // returns port 0, which picks a free port.
-func (u *sharedUp) workerAddress(i int) string {
+func (u *upCommand) workerAddress(i int) string {
 	if given := u.settings.value("worker-listen"); given != "" {
 		return nthPort(given, i)
 	}
-	usual := nthPort(u.listen, workerPort+i)
+	usual := nthPort(u.listen, workerPortOffset+i)
 	if l, err := net.Listen("tcp", usual); err != nil || l.Close() != nil {
 		host, _, _ := net.SplitHostPort(u.listen)
 		return net.JoinHostPort(host, "0")

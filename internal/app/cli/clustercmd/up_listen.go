@@ -27,14 +27,14 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// sharedUp holds the state of `lockstep up`. With --listen, the command runs one coordinator and some workers on this
+// upCommand holds the state of `lockstep up`. With --listen, the command runs one coordinator and some workers on this
 // machine, in a cluster that other machines can join. The cluster's directory then contains:
 //
 //	authority/   the certificate authority (ca.pem and ca-key.pem), unless --authority points elsewhere
 //	admin/       the identity of the user admin, which is reissued at each start
 //	member.json  the coordinator's name and peers; see the type member
 //	c1/, w1/, …  the data directories of the processes, whose logs are in logs/
-type sharedUp struct {
+type upCommand struct {
 	listen, advertise, authority, join string
 	// local is the address at which processes on this machine reach the coordinator. The advertised address may be a
 	// forwarded port that is not reachable from here.
@@ -48,7 +48,7 @@ type sharedUp struct {
 }
 
 // run runs the coordinator and the workers until the command is interrupted or the coordinator keeps failing.
-func (u *sharedUp) run(cmd *cobra.Command) error {
+func (u *upCommand) run(cmd *cobra.Command) error {
 	if err := u.complete(cmd); err != nil {
 		return usererr.Usage(err)
 	}
@@ -75,7 +75,7 @@ func (u *sharedUp) run(cmd *cobra.Command) error {
 }
 
 // runAs starts the given coordinator and the workers, and supervises them. It stops the processes before it returns.
-func (u *sharedUp) runAs(cmd *cobra.Command, m member) (err error) {
+func (u *upCommand) runAs(cmd *cobra.Command, m member) (err error) {
 	token, err := u.standingToken(m)
 	if err != nil {
 		return usererr.Usage(err)
@@ -120,7 +120,7 @@ func unlessExit(ctx context.Context, cluster *localcluster.Cluster, start func(c
 }
 
 // complete checks the flags, and fills in their defaults.
-func (u *sharedUp) complete(cmd *cobra.Command) error {
+func (u *upCommand) complete(cmd *cobra.Command) error {
 	const single = "--listen runs one coordinator, on its own port; start others on their machines with --join"
 	flags := cmd.Flags()
 	err := errors.Join(u.settings.check(true, u.info), config.Refuse(flags.Lookup("port"), single, u.info))
@@ -152,7 +152,7 @@ func (u *sharedUp) complete(cmd *cobra.Command) error {
 
 // admin issues a certificate for the user admin into dir, and returns a session that uses it. If clusterID is empty,
 // the certificate is not tied to a particular cluster.
-func (u *sharedUp) admin(dir, authority, clusterID string, coordinators []string, aliases ...string) (*connect.Session, error) {
+func (u *upCommand) admin(dir, authority, clusterID string, coordinators []string, aliases ...string) (*connect.Session, error) {
 	id, err := join.Issue(dir, authority, secure.Subject{Name: secure.Admin.String(), Role: secure.Admin, Cluster: clusterID}, coordinators, time.Now(), aliases...)
 	if machine.KindOf(err) == machine.DiskFull {
 		// The disk is full, so reuse the previous identity. If there is none, keep the original error, which is more
@@ -169,7 +169,7 @@ func (u *sharedUp) admin(dir, authority, clusterID string, coordinators []string
 
 // start completes the startup once the coordinator process is running. It waits until the coordinator is part of its
 // group, starts the workers, and prints how other machines can join.
-func (u *sharedUp) start(ctx context.Context, out io.Writer, cluster *localcluster.Cluster, m member, admin *connect.Session) error {
+func (u *upCommand) start(ctx context.Context, out io.Writer, cluster *localcluster.Cluster, m member, admin *connect.Session) error {
 	if err := u.enterGroup(ctx, &m, *admin); err != nil {
 		return err
 	}
@@ -190,7 +190,7 @@ func (u *sharedUp) start(ctx context.Context, out io.Writer, cluster *localclust
 		m.Cluster = nodes.ClusterId
 		_ = u.save(m) // Ignore the error, because the next start saves the file again.
 		listProcesses(out, cluster)
-		usage := u.usage(u.remember(m, nodes))
+		usage := u.usage(u.saveAdmin(m, nodes))
 		if u.unattended {
 			fmt.Fprintf(out, "ready at %s; `lockstep token create` lets machines and users join\n", u.advertise)
 			return nil
@@ -209,14 +209,14 @@ var errStarting = errors.New("the workers of this machine have not connected; th
 
 // await retries an operation for as long as the cluster is unreachable or the local workers are still starting. There
 // is no timeout, because coordinators on other machines may come back at any time.
-func (u *sharedUp) await(ctx context.Context, try func() error) error {
-	for told := time.Now(); ; {
+func (u *upCommand) await(ctx context.Context, try func() error) error {
+	for lastPrinted := time.Now(); ; {
 		err := try()
 		if !errors.Is(err, client.ErrUnreachable) && !errors.Is(err, errStarting) {
 			return err
 		}
-		if time.Since(told) >= tellAgain {
-			told = time.Now()
+		if time.Since(lastPrinted) >= waitMessageInterval {
+			lastPrinted = time.Now()
 			fmt.Fprintln(u.info, "waiting:", err)
 		}
 		if err := ctxtime.Sleep(ctx, 50*time.Millisecond); err != nil {
@@ -239,20 +239,20 @@ func workersAlive(cluster *localcluster.Cluster, nodes *pb.NodesResponse) error 
 	return nil
 }
 
-// remember stores an admin identity in the user's home directory, so that later commands use this cluster by default.
-func (u *sharedUp) remember(m member, nodes *pb.NodesResponse) error {
+// saveAdmin stores an admin identity in the user's home directory, so that later commands use this cluster by default.
+func (u *upCommand) saveAdmin(m member, nodes *pb.NodesResponse) error {
 	h, err := home.Open()
 	if err != nil {
 		return err
 	}
-	return u.rememberIn(h, m, nodes)
+	return u.saveAdminIn(h, m, nodes)
 }
 
-// rememberIn stores an admin identity for this cluster in the given home directory.
+// saveAdminIn stores an admin identity for this cluster in the given home directory.
 //
 // It refuses to overwrite two kinds of identity. One was obtained with a token, so the user might not be able to get it
 // again. The other belongs to a cluster on another machine that shares the home directory.
-func (u *sharedUp) rememberIn(h home.Home, m member, nodes *pb.NodesResponse) error {
+func (u *upCommand) saveAdminIn(h home.Home, m member, nodes *pb.NodesResponse) error {
 	authority, err := secure.OpenAuthority(m.Authority)
 	if err != nil {
 		return err
@@ -277,11 +277,11 @@ func (u *sharedUp) rememberIn(h home.Home, m member, nodes *pb.NodesResponse) er
 
 // usage returns instructions for using the cluster. The argument is the error from storing the admin identity in the
 // user's home directory. If that failed, the instructions include the connection flags.
-func (u *sharedUp) usage(remembered error) string {
+func (u *upCommand) usage(saveErr error) string {
 	text := "Commands on this machine use the cluster as admin; in another terminal:\n  lockstep example digits               # writes examples/digits\n  lockstep submit examples/digits/job.yaml --watch"
-	if remembered != nil {
+	if saveErr != nil {
 		admin := join.Files(filepath.Join(u.config.Dir, "admin"), secure.Config{})
-		text = fmt.Sprintf("Commands do not use this cluster by default (%v). Give them:\n  -c %s --tls-ca %s --tls-cert %s --tls-key %s", remembered, u.local, admin.CA, admin.Cert, admin.Key)
+		text = fmt.Sprintf("Commands do not use this cluster by default (%v). Give them:\n  -c %s --tls-ca %s --tls-cert %s --tls-key %s", saveErr, u.local, admin.CA, admin.Cert, admin.Key)
 	}
 	return text + "\n  lockstep token create --user NAME     # lets another user join\n  lockstep ui -c joined                 # serves the web UI\n"
 }

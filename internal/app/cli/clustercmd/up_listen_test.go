@@ -17,8 +17,8 @@ func TestListenRefusesOtherGroups(t *testing.T) {
 		if err := os.Mkdir(filepath.Join(dir, c.coordinator), 0o700); err != nil {
 			t.Fatal(err)
 		}
-		u := sharedUp{join: c.join, config: localcluster.Config{Dir: dir}}
-		if _, err := u.member(t.Context()); err == nil || !strings.Contains(err.Error(), c.want) || exists(dir, memberName) {
+		u := upCommand{join: c.join, config: localcluster.Config{Dir: dir}}
+		if _, err := u.member(t.Context()); err == nil || !strings.Contains(err.Error(), c.want) || exists(dir, memberFileName) {
 			t.Errorf("%+v: %v", c, err)
 		}
 	}
@@ -26,7 +26,7 @@ func TestListenRefusesOtherGroups(t *testing.T) {
 
 // A new authority would lock out all members, and a mistyped one must not be remembered.
 func TestClusterNeedsItsOwnAuthority(t *testing.T) {
-	u := sharedUp{authority: filepath.Join(t.TempDir(), "typo"), config: localcluster.Config{Dir: t.TempDir()}}
+	u := upCommand{authority: filepath.Join(t.TempDir(), "typo"), config: localcluster.Config{Dir: t.TempDir()}}
 	if err := u.save(member{ID: "c1", Authority: "right"}); err != nil {
 		t.Fatal(err)
 	}
@@ -42,7 +42,7 @@ func TestListenRefusesANameOfLoopback(t *testing.T) {
 	if err != nil || l.Close() != nil {
 		t.Fatal(err)
 	}
-	u := sharedUp{listen: strings.Replace(l.Addr().String(), "127.0.0.1", "Localhost", 1)}
+	u := upCommand{listen: strings.Replace(l.Addr().String(), "127.0.0.1", "Localhost", 1)}
 	if err := u.findAddresses(t.Context()); err == nil || !strings.Contains(err.Error(), "--advertise "+u.listen) {
 		t.Error(err)
 	}

@@ -26,9 +26,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/client"
 )
 
-// memberName is the name of the file that stores the coordinator's membership. Only directories created by `lockstep up
-// --listen` have this file.
-const memberName = "member.json"
+// memberFileName is the name of the file that stores the coordinator's membership. Only directories created by
+// `lockstep up --listen` have this file.
+const memberFileName = "member.json"
 
 // claimWait is how long a new cluster waits before it is declared ready, if its certificate authority already existed.
 // An earlier group of coordinators may still have a member at this address. That group contacts the new coordinator
@@ -61,9 +61,9 @@ func (m member) args() []string {
 	return args
 }
 
-func (u *sharedUp) memberFile() string { return filepath.Join(u.config.Dir, memberName) }
+func (u *upCommand) memberFile() string { return filepath.Join(u.config.Dir, memberFileName) }
 
-func (u *sharedUp) save(m member) error {
+func (u *upCommand) save(m member) error {
 	text, err := json.Marshal(m)
 	// Do not rewrite an unchanged file, so that a restart works even if the disk is full.
 	if old, _ := os.ReadFile(u.memberFile()); err != nil || bytes.Equal(old, text) {
@@ -74,7 +74,7 @@ func (u *sharedUp) save(m member) error {
 
 // readMember reads the membership file in a cluster's directory. It returns the zero value if the file does not exist.
 func readMember(dir string) (m member, err error) {
-	path := filepath.Join(dir, memberName)
+	path := filepath.Join(dir, memberFileName)
 	text, err := os.ReadFile(path)
 	if err == nil {
 		err = json.Unmarshal(text, &m)
@@ -97,7 +97,7 @@ func (m member) address(dir string) string {
 
 // member loads or creates the membership of this machine's coordinator, and saves it. A new coordinator bootstraps a
 // cluster or, with --join, prepares to join an existing one.
-func (u *sharedUp) member(ctx context.Context) (m member, err error) {
+func (u *upCommand) member(ctx context.Context) (m member, err error) {
 	if m, err = readMember(u.config.Dir); err != nil {
 		return m, err
 	}
@@ -148,7 +148,7 @@ func (u *sharedUp) member(ctx context.Context) (m member, err error) {
 
 // startAfresh lets a coordinator that has lost its data rejoin as a new member, and reports whether that is possible.
 // It requires that the group answers and no longer has a member at this address.
-func (u *sharedUp) startAfresh(ctx context.Context, m *member) bool {
+func (u *upCommand) startAfresh(ctx context.Context, m *member) bool {
 	next := member{Authority: m.Authority}
 	if u.findGroup(ctx, &next, u.joinAt()) != nil {
 		return false
@@ -157,11 +157,11 @@ func (u *sharedUp) startAfresh(ctx context.Context, m *member) bool {
 	return true
 }
 
-func (u *sharedUp) joinAt() []string { return strings.Split(u.join, ",") }
+func (u *upCommand) joinAt() []string { return strings.Split(u.join, ",") }
 
 // findGroup prepares a coordinator to join the cluster at the given addresses. It records the cluster's coordinators as
 // the member's peers, and gives the member the next free name, such as c4.
-func (u *sharedUp) findGroup(ctx context.Context, m *member, at []string) error {
+func (u *upCommand) findGroup(ctx context.Context, m *member, at []string) error {
 	admin, err := u.admin(filepath.Join(u.config.Dir, "admin"), m.Authority, "", at)
 	if errors.Is(err, fs.ErrNotExist) {
 		return usererr.Usage(fmt.Errorf("a coordinator needs the key of the cluster's authority: copy the directory authority of any coordinator "+
@@ -202,7 +202,7 @@ func (u *sharedUp) findGroup(ctx context.Context, m *member, at []string) error 
 
 // awaitClaims waits for claimWait, which gives an existing group time to contact a coordinator that has taken its
 // member's address. The wait begins only when the new cluster has a leader, so that a slow start does not shorten it.
-func (u *sharedUp) awaitClaims(ctx context.Context, m member, admin connect.Session) error {
+func (u *upCommand) awaitClaims(ctx context.Context, m member, admin connect.Session) error {
 	return admin.Talk(ctx, func(ctx context.Context, c *client.Client) error {
 		if err := u.await(ctx, func() error { _, err := c.Nodes(ctx); return err }); err != nil {
 			return err
@@ -215,7 +215,7 @@ func (u *sharedUp) awaitClaims(ctx context.Context, m member, admin connect.Sess
 }
 
 // others returns the addresses of the member's peers, without this coordinator's own address.
-func (u *sharedUp) others(m member) []string {
+func (u *upCommand) others(m member) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Values(m.Peers)), func(a string) bool { return a == u.advertise })
 }
 
@@ -225,7 +225,7 @@ var errNameTaken = errors.New("another coordinator has this name")
 
 // add asks the group to add this machine's coordinator. It returns errNameTaken if a coordinator at another address has
 // the same name.
-func (u *sharedUp) add(ctx context.Context, c *client.Client, id string) error {
+func (u *upCommand) add(ctx context.Context, c *client.Client, id string) error {
 	err := c.AddCoordinator(ctx, id, u.advertise)
 	if refusal, ok := errors.AsType[*client.Error](err); ok && refusal.Code == codes.FailedPrecondition {
 		nodes, _ := c.Nodes(ctx) // If this call fails, we just return the original refusal.
@@ -240,7 +240,7 @@ func (u *sharedUp) add(ctx context.Context, c *client.Client, id string) error {
 
 // rename gives the next free name to a coordinator that the group has never added, and deletes the data directory of
 // its old name.
-func (u *sharedUp) rename(ctx context.Context, m *member) error {
+func (u *upCommand) rename(ctx context.Context, m *member) error {
 	if err := os.RemoveAll(filepath.Join(u.config.Dir, m.ID)); err != nil {
 		return err
 	}
@@ -252,7 +252,7 @@ func (u *sharedUp) rename(ctx context.Context, m *member) error {
 
 // enterGroup completes the membership of a new coordinator. A joining coordinator asks the group to add it, and a
 // bootstrapping one waits in case an existing group claims its address. An established member needs neither.
-func (u *sharedUp) enterGroup(ctx context.Context, m *member, admin connect.Session) error {
+func (u *upCommand) enterGroup(ctx context.Context, m *member, admin connect.Session) error {
 	if !m.Waiting {
 		return nil
 	}

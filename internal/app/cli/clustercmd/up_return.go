@@ -25,7 +25,7 @@ import (
 
 // reclaim finds this machine's cluster folder again after the host name has changed. It takes over the folder of a
 // stopped cluster whose coordinator had the address given by --listen.
-func (u *sharedUp) reclaim() error {
+func (u *upCommand) reclaim() error {
 	if u.config.Dir != "" {
 		return nil
 	}
@@ -51,7 +51,7 @@ func (u *sharedUp) reclaim() error {
 // locateGroup updates the saved peer addresses of a coordinator that is restarting. It records the coordinator's own
 // current address. With --join, it also fetches the others' addresses from a running coordinator, which works even
 // without a quorum.
-func (u *sharedUp) locateGroup(ctx context.Context, m *member) error {
+func (u *upCommand) locateGroup(ctx context.Context, m *member) error {
 	if u.join != "" && !m.Waiting {
 		switch peers, err := u.askAddresses(ctx, *m); {
 		case err == nil:
@@ -70,7 +70,7 @@ func (u *sharedUp) locateGroup(ctx context.Context, m *member) error {
 
 // askAddresses returns the addresses of all coordinators in the member's group. It asks each address in --join in turn,
 // until a coordinator of the same group answers.
-func (u *sharedUp) askAddresses(ctx context.Context, m member) (map[string]string, error) {
+func (u *upCommand) askAddresses(ctx context.Context, m member) (map[string]string, error) {
 	options, err := secure.DialOptions(join.Files(join.NodeDir(filepath.Join(u.config.Dir, m.ID)), secure.Config{}))
 	if err != nil {
 		return nil, err

@@ -26,7 +26,7 @@ func TestRenamedMachineRunsTheClusterOfItsAddress(t *testing.T) {
 		t.Setenv("LOCKSTEP_HOME", t.TempDir())
 		h, err := home.Open()
 		_, claimed := home.Home{Dir: h.Dir, Machine: "former"}.Claim(home.Cluster)
-		before := sharedUp{config: localcluster.Config{Dir: filepath.Join(h.Dir, c.folder)}}
+		before := upCommand{config: localcluster.Config{Dir: filepath.Join(h.Dir, c.folder)}}
 		var lock io.Closer
 		if err == nil {
 			lock, err = lockDir(before.config.Dir)
@@ -39,7 +39,7 @@ func TestRenamedMachineRunsTheClusterOfItsAddress(t *testing.T) {
 		} else {
 			lock.Close()
 		}
-		if err := (&sharedUp{listen: c.listen}).reclaim(); err != nil || (h.Find(home.Cluster) == before.config.Dir) != c.want {
+		if err := (&upCommand{listen: c.listen}).reclaim(); err != nil || (h.Find(home.Cluster) == before.config.Dir) != c.want {
 			t.Errorf("%+v: it uses %s: %v", c, h.Find(home.Cluster), err)
 		}
 	}

@@ -22,7 +22,7 @@ import (
 
 // install implements `lockstep up --service`. Steps that can fail because of a user's mistake run in this process,
 // where the user sees the error. The service does the rest.
-func (u *sharedUp) install(cmd *cobra.Command) error {
+func (u *upCommand) install(cmd *cobra.Command) error {
 	if err := u.reclaim(); err != nil {
 		return err
 	}
@@ -37,12 +37,12 @@ func (u *sharedUp) install(cmd *cobra.Command) error {
 	return s.Install(cmd.Context(), func() (err error) {
 		m, err = u.prepare(cmd, s)
 		return err
-	}, func(ctx context.Context) error { return u.greet(ctx, cmd.OutOrStdout(), s, m) })
+	}, func(ctx context.Context) error { return u.awaitService(ctx, cmd.OutOrStdout(), s, m) })
 }
 
 // prepare creates the cluster, or finds the group to join, before the service is installed. It also stores
 // automatically chosen values in the flags, so that the service does not choose different ones.
-func (u *sharedUp) prepare(cmd *cobra.Command, s *service.Service) (m member, err error) {
+func (u *upCommand) prepare(cmd *cobra.Command, s *service.Service) (m member, err error) {
 	if err := u.complete(cmd); err != nil {
 		return m, usererr.Usage(err)
 	}
@@ -95,9 +95,9 @@ func copyAuthority(from, to string) error {
 	return nil
 }
 
-// greet waits until the newly installed service is ready. It then stores an admin identity for the user, and prints the
-// command with which other machines join.
-func (u *sharedUp) greet(ctx context.Context, out io.Writer, s *service.Service, m member) error {
+// awaitService waits until the newly installed service is ready. It then stores an admin identity for the user, and
+// prints the command with which other machines join.
+func (u *upCommand) awaitService(ctx context.Context, out io.Writer, s *service.Service, m member) error {
 	// Use a temporary admin identity, because the one in the cluster's directory belongs to the service.
 	dir, err := os.MkdirTemp("", "lockstep-admin-")
 	if err != nil {
@@ -123,16 +123,16 @@ func (u *sharedUp) greet(ctx context.Context, out io.Writer, s *service.Service,
 		if err != nil {
 			return err
 		}
-		remembered := u.remember(m, nodes)
-		s.ForSudoUser(ctx, func(h home.Home) error { return u.rememberIn(h, m, nodes) })
+		saveErr := u.saveAdmin(m, nodes)
+		s.ForSudoUser(ctx, func(h home.Home) error { return u.saveAdminIn(h, m, nodes) })
 		u.joinLine(out, token)
-		fmt.Fprint(out, u.usage(remembered))
+		fmt.Fprint(out, u.usage(saveErr))
 		return nil
 	})
 }
 
 // workersJoined reports whether all workers of this machine have a certificate.
-func (u *sharedUp) workersJoined() bool {
+func (u *upCommand) workersJoined() bool {
 	for i := range u.config.Workers {
 		// Ignore the error, because the worker may be in the middle of joining.
 		if id, _ := join.Load(join.NodeDir(filepath.Join(u.config.Dir, fmt.Sprintf("w%d", i+1)))); id == nil {

@@ -16,9 +16,9 @@ import (
 )
 
 // checkedUp reads and checks the settings of up. It returns the warnings.
-func checkedUp(t *testing.T, args, file string, env map[string]string) (*sharedUp, string, error) {
+func checkedUp(t *testing.T, args, file string, env map[string]string) (*upCommand, string, error) {
 	t.Helper()
-	u, path, warnings := &sharedUp{}, filepath.Join(t.TempDir(), "up.yaml"), &strings.Builder{}
+	u, path, warnings := &upCommand{}, filepath.Join(t.TempDir(), "up.yaml"), &strings.Builder{}
 	if err := os.WriteFile(path, []byte(file), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -22,11 +22,13 @@ const minValidity = time.Hour
 
 // tokenFile returns the path of the file in which `lockstep up` saves its latest join token. The file is in the
 // coordinator's data directory, because jobs are not allowed to read there.
-func (u *sharedUp) tokenFile(m member) string { return filepath.Join(u.config.Dir, m.ID, "join-token") }
+func (u *upCommand) tokenFile(m member) string {
+	return filepath.Join(u.config.Dir, m.ID, "join-token")
+}
 
 // token returns a join token for workers. It reuses the saved token if that is still valid for long enough, and
 // otherwise creates a new one.
-func (u *sharedUp) token(ctx context.Context, c *client.Client, m member) (v tokenView, err error) {
+func (u *upCommand) token(ctx context.Context, c *client.Client, m member) (v tokenView, err error) {
 	last, _ := join.ReadToken(u.tokenFile(m)) // Ignore the error, because the file does not exist on the first start.
 	err = u.await(ctx, func() error {
 		all, err := c.Tokens(ctx)
@@ -46,7 +48,7 @@ func (u *sharedUp) token(ctx context.Context, c *client.Client, m member) (v tok
 }
 
 // keptToken returns a join token for workers, and saves it so that the next start can reuse it.
-func (u *sharedUp) keptToken(ctx context.Context, c *client.Client, m member) (tokenView, error) {
+func (u *upCommand) keptToken(ctx context.Context, c *client.Client, m member) (tokenView, error) {
 	v, err := u.token(ctx, c, m)
 	if err != nil {
 		return v, err
@@ -57,13 +59,13 @@ func (u *sharedUp) keptToken(ctx context.Context, c *client.Client, m member) (t
 }
 
 // joinLine prints the command with which another machine joins the cluster.
-func (u *sharedUp) joinLine(out io.Writer, token tokenView) {
+func (u *upCommand) joinLine(out io.Writer, token tokenView) {
 	fmt.Fprintf(out, "\nready. To add a machine, run there until %s:\n  lockstep join %s --token %s\n", token.until(), u.advertise, token.Token)
 }
 
 // startWorkers starts the workers of this machine. A worker gets a join token only if it has no usable certificate. A
 // worker whose certificate was revoked is not started.
-func (u *sharedUp) startWorkers(ctx context.Context, c *client.Client, cluster *localcluster.Cluster, m member) error {
+func (u *upCommand) startWorkers(ctx context.Context, c *client.Client, cluster *localcluster.Cluster, m member) error {
 	authority, err := secure.OpenAuthority(m.Authority)
 	if err != nil {
 		return err
@@ -101,7 +103,7 @@ func (u *sharedUp) startWorkers(ctx context.Context, c *client.Client, cluster *
 
 // standingToken returns the environment variable that passes the value of --token to the coordinator. We do not pass it
 // as an argument, because other users of the machine can read a process's arguments.
-func (u *sharedUp) standingToken(m member) ([]string, error) {
+func (u *upCommand) standingToken(m member) ([]string, error) {
 	f := u.settings.flags.Lookup("token")
 	if f.Value.String() == "" {
 		return nil, nil

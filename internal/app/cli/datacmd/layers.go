@@ -80,7 +80,7 @@ func listEntries(out io.Writer, entries []nn.Entry) error {
 		}
 		var fields []string
 		for _, f := range e.Fields {
-			fields = append(fields, f.Name+preset(f))
+			fields = append(fields, f.Name+defaultSuffix(f))
 		}
 		p.Paragraph("  "+e.Name, nameWidth, e.Summary)
 		p.Paragraph("", nameWidth, e.Shapes)
@@ -89,9 +89,9 @@ func listEntries(out io.Writer, entries []nn.Entry) error {
 	return p.Flush()
 }
 
-// preset formats a field's default value as a suffix for its name, such as "=3". It returns "=?" if the field is
+// defaultSuffix formats a field's default value as a suffix for its name, such as "=3". It returns "=?" if the field is
 // required.
-func preset(f nn.Field) string {
+func defaultSuffix(f nn.Field) string {
 	switch {
 	case f.Required:
 		return "=?"

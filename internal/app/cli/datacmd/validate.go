@@ -276,7 +276,7 @@ func printChecked(c *jobfile.Checked, out io.Writer, allLayers bool) error {
 	}
 	v.printNamed(out)
 	if v.Features > 0 {
-		fmt.Fprintln(out, "\n"+keptOf(c, v.Features))
+		fmt.Fprintln(out, "\n"+featureCacheNote(c, v.Features))
 	}
 	if c.Start != nil {
 		fmt.Fprint(out, "\n", strings.Join(c.Start.Lines(), "\n"), "\n")
@@ -343,8 +343,8 @@ func classLine(names []string) string {
 	return line
 }
 
-// keptOf returns a sentence that explains for which records the workers cache the output of frozen layers.
-func keptOf(c *jobfile.Checked, features int) string {
+// featureCacheNote returns a sentence that explains for which records the workers cache the output of frozen layers.
+func featureCacheNote(c *jobfile.Checked, features int) string {
 	records := "for training and test records"
 	if len(c.Spec.Augment) > 0 {
 		records = "only for test records, because training records are augmented"

@@ -23,11 +23,11 @@ type part struct {
 }
 
 // always returns parts that are never dropped from a line, however narrow the terminal is.
-func always(texts ...string) []part { return weighing(0, texts...) }
+func always(texts ...string) []part { return withWeight(0, texts...) }
 
-// weighing returns a part with the given weight for each text. If the line is too long, later parts are dropped before
-// earlier ones of the same weight.
-func weighing(weight int, texts ...string) []part {
+// withWeight returns a part with the given weight for each text. If the line is too long, later parts are dropped
+// before earlier ones of the same weight.
+func withWeight(weight int, texts ...string) []part {
 	parts := make([]part, len(texts))
 	for i, t := range texts {
 		parts[i] = part{t, weight}
@@ -63,7 +63,7 @@ func EpochLine(e *pb.EpochResult, epochs int32, width int) string {
 	if e.GetEpoch() < 0 {
 		parts = always("start")
 	}
-	parts = append(parts, weighing(1, display.MetricTexts("", e.GetTrainMetrics())...)...)
+	parts = append(parts, withWeight(1, display.MetricTexts("", e.GetTrainMetrics())...)...)
 	for _, m := range []struct {
 		on      string
 		loss    *float64
@@ -91,9 +91,9 @@ func newestResult(history []*pb.EpochResult) []part {
 	}
 	switch e := history[len(history)-1]; {
 	case e.ValidationLoss != nil:
-		return append(always("validation "+display.Number(e.GetValidationLoss())), weighing(4, display.MetricTexts("", e.GetValidationMetrics())...)...)
+		return append(always("validation "+display.Number(e.GetValidationLoss())), withWeight(4, display.MetricTexts("", e.GetValidationMetrics())...)...)
 	case e.TestLoss != nil:
-		return append(always("test "+display.Number(e.GetTestLoss())), weighing(4, display.MetricTexts("", e.GetTestMetrics())...)...)
+		return append(always("test "+display.Number(e.GetTestLoss())), withWeight(4, display.MetricTexts("", e.GetTestMetrics())...)...)
 	}
 	return nil
 }
@@ -116,30 +116,30 @@ func (p *progress) status(j *pb.Job, now time.Time, width int) string {
 	}
 
 	epoch := cmp.Or(p.point.GetCursor(), j.GetCursor()).GetEpoch()
-	parts := weighing(ofEpoch, fmt.Sprintf("epoch %d/%d", min(epoch+1, j.GetEpochs()), j.GetEpochs()))
+	parts := withWeight(ofEpoch, fmt.Sprintf("epoch %d/%d", min(epoch+1, j.GetEpochs()), j.GetEpochs()))
 	if runner.RefitSteps(j) > 0 {
-		parts = weighing(ofEpoch, "refit")
+		parts = withWeight(ofEpoch, "refit")
 	}
 	if total > 0 {
 		share = min(step/float64(total), 1)
-		parts = append(parts, weighing(ofSpeed, fmt.Sprintf("%3.0f%%", 100*share))...)
+		parts = append(parts, withWeight(ofSpeed, fmt.Sprintf("%3.0f%%", 100*share))...)
 	}
-	if p.long && int64(step) < total { // Show the number of the step in progress, as we do for the epoch.
-		parts = append(parts, weighing(ofSpeed, fmt.Sprintf("step %d/%d", int64(step)+1, total))...)
+	if p.slowSteps && int64(step) < total { // Show the number of the step in progress, as we do for the epoch.
+		parts = append(parts, withWeight(ofSpeed, fmt.Sprintf("step %d/%d", int64(step)+1, total))...)
 	}
 	if p.point != nil {
 		parts = append(parts, always("train loss "+display.Number(p.point.GetLoss()))...)
 		if result == nil {
-			parts = append(parts, weighing(1, display.MetricTexts("", p.point.GetMetrics())...)...)
+			parts = append(parts, withWeight(1, display.MetricTexts("", p.point.GetMetrics())...)...)
 		}
 	}
 	parts = append(parts, result...)
 	if rate := cmp.Or(p.point.GetRecordsPerSecond(), j.GetRecordsPerSecond()); rate > 0 {
-		parts = append(parts, weighing(ofSpeed, display.Throughput(rate)+" records/s")...)
+		parts = append(parts, withWeight(ofSpeed, display.Throughput(rate)+" records/s")...)
 	}
 	parts = append(parts, p.timeLeft(j, now, total)...)
 	if limit := j.GetFeedLimit(); limit != "" {
-		parts = append(parts, weighing(2, limit)...)
+		parts = append(parts, withWeight(2, limit)...)
 	}
 	if width == 0 || total == 0 {
 		return fit(width, parts)

@@ -40,7 +40,7 @@ type progress struct {
 	repeats    bool          // repeats is true while the job may be recomputing steps, for which no new measurements arrive.
 	epochs     int           // number of epochs seen
 	point      *pb.StepPoint // point is the measurement of the most recent step.
-	long       bool          // long is true if steps are so slow that progress within a step is shown.
+	slowSteps  bool          // slowSteps is true if steps are so slow that progress within a step is shown.
 	bar        bool          // bar is true while a progress bar occupies the current line.
 	drawn      time.Time
 	first      sample // first is the sample from which speed is measured to estimate the remaining time.
@@ -79,8 +79,8 @@ func (p *progress) Update(j *pb.Job, points []*pb.StepPoint) {
 		}
 	}
 	p.changes(j)
-	p.long = p.long || j.GetStepFraction() > 0
-	if running(j) && (p.point != nil || p.long) {
+	p.slowSteps = p.slowSteps || j.GetStepFraction() > 0
+	if running(j) && (p.point != nil || p.slowSteps) {
 		p.draw(j)
 	}
 }
@@ -170,7 +170,7 @@ func running(j *pb.Job) bool { return j.GetState() == pb.JobState_JOB_STATE_RUNN
 // position returns the number of finished steps. If steps are slow, it includes the finished fraction of the current
 // step.
 func (p *progress) position(j *pb.Job) float64 {
-	if !p.long {
+	if !p.slowSteps {
 		return float64(p.point.GetGlobalStep())
 	}
 	return max(float64(p.point.GetGlobalStep()), float64(runner.FinishedSteps(j))+j.GetStepFraction())

@@ -10,7 +10,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-const maxSquare = 12 // maxSquare is the maximum number of classes for which the confusion matrix is printed.
+// maxConfusionClasses is the maximum number of classes for which the confusion matrix is printed.
+const maxConfusionClasses = 12
 
 // classView holds the evaluation metrics of one class.
 type classView struct {
@@ -51,7 +52,7 @@ func viewConfusion(c *nn.Confusion) [][]jobjson.Number {
 }
 
 // printClasses prints each class's precision, recall and F1, followed by the confusion matrix. It prints nothing for
-// more than display.MaxListed classes, and omits the matrix for more than maxSquare classes.
+// more than display.MaxListed classes, and omits the matrix for more than maxConfusionClasses classes.
 func printClasses(out io.Writer, c *nn.Confusion, names []string) error {
 	if c == nil || c.Classes > display.MaxListed {
 		return nil
@@ -69,7 +70,7 @@ func printClasses(out io.Writer, c *nn.Confusion, names []string) error {
 		}
 		square = append(square, row)
 	}
-	if err := display.Table(out, rows); err != nil || c.Classes > maxSquare {
+	if err := display.Table(out, rows); err != nil || c.Classes > maxConfusionClasses {
 		return err
 	}
 	if _, err := fmt.Fprintln(out); err != nil {

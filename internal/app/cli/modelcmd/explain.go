@@ -168,7 +168,7 @@ func (e *explaining) records(ctx context.Context, out, warn io.Writer, m *opened
 		case x.Map == nil:
 			err = e.print(out, x, len(m.Data().Fit.Columns) > 1)
 		default:
-			_, err = fmt.Fprintln(out, display.OneLine(placeOf(x.Prediction)+display.Gap+saidOf(x)))
+			_, err = fmt.Fprintln(out, display.OneLine(placeOf(x.Prediction)+display.Gap+predictionText(x)))
 		}
 		if err != nil {
 			return err
@@ -188,7 +188,7 @@ func (e *explaining) records(ctx context.Context, out, warn io.Writer, m *opened
 
 func placeOf(p model.Prediction) string { return answer.Row{Prediction: &p}.Where() }
 
-func saidOf(x model.Explanation) string {
+func predictionText(x model.Explanation) string {
 	p, _ := x.Output(x.OutputName)
 	text := strings.TrimPrefix(p.Name+": ", ": ")
 	if x.Of == "" {
@@ -230,7 +230,7 @@ func (e *explaining) print(out io.Writer, x model.Explanation, named bool) error
 	for _, f := range x.Effects {
 		largest = max(largest, math.Abs(f.Size))
 	}
-	fmt.Fprintln(out, display.OneLine(placeOf(x.Prediction)+display.Gap+saidOf(x)))
+	fmt.Fprintln(out, display.OneLine(placeOf(x.Prediction)+display.Gap+predictionText(x)))
 	sorted := slices.Clone(x.Effects)
 	if display.IsTerminal(out) {
 		sorted = printTexts(display.Raw(out), sorted, largest, named)

@@ -19,7 +19,8 @@ func reconstruct(ctx context.Context, warn io.Writer, m *opened, path string, co
 	}
 	var c failures
 	var g *grid
-	each, done := 2, 0 // each is the number of grid rows per row of records, and done counts the records drawn so far.
+	// rowsPerBand is the number of grid rows per row of records, and done counts the records drawn so far.
+	rowsPerBand, done := 2, 0
 	for r, err := range m.Reconstruct(ctx, records) {
 		var bad *model.RecordError
 		switch {
@@ -33,18 +34,18 @@ func reconstruct(ctx context.Context, warn io.Writer, m *opened, path string, co
 		}
 		if g == nil {
 			if r.Repairs {
-				each = 3
+				rowsPerBand = 3
 			}
-			rows = max(rows/each, 1) * each
+			rows = max(rows/rowsPerBand, 1) * rowsPerBand
 			g = newGrid(r.Record, columns, rows)
 		}
-		at := done/columns*each*columns + done%columns
+		at := done/columns*rowsPerBand*columns + done%columns
 		g.put(at, r.Record)
 		if r.Repairs {
 			g.put(at+columns, r.Seen)
 		}
-		g.put(at+(each-1)*columns, r.Made)
-		if done++; done == rows/each*columns {
+		g.put(at+(rowsPerBand-1)*columns, r.Made)
+		if done++; done == rows/rowsPerBand*columns {
 			break
 		}
 	}

@@ -88,8 +88,8 @@ func (s *sampling) check() error {
 	return nil
 }
 
-// sampled is the number of images that are generated in one batch.
-const sampled = 256
+// sampleBatchSize is the number of images that are generated in one batch.
+const sampleBatchSize = 256
 
 // write generates the images and writes the file.
 func (s *sampling) write(m *opened) error {
@@ -122,8 +122,8 @@ func (s *sampling) write(m *opened) error {
 
 // each generates the images in batches, and calls f with every image and its index.
 func (s *sampling) each(m *opened, f func(i int, p model.Picture) error) error {
-	for first := 0; first < s.count; first += sampled {
-		pictures, err := m.Sample(s.seed, first, min(s.count-first, sampled))
+	for first := 0; first < s.count; first += sampleBatchSize {
+		pictures, err := m.Sample(s.seed, first, min(s.count-first, sampleBatchSize))
 		if errors.Is(err, model.ErrMakesNothing) {
 			err = usererr.Hint(err, "an autoencoder is applied to records: lockstep predict --out pictures.png")
 		}

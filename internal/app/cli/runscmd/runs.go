@@ -24,15 +24,15 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 )
 
-// keptRuns holds the flags of the commands for recorded runs.
-type keptRuns struct {
+// runsFlags holds the flags of the commands for recorded runs.
+type runsFlags struct {
 	folder runlog.Folder
 	asJSON bool
 }
 
 // NewRuns returns the `lockstep runs` command.
 func NewRuns() *cobra.Command {
-	var k keptRuns
+	var k runsFlags
 	var name string
 	var limit int
 	var asCSV bool
@@ -85,7 +85,7 @@ runs to tensorboard --logdir.`,
 	return cmd
 }
 
-func (k *keptRuns) store() (runs.Store, error) {
+func (k *runsFlags) store() (runs.Store, error) {
 	s, ok, err := k.folder.Store()
 	if err == nil && !ok {
 		err = usererr.Usage(errors.New("--runs none: give the folder of the runs"))
@@ -93,7 +93,7 @@ func (k *keptRuns) store() (runs.Store, error) {
 	return s, err
 }
 
-func (k *keptRuns) list(out io.Writer, s runs.Store, all []runs.Summary) error {
+func (k *runsFlags) list(out io.Writer, s runs.Store, all []runs.Summary) error {
 	if k.asJSON {
 		ids := make([]string, len(all))
 		for i := range all {
@@ -108,7 +108,7 @@ func (k *keptRuns) list(out io.Writer, s runs.Store, all []runs.Summary) error {
 	return printRuns(out, all, display.TerminalWidth(out), time.Now())
 }
 
-func (k *keptRuns) newShow() *cobra.Command {
+func (k *runsFlags) newShow() *cobra.Command {
 	return &cobra.Command{
 		Use:   "show RUN",
 		Short: "Show one run: job file, epochs, events",
@@ -187,7 +187,7 @@ func epochTexts(e *jobjson.Epoch) (texts []string) {
 	return texts
 }
 
-func (k *keptRuns) newCompare() *cobra.Command {
+func (k *runsFlags) newCompare() *cobra.Command {
 	return &cobra.Command{
 		Use:   "compare RUN RUN…",
 		Short: "Compare settings and results of runs",
@@ -255,7 +255,7 @@ func resultRows(all []*runs.Run) (rows [][]string) {
 	return rows
 }
 
-func (k *keptRuns) newDelete() *cobra.Command {
+func (k *runsFlags) newDelete() *cobra.Command {
 	return &cobra.Command{
 		Use:   "delete RUN…",
 		Short: "Delete runs and their model copies, but not the --out files",

@@ -10,7 +10,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 )
 
-func (k *keptRuns) newExport() *cobra.Command {
+func (k *runsFlags) newExport() *cobra.Command {
 	var to runs.MLflow
 	cmd := &cobra.Command{
 		Use:   "export --mlflow DIR [RUN…]",

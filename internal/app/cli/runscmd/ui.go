@@ -30,7 +30,7 @@ const uiPort = 7480
 
 // NewUI returns the `lockstep ui` command.
 func NewUI(r job.Reader) *cobra.Command {
-	var k keptRuns
+	var k runsFlags
 	var cluster connect.Session
 	port := uiPort
 	cmd := &cobra.Command{
@@ -75,7 +75,7 @@ does not need.`,
 
 // handler returns the HTTP handler of the web UI. It serves the runs recorded on this machine or, if coordinators are
 // given, proxies the UI of their cluster.
-func (k *keptRuns) handler(cluster connect.Session, r job.Reader) (http.Handler, error) {
+func (k *runsFlags) handler(cluster connect.Session, r job.Reader) (http.Handler, error) {
 	if len(cluster.Coordinators) > 0 {
 		cluster, err := cluster.Resolve()
 		if err != nil {
