@@ -98,7 +98,8 @@ const eraseRight = "\x1b[K"
 // If the writer comes from [Escaping], the next message overwrites the line in turn. Write a single line break to keep
 // the line on the screen.
 func Redraw(out io.Writer, text string, width int) {
-	if text = OneLine(text); width > 0 {
+	text = OneLine(text)
+	if width > 0 {
 		text = Clip(text, width-1)
 	}
 	fmt.Fprint(Raw(out), "\r", text, eraseRight)

@@ -70,7 +70,8 @@ func (t *transfer) show() {
 	t.shown, t.drawn = time.Now(), true
 	text := fmt.Sprintf("%s: %s of %s", t.what, blobstore.Bytes(t.done), blobstore.Bytes(t.all))
 	if t.counts {
-		if text = t.what; t.done > 0 || t.all > 0 { // Some stages have nothing to count, and show only their label.
+		text = t.what
+		if t.done > 0 || t.all > 0 { // Some stages have nothing to count, and show only their label.
 			text += ": " + Thousands(t.done)
 		}
 		if t.all > 0 {

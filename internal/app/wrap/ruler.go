@@ -61,7 +61,8 @@ func (m Ruler) Width(line string) (width int) {
 // Head returns the longest prefix of a line that fits within the given width.
 func (m Ruler) Head(line string, width int) string {
 	for at, r := range line {
-		if width -= m.runeWidth(r); width < 0 {
+		width -= m.runeWidth(r)
+		if width < 0 {
 			return line[:at]
 		}
 	}

@@ -25,7 +25,8 @@ func Table(rows [][]string, width int) (lines []string) {
 		for _, row := range rows {
 			lines = append(lines, rowLines(row, widths, from, to, width)...)
 		}
-		if from = to; from >= len(widths) {
+		from = to
+		if from >= len(widths) {
 			return lines
 		}
 		lines = append(lines, "")

@@ -66,7 +66,8 @@ func newBenchCores(r job.Reader) *cobra.Command {
 			f.Path = args[0]
 			ctx, end := display.ReadingOnTerminal(cmd.Context(), f.Warnings())
 			c, err := jobfile.Check(ctx, &f)
-			if end(); err != nil {
+			end()
+			if err != nil {
 				return f.WithoutPlaces(err)
 			}
 			results, err := cores.Run(cmd.Context(), c.Job, counts, runs, func(run int) {

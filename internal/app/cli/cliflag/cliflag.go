@@ -162,7 +162,8 @@ func LocalCluster(f *pflag.FlagSet, c *localcluster.Config, coordinators, worker
 func Usage(cmd *cobra.Command, err error) error {
 	if name, ok := strings.CutPrefix(err.Error(), "unknown flag: --"); ok && cmd.Flags().Lookup("set") != nil {
 		oneLine := pflag.NewFlagSet("", pflag.ContinueOnError)
-		if AutoJob(new(jobfile.File), oneLine); cmd.Name() == "tune" && oneLine.Lookup(name) != nil {
+		AutoJob(new(jobfile.File), oneLine)
+		if cmd.Name() == "tune" && oneLine.Lookup(name) != nil {
 			return usererr.Usage(usererr.Hint(err, "tune needs a job file, which `lockstep init` writes from the data and flags of train"))
 		}
 		for _, field := range job.Schema() {

@@ -69,7 +69,8 @@ func awaitReady(ctx context.Context, list func(context.Context) (*pb.NodesRespon
 		} else if err != nil {
 			return err
 		}
-		if missing = notReadyReason(nodes, workers); missing != "" {
+		missing = notReadyReason(nodes, workers)
+		if missing != "" {
 			since = time.Now()
 			clear(complete)
 		}
@@ -77,11 +78,13 @@ func awaitReady(ctx context.Context, list func(context.Context) (*pb.NodesRespon
 		// extended.
 		for _, n := range nodes.GetCoordinators() {
 			b, before := n.Backlog, last[n.Id]
-			if complete[n.Id] = complete[n.Id] || b == nil && n.Alive && n.Trouble == ""; b == nil || complete[n.Id] {
+			complete[n.Id] = complete[n.Id] || b == nil && n.Alive && n.Trouble == ""
+			if b == nil || complete[n.Id] {
 				continue
 			}
 			missing = strings.TrimPrefix(missing+", "+backlog(n), ", ")
-			if last[n.Id] = b; b.Progress > before.GetProgress() && b.Problem == "" {
+			last[n.Id] = b
+			if b.Progress > before.GetProgress() && b.Problem == "" {
 				progress.Advance(ctx)
 			}
 		}

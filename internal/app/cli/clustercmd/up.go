@@ -56,7 +56,8 @@ func NewUp(r job.Reader) *cobra.Command {
 			if err := outfile.Guard(cmd.Context(), outfile.Named("--audit", cmd.Flag("audit").Value.String())); err != nil {
 				return err
 			}
-			switch u.info = cmd.ErrOrStderr(); {
+			u.info = cmd.ErrOrStderr()
+			switch {
 			case service.Wanted(cmd):
 				return u.install(cmd)
 			case u.listens():

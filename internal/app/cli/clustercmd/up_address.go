@@ -49,7 +49,8 @@ func (u *upCommand) findAddresses(ctx context.Context) error {
 // ownHost chooses one of this machine's IP addresses for a coordinator that listens on all interfaces.
 func (u *upCommand) ownHost(ctx context.Context) (string, error) {
 	ip, warning := address.Own()
-	switch u.chosen = u.advertise == ""; {
+	u.chosen = u.advertise == ""
+	switch {
 	case u.join != "":
 		ip = join.OwnAddress(ctx, []string{u.join})
 	case warning == "" || !u.chosen:

@@ -130,7 +130,8 @@ func (u *upCommand) complete(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	if u.config.Coordinators = 1; !flags.Changed("workers") {
+	u.config.Coordinators = 1
+	if !flags.Changed("workers") {
 		u.config.Workers = 1
 	}
 	if err := errors.Join(u.findAddresses(cmd.Context()), u.configure(true)); err != nil || u.config.Dir != "" {

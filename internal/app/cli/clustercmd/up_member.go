@@ -256,7 +256,8 @@ func (u *upCommand) enterGroup(ctx context.Context, m *member, admin connect.Ses
 	if !m.Waiting {
 		return nil
 	}
-	if m.Waiting = false; len(m.Peers) == 0 {
+	m.Waiting = false
+	if len(m.Peers) == 0 {
 		return u.awaitClaims(ctx, *m, admin)
 	}
 	admin.Coordinators = u.others(*m)

@@ -67,7 +67,8 @@ func addSettings(cmd *cobra.Command) upSettings {
 			return
 		}
 		f.Hidden = f.Hidden || never[f.Name] != "" && always[f.Name] != ""
-		if to.AddFlag(f); s.flags.Lookup(f.Name) == nil {
+		to.AddFlag(f)
+		if s.flags.Lookup(f.Name) == nil {
 			s.flags.AddFlag(f)
 		}
 	}

@@ -36,7 +36,8 @@ func (u *upCommand) token(ctx context.Context, c *client.Client, m member) (v to
 			return err
 		}
 		for _, t := range all {
-			if v = viewOfToken(t, time.Now().Add(minValidity)); v.ID == last.ID && v.State == "valid" {
+			v = viewOfToken(t, time.Now().Add(minValidity))
+			if v.ID == last.ID && v.State == "valid" {
 				v.Token = last.Text()
 				return nil
 			}

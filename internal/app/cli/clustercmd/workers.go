@@ -112,7 +112,8 @@ func loadCells(w jobjson.Worker) []string {
 	if l.RingBytesPerSecond > 0 {
 		cells[2] = roughSize(float64(l.RingBytesPerSecond)) + "/s"
 	}
-	if cells[3] = fmt.Sprintf("%.3g ms", 1e3*step); step >= 0.9995 {
+	cells[3] = fmt.Sprintf("%.3g ms", 1e3*step)
+	if step >= 0.9995 {
 		cells[3] = display.Roughly(max(step, 1))
 	}
 	other := 1.0

@@ -32,7 +32,8 @@ func printSample(out io.Writer, pieces []dataset.Piece) error {
 	var text strings.Builder
 	var tokens, learned int
 	for _, p := range pieces {
-		if tokens += p.Tokens; p.Loss {
+		tokens += p.Tokens
+		if p.Loss {
 			learned += p.Tokens
 			fmt.Fprintf(&text, marked, visible(p.Text))
 		} else {

@@ -31,7 +31,8 @@ explain all fields of that entry.`,
 			entries := r.Catalogue()
 			if len(args) == 1 {
 				all := entries
-				if entries = named(all, args[0]); len(entries) == 0 {
+				entries = named(all, args[0])
+				if len(entries) == 0 {
 					return usererr.Usage(usererr.Hint(fmt.Errorf("nothing is named %q%s", args[0], suggest.DidYouMean(args[0], names(all))),
 						"`lockstep layers` lists all names"))
 

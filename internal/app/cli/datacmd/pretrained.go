@@ -30,7 +30,8 @@ func compactLayers(spec *job.Spec, rows []nn.Row) (compact []nn.Row) {
 			row.Params += compact[len(compact)-1].Params
 			compact = compact[:len(compact)-1]
 		}
-		if previous = p; p != nil {
+		previous = p
+		if p != nil {
 			row.Name, row.Kind = cmp.Or(p.Name, "pretrained"), fmt.Sprintf("%s, %s", p.Network.Family, p.Mode)
 		}
 		compact = append(compact, row)

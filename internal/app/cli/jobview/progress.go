@@ -74,7 +74,8 @@ func (p *progress) Update(j *pb.Job, points []*pb.StepPoint) {
 		if !p.condenses(j) {
 			p.epoch(e, j.GetEpochs())
 		}
-		if p.epochs = int(e.GetEpoch()) + 1; e.GetRefitSteps() > 0 {
+		p.epochs = int(e.GetEpoch()) + 1
+		if e.GetRefitSteps() > 0 {
 			p.line("refit: training anew on all rows, for " + display.Plural(int(e.GetRefitSteps()), "step"))
 		}
 	}

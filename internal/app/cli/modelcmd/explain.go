@@ -176,7 +176,8 @@ func (e *explaining) records(ctx context.Context, out, warn io.Writer, m *opened
 		if x.Map != nil {
 			drawn = append(drawn, x.Map)
 		}
-		if done++; done == e.limit {
+		done++
+		if done == e.limit {
 			break
 		}
 	}

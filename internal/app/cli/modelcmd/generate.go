@@ -192,7 +192,8 @@ func (g *generating) run(ctx context.Context, out, warn io.Writer, m *opened) er
 	case err != nil:
 		return usererr.Usage(err)
 	}
-	if text.StopAt(g.stops...); g.json {
+	text.StopAt(g.stops...)
+	if g.json {
 		var all strings.Builder
 		if err := writeTokens(ctx, &all, text); err != nil {
 			return err

@@ -143,7 +143,8 @@ type opened struct {
 // training data was encoded. It returns an error if the job's data is encoded differently from the training data,
 // because different classes, columns or statistics would make the predictions wrong.
 func (u *modelUse) load(ctx context.Context) (*opened, error) {
-	if u.job.Overrides = append(u.job.Overrides, u.columnOverrides()...); u.isPublished() {
+	u.job.Overrides = append(u.job.Overrides, u.columnOverrides()...)
+	if u.isPublished() {
 		return u.openPublished(ctx)
 	}
 	o := &opened{use: u}

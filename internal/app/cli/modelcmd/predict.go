@@ -256,7 +256,8 @@ func (p *predicting) print(ctx context.Context, out, warn io.Writer, m *opened) 
 // predictionWriter returns a writer for predictions in the format that the flags select.
 func (p *predicting) predictionWriter(out io.Writer, m *opened) *predictionWriter {
 	q := answer.Request{Keep: p.keep, Top: math.MaxInt, New: m.use.records != ""}
-	if q.Targets = !q.New && !m.Plan().OwnTarget() && !m.Embeds(); p.top != "all" {
+	q.Targets = !q.New && !m.Plan().OwnTarget() && !m.Embeds()
+	if p.top != "all" {
 		q.Top, _ = strconv.Atoi(p.top) // Ignore the error, because check has validated the flag.
 	}
 	return &predictionWriter{out: out, format: p.format, verbatim: p.verbatim, model: m.Model, request: q, layout: tasks.Layout(m, q)}
@@ -268,8 +269,9 @@ func (p *predicting) each(ctx context.Context, m *opened, f func(model.Predictio
 	if err != nil {
 		return c, err
 	}
+	records.Keep = p.keep
 	// Limit the input of a language model, which would otherwise generate answers for a whole batch.
-	if records.Keep = p.keep; m.Writes() {
+	if m.Writes() {
 		records.Limit = p.limit
 	}
 	for prediction, err := range m.PredictStream(ctx, records) {
@@ -309,7 +311,8 @@ func (c *failures) count(err error) {
 	if err == nil {
 		return
 	}
-	if c.failed++; c.first == nil {
+	c.failed++
+	if c.first == nil {
 		c.first = err
 	}
 }

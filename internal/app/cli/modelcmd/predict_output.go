@@ -65,10 +65,12 @@ func (w *predictionWriter) begin(first *model.Prediction) (err error) {
 	if w.request.Files || w.request.IDs {
 		w.layout = tasks.Layout(w.model, w.request)
 	}
-	if w.form = answer.JSON; w.format == formatCSV || w.format == formatParquet {
+	w.form = answer.JSON
+	if w.format == formatCSV || w.format == formatParquet {
 		w.form = answer.Table
 	}
-	switch w.fields = answer.Only(w.form, w.layout.Fields); w.format {
+	w.fields = answer.Only(w.form, w.layout.Fields)
+	switch w.format {
 	case formatParquet:
 		w.parquet, err = parquetfile.NewWriter(w.out, answer.Columns(w.fields))
 	case formatCSV:
@@ -96,7 +98,8 @@ func (w *predictionWriter) write(p model.Prediction, bad error) error {
 
 func (w *predictionWriter) writeRow(row answer.Row) error {
 	object := answer.Object{Fields: w.fields, Row: row}
-	switch w.rows++; w.format {
+	w.rows++
+	switch w.format {
 	case formatCSV:
 		return w.writeCSV(answer.Cells(w.fields, row))
 	case formatParquet:
@@ -163,7 +166,8 @@ type topRows struct {
 }
 
 func (t *topRows) add(p model.Prediction, bad error) error {
-	if t.rows = append(t.rows, answer.Row{Prediction: &p, Err: bad}); len(t.rows)/2 >= t.n {
+	t.rows = append(t.rows, answer.Row{Prediction: &p, Err: bad})
+	if len(t.rows)/2 >= t.n {
 		t.rows = t.sorted()
 	}
 	return nil

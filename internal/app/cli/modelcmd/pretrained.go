@@ -22,7 +22,8 @@ import (
 func (u *modelUse) addColumns(cmd *cobra.Command, labeled bool) {
 	cmd.Flags().StringSliceVar(&u.published.Text, "text", nil, "for a pretrained MODEL or one of embeddings: the column with the text, or the two of a pair (default: text, or the column of the anchors)")
 	cmd.Flags().StringVar(&u.promptColumn, "prompt-column", "", "for a language model: the column or key of the prompts (default: as in training, or prompt)")
-	if u.labeled = labeled; labeled {
+	u.labeled = labeled
+	if labeled {
 		cmd.Flags().StringVar(&u.answerColumn, "answer-column", "", "for a language model: the column or key of the answers (default: as in training, or completion)")
 		cmd.Flags().StringVar(&u.published.Target, "target", "", "for a pretrained MODEL: the column with the label (default: label)")
 	}
@@ -57,7 +58,8 @@ func (u *modelUse) openPublished(ctx context.Context) (*opened, error) {
 	use := u.published
 	d, end := display.Downloads(u.stderr())
 	defer end()
-	if use.Model, use.Overrides, use.Downloads = u.path, u.job.Overrides, d; u.labeled {
+	use.Model, use.Overrides, use.Downloads = u.path, u.job.Overrides, d
+	if u.labeled {
 		use.Labeled = u.records
 	}
 	m, err := model.OpenPretrained(ctx, use, u.options())

@@ -29,7 +29,8 @@ func reconstruct(ctx context.Context, warn io.Writer, m *opened, path string, co
 		case err != nil && !errors.As(err, &bad):
 			return badData(err)
 		}
-		if c.count(err); err != nil {
+		c.count(err)
+		if err != nil {
 			continue
 		}
 		if g == nil {
@@ -45,7 +46,8 @@ func reconstruct(ctx context.Context, warn io.Writer, m *opened, path string, co
 			g.put(at+columns, r.Seen)
 		}
 		g.put(at+(rowsPerBand-1)*columns, r.Made)
-		if done++; done == rows/rowsPerBand*columns {
+		done++
+		if done == rows/rowsPerBand*columns {
 			break
 		}
 	}

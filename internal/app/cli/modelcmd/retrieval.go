@@ -56,8 +56,10 @@ func (u *modelUse) evalCorpus(cmd *cobra.Command, c *cliflag.Corpus, asJSON bool
 	if u.records != "" || cmd.Flags().Changed("data") {
 		return usererr.Usage(errors.New("--corpus names the texts to evaluate on; remove --records and --data"))
 	}
-	if u.split = ""; u.isPublished() {
-		if u.published.Text = []string{"text"}; c.Retriever != nil {
+	u.split = ""
+	if u.isPublished() {
+		u.published.Text = []string{"text"}
+		if c.Retriever != nil {
 			u.published.Text = []string{"query", "document"}
 		}
 	}

@@ -124,7 +124,8 @@ func (s *serving) configure() error {
 	}
 	if s.tokenFile != "" {
 		text, err := os.ReadFile(s.tokenFile)
-		if c.Token = strings.TrimSpace(string(text)); err == nil && (len(c.Token) < minTokenLength || len(strings.Fields(c.Token)) > 1) {
+		c.Token = strings.TrimSpace(string(text))
+		if err == nil && (len(c.Token) < minTokenLength || len(strings.Fields(c.Token)) > 1) {
 			err = fmt.Errorf("expected one word of at least %d characters", minTokenLength)
 		}
 		if err != nil {

@@ -40,8 +40,9 @@ func writeRunsCSV(out io.Writer, all []runs.Summary) error {
 	for _, run := range cells {
 		row := make([]string, len(head))
 		for i, column := range head {
+			row[i] = run[column]
 			// Escape text that a spreadsheet would evaluate as a formula.
-			if row[i] = run[column]; outfile.IsFormula(row[i]) {
+			if outfile.IsFormula(row[i]) {
 				row[i] = "'" + row[i]
 			}
 		}

@@ -129,7 +129,8 @@ func (a *attachment) announcePlan(spec *job.Spec, stepsPerEpoch int) {
 
 // open connects to the parent process. It returns the context for the training, and the function that cancels it.
 func (a *attachment) open(cmd *cobra.Command) (context.Context, context.CancelCauseFunc) {
-	if a.pipe = pipe.Of(cmd.ErrOrStderr()); a.pipe != nil {
+	a.pipe = pipe.Of(cmd.ErrOrStderr())
+	if a.pipe != nil {
 		return context.WithCancelCause(cmd.Context())
 	}
 

@@ -81,7 +81,8 @@ func (t *trainCommand) rank(ctx context.Context, spec *job.Spec, root string) (a
 		}
 		return m.RankStream(ctx, s)
 	}
-	if after, err = measure(model.Open(t.Out, model.Options{Kinds: t.File.Reader.Kinds})); after == nil {
+	after, err = measure(model.Open(t.Out, model.Options{Kinds: t.File.Reader.Kinds}))
+	if after == nil {
 		return nil, nil, err
 	}
 	j, err := c.Job.WithWeights()

@@ -185,7 +185,8 @@ func (t *trainCommand) execute(ctx context.Context, stdout, stderr io.Writer) er
 	// that training changed.
 	var scored *model.HeldOut
 	t.Ended = func(ctx context.Context, c *client.Client, j *pb.Job) {
-		if scored = runner.ScoredAnswers(ctx, c, j); t.trace != "" {
+		scored = runner.ScoredAnswers(ctx, c, j)
+		if t.trace != "" {
 			t.writeTrace(ctx, c, j)
 		}
 	}
@@ -213,7 +214,8 @@ func (t *trainCommand) execute(ctx context.Context, stdout, stderr io.Writer) er
 	}
 
 	r, err := t.Run(ctx, spec, request)
-	if p.Close(); err != nil {
+	p.Close()
+	if err != nil {
 		if r != nil && t.asJSON {
 			// Ignore the error, because Ctrl-C may also have stopped the process that reads our output.
 			_ = t.printJSON(stdout, r)
@@ -241,7 +243,8 @@ func (t *trainCommand) printResult(ctx context.Context, r *training.Result, scor
 	}
 
 	r.BatchesSHA256 = recorded.BatchesSHA256
-	if r.HeldOut = cmp.Or(scored, recorded.HeldOut); r.HeldOut != nil {
+	r.HeldOut = cmp.Or(scored, recorded.HeldOut)
+	if r.HeldOut != nil {
 		r.Warnings = runner.Shortfalls(r.Last, r.HeldOut)
 	}
 	// Skip these measurements when Python trains on a remote cluster. Python does not show them, and this machine may

@@ -62,7 +62,8 @@ equal_tensors, tensors, settings, only_spelling, notes.`,
 			v.On.Remote, v.On.ChooseWorkers = cmd.Flags().Changed("coordinators"), v.On.Local.Workers == 0
 			v.On.Log, v.Observe = cmd.ErrOrStderr(), bar.Update
 			result, err := v.Run(cmd.Context(), file, p)
-			if bar.Close(); err != nil {
+			bar.Close()
+			if err != nil {
 				return err
 			}
 			return printVerdict(result, cmd.OutOrStdout(), args[0], asJSON)
