@@ -100,8 +100,8 @@
 //  1. Declare the RPC in a .proto file in proto/lockstep/v1, and run `make generate`. The comment of every service ends with its audience, "Audience: users." or "Audience: internal.". An RPC whose audience differs from its service's needs such a line too.
 //  2. Write the handler on the type that implements the service, such as jobs in jobs.go. Register a new service in openServer (coordinator.go). A handler that runs on the leader usually begins with jobs.leader, and returns its errors through toStatus (errors.go).
 //  3. If the leader must handle the RPC, check that forwards in forward.go covers it. Followers retry such RPCs, so they must be safe to repeat. If the RPC only reads, also add it to onlyReads in diskguard.go.
-//  4. Check which role requiredRole in roles.go gives it. By default an RPC gets the role of its service, and only machines may call a service that is not listed. If workers call the RPC, check forWorkers too.
-//  5. If the RPC changes the replicated state, add an operation to pkg/cluster, and commit it with propose (propose.go).
+//  4. Check which role requiredRole in roles.go gives it. By default an RPC gets the role of its service, and only machines may call a service that is not listed. If workers call the RPC, check forWorkers too. A handler that changes a job must also call jobs.checkOwner, or any user could change any job.
+//  5. If the RPC changes the replicated state, add an operation to pkg/cluster (for example in ops_user.go), list it in command.go there, and commit it with propose (propose.go).
 //  6. Describe the RPC in docs/reference/api.md. A test checks that the audience there, the audience in the .proto file and the role agree. For an RPC that users call, add a method to pkg/client.
 //
 // # Goroutines
