@@ -21,11 +21,11 @@ type Scoring struct {
 	// MaxTokens is the maximum length of a generated answer. The value 0 means twice the length of the expected answer,
 	// plus 32 tokens.
 	MaxTokens int
-	// Start opens the model as it was before training, for comparison. It returns nil if that model is unknown. The
-	// model must have the same tokenizer, and ScoreAnswers closes it.
+	// Start is a function that opens the model as it was before training, for comparison. The function returns nil if
+	// that model is unknown. The model must have the same tokenizer, and ScoreAnswers closes it.
 	//
-	// Start may be nil. It is not called after LoRA training, where the original weights are still part of the trained
-	// model.
+	// Start may be nil. It is not called if training only added LoRA adapters to a published model, because the
+	// original weights are then still part of the trained model.
 	Start func() (*Model, error)
 }
 
@@ -61,8 +61,8 @@ func (m *Model) ScoreAnswers(ctx context.Context, s *dataset.Stream, o Scoring) 
 	return scores, err
 }
 
-// lender returns a function that runs a callback with the model's weights and an engine borrowed from the pool. start,
-// which returns the weights before training, is passed through to the callback.
+// lender returns a function that borrows a compute engine from the pool, and runs a callback with that engine and the
+// model's weights. The callback also receives the function start, which returns the weights from before training.
 func (m *Model) lender(start func() (*nn.Parameters, error)) func(func(heldout.Models) error) error {
 	return func(f func(heldout.Models) error) error {
 		return m.pool.lend(func(r *runner) error {

@@ -118,8 +118,8 @@ func (m *Model) checkRoughly(t *tokenizer.Tokenizer, texts ...string) error {
 	return nil
 }
 
-// decodeAfter starts generating the tokens that follow prompt, using a KV cache. Generation stops at any of p's end
-// tokens. stream converts the tokens to text.
+// decodeAfter starts generating the tokens that follow a prompt, using a KV cache. Generation stops at any of the
+// Prompter's end tokens. The given stream converts the generated tokens to text.
 func (m *Model) decodeAfter(prompt []int32, c Choice, stream *tokenizer.Stream, p *dataset.Prompter) (*Continuation, error) {
 	length, ends := m.contextLength(), p.EndTokens()
 	if len(prompt) > length {

@@ -9,8 +9,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// Differences returns one line for each tensor or metadata entry in which f differs from want. Both files must have
-// been read with the same function, such as [ReadFile].
+// Differences compares the file with an expected file, and returns one line for each tensor or metadata entry that
+// differs. Both files must have been read with the same function, such as [ReadFile].
 func (f *File) Differences(want *File) (lines []string) {
 	wanted := map[string]nn.Tensor{}
 	for _, t := range want.Weights {

@@ -56,8 +56,8 @@ func (in explainedInput) baseline() nn.Column {
 	return base
 }
 
-// effects groups the attributions of the input's individual numbers or tokens, given in sizes, into one named effect
-// per column or word.
+// effects returns one named effect per column or word. sizes holds the attribution of each individual number or token
+// of the input.
 func (in explainedInput) effects(sizes []float64) []Effect {
 	switch {
 	case len(in.cells) == 0:

@@ -22,7 +22,7 @@ type Evaluation struct {
 	// Metrics maps the names of the job's metrics, and of the values that its training recipe reports, to their values.
 	Metrics map[string]float64
 	// Naive holds the metrics of a simple baseline, for comparison. For a time series, the baseline repeats the
-	// target's last value.
+	// target's last value. For a recommender, it recommends the most popular items.
 	Naive map[string]float64
 	// Confusion is the confusion matrix. It is nil unless the model is a classifier with at most 1000 classes.
 	Confusion *nn.Confusion
@@ -83,8 +83,8 @@ func (m *Model) EvaluateSet(ctx context.Context, set *dataset.Set) (*Evaluation,
 // speed and memory use, but not the results.
 const evaluatedTokens = 256
 
-// withExecutor calls f with an executor that is large enough to evaluate the split that data describes. perLane is the
-// maximum number of records in a lane, which is one of the fixed slices of a batch.
+// withExecutor calls f with an executor that is large enough to evaluate the split with the given manifest. Each batch
+// is divided into a fixed number of micro-batches (lanes), and perLane is the maximum number of records in one of them.
 func (m *Model) withExecutor(data *shard.Manifest, perLane int, f func(*nn.Executor) error) error {
 	lanes := m.parts.Job.Lanes
 	if _, language := m.parts.Job.Data.Options.(*dataset.Language); !language {
@@ -106,7 +106,8 @@ func (m *Model) withExecutor(data *shard.Manifest, perLane int, f func(*nn.Execu
 
 // results returns the final loss of an evaluation, and its metrics by name.
 func (m *Model) results(v *nn.Evaluator) (loss float64, byName map[string]float64, err error) {
-	// Result expects Stats to have been summed over all workers. There is only one here, so calling Stats is enough.
+	// Result reads the totals that Stats prepares. In a cluster they must be summed over all workers in between, but
+	// there is only one worker here.
 	v.Stats()
 	loss, metrics, err := v.Result()
 	if err != nil {

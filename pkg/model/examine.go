@@ -85,12 +85,14 @@ type Field struct {
 	Value string `json:"value"`
 }
 
-// Examine applies the model to the labeled records of s, and generates samples if the model can. records is the total
-// number of records in s. When the deadline until passes, Examine stops and returns what it has found so far.
+// Examine applies the model to a stream of labeled records, and generates samples if the model can. records is the
+// total number of records in the stream, and until is a deadline. When the deadline passes, Examine stops and returns
+// what it has found so far.
 func (m *Model) Examine(ctx context.Context, s *dataset.Stream, records int64, until time.Time) (*Examination, error) {
 	x := &examiner{m: m, s: s, until: until, stride: max(1, (records+maxExamined-1)/maxExamined)}
 	x.found.Of, x.found.Output = records, m.heads[0].Name
-	// Some models have no per-record prediction to examine, including token classifiers and recommenders.
+	// Skip the records if the model has no per-record prediction to examine. That applies to language models, GANs,
+	// embedding models, token classifiers and recommenders.
 	if text, err := x.generate(ctx); text || err != nil || m.parts.Plan.Drawn() || m.Embeds() || m.heads[0].Size == 0 || m.heads[0].Positions != nil {
 		return &x.found, err
 	}
@@ -257,7 +259,7 @@ func numbers(v []float64) string {
 // maxField is the maximum length, in bytes, of a field value that is shown.
 const maxField = 2000
 
-// show copies the record's column values or its image into c, for display.
+// show copies the record's column values or its image into the case, for display.
 func (x *examiner) show(c *Case, a *task.Pending) {
 	for i, value := range a.Kept {
 		if len(value) > maxField {

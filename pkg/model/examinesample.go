@@ -24,8 +24,8 @@ const (
 // distribution.
 var temperatures = []float64{0.7, 1}
 
-// generate adds generated sample texts or images to the examination, if the model can generate any. text reports
-// whether the model is a language model, whose predictions of single tokens are not worth examining.
+// generate adds generated sample texts or images to the examination, if the model can generate any. Its first result
+// reports whether the model is a language model, whose predictions of single tokens are not worth examining.
 func (x *examiner) generate(ctx context.Context) (text bool, err error) {
 	m := x.m
 	if m.Chats() { // A chat model would need prompts, so it generates no samples.
@@ -34,7 +34,8 @@ func (x *examiner) generate(ctx context.Context) (text bool, err error) {
 	if m.task.Reads == task.Language {
 		for i, t := range temperatures {
 			part := time.Until(x.until) / time.Duration(len(temperatures)-i)
-			// Do not start after the deadline, because even the first token takes passes over the whole window.
+			// Do not start a text after the deadline, because even its first token takes forward passes over the whole
+			// context window.
 			if part <= 0 {
 				break
 			}

@@ -47,7 +47,7 @@ func (m *Model) CheckRawONNX() error {
 	return err
 }
 
-// networkAlone is the advice in errors of the raw ONNX export that applies to every model.
+// networkAlone is the fallback advice in errors of the raw ONNX export. It works for every model.
 const networkAlone = "export the network alone, without --raw"
 
 func (m *Model) rawGraph() (raw exporter.Raw, err error) {

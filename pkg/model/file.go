@@ -149,8 +149,9 @@ func Metadata(spec *job.Spec, data *shard.Manifest) (map[string]string, error) {
 // startmodel.MetaReader. It returns "" if no release would silently misread the model, because each one either reads it
 // correctly or rejects it.
 func oldestReader(spec *job.Spec, fit *shard.Fit, learned *HeldOut) string {
-	// A file with a minimum release also sets data.rules explicitly. Releases that predate that version of the rules
-	// reject it, so the minimum must not be below the release that introduced the version.
+	// A model file that states its oldest reader also sets data.rules explicitly, and releases that predate that
+	// version of the rules reject the file. So the oldest reader cannot be older than the release that introduced the
+	// version.
 	ofRules := map[int]string{4: "0.6", 5: "0.7"}[spec.Data.Rules()]
 	switch {
 	case spec.Edition > 11:
@@ -160,20 +161,20 @@ func oldestReader(spec *job.Spec, fit *shard.Fit, learned *HeldOut) string {
 	// Release 0.7 would only report an unknown field or tensor.
 	case spec.Net.OutlierChannels || edition.OutlierChannels.In(spec.Edition):
 		return "0.8"
-	// Release 0.6 would quantize these tensors.
+	// Release 0.6 would quantize the constants that are marked as exact.
 	case (spec.Net.Int8 || spec.Net.Mixed) && bytes.Contains(spec.Canonical(), []byte("constant:exact:")):
 		return "0.7"
-	// Release 0.6 would count a <pad> token.
+	// Release 0.6 would count a <pad> token within a text when it assigns positions.
 	case slices.ContainsFunc(spec.Pretrained, func(p job.Pretrained) bool { return p.Config[hfconfig.SkipsPadding] == true }):
 		return "0.7"
 	case fit.Formatted, // Release 0.5 would apply the chat template again to a formatted prompt.
 		slices.ContainsFunc(fit.Columns, func(c shard.Column) bool { return c.Type == "vector" }),
-		// Release 0.5 would reject this anomaly sample.
+		// Release 0.5 would reject this anomaly detector, whose summary of the training rows has a newer format.
 		learned != nil && learned.Anomalies != nil && learned.Anomalies.Sample.SumsErrors(),
-		// Release 0.5 would read these parts of a year as weeks or months.
+		// Release 0.5 would read equal parts of a year, such as 13 periods, as weeks or months.
 		fit.Time != nil && cell.EqualParts(fit.Time.Part) > 0:
 		return cmp.Or(ofRules, "0.6")
-	// Release 0.4 would compute anomaly scores without the sample.
+	// Release 0.4 would compute anomaly scores without the stored summary of the training rows.
 	case learned != nil && learned.Anomalies != nil && learned.Anomalies.Sample != nil,
 		fit.Time != nil && fit.Time.Part != "": // Release 0.4 would read quarters and weeks as months.
 		return cmp.Or(ofRules, "0.5")
@@ -181,8 +182,8 @@ func oldestReader(spec *job.Spec, fit *shard.Fit, learned *HeldOut) string {
 	return ""
 }
 
-// metadataOf returns the metadata for a model file whose provenance is p. It takes p into account, but does not add the
-// provenance entry itself.
+// metadataOf returns the metadata for a model file, except for the provenance entry. It still needs the provenance,
+// which affects the oldest release that can read the file and the stored value of data.rules.
 func metadataOf(spec *job.Spec, data *shard.Manifest, p *Provenance) (map[string]string, error) {
 	input, err := json.Marshal(data.Input)
 	if err != nil {
@@ -194,8 +195,8 @@ func metadataOf(spec *job.Spec, data *shard.Manifest, p *Provenance) (map[string
 	}
 	reader, edition := oldestReader(spec, &data.Fit, p.HeldOut), p.Edition
 	if reader != "" {
-		// Release 0.4 does not check the minimum release. Edition 0 makes the stored job set data.rules explicitly,
-		// which release 0.4 rejects.
+		// Release 0.4 does not check which release a file requires, so it must be stopped in another way. Passing 0 as
+		// the edition (the numerics version) makes the stored job set data.rules explicitly, which release 0.4 rejects.
 		edition = 0
 	}
 	text, err := describe(spec, edition)

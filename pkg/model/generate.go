@@ -122,8 +122,8 @@ func (m *Model) completeWindow(text *dataset.Text, prompt string, c Choice) (*Co
 	return &Continuation{name: m.parts.Name, limit: c.MaxTokens, prompt: len(tokens), source: &tokenSource{next: next}}, nil
 }
 
-// newDecoder returns a function that generates the next token after prompt on each call. tokens is the number of
-// generated tokens for which it reserves memory.
+// newDecoder returns a function that generates one more token after the prompt on each call. It reserves memory for at
+// least the given number of generated tokens.
 func (m *Model) newDecoder(c nn.Choice, prompt []int32, tokens int) (func(context.Context) (int32, error), error) {
 	var decoder *nn.Decoder
 	bytes, err := m.parts.Plan.DecoderMemory(len(prompt), tokens)

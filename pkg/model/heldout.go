@@ -31,8 +31,8 @@ func (p Parts) heldOut() HeldOut {
 	return *p.Provenance.HeldOut
 }
 
-// threshold is the decision threshold of a binary classifier. It predicts class whenever that class's probability is at
-// least probability.
+// threshold is the decision threshold of a binary classifier. The classifier predicts the given class whenever that
+// class has at least the given probability, and otherwise the other class.
 type threshold struct {
 	class       int
 	probability float64
@@ -79,8 +79,8 @@ func (p Parts) thresholdOf(text string, heads []head) (*threshold, error) {
 		text, AutoThreshold, classes[0], classes[1])
 }
 
-// calibrate adjusts the predicted quantiles of one row of b in place, using the calibration that was fitted on held-out
-// records. The quantiles in values must be sorted.
+// calibrate adjusts the predicted quantiles of one row of a batch in place, using the calibration that was fitted on
+// held-out records. The quantiles of each predicted number must be sorted.
 func (h *head) calibrate(values []float64, b *nn.Batch, row int) {
 	if h.intervals == nil {
 		return

@@ -24,8 +24,8 @@ func freeMemory() float64 {
 }
 
 // rowsWithin returns the number of records that each thread may predict at once, so that all threads together use at
-// most half of the free bytes. It returns an error if not even one record fits, because a Go program cannot recover
-// from a failed allocation.
+// most half of the free memory. The result is at least 1. rowsWithin returns an error if a single record needs more
+// than all of the free memory, because a Go program cannot recover from a failed allocation.
 func (p Parts) rowsWithin(free float64, threads int) (int, error) {
 	fixed := p.Plan.PredictMemory(0)
 	perRow := p.Plan.PredictMemory(1) - fixed

@@ -31,7 +31,8 @@ type Options struct {
 	// supports. All instruction sets give identical results.
 	ISA string
 	// Column is the input column that an embedding model or a token classifier reads from new records. The value ""
-	// selects the column that held the anchors or the words in training.
+	// selects the column from training: for an embedding model the one with the first text of each pair (the anchor),
+	// and for a token classifier the one with the words.
 	Column string
 	// Prompt is the name of the prompt that a text embedding model prepends to each text. It is a key of
 	// [Model.Prompts], and "" means "default".
@@ -139,7 +140,8 @@ func NameOf(path string) string {
 	return strings.TrimSuffix(base, filepath.Ext(base))
 }
 
-// memoryToPack is the amount of free memory, in bytes, above which New keeps a second, packed copy of some weights.
+// memoryToPack is the amount of free memory, in bytes, above which New keeps a second copy of some weights, packed for
+// faster matrix multiplication.
 const memoryToPack = 4 << 30
 
 // New builds a Model from its parts. It ignores o.Job and o.Kinds. The Model must be closed.

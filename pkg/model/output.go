@@ -128,7 +128,7 @@ func (m *Model) Classes() []string {
 	return classNames(dataset.NewTargetDecoder(m.parts.Data, ""), m.parts.Data.Input.Target.Classes)
 }
 
-// decode converts y, the network's output for the given row of b, to a prediction.
+// decode converts the network's output y for one row of a batch to a prediction.
 func (m *Model) decode(h *head, y []float32, b *nn.Batch, row int) OutputPrediction {
 	p := OutputPrediction{Name: h.Name}
 	target := b.Targets[h.target]
@@ -179,7 +179,7 @@ func splitMeans(y []float32, levels int) (quantiles, means []float32) {
 	return quantiles, means
 }
 
-// values converts normalized target values for the given row of b back to the units of the data.
+// values converts normalized target values for one row of a batch back to the units of the data.
 func (h *head) values(y []float32, b *nn.Batch, row int) []float64 {
 	values := h.decoder.Values(y)
 	for i := 0; h.scaled > 0 && i < len(values); i++ {
@@ -189,8 +189,8 @@ func (h *head) values(y []float32, b *nn.Batch, row int) []float64 {
 	return values
 }
 
-// predictions converts the network output y for the given row of b to the units of the data. It sorts the quantiles of
-// each number, so that they never cross, and then calibrates them.
+// predictions converts the network's output y for one row of a batch to the units of the data. It sorts the quantiles
+// of each number, so that they never cross, and then calibrates them.
 func (h *head) predictions(y []float32, b *nn.Batch, row int) []float64 {
 	n := len(h.Quantiles)
 	switch {
@@ -217,8 +217,9 @@ func (h *head) predictions(y []float32, b *nn.Batch, row int) []float64 {
 	return values
 }
 
-// converted rescales y to the units of the data, for a loss that reads several outputs per target value, such as an
-// estimate and a log scale. y has the shape (len(h.predicts), target values).
+// converted rescales the output y to the units of the data, for a loss that reads several outputs per target value,
+// such as an estimate and a log scale. y is a row-major matrix, with one row per entry of h.predicts and one column per
+// target value.
 func (h *head) converted(y []float32, b *nn.Batch, row int) []float64 {
 	n, all := len(y)/len(h.predicts), make([]float64, len(y))
 	zeros, ones := h.values(make([]float32, n), b, row), h.values(slices.Repeat([]float32{1}, n), b, row)

@@ -58,7 +58,7 @@ func (p *pool) run(rows, lanes int, f func(*nn.Executor) error) error {
 	})
 }
 
-// lend calls f with a runner that f has to itself until it returns.
+// lend calls f with a runner, which no other caller uses until f returns.
 func (p *pool) lend(f func(*runner) error) error {
 	p.slots <- struct{}{}
 	defer func() { <-p.slots }()

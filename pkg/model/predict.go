@@ -47,8 +47,9 @@ func (m *Model) Predict(records ...any) ([]Prediction, error) {
 	return out, errors.Join(bad, err)
 }
 
-// PredictRecords applies the model to already encoded records, which must be clones. The records may come from
-// different streams, so that a server can batch its requests.
+// PredictRecords applies the model to records that are already encoded. They must be copies from dataset.Record.Clone,
+// because a stream reuses its buffers. The records may come from different streams, so that a server can batch its
+// requests.
 //
 // The prediction for a record with an error contains only the record's location. If a record's probabilities are NaN,
 // PredictRecords sets that record's Err field.
@@ -110,7 +111,8 @@ func (m *Model) PredictInput(ctx context.Context, r io.Reader, name string, keep
 }
 
 // PredictStream is like [Model.PredictFile], for any stream of records that are encoded like the training data. If a
-// pretrained language model gets its job's own records instead of prompts, each prediction's Values hold the logits.
+// pretrained language model gets tokenized training or evaluation records instead of prompts, each prediction's Values
+// hold the logits.
 func (m *Model) PredictStream(ctx context.Context, s *dataset.Stream) iter.Seq2[Prediction, error] {
 	return func(yield func(Prediction, error) bool) {
 		var err error

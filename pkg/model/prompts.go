@@ -48,7 +48,8 @@ func (m *Model) Prompts() map[string]string {
 			all[name] = fallback
 		}
 	}
-	// The model was trained with only this prompt, so make it the default.
+	// If queries and documents have the same prompt, the model was trained with no other, so make that prompt the
+	// default.
 	if !hasDefault && all[queryPrompt] == all[documentPrompt] {
 		all[defaultPrompt] = all[queryPrompt]
 	}

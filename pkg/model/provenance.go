@@ -50,8 +50,9 @@ type DataDigest struct {
 	SHA256  string `json:"sha256"`
 	// Shards holds a prefix of each shard's checksum, which helps to locate where two versions of the data differ.
 	Shards []string `json:"shards"`
-	// Isolated is true if the split is known not to leak data from earlier training. For a held-out split, the initial
-	// weights were not trained on it. For the training split, they were not trained on any other records.
+	// Isolated is true if the split is known to be free of data leakage from the training of the model that the job
+	// started from. A held-out split is isolated if that model was not trained on it. The training split is isolated if
+	// that model was trained on no other records.
 	Isolated bool `json:"isolated,omitempty"`
 }
 
@@ -117,9 +118,9 @@ func statedEdition(spec *job.Spec) job.Setting {
 	return job.Setting{Path: "edition", Value: spec.Edition}
 }
 
-// laneStatistics returns a setting that restores workers.records in the stored job, if that field affects the weights.
-// It does so when it makes a batch_norm layer compute its statistics per lane (micro-batch). Only the presence of the
-// field matters, not its value.
+// laneStatistics returns a setting that keeps the field workers.records in the stored job, if that field affects the
+// weights. That is the case if it makes a batch_norm layer compute its statistics per lane (micro-batch). Only the
+// presence of the field matters, not its value.
 func laneStatistics(j *prepare.Job) []job.Setting {
 	_, layers := j.Plan.Graph()
 	for _, l := range layers {

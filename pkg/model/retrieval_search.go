@@ -57,7 +57,7 @@ type searcher struct {
 // Search sets each query's Ranking to its n best documents, and returns the size of the corpus. Among documents with
 // equal scores, irrelevant ones rank before relevant ones, and then smaller IDs come first. queries must not be empty.
 func (s searcher) Search(ctx context.Context, queries []query, corpus documentSource, n int) (size int64, err error) {
-	var units []float32 // (Q, D)
+	var units []float32 // units holds the normalized query embeddings, with one row per query.
 	for part := range slices.Chunk(queries, searchChunk) {
 		more, err := unitVectors(ctx, s.Queries, part, func(q query) string { return q.Text })
 		units = append(units, more...)

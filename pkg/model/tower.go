@@ -15,8 +15,8 @@ import (
 // describe that single tower. Only evaluation reads pairs.
 func (m *Model) Embeds() bool { return m.parts.Plan.Towers() != nil }
 
-// tower returns the model to expose to callers. If m has several encoder towers, that is a view of the first tower. It
-// also applies the Column and Prompt options.
+// tower returns the model to expose to callers. A contrastive model has one encoder (tower) per input, and callers get
+// a view of only the first. tower also applies Options.Column and Options.Prompt.
 func (m *Model) tower() (tower *Model, err error) {
 	spec, data := m.parts.Job, m.parts.Data
 	if towers := m.parts.Plan.Towers(); len(towers) > 1 {
@@ -45,15 +45,16 @@ func (m *Model) tower() (tower *Model, err error) {
 	return tower, err
 }
 
-// view returns a Model that shares the weights of m, but reads records as spec and data describe.
+// view returns a Model that shares this model's weights, but reads records as the given job and manifest describe.
 func (m *Model) view(spec *job.Spec, data *shard.Manifest) (*Model, error) {
 	p := m.parts
 	p.Job, p.Data, p.Plan, p.Weights, p.ShareWeights = spec, data, nil, m.pool.params.Tensors(), true
 	return assemble(p, m.options)
 }
 
-// anchors adapts a batch for a model that is a single encoder tower. If b holds training pairs, anchors returns a batch
-// with only their anchor input. Otherwise it returns b.
+// anchors adapts a batch for a model that is a single encoder tower of a contrastive model. If the batch holds training
+// pairs, anchors returns a batch with only the first member (the anchor) of each pair. Otherwise it returns the batch
+// unchanged.
 func (m *Model) anchors(b *nn.Batch) *nn.Batch {
 	if m.pairs == nil || len(b.Inputs) < 2 {
 		return b

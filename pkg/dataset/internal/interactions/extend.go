@@ -29,7 +29,7 @@ type extender struct {
 	collector
 
 	r     *reader
-	users []extension // users is indexed by the user numbers that r assigns.
+	users []extension // users holds each user's extended history. It is indexed by the user numbers that the reader assigns.
 }
 
 // extension holds one user's history, extended by the items in the prediction input.
@@ -101,8 +101,8 @@ func (x *extender) end() {
 	}
 }
 
-// complete returns r with its user's whole history encoded as the input. r must already have its file position and its
-// User set.
+// complete encodes the whole history of a record's user as the record's input, and returns the record. The caller must
+// already have set the record's file position and its User field.
 func (x *extender) complete(r core.Record) (core.Record, error) {
 	fit, name := &x.encoder.m.Fit, cell.Canonical(r.User)
 	user, extended := x.r.users.numbers[name]

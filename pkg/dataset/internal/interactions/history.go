@@ -132,8 +132,8 @@ func numbersOf(items []string) map[string]int32 {
 	return numbers
 }
 
-// renumber changes each item's index to its position in items, and removes the events of items that are not in that
-// list. It returns the number of liked events that it removed.
+// renumber changes each item's index to its position in the given list, and removes the events of items that are not in
+// that list. It returns the number of liked events that it removed.
 func (l *log) renumber(items []string) (unknown int64) {
 	numbers, now := numbersOf(items), make([]int32, len(l.items))
 	for i, name := range l.items {
@@ -202,8 +202,8 @@ func (l *log) index() index {
 
 var errDamaged = errors.New("the histories in the model file are damaged; copy or train it again")
 
-// find returns the history of a user, or nil if the user is unknown. It returns errDamaged if the index is malformed,
-// or if an item index is not less than items.
+// find returns the history of a user, or nil if the user is unknown. items is the total number of items. find returns
+// errDamaged if the index is malformed, or if it refers to an item that does not exist.
 func (x index) find(user string, items int) (h history, err error) {
 	word := func(i int) uint64 { return uint64(binary.LittleEndian.Uint32(x[4*i:])) }
 	if len(x) < 8 || 4*(word(0)+2) > uint64(len(x)) {

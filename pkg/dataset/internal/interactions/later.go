@@ -28,8 +28,8 @@ func (o *Interactions) trainedHistories(ctx context.Context, e *core.Env, s core
 }
 
 // later returns the records for a separate validation or test file, whose rows come after those of the training file. A
-// user's training history is the input, and the user's items in l are the target. It leaves out the users and items
-// that the model cannot predict.
+// user's training history is the input, and the user's items in the later file are the target. It leaves out the users
+// and items that the model cannot predict.
 func (o *Interactions) later(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest, l *log) (source, error) {
 	known, err := o.trainedHistories(ctx, e, s, m)
 	if err != nil {

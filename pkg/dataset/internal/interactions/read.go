@@ -135,8 +135,10 @@ type reader struct {
 	missing      [ratingColumn]core.Skipped
 }
 
-// read reads a split's file, and returns the users' histories. The minimum rating of a liked item comes from fit, or
-// else from data.min_rating. Without either, it is halfway between the file's lowest and highest ratings.
+// read reads a split's file, and returns the users' histories.
+//
+// An item counts as liked from a minimum rating on. If the training file has already been read, fit supplies that
+// minimum. Otherwise it is data.min_rating or, by default, halfway between the file's lowest and highest ratings.
 func (o *Interactions) read(ctx context.Context, e *core.Env, s core.Split, fit *shard.Fit) (*log, error) {
 	rows, at, err := o.open(ctx, e, s, fit, ratingColumn+1)
 	if err != nil {
@@ -228,8 +230,8 @@ func (r *reader) byUser() iter.Seq2[int, []row] {
 	}
 }
 
-// reportRepeats records in p how many rows were dropped because their user already has the item. It adds a warning if
-// they are at least a quarter of all rows.
+// reportRepeats records in the split's summary how many rows were dropped because their user already has the item. It
+// adds a warning if they are at least a quarter of all rows.
 func (l *log) reportRepeats(p *core.Part) {
 	if l.repeated > 0 {
 		p.Skipped = append(p.Skipped, core.Skipped{Count: l.repeated, Reason: "repeating an item of their user"})

@@ -80,7 +80,8 @@ func (c *recordEncoder) encode(at cut) core.Record {
 			c.items = append(c.items, e.item())
 		}
 	}
-	// Remove duplicates. Without repeats, only a damaged history can be longer than the input.
+	// Remove duplicates, which occur if repeats are allowed. Otherwise they occur only in a damaged history, which
+	// could then exceed the size of the input.
 	if c.repeats || len(c.items) > c.m.Planes[OwnedInput].Count {
 		slices.Sort(c.items)
 		c.items = slices.Compact(c.items)

@@ -96,7 +96,7 @@ func (e exampleEncoder) RawPrompt(text string) []int32 {
 // Some templates rewrite an answer once further turns follow it. In that case each answer gets its own record, with the
 // history that the model would see when it generates that answer.
 //
-// cut describes what was dropped to fit the maximum length. It is also valid if the error is errTooLong.
+// The result cut describes what was dropped to fit the maximum length. It is also valid if the error is errTooLong.
 func (e exampleEncoder) Records(messages []tokenizer.Message) (records []tokenizer.Conversation, cut truncation, err error) {
 	e, messages = e.dedupeToolMarkup(messages)
 	c, cut, err := e.fit(messages, e.encode)
@@ -104,8 +104,8 @@ func (e exampleEncoder) Records(messages []tokenizer.Message) (records []tokeniz
 		return []tokenizer.Conversation{c}, cut, err
 	}
 
-	// The conversation cannot be encoded as a whole, so encode each answer separately. Stop once a record is too long.
-	// Only the first record may be kept with a shortened prompt.
+	// The conversation cannot be encoded as a whole, so encode each answer separately. Stop at the first answer that
+	// does not fit. Only the first answer is kept if it fits after its prompt has been shortened.
 	for i := 1; i < len(messages); i++ {
 		if !isLearned(messages[i]) {
 			continue

@@ -99,8 +99,9 @@ func (e exampleEncoder) shorten(messages []tokenizer.Message, excess int) {
 	}
 }
 
-// neverFits reports whether the first answer would not fit even if all earlier messages were cut to fewer tokens than
-// shorten ever leaves. This check saves fit from spending one round on each message of a long history.
+// neverFits reports whether truncating the prompt is hopeless. It cuts every long message before the first answer even
+// further than shorten would, and tests whether that answer still exceeds the maximum length. This check saves the
+// caller from shortening each message of a long history in turn.
 func (e exampleEncoder) neverFits(messages []tokenizer.Message, encode encodeFunc) bool {
 	const keep = minPrompt * 3 / 4
 	messages = slices.Clone(messages)
@@ -124,8 +125,8 @@ func withoutMiddle(text string, spans []tokenizer.Span, keep int) string {
 	return text[:spans[keep/2].Start] + text[spans[len(spans)-(keep+1)/2].Start:]
 }
 
-// cutFrom adds the answer messages[i] and all later answers to cut, as dropped. It is used for conversations in which
-// each answer has its own record. c is the record of messages[i].
+// cutFrom updates the truncation statistics when the answer messages[i] and all later answers are dropped. It is used
+// for conversations in which each answer has its own record. c is the encoded record of messages[i].
 //
 // Encoding all of the later records would take quadratic time, so cutFrom encodes only the last record. It estimates
 // the sizes of the others from the token counts of the messages: a record contains all earlier turns, but only the

@@ -14,8 +14,8 @@ type document struct {
 	encoder exampleEncoder
 	queue   *offload.Queue
 	emit    func(tokenizer.Conversation) error
-	text    []string // not yet tokenized
-	ids     []int32  // not yet emitted
+	text    []string // text holds the pieces of text that have not been tokenized yet.
+	ids     []int32  // ids holds the tokens that have not been emitted yet.
 	begun   bool
 }
 

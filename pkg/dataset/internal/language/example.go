@@ -44,9 +44,11 @@ type example struct {
 	// Outdated describes how this record is misread because the job uses an older version of data.rules. It is "" if
 	// the newest version reads the record in the same way.
 	Outdated string
-	// Revised is true if the newest version of data.rules reads this record differently from earlier versions.
+	// Revised is true if the meaning of this record has changed in the newest version of data.rules, the job field that
+	// selects the rules for reading data.
 	Revised bool
-	// Novel is true if the record uses a form that releases before the newest version of data.rules reject.
+	// Novel is true if older releases reject this record, because they predate the newest version of data.rules (the
+	// rules for reading data) and the form of record that it introduced.
 	Novel bool
 
 	rules  rules.Version
@@ -197,7 +199,8 @@ func asFunctions(tools []value) value {
 
 // readAlpaca reads a record in the Alpaca layout, with the keys "instruction", "input" and "output". Like
 // LLaMA-Factory, it joins the instruction and the input with a line break, and reads earlier turns from "history". It
-// also accepts Dolly's keys "context" for the input and "response" for the output.
+// also accepts Dolly's keys "context" for the input and "response" for the output. If optional is true, the output may
+// be absent.
 func (e *example) readAlpaca(object fields, optional bool) error {
 	history, ok := historyOf(e.fromPython(object.take("history")))
 	if !ok {

@@ -26,8 +26,8 @@ func isEmpty(v value) bool {
 	return len(v) == 0 || string(v) == "null" || v[0] == '[' && string(bytes.TrimSpace(v[1:])) == "]"
 }
 
-// first chooses between two alternative names of a key. It returns other if only other is present, and key in all other
-// cases.
+// first chooses between two alternative spellings of a key, such as "role" and "from". It returns the second spelling
+// if only that one is present in the object, and otherwise the first.
 func (f fields) first(key, other string) string {
 	if !f.has(key) && f.has(other) {
 		return other

@@ -13,15 +13,15 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
-// findings counts the examples of a split for which the loss may not cover what the user intended. The findings of all
-// splits are merged, so that the user gets only one warning of each kind.
+// findings counts the examples of a split that probably do not train what the user intended, such as empty or truncated
+// answers. The findings of all splits are merged, so that the user gets only one warning of each kind.
 type findings struct {
 	field  string // field is the job field that specifies the split's files, such as "data.train".
 	source source
 
 	answers int64
-	// These fields count answers that are empty, that are a serialized conversation, and that begin with a copy of the
-	// prompt. serialized also counts documents.
+	// blank counts empty answers. serialized counts answers and documents whose text is a serialized conversation.
+	// echoes counts answers that begin with a copy of their prompt.
 	blank, serialized, echoes occurrences
 	// outdated counts examples that an older version of data.rules misreads. unapplied counts examples with unsupported
 	// loss annotations.
@@ -69,7 +69,8 @@ func isSerializedChat(text string) bool {
 func (f *findings) examine(x example, at place) {
 	f.unapplied.addIf(x.Unapplied != nil, at)
 	f.marks = union(f.marks, x.Unapplied)
-	if x.Outdated != "" { // The older rules explain any other problem of this example, so report only them.
+	// If an old version of data.rules misreads the example, report only that, because it explains any other problem.
+	if x.Outdated != "" {
 		f.outdated.add(at)
 		f.consequence = cmp.Or(f.consequence, x.Outdated)
 		return
@@ -100,7 +101,8 @@ func (f *findings) addCut(cut truncation) {
 	f.needed = max(f.needed, cut.Needed)
 }
 
-// union appends the names that list does not contain yet, until list has maxUnreadKeys entries.
+// union appends each of the given names to a list, unless the list already contains it. It stops once the list has
+// maxUnreadKeys entries.
 func union(list, names []string) []string {
 	for _, name := range names {
 		if len(list) < maxUnreadKeys && !slices.Contains(list, name) {
@@ -182,7 +184,8 @@ func (f *findings) warnings() []core.Warning {
 	return t.Warnings
 }
 
-// answersAre returns a phrase such as "10 answers are", to complete "3 of 10 answers are". The verb agrees with some.
+// answersAre returns the end of a phrase such as "3 of 10 answers are", namely "10 answers are". In that example, all
+// is 10 and some is 3. The verb is singular if some is 1.
 func answersAre(all, some int64) string {
 	if some == 1 {
 		return wording.Plural(int(all), "answer") + " is"

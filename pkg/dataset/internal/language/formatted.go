@@ -64,8 +64,8 @@ func (m chatMarkup) split(x example) (prompt, answer string) {
 	return prompt, answer
 }
 
-// lastAnswer returns the text before and after the last answer header, which is the markup that introduces an answer.
-// If there is no header, it returns the whole text as before.
+// lastAnswer splits a formatted chat around its last answer header, which is the markup that introduces an answer. It
+// returns the text before the header and the text after it. If there is no header, the first result is the whole text.
 func (m chatMarkup) lastAnswer(text string) (before, answer string) {
 	all := m.header.FindAllStringIndex(text, -1)
 	if all == nil {
@@ -84,8 +84,8 @@ func (m chatMarkup) withoutNextPrompt(text string) string {
 	return text
 }
 
-// cutEnds removes trailing end tokens from text, along with the white space between them. end is the leftmost token
-// that it removed, or -1 if there was none.
+// cutEnds removes trailing end tokens, such as <|im_end|>, from text, along with the white space between them. The
+// second result is the ID of the leftmost token that it removed, or -1 if there was none.
 func (m chatMarkup) cutEnds(text string) (_ string, end int32) {
 	for _, id := range m.suffix {
 		token, _ := m.encoder.Tokenizer.Token(id)
@@ -122,8 +122,9 @@ func (m chatMarkup) tokens(text string) []int32 {
 	return slices.Concat(m.start, ids)
 }
 
-// ended encodes text so that it ends with exactly one end token. If the first of the text's own trailing end tokens
-// stops generation, that token is kept. Otherwise ended uses the token that ends answers in training.
+// ended tokenizes text with the given function, and makes the result end with exactly one end token. If the text
+// already ends with end tokens, the first of them is kept, provided that it stops generation. Otherwise the result gets
+// the token that ends answers in training.
 func (m chatMarkup) ended(text string, encode func(string) []int32) []int32 {
 	text, end := m.cutEnds(trimEnd(text))
 	if !slices.Contains(m.ends, end) {

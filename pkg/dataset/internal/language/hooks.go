@@ -18,8 +18,8 @@ func (o *Language) hooks() core.Hooks {
 	}
 }
 
-// splitterOf returns the version of the algorithm that draws held-out records from the training file. It returns 0 for
-// plain text, where the end of the text is held out instead.
+// splitterOf returns the version of the algorithm that draws held-out records from the training file. That is the given
+// version for documents and conversations. It is 0 for plain text, where the end of the text is held out instead.
 func (o *Language) splitterOf(train string, given int) int {
 	if !o.HasExamples(train) {
 		return 0

@@ -129,7 +129,8 @@ func languageInput(fit shard.Fit) shard.Input {
 	}
 }
 
-// given sets m.Input and m.Fit for a pretrained model that is used as published, without training data.
+// given implements core.Hooks.Given. It describes the model's input in the manifest, for a pretrained model that is
+// used as published and therefore has no training data. The model counts as a chat model if it has a chat template.
 func (o *Language) given(m *shard.Manifest, _ []string) error {
 	c, err := o.encoder(m)
 	if err == nil {
@@ -138,9 +139,9 @@ func (o *Language) given(m *shard.Manifest, _ []string) error {
 	return err
 }
 
-// fit sets the input and the record layout of m. It also records how the training data prompt the model, so that
-// generation can prompt it in the same way: whether they are chats, and which system message and template arguments all
-// of them share.
+// fit stores the model's input and the record layout in the manifest. It also records how the training data prompt the
+// model, so that generation can prompt it in the same way: whether they are chats, and which system message and
+// template arguments all of them share.
 func (o *Language) fit(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest) (*core.Table, error) {
 	c, err := o.encoder(m)
 	if err != nil {

@@ -47,7 +47,8 @@ func takeMarks(object fields) (m marks) {
 }
 
 // readMarks consumes the loss annotations of a message and of its content parts. It returns the key that excludes the
-// whole message from the loss, or "" if there is none. It records unsupported and conflicting annotations in e.
+// whole message from the loss, or "" if there is none. It adds unsupported annotations to e.Unapplied, and conflicting
+// ones to e.Contradictions.
 func (e *example) readMarks(object fields, role string) (off string, _ error) {
 	weight := object.scalar("weight")
 	own := takeMarks(object)
@@ -133,8 +134,8 @@ func (e *example) unapply(key, where string) {
 	}
 }
 
-// masks reports whether key, as returned by readMarks, excludes its answer from the loss. The key "weight" always does.
-// Other keys do so only under newer versions of data.rules.
+// masks reports whether an answer is really excluded from the loss, given the JSON key that asks for its exclusion. The
+// key "weight" is always honored. Other keys, such as "train", are honored only since version 7 of data.rules.
 func (e *example) masks(key string) bool {
 	if key == "" || key == "weight" {
 		return key != ""

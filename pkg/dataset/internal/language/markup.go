@@ -98,7 +98,8 @@ func (m chatMarkup) System(x example) string {
 	return ""
 }
 
-// Omitted returns the default system turn of the template if a formatted example lacks it, and otherwise "".
+// Omitted detects formatted chats that were written without the template's default system turn. It returns the text of
+// that turn if the example lacks it, and otherwise "".
 func (m chatMarkup) Omitted(x example) string {
 	text := m.withStart(beginning(x))
 	for i := range m.opening {
@@ -129,8 +130,8 @@ func (m chatMarkup) Mismatch(x example) (unreasoned, other bool) {
 // Example returns a sample prompt in the template's markup, with "…" in place of the user's message.
 func (m chatMarkup) Example() string { return m.opening + "…" + m.tail }
 
-// chatWithout returns a variant of the chat template that leaves text out of its prompts. It works by deleting text
-// from the template's source, and returns nil if that does not have the desired effect.
+// chatWithout returns a variant of the chat template whose prompts lack the given text, such as a default system turn.
+// It works by deleting that text from the template's source, and returns nil if this does not have the desired effect.
 func chatWithout(t *tokenizer.Tokenizer, chat *tokenizer.Chat, text string) *tokenizer.Chat {
 	shorter, err := t.NewChat(strings.NewReplacer(text, "", strings.ReplaceAll(text, "\n", `\n`), "").Replace(chat.Source()))
 	if err != nil {

@@ -54,9 +54,10 @@ func (e *example) addMessages(object fields, key, role string) error {
 	return nil
 }
 
-// holdsMessageList reports whether the string given is a serialized list of messages that should be parsed as such.
-// That is the case for a prompt that does not end with an answer, and for a completion that begins with one. Any other
-// list is left as text, because it may be something that the user is asking about.
+// holdsMessageList reports whether a JSON string is a serialized list of messages that should be parsed as such. That
+// is the case for a prompt that does not end with an answer, and for a completion that begins with one. Any other list
+// is left as text, because it may be something that the user is asking about. Before version 7 of data.rules, every
+// list is left as text.
 func (e *example) holdsMessageList(given value, key, role string) bool {
 	if !bytes.HasPrefix(given, []byte(`"[`)) {
 		return false

@@ -31,11 +31,11 @@ const (
 	maxCutFraction = 0.01
 )
 
-// Needed returns the rules version and the record length that the splits need. It starts from the values in o and
-// raises them no further than limit. Only the first split determines the length.
+// Needed returns the version of data.rules and the record length that the splits need. It starts from the job's current
+// settings, and raises neither above its value in limit. Only the first split determines the length.
 //
-// load returns the tokenizer that o specifies. Needed calls it at most once, and only if a conversation is long or may
-// quote the chat template's markup.
+// The function load returns the model's tokenizer. Needed calls it at most once, and only if a conversation is long or
+// may quote the chat template's markup.
 func Needed(ctx context.Context, o *Language, e *core.Env, splits []core.Split, limit Needs, load func() ([]shard.Tokenizer, error)) (Needs, error) {
 	needs := Needs{cmp.Or(o.Rules, int(rules.Default)), o.Tokenizers[0].Length}
 	load = sync.OnceValues(load)
@@ -78,9 +78,12 @@ func (o *Language) loadEncoder(load func() ([]shard.Tokenizer, error)) (exampleE
 	return o.encoder(&shard.Manifest{Fit: shard.Fit{Tokenizers: loaded}})
 }
 
-// survey scans a split, and stops at the first record that is invalid under both the job's rules and the newest rules.
-// If into is not nil, survey offers each record to that sample. If search is true, it parses records until it finds one
-// that needs the newest version of data.rules, and reports whether it found one.
+// survey scans the records of a split, for one or both of two purposes. If into is not nil, survey offers each record
+// to that sample.
+//
+// If search is true, survey also parses the records, and reports whether any of them needs the newest version of
+// data.rules. While it parses, it gives up at the first record that is invalid under both the job's rules and the
+// newest rules.
 func (o *Language) survey(ctx context.Context, e *core.Env, s core.Split, search bool, markup func() chatMarkup, into *sample) (found bool) {
 	queue := offload.NewQueue(ctx, e.Threads)
 	defer queue.Close()
@@ -150,7 +153,8 @@ func (s sample) conversations(keys fieldKeys) (all []example) {
 }
 
 // neededLength chooses the maximum record length for a sample of conversations. It starts from the length in
-// o.Tokenizers, and doubles it until at most maxCutFraction of the answer tokens are dropped or limit is reached.
+// o.Tokenizers, and doubles it until at most maxCutFraction of the answer tokens are dropped. The result never exceeds
+// limit.
 func (o *Language) neededLength(ctx context.Context, chats []example, limit int, load func() ([]shard.Tokenizer, error)) (int, error) {
 	const markupBytes = 16 // This is the allowance for the template's tokens around each message.
 
@@ -167,7 +171,8 @@ func (o *Language) neededLength(ctx context.Context, chats []example, limit int,
 	}
 	encoder.Length = limit
 
-	// needing[n] counts the tokens of the answers that need a length of n. all is the total.
+	// needing[n] is the number of answer tokens that need a record length of exactly n. all is the total number of
+	// answer tokens.
 	needing, all := make([]int, limit+1), 0
 	markup := o.markup(encoder)
 	for _, x := range chats {

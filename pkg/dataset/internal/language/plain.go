@@ -29,7 +29,7 @@ const printedByPython = filekind.Foreign
 // text.
 func (o *Language) hiddenFormat(ctx context.Context, e *core.Env, s core.Split) filekind.Class {
 	files, err := e.TableFiles(ctx, s.Path, s.Files.Path)
-	if err != nil { // Ignore the error here: it is reported when the text is read.
+	if err != nil { // Ignore the error here, because it is reported when the text is read.
 		return 0
 	}
 	src, err := e.Open(s.Path, files[0].Name)

@@ -58,9 +58,9 @@ func (p *Prompter) withSystem(messages []tokenizer.Message) []tokenizer.Message 
 	return slices.Concat([]tokenizer.Message{{Role: "system", Content: p.system}}, messages)
 }
 
-// records encodes a conversation for training or evaluation. Each answer is preceded by the same tokens that the prompt
-// method returns for generating it. unreasoned is true if the reasoning of the last message is not trained, because the
-// template's prompt closes the thinking block.
+// records encodes a conversation for training or evaluation. Each answer is preceded by exactly the tokens that would
+// be its prompt in generation. The result unreasoned is true if the reasoning of the last message is not trained,
+// because the template's prompt closes the thinking block.
 func (p *Prompter) records(x example) (records []tokenizer.Conversation, cut truncation, unreasoned bool, err error) {
 	if p, err = p.With(x.Tools, x.Arguments); err != nil {
 		return nil, cut, false, err

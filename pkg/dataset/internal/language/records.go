@@ -28,13 +28,14 @@ type place struct {
 	field    string // field is the job field that specifies the file, such as "data.train".
 	file     string
 	line     int
-	blank    int // blank is the number of the first empty line before the record, or 0.
+	blank    int // blank is the line number of the file's first empty line, if that precedes the record. Otherwise it is 0.
 	record   int64
 	numbered bool
-	unusual  bool            // unusual is true if releases before the newest version of data.rules reject the file's layout.
-	id       string          // id is the key under which the record is stored in a JSON document, or "".
-	table    *tablefile.Rows // table is the reader of the table that contains the record, or nil.
-	bad      error           // bad is the error from reading the record's table row, or nil.
+	// unusual is true if older releases, which predate the newest version of data.rules, reject the file's layout.
+	unusual bool
+	id      string          // id is the key under which the record is stored in a JSON document, or "".
+	table   *tablefile.Rows // table is the reader of the table that contains the record, or nil.
+	bad     error           // bad is the error from reading the record's table row, or nil.
 }
 
 func (p place) errorf(field, format string, args ...any) *core.Error {

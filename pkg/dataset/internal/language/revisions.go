@@ -8,9 +8,9 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
 )
 
-// revise records that versions of data.rules differ in how they read this example. newer is whether the job's version
-// has the newer behavior, and is also the result. If it is false, revise stores consequence in e.Outdated for a
-// warning.
+// revise marks an example whose meaning depends on the version of data.rules, the rules for reading data. The caller
+// passes whether the job's version has the newer behavior, and revise returns that value unchanged. If the job has the
+// older behavior, revise also stores a description of the consequence in e.Outdated, for a warning.
 func (e *example) revise(newer bool, consequence string) bool {
 	e.Revised = true
 	if !newer {

@@ -28,9 +28,9 @@ func HoldsChats(ctx context.Context, o *Language, e *core.Env, train core.Split,
 	return slices.ContainsFunc(heldOut, func(s core.Split) bool { return o.holdsChats(ctx, e, s) })
 }
 
-// forSplit returns the options with which to read s. They differ from o only for a CSV file that is passed to a trained
-// model. Whatever the training data were, that file is read as a table if it holds prompts to answer, or has the
-// columns of texts or conversations.
+// forSplit returns the options with which to read a split. These are the job's own options, except for a CSV file that
+// is passed to a trained model. Such a file is read as a table if it holds prompts to answer, or if it has the columns
+// of texts or conversations. That is so even if the model was trained on plain text.
 func (o *Language) forSplit(ctx context.Context, e *core.Env, s core.Split) *Language {
 	if s.Path != datafile.NewRecords || o.HasExamples(s.Files.Path) || !s.Unlabelled && o.firstRow(ctx, e, s, fieldKeys{PromptsOnly: true}) == nil {
 		return o
@@ -46,9 +46,10 @@ func (o *Language) holdsChats(ctx context.Context, e *core.Env, s core.Split) bo
 	return x != nil && (x.Messages != nil || x.Unanswered)
 }
 
-// firstRow parses the first row of a CSV file, and returns nil if the row is not a valid example. Under older versions
-// of data.rules it also returns nil for a row that the releases of those versions rejected, so that the file is still
-// read as plain text.
+// firstRow parses the first row of a CSV file, and returns nil if the row is not a valid example.
+//
+// Older releases read a CSV file as plain text if they could not parse its first row. To preserve that behavior under
+// their versions of data.rules, firstRow also returns nil for a row that only newer releases can parse.
 func (o *Language) firstRow(ctx context.Context, e *core.Env, s core.Split, keys fieldKeys) (first *example) {
 	keys.Rules = rules.Version(o.Rules)
 	if isCSV(s.Files.Path) {

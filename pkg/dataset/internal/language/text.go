@@ -38,8 +38,9 @@ func (k fieldKeys) readText(object fields) (e example, err error) {
 	return e, nil
 }
 
-// yieldsTo reports whether the document e should be replaced by chat, the conversation in the same record. err is the
-// error from parsing chat. If err is not nil, a result of true means that the caller should return err.
+// yieldsTo handles a record that has both a "text" and a conversation. It reports whether the conversation should be
+// used instead of the text. err is the error from parsing the conversation. If it is not nil, a result of true means
+// that the caller should return that error.
 func (e *example) yieldsTo(chat example, err error) bool {
 	newer := e.rules.ChatsBeforeTheirText()
 	switch isBlank := strings.TrimSpace(e.Text) == ""; {

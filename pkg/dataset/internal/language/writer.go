@@ -40,13 +40,13 @@ type sequenceWriter struct {
 	sample            []core.Piece
 	found             *findings
 	empty, unanswered occurrences
-	unreasoned        occurrences // conversations whose reasoning is left out
+	unreasoned        occurrences // unreasoned counts the conversations whose reasoning is left out of training.
 	// unmasked counts preformatted chats that are given as a single text, so that their prompts cannot be masked.
 	unmasked occurrences
 	// mismatched counts preformatted chats whose markup differs from the template's. closed counts preformatted chats
 	// that contain reasoning, although the template's prompts close the thinking block.
 	mismatched, closed occurrences
-	unread             occurrences // examples with keys that are not read
+	unread             occurrences // unread counts the examples that have keys which are ignored.
 	unreadKeys         []string
 	table              *tablefile.Rows // table is the reader of the table that contains the examples, or nil.
 }
@@ -77,7 +77,8 @@ func (o *occurrences) addIf(occurs bool, at place) {
 	}
 }
 
-// warn adds a warning to t that points at the first counted example. It does nothing if the count is zero.
+// warn adds a warning to the table, with the location of the first counted example. It does nothing if the count is
+// zero.
 func (o occurrences) warn(t *core.Table, field, message string) {
 	if o.first.numbered {
 		message = fmt.Sprintf("record %d: %s", o.first.record, message)
@@ -258,8 +259,8 @@ func pieces(t *tokenizer.Tokenizer, c tokenizer.Conversation) (all []core.Piece)
 	return all
 }
 
-// warn adds a warning about the examples that o has counted, if there are any. It tags the warning with kind, so that
-// the warnings of that kind from all splits can be merged into one.
+// warn adds a warning about the counted examples to the table, if there are any. It tags the warning with the given
+// kind, so that the warnings of that kind from all splits can be merged into one.
 func (w *sequenceWriter) warn(t *core.Table, o occurrences, kind, field, message string) {
 	if o.count == 0 {
 		return
@@ -277,8 +278,9 @@ func (w *sequenceWriter) warnOfFormatted(t *core.Table) {
 		" with reasoning (this is the first), but the model's prompts will close the thinking block; to let it reason, use "+remedy.Set("data.enable_thinking", true))
 }
 
-// report adds warnings to t about examples that were truncated, skipped or only partly read, and stores statistics of
-// the split in w.split.Seen. It returns an error if no record was stored because the answers are too long.
+// report adds warnings to the table about examples that were truncated, skipped or only partly read. It also stores
+// statistics of the split in w.split.Seen. It returns an error if no record was stored because the answers are too
+// long.
 func (w *sequenceWriter) report(t *core.Table) error {
 	s := w.split
 	conversations := func(o occurrences) string { return wording.Plural(int(o.count), "conversation") }

@@ -67,11 +67,11 @@ func everyPoint(*timeaxis.Point) bool { return true }
 // histories holds the values of each numeric target in each series.
 type histories struct {
 	names    []string             // names holds the name of each series.
-	byTarget [][]timeaxis.History // (targets, series)
+	byTarget [][]timeaxis.History // byTarget[t][s] is the history of target column t in series s.
 }
 
-// histories reads the numeric targets of all rows in order. It fills each gap in time with missing values, but with no
-// more than maxGap of them.
+// histories reads the numeric targets of the rows that the given Order lists, sorted by time. It fills each gap in time
+// with missing values, but with no more than maxGap of them.
 func (o *Series) histories(ctx context.Context, e *core.Env, s core.Split, order *timeaxis.Order) (all histories, err error) {
 	const maxGap = 64
 	table, set := Table(o, false), order.Rows(everyPoint)
@@ -82,7 +82,8 @@ func (o *Series) histories(ctx context.Context, e *core.Env, s core.Split, order
 	}
 	defer rows.Close()
 	targets, err := rows.FindFor("data.target", tables.TargetNames(&o.CSV))
-	var values []float64 // (rows of the file, targets)
+	// values is a row-major matrix with one row per selected row of the file, and one column per target.
+	var values []float64
 	for err == nil {
 		if err = rows.Next(); err == nil {
 			values, err = appendNumbers(values, rows, targets)
@@ -117,8 +118,8 @@ func (o *Series) season(order *timeaxis.Order, all histories) int {
 	return timeaxis.Season(slices.Concat(all.byTarget...), order.Clock().Cycles())
 }
 
-// fitForecast fills in f from the numeric targets: the season length, which targets are never negative, and whether
-// targets are scaled per window.
+// fitForecast derives the forecast settings from the numeric targets: the season length, which targets are never
+// negative, and whether targets are scaled per window.
 func (o *Series) fitForecast(f *shard.Forecast, order *timeaxis.Order, all histories) {
 	f.Season = o.season(order, all)
 	if o.Smoothing {
@@ -142,8 +143,9 @@ func (o *Series) fitForecast(f *shard.Forecast, order *timeaxis.Order, all histo
 	}
 }
 
-// ContinueScaling makes m scale its targets in the same way as old, the manifest of the model whose weights the job
-// starts from. It returns an error if the job explicitly asks for a different scaling.
+// ContinueScaling makes a job that starts from another model's weights scale its targets as that model did. m is the
+// job's manifest, and old is the other model's. ContinueScaling returns an error if the job explicitly asks for a
+// different scaling.
 func ContinueScaling(o *Series, m, old *shard.Manifest) error {
 	was, f := old.Fit.Forecast != nil && old.Fit.Forecast.WindowScaling, *m.Fit.Forecast
 	if was == f.WindowScaling || len(m.Fit.Target) == 0 {
@@ -168,8 +170,8 @@ func columnIndex(columns []shard.Column, name string) int {
 	return slices.IndexFunc(columns, func(c shard.Column) bool { return c.Name == name })
 }
 
-// LayOut completes m after its table columns have been fitted. It sets the features that are known in advance, the
-// shapes of the input and the target, and the layout of the stored records.
+// LayOut completes a manifest whose table columns already have their encodings. It sets the features that are known in
+// advance, the shapes of the input and the target, and the layout of the stored records.
 func LayOut(o *Series, m *shard.Manifest) (err error) {
 	f := *m.Fit.Forecast
 	f.Ahead, m.Fit.Forecast, m.Fit.Columns = nil, &f, slices.Clone(m.Fit.Columns)
@@ -199,9 +201,9 @@ func LayOut(o *Series, m *shard.Manifest) (err error) {
 	return err
 }
 
-// scaleByRecord makes each record carry the scaling of its own targets, in the shard.RoleScaling plane, instead of
-// using one global scaling. With per-window scaling it also clears the targets' training range, so that values outside
-// that range cause no warning.
+// scaleByRecord makes each record carry the scale and the shift of its own targets, instead of using one global
+// scaling. They are stored in an extra field of the record, whose role is shard.RoleScaling. With per-window scaling,
+// scaleByRecord also clears the targets' training range, so that values outside that range cause no warning.
 func scaleByRecord(m *shard.Manifest) {
 	m.Input.Target.Scaled = len(m.Fit.Target)
 	for i := range m.Fit.Target {

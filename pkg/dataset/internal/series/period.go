@@ -87,9 +87,9 @@ func (o *Series) sumsTarget() bool {
 	})
 }
 
-// resampled returns a copy of s that reads one aggregated row per series and period, instead of the file's own rows. It
-// also returns the notation of the times in the original file. If the job has no period, it returns s unchanged. m is
-// nil while the training set is being fitted.
+// resampled returns a copy of the split that reads one aggregated row per series and period, instead of the file's own
+// rows. It also returns the notation of the times in the original file. If the job has no period, it returns the split
+// unchanged. The manifest is nil while the encodings are still being computed from the training set.
 func (o *Series) resampled(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest) (_ core.Split, written shard.Time, err error) {
 	if o.Period == "" {
 		return s, written, nil
@@ -145,8 +145,8 @@ func (o *Series) resampled(ctx context.Context, e *core.Env, s core.Split, m *sh
 	return s, order.Notation(), err
 }
 
-// keepNotations copies the date and number notations of the original file into the fit of a resampled split. Later
-// files are parsed with these notations.
+// keepNotations copies the date and number notations of the original file into the preprocessing parameters (fit) of a
+// resampled split. Later files are parsed with these notations.
 func keepNotations(fit *shard.Fit, s core.Split, written shard.Time) {
 	if s.Derived == nil {
 		return

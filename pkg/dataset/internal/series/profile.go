@@ -36,7 +36,8 @@ type SeriesTargets struct {
 	histories []timeaxis.History
 }
 
-// profileFuture sets p.Future and p.Known from the future rows of a split, which are all rows that are not in history.
+// profileFuture sets p.Future and p.Known from the future rows of a split, which are the rows without a target at the
+// end of a series. It finds them as the rows that are missing from the given set of history rows.
 func (o *Series) profileFuture(ctx context.Context, e *core.Env, s core.Split, history *partition.RowSet, p *SeriesProfile) error {
 	table := Table(o, false)
 	rows, err := tables.OpenRows(ctx, table, e, s, "reading", tables.NamedColumns(table))

@@ -118,7 +118,7 @@ type points struct {
 	rows               *partition.RowSet // rows is the set of the file's row numbers that are stored.
 	notes              map[int64]rowNotes
 	kept               [][]string
-	files              []string // files is the same as timeaxis.Order.Files.
+	files              []string // files lists the files of a multi-file table. For a single file it has one entry, "".
 	// runs maps each series to its points. It is only set for an earlier file that supplies history.
 	runs map[string][]timeaxis.Point
 }
@@ -130,7 +130,7 @@ type rowNotes struct {
 	warnings []core.Warning
 }
 
-// readPoints reads and encodes the rows that order lists.
+// readPoints reads and encodes the rows that the given Order lists.
 func (o *Series) readPoints(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest, order *timeaxis.Order) (*points, error) {
 	table := Table(o, s.Unlabelled)
 	p := &points{rows: order.Rows(everyPoint), notes: map[int64]rowNotes{}, files: order.Files}
@@ -214,8 +214,8 @@ func (o *Series) emptyTargets() *seriesRow {
 	return &seriesRow{y: slices.Repeat([]float64{math.NaN()}, max(len(o.Targets), 1))}
 }
 
-// encodeRow encodes the current row of c, and returns the row's targets and problems. If future is true, it encodes
-// only the columns that are known in advance.
+// encodeRow encodes the encoder's current row, and returns the row's targets and problems. If future is true, it
+// encodes only the columns that are known in advance.
 func (o *Series) encodeRow(c *tables.RowEncoder, future bool) (*seriesRow, error) {
 	row := o.emptyTargets()
 	c.RowWarnings = nil
@@ -244,7 +244,7 @@ func (o *Series) encodeRow(c *tables.RowEncoder, future bool) (*seriesRow, error
 	return row, err
 }
 
-// readTargets sets y to the targets of the row that c has just encoded. Each target is a number or a class index.
+// readTargets sets y to the targets of the row that has just been encoded. Each target is a number or a class index.
 func (o *Series) readTargets(c *tables.RowEncoder, y []float64) error {
 	for i, name := range tables.TargetNames(&o.CSV) {
 		at := slices.Index(c.Rows.Names, name)
@@ -275,7 +275,8 @@ func appendNumbers(dst []float64, rows *tablefile.Rows, fields []int) (_ []float
 	return dst, nil
 }
 
-// addTo passes the rows in run, which belong to one series, to w. It fills gaps in time with rows of missing values.
+// addTo passes consecutive points of one series to the window builder. It fills gaps in time with rows of missing
+// values.
 func (p *points) addTo(w *windows, run []timeaxis.Point) error {
 	for i := range run {
 		point := &run[i]

@@ -107,8 +107,8 @@ func (l *recordLayout) record(w *windows, origin int) *core.Record {
 }
 
 // floors returns, for each target, the threshold below which a predicted quantile is treated as 0. The threshold is
-// -Inf for a target that can be negative. If the window contains zeros, it is slightly above 0, because a network only
-// gets close to zero. floors returns nil if no target is known to be non-negative.
+// -Inf for a target that can be negative, and otherwise 0. If the window contains zeros, it is slightly above 0,
+// because a network only gets close to zero. floors returns nil if no target is known to be non-negative.
 func (l *recordLayout) floors(window []*seriesRow, scales []encoder.Number) []float64 {
 	if l.fit.NonNegative == nil {
 		return nil
@@ -136,7 +136,8 @@ func appendFloat32(dst []byte, v float64) []byte {
 	return binary.LittleEndian.AppendUint32(dst, math.Float32bits(float32(v)))
 }
 
-// encodeTargets encodes targets of shape (steps, columns).
+// encodeTargets scales and encodes the targets of one record. They form a row-major matrix, with one row per forecast
+// step and one column per target.
 func (l *recordLayout) encodeTargets(actual []float64, scales []encoder.Number) []byte {
 	const nan = 0x7fc00000 // Use a fixed bit pattern, because the NaNs that CPUs compute differ.
 	l.y = l.y[:0]

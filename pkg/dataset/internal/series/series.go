@@ -64,7 +64,8 @@ type Series struct {
 	// row per forecast step, which docs/guides/forecasting.md describes.
 	Smoothing bool
 
-	// legacy builds windows as older releases did, for a model whose fit has no shard.Forecast. Fitted sets it.
+	// legacy builds windows as older releases did. The function Fitted sets it for a model from such a release, which
+	// it recognizes by the absence of shard.Fit.Forecast.
 	legacy bool
 }
 
@@ -231,7 +232,8 @@ func Table(o *Series, unlabelled bool) *tables.CSV {
 	return t
 }
 
-// Fitted returns a copy of o that builds windows and scales targets in the same way as when fit was computed.
+// Fitted returns a copy of the options that builds windows and scales targets in the same way as in training. fit holds
+// the preprocessing parameters from that training.
 func Fitted(o *Series, fit shard.Fit) *Series {
 	c := *o
 	c.legacy = fit.Forecast == nil && !o.ForecastsFuture()

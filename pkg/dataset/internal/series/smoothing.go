@@ -47,7 +47,7 @@ func (o *Series) smoothedSeason(season int, clock timeaxis.Clock) int {
 }
 
 // knownFeatures returns the encoded features of the columns that are known in advance. It returns one History per
-// feature, with that feature's value in each of rows.
+// feature, with that feature's value in each of the given rows.
 func (l *recordLayout) knownFeatures(rows []*seriesRow) (all []timeaxis.History) {
 	for _, i := range l.known {
 		for at := l.inputs[i].begin; at < l.inputs[i].end; at += 4 {

@@ -32,7 +32,7 @@ type seriesRow struct {
 	// known target.
 	context, future bool
 	padding         bool // padding is true if the row was inserted before a history that is shorter than a window.
-	unusable        bool // unusable is true if no window may contain this row. During prediction, bad holds the reason.
+	unusable        bool // unusable is true if no window may contain this row. During prediction, the field bad holds the reason.
 }
 
 // windows slides a window over the rows of each series, and builds the records. Time steps that are absent from the
@@ -54,7 +54,7 @@ type windows struct {
 	rows     []*seriesRow // rows holds the most recent rows of the current series.
 	capacity int          // capacity is the number of rows to keep, which is what a record and its naive forecast need.
 	origins  int          // origins counts the current series' windows so far, to apply the stride.
-	future   int          // future is the number of entries in rows that lie after the last known target.
+	future   int          // future is the number of buffered rows that lie after the last known target.
 
 	pending []core.Warning // pending holds the warnings about the rows that were added since the last record.
 	// made counts the records that were built, and dropped counts the windows that were skipped for missing values.
@@ -81,7 +81,8 @@ func (w *windows) errorf(row *seriesRow, format string, args ...any) *core.Error
 	return (*core.Error)(err)
 }
 
-// addGap adds rows of missing values for a gap of n time steps before the row next. It adds at most w.capacity rows.
+// addGap fills a gap of n time steps, which ends at the given row, with rows of missing values. It adds at most
+// w.capacity rows, because no record reads more.
 func (w *windows) addGap(n int, next *seriesRow) error {
 	count := min(n, w.capacity)
 	for i := range count {
@@ -140,8 +141,9 @@ func (w *windows) add(row *seriesRow) error {
 	return nil
 }
 
-// complete finishes a row before it is added. It carries missing values forward from the previous row, before, which
-// may be nil. It also marks unusable rows, and encodes the features that are known in advance.
+// complete finishes a row before it is added. It takes over the last known targets from the previous row, which may be
+// nil. If data.missing is "last", it also forward-fills missing inputs. Finally, it marks unusable rows, and encodes
+// the features that are known in advance.
 func (w *windows) complete(row, before *seriesRow) {
 	missing := w.encoder.Opts.Missing
 	row.unusable = row.unusable || row.bad != nil || len(row.lost) > 0 && missing == "drop"
@@ -171,8 +173,9 @@ func (w *windows) unusableRow(origin int) *seriesRow {
 	return nil
 }
 
-// lacksKnown checks the rows after origin from which the window takes the columns that are known in advance. It returns
-// the first row that lacks such a column, and the column's name. It returns nil if nothing is missing.
+// lacksKnown looks for a missing value in the columns that are known in advance. The window that ends at w.rows[origin]
+// reads these columns from later rows. lacksKnown returns the first such row that lacks a value, and the column's name.
+// It returns nil if nothing is missing.
 func (w *windows) lacksKnown(origin int) (*seriesRow, string) {
 	h := w.opts.lastStep()
 	for _, row := range w.rows[origin+1+max(h-w.opts.Window, 0) : origin+1+h] {
@@ -212,8 +215,8 @@ func (w *windows) emitLabelled(origin int) error {
 	return nil
 }
 
-// emit builds the record for the window that ends at origin, and passes it to w.f. If unusable is not nil, the record
-// carries that row's error.
+// emit builds the record for the window that ends at w.rows[origin], and passes it to the callback w.f. If the window
+// has an unusable row, the caller passes that row, and the record carries its error.
 func (w *windows) emit(origin int, unusable *seriesRow) error {
 	w.made++
 	if w.encoder.Unlabelled() && unusable == nil {
@@ -332,8 +335,9 @@ func (w *windows) describe(origin int) *core.Forecast {
 	return f
 }
 
-// seasonalNaive returns the seasonal naive forecast of target c for the given step after origin. That is the latest
-// known value that lies a whole number of seasons before the step. If there is none, it returns the last known value.
+// seasonalNaive returns the seasonal naive forecast of target c for the row that lies step rows after w.rows[origin].
+// That is the latest known value that lies a whole number of seasons before that row. If there is none, it returns the
+// last known value.
 func (w *windows) seasonalNaive(origin, step, c int) float64 {
 	season := w.layout.fit.Season
 	for i := origin + step - (step+season-1)/season*season; i >= 0; i -= season {

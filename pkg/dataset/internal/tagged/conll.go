@@ -59,7 +59,8 @@ func isComment(line string, columns int) bool {
 // eachBlock calls f with the lines of each sentence. It leaves out comments and -DOCSTART- lines.
 func eachBlock(src *datafile.File, text io.Reader, f func([]conllLine) error) error {
 	var block []conllLine
-	var leading []string // leading holds the lines at the start of block that begin with #, and so may be comments.
+	// leading holds the first lines of the current sentence if they begin with #, and so may be comments.
+	var leading []string
 	columns, tabs := 0, false
 	end := func() error {
 		lines := block
@@ -136,7 +137,7 @@ func (o *Tagged) layOut(first []conllLine, labelled bool) (l conllLayout, err er
 		names["pos"] = l.tags
 	case l.numbered:
 		l.words = 1
-	case l.columns == 3 || l.columns == 4: // CoNLL-2000 and CoNLL-2003
+	case l.columns == 3 || l.columns == 4: // These are the layouts of CoNLL-2000 and CoNLL-2003.
 		names["pos"], names["chunk"] = 1, 2
 	}
 	// In Universal NER files, for example, the last column holds only "-".
@@ -167,9 +168,9 @@ func isNumbered(lines []conllLine) bool {
 	return n > 0
 }
 
-// find returns the index of the column that name refers to. name is the value of the job field data.words or
-// data.target, and is a key of names or a 1-based column number. If name is empty or one of usualNames, find returns
-// the default column, usual.
+// find returns the index of the column that the job field data.words or data.target selects. The field's value, passed
+// as name, is either a key of the map names or a 1-based column number. If it is empty or one of usualNames, find
+// returns the default column, which is passed as usual.
 func (l conllLayout) find(name, field string, usual int, names map[string]int, usualNames []string) (int, error) {
 	name = unicode15.ToLower(name)
 	if at, ok := names[strings.TrimSuffix(name, "_tags")]; ok {

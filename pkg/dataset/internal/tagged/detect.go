@@ -75,12 +75,12 @@ func sampleLists(ctx context.Context, o *Tagged, e *core.Env, s core.Split) (nam
 	return rows.Names, columns
 }
 
-// areTags reports whether the lists in tags are per-word tags for the lists in words, as opposed to label sets or
-// vectors. At least three quarters of the lists must be as long as their word lists, the words must not all be numbers,
-// and the tags must mark typed entities, as B-PER does.
+// areTags reports whether one column of lists holds per-word tags for another, as opposed to label sets or vectors. At
+// least three quarters of the tag lists must be as long as their word lists, the words must not all be numbers, and the
+// tags must mark typed entities, as B-PER does.
 //
-// If isSentence is true, words is already known to hold sentences. It is then enough that a tag repeats within a list,
-// or that the tags are bare prefixes such as B and I.
+// If isSentence is true, the caller already knows that the word lists are sentences. The tags then need not mark typed
+// entities. It is enough that a tag repeats within a list, or that the tags are bare prefixes such as B and I.
 func areTags(tags, words [][]string, isSentence bool) bool {
 	fitting, repeats, lettered := 0, false, false
 	for i := range min(len(tags), len(words)) {

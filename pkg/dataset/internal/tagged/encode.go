@@ -65,8 +65,8 @@ func (c *sentenceEncoder) encode(in sentence) (*core.Sentence, []int32, error) {
 	return s, classes, nil
 }
 
-// locate returns a sentence with both its text and its words, including each word's character offsets. If in has words,
-// the text is those words joined by spaces. Otherwise the words are split from in.Text.
+// locate returns a sentence with both its text and its words, including each word's character offsets. If the input is
+// a list of words, the text is those words joined by spaces. If the input is a text, it is split into words.
 func locate(in sentence) *core.Sentence {
 	s, spans := &core.Sentence{Text: in.Text}, tokenizer.SplitWords(in.Text)
 	if in.Words != nil {
@@ -211,7 +211,7 @@ func (o *Tagged) load(ctx context.Context, e *core.Env, s core.Split, m *shard.M
 // sentenceStats accumulates statistics about the sentences of a split, for its summary and warnings.
 type sentenceStats struct {
 	text                   core.PartText
-	tags                   []int64 // words per class
+	tags                   []int64 // tags[class] is the number of words that have that class.
 	empty, long, tokenless core.Skipped
 }
 

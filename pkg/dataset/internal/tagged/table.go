@@ -45,8 +45,8 @@ func (o *Tagged) openTable(ctx context.Context, e *core.Env, s core.Split) (*tab
 	return tablefile.Open(ctx, e.Dir, tablefile.File{Field: s.Path, Name: s.Files.Path, Training: s.Fitted}, options, wanted)
 }
 
-// findColumns returns the indexes of those columns in names that the table has, in the order of names. If it has none
-// of them, findColumns returns an error that ends with remedy.
+// findColumns looks up the given column names in a table, and returns the indexes of the columns that exist, in the
+// given order. If none exists, it returns an error that ends with the advice in remedy.
 func findColumns(rows *tablefile.Rows, names []string, remedy string) (at []int, err error) {
 	for _, name := range names {
 		if i := slices.Index(rows.Names, name); i >= 0 {

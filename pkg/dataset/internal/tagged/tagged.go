@@ -116,8 +116,8 @@ func TagsOf(ctx context.Context, o *Tagged, e *core.Env, s core.Split) (named []
 	return slices.Concat(named, others), err
 }
 
-// LayOut sets the input, the target and the record layout of m for the given tags. m.Fit must already contain the
-// loaded tokenizer.
+// LayOut stores the model's input, its target and the record layout in the manifest, for the given tags. m.Fit must
+// already contain the loaded tokenizer.
 func LayOut(m *shard.Manifest, tags []string) (err error) {
 	t := m.Fit.TokenizerOf(Input)
 	if t == nil || t.Loaded == nil {

@@ -27,7 +27,8 @@ func windows(ids []int32, origins []int, length int, continues func(word int) bo
 	for origins[last-1] < 0 {
 		last--
 	}
-	// Every window repeats the special tokens at both ends of the sentence, which leaves capacity tokens for words.
+	// Every window repeats the special tokens at both ends of the sentence. capacity is the number of tokens that
+	// remain for words.
 	capacity := max(length-first-(len(ids)-last), 1)
 	words := groupTokens(ids[first:last], origins[first:last], capacity)
 	// The window begins at words[start], and predicts the words in words[from:to].

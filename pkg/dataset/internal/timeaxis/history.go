@@ -63,9 +63,9 @@ func (h History) Change(lag int) float64 {
 	return variance
 }
 
-// Season returns the candidate in cycles after which the histories repeat most closely, or 1 if they are not seasonal.
-// A candidate qualifies only if values that are one cycle apart differ clearly less than values that are half a cycle,
-// or one and a half cycles, apart.
+// Season returns the season length of the histories: the one of the candidate cycle lengths after which they repeat
+// most closely. It returns 1 if they are not seasonal. A candidate qualifies only if values that are one cycle apart
+// differ clearly less than values that are half a cycle, or one and a half cycles, apart.
 func Season(all []History, cycles []int) int {
 	season, best := 1, math.Inf(1)
 	for _, cycle := range cycles {

@@ -30,10 +30,11 @@ type Options struct {
 	// Targets lists the target columns. A row at the end of a series in which all of them are empty is a future row. If
 	// Targets is nil, there are no future rows.
 	Targets []string
-	// Legacy reads times as the releases did whose models have no shard.Fit.Forecast. In particular, it disables the
-	// handling of daylight saving time.
+	// Legacy reads times as older releases did, for a model from such a release, which has no shard.Fit.Forecast. In
+	// particular, it disables the handling of daylight saving time.
 	Legacy bool
-	// Times is the parser for the time values. Its Part field must have the value that was found for the training file.
+	// Times is the parser for the time values. Its Part field, which says whether a number next to a year counts
+	// months, quarters or weeks, must have the value that was found for the training file.
 	Times cell.Times
 }
 
@@ -130,8 +131,9 @@ func (t *Order) Read(o Options, rows *tablefile.Rows) error {
 	return t.checkYears(o, rows)
 }
 
-// addSeries returns the index of the series that key identifies, and creates the series if it is new. key is a spelling
-// that known does not contain yet. addSeries adds both that spelling and the normalized name to known.
+// addSeries returns the index of the series with the given key, and creates the series if it is new. The map known
+// caches the index for each spelling of a key, and does not contain this spelling yet. addSeries adds both this
+// spelling and the normalized name to the map.
 func (t *Order) addSeries(known map[string]int32, key []string, o Options) int32 {
 	name := o.Name(key)
 	series, ok := known[name]
@@ -151,6 +153,6 @@ func (o Options) Name(key []string) string {
 	return strings.Join(key, " ")
 }
 
-// FileOf returns the name of the file that contains p. For a table with a single file it returns table, the name of the
-// whole table.
+// FileOf returns the name of the file that contains the point. For a table with a single file, it returns the given
+// name of the whole table.
 func (t *Order) FileOf(p *Point, table string) string { return cmp.Or(t.Files[p.File], table) }

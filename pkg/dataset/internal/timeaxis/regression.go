@@ -14,9 +14,9 @@ const (
 	minEvidence = 6
 )
 
-// SmoothWith is like [History.Smooth], but accounts for the effect of inputs that are known in advance. It subtracts
-// effect from the history before smoothing, and adds it back to the forecast. effect is nil, or a result of
-// [History.Effect] whose last n values belong to the forecast steps.
+// SmoothWith is like [History.Smooth], but accounts for inputs that are known in advance, such as a promotion. It
+// subtracts their estimated effect from the history before smoothing, and adds it back to the forecast. The effect is
+// either nil, or a result of [History.Effect] whose last n values belong to the forecast steps.
 func (h History) SmoothWith(effect History, season, n int) []Smoothed {
 	if effect == nil {
 		return h.Smooth(season, n)
@@ -29,7 +29,8 @@ func (h History) SmoothWith(effect History, season, n int) []Smoothed {
 	return steps
 }
 
-// Without returns a copy of h with effect subtracted element by element. effect may be longer than h.
+// Without returns a copy of the history from which the given effect is subtracted, element by element. The effect may
+// be longer than the history.
 func (h History) Without(effect History) History {
 	rest := slices.Clone(h)
 	rest.add(-1, effect)
@@ -72,7 +73,7 @@ func (h History) Effect(inputs []History, season int) History {
 	return effect.centered(len(h))
 }
 
-// changes returns the seasonal differences x[t] - x[t-season], centered on zero. It skips each t for which h[t] or
+// changes returns the seasonal differences x[t] - x[t-season], minus their mean. It skips each t for which h[t] or
 // h[t-season] is missing.
 func (h History) changes(x History, season int) (d History) {
 	for t := season; t < len(h); t++ {

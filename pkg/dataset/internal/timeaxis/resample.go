@@ -51,8 +51,10 @@ type bucket struct {
 
 // combined accumulates the values of one column within one period of a series.
 type combined struct {
-	n      int
-	number float64 // number is the running sum, minimum or maximum. For Last, it is the time of the value in text.
+	n int
+	// number is the running sum, minimum or maximum. For the aggregation Last, it is the time of the latest value,
+	// which the field text holds.
+	number float64
 	text   string
 }
 
@@ -68,8 +70,8 @@ type resampler struct {
 	table       tablefile.Derived
 }
 
-// Resample returns a table with one row per series and period. The caller must have called Read and Settle on t, and
-// cannot use t afterwards. rows must be positioned at the beginning of the table.
+// Resample returns a table with one row per series and period. The caller must have called [Order.Read] and
+// [Order.Settle], and cannot use the Order afterwards. The row reader must be positioned at the beginning of the table.
 func (t *Order) Resample(o Resampling, rows *tablefile.Rows) (*tablefile.Derived, error) {
 	r := &resampler{Resampling: o, order: t, table: tablefile.Derived{From: rows}}
 	r.table.Pass = r.pass
@@ -203,7 +205,8 @@ func (r *resampler) read(rows *tablefile.Rows) error {
 	return nil
 }
 
-// add accumulates column at of the current row, using the aggregation function how. time is the row's time.
+// add accumulates one cell of the current row. at is the cell's column index, how is the aggregation function, such as
+// Sum, and time is the row's time.
 func (c *combined) add(how string, rows *tablefile.Rows, at int, time float64) (err error) {
 	field := rows.Field(at)
 	if rows.Missing(at, field) {
@@ -279,8 +282,8 @@ func (r *resampler) zerosAround(i int) (first, end int64) {
 	} else if r.CommonStart && !b.future {
 		first = r.first
 	}
-	// Unless inputs are known in advance, a final row without a target is not a plan for the future, so zeros continue
-	// after it.
+	// Zeros continue after the last bucket of a series, unless that bucket is a future row. If no inputs are known in
+	// advance, a final row without a target does not count as a future row.
 	ends := b.future && (r.Known || b.index < r.first)
 	if (i+1 == len(r.buckets) || r.buckets[i+1].series != b.series) && !ends {
 		end = max(end, r.last+1)
@@ -346,8 +349,8 @@ func (r *resampler) pass() func() ([]string, int, error) {
 	}
 }
 
-// write fills fields with the output row for the period index of b's series. That period is either b's own or an empty
-// one.
+// write stores one output row in fields. The row belongs to the bucket's series, and to the period with the given
+// index. That is either the bucket's own period or an empty one.
 func (r *resampler) write(fields []string, b *bucket, index int64) {
 	clear(fields)
 	for c, at := range r.columns {

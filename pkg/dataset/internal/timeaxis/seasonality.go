@@ -4,8 +4,8 @@ import "slices"
 
 // seasonality is the seasonal pattern of a history.
 type seasonality struct {
-	// effects[t%season] is the seasonal effect in row t. It is an amount that is added to the level or, if relative is
-	// true, a fraction of the level.
+	// effects[t%season] is the seasonal effect in row t. It is an amount that is added to the level. If relative is
+	// true, that amount is given as a fraction of the level.
 	effects  []float64
 	relative bool
 }

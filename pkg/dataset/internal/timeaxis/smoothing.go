@@ -127,8 +127,8 @@ const (
 	trendParameters = 2    // trendParameters is the penalty for the extra parameters of a filter with a trend, as in AIC.
 )
 
-// effectiveRows returns the effective sample size of n rows whose errors are discounted by memory, which is the sum of
-// their weights.
+// effectiveRows returns the effective sample size of n rows, which is the sum of their weights. The newest row has the
+// weight 1, and each older row is discounted by the factor memory.
 func effectiveRows(n int) float64 {
 	return (1 - detmath.Exp(float64(float64(n)*detmath.Log(memory)))) / (1 - memory)
 }

@@ -63,7 +63,8 @@ func (t *Order) MarkFuture(drop bool) {
 
 // Split reduces each series to one part of a train/validation/test split. It cuts tails[0] off the end of the series,
 // and then tails[1] off the remainder. It keeps tails[which], or the remaining training rows if which is -1. When it
-// keeps a tail, it also keeps up to context preceding rows, marked as Context.
+// keeps a tail, it also keeps some preceding rows as input for the first windows, and marks them as Context. The last
+// parameter is the maximum number of those rows.
 func (t *Order) Split(tails [2]Tail, which, context int) error {
 	var from [2]float64
 	for i, tail := range tails {

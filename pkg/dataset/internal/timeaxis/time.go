@@ -80,8 +80,8 @@ const (
 	day  = 24 * hour
 )
 
-// measure sets the interval between rows in t.Fit, and detects series that skip weekends. The interval is the length of
-// period or, if period is "", the typical interval in the data.
+// measure stores the interval between rows in t.Fit, and detects series that skip weekends. If a period is given, the
+// interval is the period's length. Otherwise it is the typical interval in the data.
 func (t *Order) measure(period Period) {
 	t.Fit.Step = period.Length()
 	if period == "" {

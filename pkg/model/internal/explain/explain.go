@@ -39,7 +39,7 @@ const maxBytes = 512 << 20
 type Explainer struct {
 	trainer *nn.Trainer
 	rows    int    // rows is the trainer's batch size.
-	taps    []*tap // taps holds one inserted layer for each activation that is explained.
+	taps    []*tap // taps holds the inserted layers that record the explained activations and their gradients.
 	score   *score
 }
 

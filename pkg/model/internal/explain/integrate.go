@@ -37,7 +37,7 @@ type point struct {
 	// slopes holds each input part's contribution to the derivative of the score. It is indexed like
 	// Attribution.Effects.
 	slopes [][]float64
-	slope  float64 // slope is the sum of slopes.
+	slope  float64 // slope is the derivative of the score along the path, which is the sum of all contributions in slopes.
 }
 
 // Effects attributes the score of a class to the parts of a record, using integrated gradients. record and baseline
@@ -111,8 +111,9 @@ func sides(line []point, i int) (left, right *point) {
 	return &line[max(i, 1)], &line[min(i+1, len(line)-2)]
 }
 
-// refine returns the positions to sample next: the midpoints of the intervals in which the slopes explain the change of
-// the score worst. It returns nil if the integral is accurate enough.
+// refine returns the positions to sample next. These are the midpoints of the intervals with the largest integration
+// error, that is, where the integrated slope differs most from the actual change of the score. It returns nil if the
+// integral is accurate enough.
 func refine(line []point) (places []float64) {
 	type interval struct{ middle, miss float64 }
 	var all []interval

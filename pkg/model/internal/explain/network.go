@@ -59,7 +59,8 @@ func newNetwork(spec nn.Spec, in nn.Input) (*network, error) {
 		case "dot_product_attention":
 			set("dropout", 0.0)
 		case "batch_norm":
-			// This layer has no parameters, so a parameter group cannot freeze it. Freeze it directly.
+			// A batch_norm layer without affine parameters cannot be frozen by a parameter group, so freeze it
+			// directly.
 			if n.Fields["affine"] == false {
 				set("lr_factor", 0.0)
 			}
@@ -107,8 +108,8 @@ func (net *network) inputTaps() (taps []*tap) {
 	return taps
 }
 
-// scored returns the layer that computes the score to explain from the given output. The layer also takes all other
-// outputs as inputs, because a plan must not have unused layers.
+// scored returns the layer that computes the explained score from the network output with the given index. The layer
+// also takes all other outputs as inputs, because a plan must not have unused layers.
 func (net *network) scored(output int) nn.Node {
 	var layers []string
 	for _, o := range net.outputs {

@@ -55,8 +55,9 @@ func (t *tap) Backward(p *nn.Pass) {
 	}
 }
 
-// addSlopes adds to parts the contribution of each part of the input to the derivative of row r's score, along the path
-// from the baseline to the record.
+// addSlopes computes the derivative of row r's score along the path from the baseline to the record, separately for
+// each part of the input (a number or a token). It adds each part's contribution to that part's entry in the given
+// slice.
 func (t *tap) addSlopes(parts []float64, r int) {
 	for i, base := range t.base {
 		part := t.column
@@ -123,7 +124,7 @@ func (s *score) Backward(p *nn.Pass) {
 	}
 }
 
-// logSumOthers returns the logsumexp of the logits of all classes except class, or 0 if there are no others.
+// logSumOthers returns the logsumexp of the logits of all classes except the given one, or 0 if there are no others.
 // Subtracting it turns a logit into log-odds. A logit alone is meaningless, because softmax ignores any offset that all
 // logits share.
 func logSumOthers(logits []float32, class int) float64 {

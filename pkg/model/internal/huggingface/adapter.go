@@ -100,8 +100,9 @@ func (e *export) nestInMultimodal(tensors []safetensors.Tensor) string {
 }
 
 // checkBase verifies that the frozen tensors equal those of the base model, because an adapter does not include them.
-// If the base model is not available on this machine, it skips the check. That is an error if the job started from
-// another adapter, which may have been merged into the frozen tensors.
+//
+// If the base model is not available on this machine, checkBase skips the comparison. It returns an error instead if
+// the job started from another adapter, which may have been merged into the frozen tensors.
 func (e *export) checkBase(rest []nn.Tensor) error {
 	frozen := slices.DeleteFunc(slices.Clone(rest), func(t nn.Tensor) bool {
 		s, _ := e.net.Source(t.Name)

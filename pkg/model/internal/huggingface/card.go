@@ -75,8 +75,8 @@ func (e *export) loadingNote() string {
 		return e.ollamaNote
 	}
 	note := `the head is a module of sentence-transformers, so load the folder with SentenceTransformer. pipeline("text-classification") would add a random head`
-	// Training without pooling would not help, because a decoder's classification head in transformers has no bias for
-	// the shift.
+	// Do not suggest training without pooling. The regression target needs a shift, and a decoder's classification head
+	// in transformers has no bias to hold it.
 	if e.net.Kind == pretrained.LanguageModel && e.shifted() {
 		return note
 	}

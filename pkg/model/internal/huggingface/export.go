@@ -229,8 +229,9 @@ func (e *export) addJSON(name string, value any) {
 	}
 }
 
-// editJSON parses text, which may be empty, as a JSON object, and adds the object to the folder as the file name.
-// Changes that the caller makes to the returned object are written too. Numbers keep their original spelling.
+// editJSON parses the given text, which may be empty, as a JSON object, and adds the object to the folder under the
+// given file name. Changes that the caller makes to the returned object are written too. Numbers keep their original
+// spelling.
 func (e *export) editJSON(name, text string) (object, error) {
 	value, decoder := object{}, json.NewDecoder(strings.NewReader(text))
 	decoder.UseNumber()

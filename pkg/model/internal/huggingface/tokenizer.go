@@ -44,7 +44,8 @@ func (e *export) addTokenizer(t *tokenizer.Tokenizer) (settings object, err erro
 	if e.entry.PerToken && file.section("pre_tokenizer")["type"] == "ByteLevel" {
 		e.spaceWords(file)
 	}
-	// Repeat the setting here, because transformers 4 overrides tokenizer.json with it.
+	// Repeat add_prefix_space in tokenizer_config.json, because transformers 4 overrides tokenizer.json with that
+	// value.
 	if space, ok := file.section("pre_tokenizer")["add_prefix_space"]; ok {
 		settings["add_prefix_space"] = space
 	}
@@ -92,8 +93,8 @@ func (e *export) spaceWords(file tokenizerFile) {
 	e.notes = append(e.notes, "the model was trained on words, so give the tokenizer a list of them with is_split_into_words=True; in a whole text, punctuation gets other ids")
 }
 
-// nameTokens adds the special tokens, such as "eos_token", that are missing from settings. They are otherwise defined
-// only in special_tokens_map.json, or implied by the original tokenizer class.
+// nameTokens adds missing special tokens, such as "eos_token", to the settings of tokenizer_config.json. They are
+// otherwise defined only in special_tokens_map.json, or implied by the original tokenizer class.
 func nameTokens(t *tokenizer.Tokenizer, settings object) {
 	var named object
 	_ = json.Unmarshal([]byte(t.Files()["special_tokens_map.json"]), &named) // Ignore the error: the file may be absent.
@@ -125,9 +126,9 @@ func nameTokens(t *tokenizer.Tokenizer, settings object) {
 	}
 }
 
-// listAddedTokens sets the added tokens in settings to exactly those of tokenizer.json. It adds a note if settings
-// mention any other special token. transformers would register such a token too and match it inside texts, unlike
-// training.
+// listAddedTokens makes the added tokens in tokenizer_config.json exactly those of tokenizer.json. It adds a note if
+// the configuration mentions any other special token. transformers would register such a token too and match it inside
+// texts, unlike training.
 func (e *export) listAddedTokens(file tokenizerFile, settings object) {
 	var added []object
 	_ = json.Unmarshal(file["added_tokens"], &added) // Ignore the error: the file may have no added tokens.
@@ -170,8 +171,8 @@ func tokensIn(value any) (tokens []string) {
 	return tokens
 }
 
-// checkForcedClass adds a note if transformers 5 would tokenize differently from training. For Qwen model types, that
-// version always uses Qwen's tokenizer class, regardless of the class that the folder specifies.
+// checkForcedClass adds a note if transformers 5 would tokenize differently from training. For the model types qwen2
+// and qwen3_5, that version always uses Qwen's tokenizer class, regardless of the class that the folder specifies.
 func (e *export) checkForcedClass(file tokenizerFile) {
 	const qwen = `(?i:'s|'t|'re|'ve|'m|'ll|'d)|[^\r\n\p{L}\p{N}]?%s+|\p{N}| ?[^\s%s\p{N}]+[\r\n]*|\s*[\r\n]+|\s+(?!\S)|\s+`
 	kind, _ := e.config["model_type"].(string)

@@ -169,8 +169,8 @@ func plainPositions(f *File, layers []attention) error {
 	return nil
 }
 
-// takeDivisors writes the divisors of the rotary frequencies, which all layers share, as one tensor for each of names.
-// It then clears the divisors in layers.
+// takeDivisors writes the divisors of the rotary frequencies, which all layers share, as one tensor under each of the
+// given names. It then removes the divisors from the layers' settings.
 func (f *File) takeDivisors(layers []attention, names ...string) {
 	divisors := layers[0].divisors
 	for i := range layers {

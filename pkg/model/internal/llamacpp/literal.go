@@ -28,8 +28,8 @@ func (f *File) literal(d *json.Decoder) (string, error) {
 	return "none", err
 }
 
-// collection reads the rest of the JSON list or object whose opening delimiter is open, and returns it as a Jinja
-// expression.
+// collection reads the rest of a JSON list or object whose opening delimiter has already been read, and returns it as a
+// Jinja expression.
 func (f *File) collection(d *json.Decoder, open json.Delim) (string, error) {
 	var b strings.Builder
 	for i := 0; d.More(); i++ {

@@ -27,7 +27,7 @@ func (f *File) rename(tensor string) (name, layer string) {
 	if len(parts) > 2 { // The tensor belongs to a block, as in layers.7.mlp.up_proj.weight.
 		parts, block = parts[2:], "blk."+parts[1]+"."
 	}
-	// The table has the full name of a tensor that is neither a weight nor a bias.
+	// For a tensor that is neither a weight nor a bias, the table holds the complete name.
 	if whole := names[strings.Join(parts, ".")]; whole != "" {
 		layer, _, _ = strings.Cut(whole, ".")
 		return block + whole, layer
@@ -70,7 +70,7 @@ func (f *File) addTensors() error {
 			return fmt.Errorf("the tensor %s has no place in llama.cpp's %s", t.Name, f.arch.name)
 		}
 		out := gguf.Tensor{Name: name, Shape: t.Shape, Type: f.model.Type, Rows: f.rows(t, layer)}
-		if layer == "ssm_conv1d" { // (channels, 1, kernel)
+		if layer == "ssm_conv1d" { // The shape is (channels, 1, kernel size). Drop the middle axis.
 			out.Shape, out.Type = []int{t.Shape[0], t.Shape[2]}, gguf.F32
 		} else if len(t.Shape) == 1 || layer == "position_embd" {
 			out.Type = gguf.F32

@@ -150,8 +150,8 @@ func (f *File) addTokenizer() error {
 // addSentencePiece adds the metadata of a SentencePiece-style tokenizer. It converts the ranks of the merges to token
 // scores, because llama.cpp always merges the pair whose result has the highest score.
 func (f *File) addSentencePiece(steps string, merges []merge) error {
-	// "first" adds a space only at the very beginning of the input. A chat begins with a special token, so it never
-	// gets one.
+	// Metaspace(first) adds a space only before a text at the very beginning of the input. A chat begins with a special
+	// token, so it never gets that space.
 	if m := f.model; steps == "Metaspace(first)" && m.Chat != nil && len(m.Prompt) > 0 && m.Tokenizer.IsSpecial(m.Prompt[0]) {
 		steps = "Metaspace(never)"
 		f.note("llama.cpp and Ollama give chats the tokens of training, but a raw prompt only if you begin it with a space")
@@ -181,8 +181,8 @@ func (f *File) addSentencePiece(steps string, merges []merge) error {
 // addStripping makes llama.cpp strip the white space after added tokens, if the tokenizer does so in the way that
 // Phi-3's does. It returns a function that reports whether llama.cpp will strip after a given token.
 //
-// llama.cpp applies this rule only to models named "phi3", and fails if such a model lacks any of the four tokens in
-// needed.
+// llama.cpp applies this rule only to models named "phi3", and fails if such a model lacks any of the tokens </s>,
+// <unk>, <s> and <|endoftext|>.
 func (f *File) addStripping(file *tokenizerFile) (strips func(token string) bool) {
 	needed, roles := []string{"</s>", "<unk>", "<s>", "<|endoftext|>"}, 0
 	isPhi3 := !slices.ContainsFunc(needed, func(token string) bool {

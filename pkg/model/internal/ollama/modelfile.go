@@ -25,8 +25,8 @@ type Model struct {
 	EndTokens []int32
 }
 
-// Modelfile returns the Modelfile for the GGUF file at path. note describes what could not be translated, and is "" if
-// everything was.
+// Modelfile returns the Modelfile for the GGUF file or the model folder at path. The second result describes what could
+// not be translated, and is "" if everything was.
 func Modelfile(m Model, path string) (text, note string) {
 	var b strings.Builder
 	fmt.Fprintf(&b, "FROM %s\n", path)

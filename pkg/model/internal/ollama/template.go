@@ -80,9 +80,9 @@ func (p *prober) writesTools() bool {
 	return strings.Contains(text, "second")
 }
 
-// between renders messages, and returns a Go template action that writes the text between the strings from and to. An
-// empty from means the beginning of the prompt, and an empty to means its end. If rendering fails or a string is not
-// found, between sets p.failed.
+// between renders a probe conversation, and returns a Go template action that writes the text between two marker
+// strings. If the first marker is empty, the text starts at the beginning of the prompt. If the second is empty, it
+// runs to the end. If rendering fails or a marker is not found, between sets p.failed.
 func (p *prober) between(from, to string, tools tokenizer.JSON, messages ...tokenizer.Message) string {
 	text, err := p.render(tools, messages)
 	_, text, found := strings.Cut(text, from)
@@ -125,8 +125,8 @@ func (p *prober) template(tools bool, defaultSystem string) string {
 		"  {{- .Content }}\n" + calls + "{{- end }}{{ end }}\n" + strings.TrimSuffix(cases("$last", ends), "\n")
 }
 
-// cases returns Go template actions that act like a switch on variable. Each entry of texts holds a value and the
-// action to run for that value.
+// cases returns Go template actions that act like a switch on the given template variable. Each entry of texts holds a
+// value and the action to run for that value.
 func cases(variable string, texts [][2]string) (actions string) {
 	for _, text := range texts {
 		actions += fmt.Sprintf("  {{- if eq %s %q }}%s{{ end }}\n", variable, text[0], text[1])
