@@ -8,9 +8,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// Broadcast returns the shape of an elementwise operation's result. As in NumPy, shapes are aligned
-// at their last axis, and missing axes and those of length 1 are repeated. ok is false if two
-// lengths conflict.
+// Broadcast returns the shape of an elementwise operation's result. As in NumPy, shapes are aligned at their last axis,
+// and axes that are missing or have length 1 are repeated. ok is false if two lengths conflict.
 func Broadcast(values ...Value) (shape []int, ok bool) {
 	for _, v := range values {
 		shape = extend(shape, len(v.Shape))
@@ -24,12 +23,12 @@ func Broadcast(values ...Value) (shape []int, ok bool) {
 	return shape, true
 }
 
-// extend returns a copy of a shape with leading axes of length 1, up to a rank.
+// extend returns a copy of the shape, padded with leading axes of length 1 until it has the given rank.
 func extend(shape []int, rank int) []int {
 	return append(slices.Repeat([]int{1}, max(rank-len(shape), 0)), shape...)
 }
 
-// elementwise adds an operation whose operands are broadcast to one shape.
+// elementwise adds an elementwise operation to the graph, after broadcasting its operands to a common shape.
 func elementwise(op string, r rule, in ...Value) Value {
 	shape, _ := Broadcast(in...)
 	for i, v := range in {
@@ -38,23 +37,25 @@ func elementwise(op string, r rule, in ...Value) Value {
 	return in[0].g.add(Step{Op: op, In: in, Shape: shape, rule: r})
 }
 
-// described sets the settings of the step that computes a.
+// described records an operation's attributes in the step that computes the value, so that converters such as the ONNX
+// exporter can read them. It returns the value unchanged.
 func (a Value) described(ints []int, numbers ...float32) Value {
 	a.g.steps[a.Step].Ints, a.g.steps[a.Step].Numbers = ints, numbers
 	return a
 }
 
-// zip sets y to f(a, b).
+// zip sets y[i] to f(a[i], b[i]) for every i.
 func zip(y, a, b []float32, f func(a, b float32) float32) {
 	for i := range y {
 		y[i] = f(a[i], b[i])
 	}
 }
 
-// flag returns 1 or 0.
+// flag returns 1 for true and 0 for false.
 func flag(on bool) float32 { return choose(on, 1, 0) }
 
-// choose selects between integers, which compiles without a branch: masks are hard to predict.
+// choose returns yes if on is true, and no otherwise. It selects between the bit patterns as integers, because that
+// compiles without a branch. A branch on the elements of a mask would often be mispredicted.
 func choose(on bool, yes, no float32) float32 {
 	bits, other := math.Float32bits(no), math.Float32bits(yes)
 	if on {
@@ -70,7 +71,7 @@ func (a Value) identity() Value {
 	return elementwise("Identity", rule{forward: copyX, backward: copyDY}, a)
 }
 
-// StopGradient returns a, and passes no gradient back.
+// StopGradient returns its operand unchanged, and blocks the gradient in the backward pass.
 func (a Value) StopGradient() Value { return elementwise(OpStopGradient, rule{forward: copyX}, a) }
 
 // Add returns a + b.
@@ -99,8 +100,8 @@ func (a Value) Mul(b Value) Value {
 		backward: func(c *call, i int, dx []float32) { c.Mul(dx, c.dy, c.x[1-i]) }}, a, b)
 }
 
-// mulPlanes is Mul by a factor that is repeated along the last axes, such as one per channel of an
-// image. It never stores the repetitions. ok is false if neither operand is such a factor.
+// mulPlanes is a fast path of Mul for a factor that is broadcast along the last axes, such as one scale per channel of
+// an image. It never materializes the broadcast factor. ok is false if neither operand has that form.
 func mulPlanes(a, b Value) (y Value, ok bool) {
 	in := []Value{a, b}
 	shape, _ := Broadcast(a, b)
@@ -109,6 +110,7 @@ func mulPlanes(a, b Value) (y Value, ok bool) {
 		return y, false
 	}
 	factor, each, plane := 1-whole, slices.Clone(shape), 1
+	// Collect the trailing axes along which the factor is broadcast. Together they form one plane.
 	for axis, own := len(shape)-1, extend(in[factor].Shape, len(shape)); axis >= 0 && own[axis] == 1; axis-- {
 		each[axis], plane = 1, plane*shape[axis]
 	}
@@ -128,10 +130,13 @@ func mulPlanes(a, b Value) (y Value, ok bool) {
 		}}}), true
 }
 
-// planeFactor describes the operands of mulPlanes: input factor has an element for each plane of the other.
+// planeFactor describes the operands of mulPlanes. One operand consists of planes, such as the channels of an image,
+// and the other has one scale per plane. The field factor is the index of the operand with the scales, and plane is the
+// number of elements in a plane.
 type planeFactor struct{ factor, plane int }
 
-// images returns the shape that one call of a kernel handles, and the number of calls.
+// images returns the shape that one kernel call handles, and the number of calls that the chunk of records needs.
+// Channels-last data needs one call per record.
 func (m planeFactor) images(c *call) (tensor.Channels, int) {
 	if !c.last {
 		return tensor.Channels{Rows: 1, Count: len(c.x[m.factor]), Plane: m.plane}, 1
@@ -148,7 +153,8 @@ func (m planeFactor) scale(c *call, y, x []float32) {
 	}
 }
 
-// dots computes the gradient of the factor, as that of the weight of a normalization that changes nothing.
+// dots computes the gradient of the scales: for each plane, the dot product of the input and the output gradient. It
+// reuses the normalization kernel, whose weight gradient is that dot product when the mean is 0 and the divisor is 1.
 func (m planeFactor) dots(c *call, dx []float32) {
 	shape, calls := m.images(c)
 	n := shape.Count
@@ -179,17 +185,17 @@ func (a Value) Div(b Value) Value {
 		}}, a, b)
 }
 
-// Max returns the larger of a and b. Where they are equal, each gets half of the gradient.
+// Max returns the elementwise maximum of a and b. Where they are equal, each gets half of the gradient.
 func (a Value) Max(b Value) Value {
 	return extreme("Max", 1, func(c *call) { zip(c.y, c.x[0], c.x[1], func(a, b float32) float32 { return max(a, b) }) }, a, b)
 }
 
-// Min is like Max, for the smaller.
+// Min returns the elementwise minimum of a and b. Where they are equal, each gets half of the gradient.
 func (a Value) Min(b Value) Value {
 	return extreme("Min", -1, func(c *call) { zip(c.y, c.x[0], c.x[1], func(a, b float32) float32 { return min(a, b) }) }, a, b)
 }
 
-// extreme adds an operation that returns the operand whose product with sign is larger.
+// extreme adds an elementwise maximum (sign 1) or minimum (sign -1) to the graph.
 func extreme(op string, sign float32, forward func(*call), a, b Value) Value {
 	return elementwise(op, rule{readsX: true, forward: forward,
 		backward: func(c *call, i int, dx []float32) {
@@ -208,7 +214,8 @@ func (a Value) Equal(b Value) Value {
 	return elementwise("Equal", rule{forward: func(c *call) { zip(c.y, c.x[0], c.x[1], func(a, b float32) float32 { return flag(a == b) }) }}, a, b)
 }
 
-// Where returns yes where a is not 0, and no elsewhere.
+// Where selects elementwise between two values, with the receiver as the condition. The result is taken from yes where
+// the condition is nonzero, and from no elsewhere.
 func (a Value) Where(yes, no Value) Value {
 	return elementwise("Where", rule{readsFixed: true, fixed: 1,
 		forward: func(c *call) {
@@ -253,7 +260,7 @@ func (a Value) Sqrt() Value {
 		}}, a)
 }
 
-// Abs returns |a|, whose derivative at 0 is 0.
+// Abs returns the absolute value. Its derivative at 0 is defined as 0.
 func (a Value) Abs() Value {
 	return elementwise("Abs", rule{readsX: true,
 		forward: func(c *call) {
@@ -266,8 +273,8 @@ func (a Value) Abs() Value {
 		}}, a)
 }
 
-// Pow raises a to a constant power, whose size it costs in multiplications if it is an integer.
-// Numbers: the exponent.
+// Pow raises each element to a constant power. An integer exponent n costs |n| multiplications. The exponent is
+// recorded in Step.Numbers.
 func (a Value) Pow(exponent float64) Value {
 	return elementwise("Pow", rule{readsX: true,
 		forward: func(c *call) { c.power(c.y, c.x[0], exponent) },
@@ -298,7 +305,8 @@ func (c *call) power(y, x []float32, exponent float64) {
 	}
 }
 
-// Clip limits a to a range, at whose ends the derivative is 0. Numbers: low and high.
+// Clip clamps each element to the range from low to high. The derivative is 0 at and beyond the two bounds, which are
+// recorded in Step.Numbers.
 func (a Value) Clip(low, high float32) Value {
 	return elementwise("Clip", rule{readsY: true,
 		forward: func(c *call) {
@@ -315,7 +323,8 @@ func (a Value) Clip(low, high float32) Value {
 		}}, a).described(nil, low, high)
 }
 
-// Activate applies an activation function, with a slope as in Engine.ActForwardSlope.
+// Activate applies an activation function. The slope is passed on to [tensor.Engine.ActForwardSlope], for activations
+// that have such a parameter.
 func (a Value) Activate(act tensor.Act, slope float32) Value {
 	return elementwise(OpActivation, rule{readsX: act.ReadsX(), readsY: !act.ReadsX(),
 		forward:  func(c *call) { c.ActForwardSlope(c.y, c.x[0], act, slope) },

@@ -6,7 +6,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/numerics/detmath"
 )
 
-// The functions of this file are rare in networks, and have no kernels.
+// This file contains functions that are rare in neural networks, and therefore have no SIMD kernels of their own.
 
 // apply sets y to f(x), computed in float64.
 func apply(y, x []float32, f func(float64) float64) {
@@ -58,8 +58,8 @@ func (c *call) gaussian(y, x []float32) {
 	c.Exp(y, y)
 }
 
-// erf returns erf(x), given exp(-x²): by the Taylor series below 1, and above by formula 7.1.26 of
-// M. Abramowitz, I. Stegun, "Handbook of Mathematical Functions", 1964.
+// erf returns the error function of x. The caller passes exp(-x²) as gaussian. For |x| < 1 it uses the Taylor series,
+// and otherwise formula 7.1.26 of M. Abramowitz, I. Stegun, "Handbook of Mathematical Functions", 1964.
 func erf(x, gaussian float32) float32 {
 	z, sum := math.Abs(float64(x)), 0.0
 	if z < 1 {

@@ -6,8 +6,9 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 )
 
-// GatherShapes returns the shape of a.Gather(index), and that to which it repeats a. ok is false if a has
-// no axis, or the axes before the last do not broadcast.
+// GatherShapes returns the shape of the result of a.Gather(index), and the shape to which Gather broadcasts its source
+// a. ok is false if the source is a scalar, or if the leading axes of the source and the index cannot be broadcast
+// together.
 func GatherShapes(a, index Value) (result, source []int, ok bool) {
 	if len(a.Shape) == 0 {
 		return nil, nil, false
@@ -18,14 +19,17 @@ func GatherShapes(a, index Value) (result, source []int, ok bool) {
 		return nil, nil, false
 	}
 	source = with(result, rank-1, own[rank-1])
-	for axis := rank - 2; axis >= 0 && own[axis] == 1; axis-- { // these rows of the index pick from the same row
+	// Where several rows of the index read the same source row, that row need not be repeated.
+	for axis := rank - 2; axis >= 0 && own[axis] == 1; axis-- {
 		source[axis] = 1
 	}
 	return result, source, true
 }
 
-// Gather picks the elements at an index (…, m) from the last axis of a, (…, n). The other axes broadcast. An
-// index that is not an integer from 0 to n-1 gives 0. The gradient of an element is summed in the order of the index.
+// Gather selects elements along the last axis of a. The source a has shape (…, n), the index has shape (…, m), and so
+// has the result. The leading axes are broadcast. An index that is not an integer from 0 to n-1 selects 0.
+//
+// If an element is selected several times, its gradients are summed in the order in which the index lists them.
 func (a Value) Gather(index Value) Value {
 	shape, source, _ := GatherShapes(a, index)
 	n := source[len(source)-1]
@@ -46,7 +50,8 @@ func (a Value) Gather(index Value) Value {
 		}}}).Reshape(shape...)
 }
 
-// repeated is broadcast as an operation of its own, for converters.
+// repeated broadcasts a value to a shape with an explicit Expand step, so that converters such as the ONNX exporter see
+// the broadcast.
 func (a Value) repeated(shape []int) Value {
 	if a = a.Reshape(extend(a.Shape, len(shape))...); slices.Equal(a.Shape, shape) {
 		return a
@@ -54,9 +59,11 @@ func (a Value) repeated(shape []int) Value {
 	return a.Expand(shape...)
 }
 
-// Index converts a number to an index. ok is false unless it is an integer from 0 to n-1.
+// Index converts a float to an index into n elements. ok is false unless the float is an integer from 0 to n-1.
 func Index(v float32, n int) (i int, ok bool) {
-	i = int(v) // whatever a CPU makes of NaN or a huge number fails a comparison
+	// The conversion of NaN or a huge number depends on the CPU, but every possible result fails one of the checks
+	// below.
+	i = int(v)
 	return i, uint(i) < uint(n) && float32(i) == v
 }
 

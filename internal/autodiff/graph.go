@@ -1,19 +1,24 @@
-// Package autodiff builds functions of one record from primitive operations, and computes them and
-// their gradients for a batch. Layers and losses that need no kernel of their own are such
-// functions, and are written forward only:
+// Package autodiff implements reverse-mode automatic differentiation. A caller builds a function of one record (one
+// example of a batch) from primitive operations, and the package computes that function and its gradients for a whole
+// batch. Layers and losses that need no fused kernel are built in this way, so only their forward pass has to be
+// written:
 //
 //	g := autodiff.NewGraph()
 //	x := g.Input(3, 8)
 //	program := x.Sub(x.LogSumExp(1)).Compile() // log_softmax
 //
-// Each primitive is a method of [Value] that states its shape, its forward computation and its
-// derivative together: see elementwise.go, functions.go, reduce.go, move.go and gather.go. Shapes are
-// those of one record. The caller checks them first; the methods do not.
+// Each primitive is a method of [Value] that defines its output shape, its forward computation and its derivative
+// together: see elementwise.go, functions.go, reduce.go, move.go and gather.go. Shapes do not include the batch axis.
+// The methods do not validate shapes, so the caller must check them first.
 //
-// A [Program] computes a few records at a time, so that its intermediate values stay in the cache
-// and its memory does not grow with the batch. Its backward pass recomputes those that derivatives
-// read. No record affects another, and the order of summation depends on shapes alone, so results
-// are bit-identical for any batch, thread count and instruction set.
+// Each primitive adds a [Step] to the graph. The ONNX exporter translates these steps, so a composed layer needs no
+// export code either. Job files can refer to the primitives by name, which makes a user's own layer or loss plain data
+// in the job.
+//
+// A [Program] computes a chunk of a few records at a time, so that its intermediate values stay in the cache and its
+// memory does not grow with the batch. The backward pass recomputes the intermediate values that the derivatives need.
+// No record affects another, and the order of summation depends only on shapes. Results are therefore bit-identical for
+// any batch, thread count and instruction set.
 package autodiff
 
 import (
@@ -23,7 +28,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// Graph collects operations in the order of computation.
+// Graph records operations in the order in which they will be computed.
 type Graph struct {
 	steps              []Step
 	inputs, parameters int
@@ -32,58 +37,65 @@ type Graph struct {
 // NewGraph returns an empty graph.
 func NewGraph() *Graph { return &Graph{} }
 
-// Value is the result of a step. Its shape may differ from that of the step: see Reshape.
+// Value refers to the result of one step of a graph. Its shape can differ from the step's shape, because Reshape
+// changes the shape without adding a step.
 type Value struct {
 	g     *Graph
 	Step  int
 	Shape []int
 }
 
-// Step is one operation. Its exported fields describe it to converters.
+// Step is one operation in a graph. Its exported fields describe the operation to converters such as the ONNX exporter.
 type Step struct {
-	// Op is the name of the ONNX operator with the same effect, or one of the constants below.
+	// Op is the name of the equivalent ONNX operator, or one of this package's Op constants.
 	Op    string
 	In    []Value
 	Shape []int
-	// Ints and Numbers are the settings that the operation's comment lists.
+	// Ints and Numbers are the operation's attributes, such as an axis or an exponent. The doc comment of each
+	// operation lists its attributes.
 	Ints    []int
 	Numbers []float32
 
 	rule
 }
 
-// These operations have no ONNX operator of their name.
+// These are the values of Step.Op for operations that have no ONNX operator of the same name.
 const (
-	OpInput        = "Input"      // Ints: the index in Frame.X
-	OpParameter    = "Parameter"  // Ints: the index in Frame.W
-	OpConstant     = "Constant"   // Numbers: the elements
-	OpBroadcast    = "Broadcast"  // repeats an operand of an elementwise operation
-	OpActivation   = "Activation" // Ints: the tensor.Act. Numbers: the slope
-	OpGather       = "Pick"       // reads an index (rows, m), then the elements (rows, n)
+	OpInput     = "Input"     // OpInput is an input of the program. Step.Ints holds its index in Frame.X.
+	OpParameter = "Parameter" // OpParameter is a trainable parameter. Step.Ints holds its index in Frame.W.
+	OpConstant  = "Constant"  // OpConstant is a constant. Step.Numbers holds its elements.
+	OpBroadcast = "Broadcast" // OpBroadcast broadcasts an operand of an elementwise operation to the shape of the result.
+	// OpActivation applies an activation function. Step.Ints holds the tensor.Act, and Step.Numbers holds the slope.
+	OpActivation = "Activation"
+	// OpGather selects m of the n elements in each row. Its inputs are the indices, of shape (rows, m), and the
+	// elements, of shape (rows, n).
+	OpGather       = "Pick"
 	OpStopGradient = "StopGradient"
 )
 
-// rule computes an operation and its derivative.
+// rule holds the forward and backward functions of an operation, and the resources that they need.
 type rule struct {
 	forward func(c *call)
-	// backward sets dx to the gradient with respect to input i. It is nil if there is none.
+	// backward sets dx to the gradient with respect to input i. It is nil if the operation has no gradient.
 	backward func(c *call, i int, dx []float32)
-	// These say whether backward reads all inputs, only the fixed ones, and the output.
+	// These flags declare which values the backward function reads: all inputs (readsX), only the inputs that have no
+	// gradient (readsFixed), or the output (readsY).
 	readsX, readsFixed, readsY bool
-	fixed                      int // the number of leading inputs without a gradient
-	temp                       int // elements per record of call.temp
-	macs                       int // multiply-adds per record in matrix products
+	fixed                      int // fixed is the number of leading inputs that have no gradient, such as indices or a condition.
+	temp                       int // temp is the number of scratch elements that the operation needs per record.
+	macs                       int // macs is the number of multiply-adds per record that the operation spends in matrix products.
 }
 
-// call holds the operands of a rule for some records.
+// call holds the operands that an operation's forward or backward function receives for one chunk of records.
 type call struct {
 	*tensor.Engine
 	rows        int
-	last        bool // see Frame.Last
+	last        bool // last is true if the values are stored channels-last.
 	x           [][]float32
 	y, dy, temp []float32
-	w           [][]float32 // the parameters
-	// The arguments of ColSumLanes, which would be allocated if they were local.
+	w           [][]float32 // w holds the program's parameters.
+	// sum and lane are arguments for Engine.ColSumLanes. They are fields because local variables would escape to the
+	// heap on every call.
 	sum  tensor.Grad
 	lane [2]int
 }
@@ -93,20 +105,20 @@ func (g *Graph) add(s Step) Value {
 	return Value{g, len(g.steps) - 1, s.Shape}
 }
 
-// Input declares the next input.
+// Input declares the next input of the graph.
 func (g *Graph) Input(shape ...int) Value {
 	g.inputs++
 	return g.add(Step{Op: OpInput, Shape: shape, Ints: []int{g.inputs - 1}})
 }
 
-// Parameter declares the next parameter, which is the same for all records.
+// Parameter declares the next trainable parameter in the receiver's graph. All records share the parameter.
 func (a Value) Parameter(shape ...int) Value {
 	j := a.g.parameters
 	a.g.parameters++
 	return a.g.add(Step{Op: OpParameter, Shape: shape, Ints: []int{j}, rule: rule{forward: func(c *call) { tile(c.y, c.w[j]) }}})
 }
 
-// Const returns a constant in the graph of a: a vector, or a single number without axes.
+// Const adds a constant to the receiver's graph. One number gives a scalar, and several numbers give a vector.
 func (a Value) Const(numbers ...float64) Value {
 	elements := make([]float32, len(numbers))
 	for i, v := range numbers {
@@ -126,20 +138,21 @@ func tile(y, x []float32) {
 	}
 }
 
-// Reshape gives the elements another shape, at no cost.
+// Reshape returns the same elements with another shape. It adds no step and copies nothing.
 func (a Value) Reshape(shape ...int) Value { return Value{a.g, a.Step, shape} }
 
 // Size returns the number of elements.
 func (a Value) Size() int { return shapes.Size(a.Shape) }
 
-// with returns a copy of a shape in which an axis has length n.
+// with returns a copy of the shape in which the given axis has length n.
 func with(shape []int, axis, n int) []int {
 	shape = slices.Clone(shape)
 	shape[axis] = n
 	return shape
 }
 
-// Apply adds the steps of a program without parameters to the graph of its inputs, and returns its output.
+// Apply inlines the program into the graph that the given inputs belong to, and returns the program's output. The
+// program must have no parameters.
 func (p *Program) Apply(inputs ...Value) Value {
 	g, values := inputs[0].g, make([]Value, len(p.Steps))
 	for i, s := range p.Steps {

@@ -6,8 +6,9 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 )
 
-// AnyLayout reports whether the program can run with Frame.Last, on channels-last images. It must
-// consist of elementwise operations, products with a factor per channel, and concatenations of channels.
+// AnyLayout reports whether the program can also run on channels-last images, which a caller selects with Frame.Last.
+// That is the case if it consists only of elementwise operations, multiplications by a per-channel factor, and
+// concatenations along the channel axis.
 func (p *Program) AnyLayout() bool {
 	for _, s := range p.Steps {
 		switch s.Op {
@@ -30,7 +31,8 @@ func (p *Program) AnyLayout() bool {
 	return slices.Equal(p.Shape, p.Steps[len(p.Steps)-1].Shape)
 }
 
-// follows reports whether an operand of a step has its channels on axis 0, as the step has.
+// follows reports whether an operand keeps its channels on axis 0, like the step that uses it. A reshape could have
+// moved them.
 func (p *Program) follows(s Step, v Value) bool {
 	if from := p.Steps[v.Step].Shape; !slices.Equal(from, v.Shape) && !(OneLayout(from) && OneLayout(v.Shape)) {
 		return false
@@ -38,7 +40,8 @@ func (p *Program) follows(s Step, v Value) bool {
 	return s.Op == "Concat" || slices.Equal(v.Shape, s.Shape) || v.Size() == 1 || v.Size() == v.Shape[0] && v.Shape[0] == s.Shape[0]
 }
 
-// OneLayout reports whether a value is stored in the same way with axis 0 first and with it last.
+// OneLayout reports whether a value of this shape has the same memory layout channels-first and channels-last, that is,
+// with axis 0 stored first or last.
 func OneLayout(shape []int) bool {
 	return len(shape) == 0 || shape[0] == 1 || shape[0] == shapes.Size(shape)
 }

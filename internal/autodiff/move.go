@@ -6,28 +6,31 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 )
 
-// The operations of this file move elements. Each reads a strided view of its input, or adds its
-// input to a view of zeros; the one is the derivative of the other.
+// This file contains the operations that only rearrange elements. Each one either reads a strided view of its input, or
+// adds its input into a strided view of a zeroed output. Each of these two forms is the derivative of the other.
 
-// view selects elements of a record that has size elements: those at offset + Σ index[i]*strides[i],
-// for all indices within dims. A stride of 0 repeats elements.
+// view is a strided view into one record. The element with a given multi-index is at offset + Σ index[i]*strides[i],
+// where index[i] is less than dims[i]. A stride of 0 broadcasts along its axis. The field size is the number of
+// elements in the whole record.
 type view struct {
 	dims, strides []int
 	offset, size  int
-	// A run handles the axes from outer on at once. If the last axis is short, places holds the
-	// positions of all elements of a run.
+	// The view is traversed in runs. A run covers all axes from the index outer onward, and is handled by one function
+	// call. If the last axis is short, places lists the offset of every element of a run.
 	outer  int
 	places []int
-	matrix bool // a run is the transpose of a contiguous matrix
+	// matrix is true if each run is the transpose of a contiguous matrix, so that the transpose kernel can copy it.
+	matrix bool
 }
 
 const (
-	longRun   = 16      // the length from which a kernel is faster than a loop
-	minPlaces = 64      // a run of this length hides the cost of its call
-	maxPlaces = 1 << 16 // bounds the memory of a view
+	longRun   = 16      // longRun is the number of elements from which a kernel call is faster than a plain loop.
+	minPlaces = 64      // minPlaces is the number of elements that a run needs to amortize the cost of its function call.
+	maxPlaces = 1 << 16 // maxPlaces limits the length of a view's offset table, and so its memory.
 )
 
-// newView returns a view with as few axes as possible, at least one.
+// newView returns a view with as few axes as possible, but at least one. It drops axes of length 1 and merges adjacent
+// axes that are contiguous.
 func newView(dims, strides []int, offset, size int) view {
 	v := view{offset: offset, size: size}
 	for i, d := range dims {
@@ -46,13 +49,14 @@ func newView(dims, strides []int, offset, size int) view {
 	switch {
 	case v.dims[v.outer] < longRun:
 		v.listPlaces()
-	case v.outer > 0 && v.strides[v.outer-1] == 0 && v.strides[v.outer] == 1: // a repeated row
+	// One contiguous row is repeated, so a single run can handle all of its copies.
+	case v.outer > 0 && v.strides[v.outer-1] == 0 && v.strides[v.outer] == 1:
 		v.outer--
 	}
 	return v
 }
 
-// listPlaces joins the last axes into one run.
+// listPlaces merges the last axes of the view into one run, and builds the table of that run's element offsets.
 func (v *view) listPlaces() {
 	v.places, v.outer = []int{0}, len(v.dims)
 	for v.outer > 0 && len(v.places) < minPlaces && len(v.places)*v.dims[v.outer-1] <= maxPlaces {
@@ -66,7 +70,7 @@ func (v *view) listPlaces() {
 	}
 }
 
-// stridesOf returns the distance between neighbors along each axis of a shape.
+// stridesOf returns the strides, in elements, of a contiguous row-major tensor of this shape.
 func stridesOf(shape []int) []int {
 	strides := make([]int, len(shape))
 	for i := range shape {
@@ -75,7 +79,7 @@ func stridesOf(shape []int) []int {
 	return strides
 }
 
-// repeating returns the view of a shape that repeats its axes of length 1 to those of wide.
+// repeating returns the view that broadcasts a tensor of the given shape to the larger shape wide.
 func repeating(shape, wide []int) view {
 	strides := stridesOf(shape)
 	for i, d := range shape {
@@ -86,16 +90,18 @@ func repeating(shape, wide []int) view {
 	return newView(wide, strides, 0, shapes.Size(shape))
 }
 
-// window returns the view of n positions of one axis of a shape.
+// window returns the view that slices n positions from one axis of a tensor, beginning at start.
 func window(shape []int, axis, start, n int) view {
 	strides := stridesOf(shape)
 	return newView(with(shape, axis, n), strides, start*strides[axis], shapes.Size(shape))
 }
 
-// run handles the last axes of a view: dense is contiguous, and strided has their strides.
+// run is a function that copies or adds the innermost axes of a view. The slice dense holds the elements contiguously,
+// and the slice strided holds them at the view's strides.
 type run func(v *view, c *call, dense, strided []float32)
 
-// each visits the view in all records. dense has the elements of the view, without gaps.
+// each calls f for every run of the view, in every record of the chunk. The slice dense holds the view's elements
+// contiguously, and strided holds the whole records.
 func (v *view) each(c *call, dense, strided []float32, f run) {
 	n := len(dense) / c.rows
 	for r := range c.rows {
@@ -136,7 +142,8 @@ func (v *view) readRun(c *call, dense, strided []float32) {
 	}
 }
 
-// writeRun is for views that repeat nothing.
+// writeRun copies one run of contiguous elements to their strided positions. The view must not broadcast, because
+// elements would overwrite each other.
 func (v *view) writeRun(_ *call, dense, strided []float32) {
 	switch _, stride := v.last(); {
 	case v.places != nil:
@@ -170,12 +177,12 @@ func (v *view) addRun(c *call, dense, strided []float32) {
 	}
 }
 
-// read sets dense to the view of x.
+// read copies the elements that the view selects from x into the contiguous slice dense.
 func (v *view) read(c *call, dense, x []float32) {
 	v.each(c, dense, x, (*view).readRun)
 }
 
-// sum sets y to zeros, and adds dense to their view.
+// sum clears y, and then adds the contiguous elements of dense to the positions that the view selects in y.
 func (v *view) sum(c *call, y, dense []float32) {
 	if clear(y); slices.Contains(v.strides, 0) {
 		v.each(c, dense, y, (*view).addRun)
@@ -184,14 +191,14 @@ func (v *view) sum(c *call, y, dense []float32) {
 	}
 }
 
-// gather adds an operation that reads a view of a.
+// gather adds an operation to the graph whose output is a strided view of the receiver.
 func (a Value) gather(op string, shape []int, v view) Value {
 	return a.g.add(Step{Op: op, In: []Value{a}, Shape: shape, rule: rule{
 		forward:  func(c *call) { v.read(c, c.y, c.x[0]) },
 		backward: func(c *call, _ int, dx []float32) { v.sum(c, dx, c.dy) }}})
 }
 
-// scatter adds an operation that adds a to a view of zeros.
+// scatter adds an operation to the graph that accumulates the receiver into a strided view of a zeroed output.
 func (a Value) scatter(op string, shape []int, v view) Value {
 	return a.g.add(Step{Op: op, In: []Value{a}, Shape: shape, rule: rule{
 		forward:  func(c *call) { v.sum(c, c.y, c.x[0]) },
@@ -206,23 +213,23 @@ func (a Value) broadcast(shape []int) Value {
 	return a.gather(OpBroadcast, shape, repeating(a.Shape, shape))
 }
 
-// Expand repeats the axes of length 1, to give a shape of the same rank.
+// Expand broadcasts the axes of length 1 to the given shape, which must have the same rank.
 func (a Value) Expand(shape ...int) Value {
 	return a.gather("Expand", shape, repeating(a.Shape, shape))
 }
 
-// Slice takes the positions from start to end, exclusive, of an axis. Ints: axis, start and end.
+// Slice selects the half-open range [start, end) of an axis. Step.Ints records the axis, start and end.
 func (a Value) Slice(axis, start, end int) Value {
 	return a.gather("Slice", with(a.Shape, axis, end-start), window(a.Shape, axis, start, end-start)).described([]int{axis, start, end})
 }
 
-// Pad puts zeros before and after the positions of an axis. Ints: axis, before and after.
+// Pad adds zeros at both ends of an axis. Step.Ints records the axis and the two amounts, before and after.
 func (a Value) Pad(axis, before, after int) Value {
 	shape := with(a.Shape, axis, before+a.Shape[axis]+after)
 	return a.scatter("Pad", shape, window(shape, axis, before, a.Shape[axis])).described([]int{axis, before, after})
 }
 
-// Transpose reorders the axes: axis i of the result is axis order[i] of a. Ints: the order.
+// Transpose permutes the axes: axis i of the result is axis order[i] of the operand. Step.Ints records the permutation.
 func (a Value) Transpose(order ...int) Value {
 	shape, inverse := make([]int, len(order)), make([]int, len(order))
 	for i, axis := range order {
@@ -248,13 +255,13 @@ func transposing(shape, order []int) view {
 	return v
 }
 
-// Concat joins values whose shapes differ only along an axis. Ints: the axis.
+// Concat concatenates values along an axis. Their other axes must match. Step.Ints records the axis.
 func Concat(axis int, in ...Value) Value {
 	shape := with(in[0].Shape, axis, 0)
 	for _, v := range in {
 		shape[axis] += v.Shape[axis]
 	}
-	views, at := map[bool][]view{}, 0 // by call.last
+	views, at := map[bool][]view{}, 0 // Keep one set of views for each layout. The key is true for channels-last.
 	for _, v := range in {
 		views[false] = append(views[false], window(shape, axis, at, v.Shape[axis]))
 		if axis == 0 {

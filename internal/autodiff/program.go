@@ -9,32 +9,37 @@ import (
 
 // Program is a compiled graph. It never changes, so goroutines may share it.
 type Program struct {
-	// Steps are in the order of computation. The last one computes the output, which has Shape.
+	// Steps are the operations in execution order. The last step computes the output, and Shape is the output's shape.
 	Steps []Step
 	Shape []int
 
-	places []place // per step
-	// Frame.Work holds intermediate values, their gradients, call.temp and a buffer for gradients
-	// that are added to others. All sizes and offsets are per record.
+	places []place // places has one entry for each step.
+	// These fields lay out the scratch memory, Frame.Work, in elements per record. The intermediate values and their
+	// gradients come first. temp is the offset of the operations' scratch space. sum is the offset of a buffer for a
+	// gradient that must be added to another. work is the total size.
 	temp, sum, work int
 }
 
-// place locates the value of a step and its gradient in Frame.Work.
+// place holds the size of a step's value, and the offsets of the value and its gradient in the scratch memory,
+// Frame.Work.
 type place struct {
 	size, value, gradient int
-	read                  bool // the backward pass reads the value
+	read                  bool // read is true if the backward pass needs the value.
 }
 
-// chunkElements is the size of Frame.Work, unless one record needs more. It fits an L2 cache.
+// chunkElements is the size of a program's scratch memory, chosen to fit in an L2 cache. The scratch memory is larger
+// only if a single record needs more.
 const chunkElements = 1 << 15
 
-// Compile returns the program that computes a. The graph must not be used afterwards.
+// Compile returns a program whose output is this value. The graph must not be used afterwards.
 func (a Value) Compile() *Program {
+	// The output must be computed by the last step, so copy it if it is an earlier value, an input or a parameter.
 	if s := a.g.steps[a.Step]; a.Step < len(a.g.steps)-1 || s.Op == OpInput || s.Op == OpParameter {
 		a = a.identity()
 	}
 	p := &Program{Steps: a.g.steps, Shape: a.Shape, places: make([]place, len(a.g.steps))}
 	temp, sum, used := 0, 0, make([]bool, len(p.Steps))
+	// Go through the steps in reverse, because a value that the backward pass recomputes also needs its own inputs.
 	for i, s := range slices.Backward(p.Steps) {
 		at, isLast := &p.places[i], i == a.Step
 		if at.size, temp = shapes.Size(s.Shape), max(temp, s.temp); !isLast && s.Op != OpInput {
@@ -53,7 +58,8 @@ func (a Value) Compile() *Program {
 	return p
 }
 
-// Work returns the size of Frame.Work. It is 0 for a single operation that needs no buffer.
+// Work returns the number of elements that the caller must allocate for Frame.Work. It is 0 for a single operation that
+// needs no scratch memory.
 func (p *Program) Work() int {
 	if p.work == 0 {
 		return 0
@@ -91,31 +97,34 @@ func (p *Program) MACs() (n int) {
 	return n
 }
 
-// Frame holds the operands of a program for Rows records. Once it has run a program, it runs it
-// again without allocating.
+// Frame holds the inputs, outputs and scratch memory with which a program runs on a batch of Rows records. After the
+// first run, further runs with the same frame do not allocate.
 type Frame struct {
 	Engine *tensor.Engine
 	Rows   int
-	// Last means that axis 0 of every value is stored last: see Program.AnyLayout.
+	// Last is true if every value is stored channels-last, that is, with axis 0 innermost. It requires
+	// Program.AnyLayout.
 	Last bool
-	// X are the inputs and Y is the output. Backward needs only those that it reads.
+	// X holds the inputs, and Y is the output. Backward needs only the ones that Program.ReadsInput and
+	// Program.ReadsOutput report.
 	X [][]float32
 	Y []float32
-	// DY is the gradient with respect to Y; it is not changed. Backward overwrites DX, the gradients
-	// with respect to the inputs, except those that are nil.
+	// DY is the gradient with respect to the output, and is not modified. DX holds the gradients with respect to the
+	// inputs. Backward overwrites them, and skips the entries that are nil.
 	DY []float32
 	DX [][]float32
-	// W are the parameters. Backward overwrites DW with their gradients for each record.
+	// W holds the parameters. Backward overwrites DW with the parameters' gradients, separately for each record.
 	W, DW [][]float32
 	Work  []float32
 
 	p      *Program
-	first  int // the first record of the chunk
+	first  int // first is the index of the first record in the current chunk.
 	call   call
-	states []state // per step
+	states []state // states has one entry for each step.
 }
 
-// state tracks the gradient of a step through the backward pass of a chunk.
+// state tracks whether a step's gradient is needed, and whether the backward pass has already written it for the
+// current chunk of records.
 type state uint8
 
 const (
@@ -138,11 +147,13 @@ func (p *Program) Backward(f *Frame) {
 	last := len(p.Steps) - 1
 	for f.start(p); f.next(); {
 		f.states = f.states[:0]
+		// Find the gradients that are needed, and recompute the intermediate values that their derivatives read.
 		for i := range p.Steps {
 			if f.states = append(f.states, f.wants(i)); p.places[i].read && i < last {
 				f.forward(i)
 			}
 		}
+		// The caller has supplied the gradient of the output.
 		if f.states[last] == wanted {
 			f.states[last] = written
 		}
@@ -152,7 +163,7 @@ func (p *Program) Backward(f *Frame) {
 	}
 }
 
-// Reset removes all operands, and keeps the memory of their lists.
+// Reset removes all operands from the frame. It keeps the capacity of the operand slices for reuse.
 func (f *Frame) Reset(eng *tensor.Engine, work []float32) {
 	f.Engine, f.Work, f.Last, f.X, f.DX, f.W, f.DW = eng, work, false, f.X[:0], f.DX[:0], f.W[:0], f.DW[:0]
 }
@@ -161,7 +172,7 @@ func (f *Frame) start(p *Program) {
 	f.p, f.first, f.call.rows, f.call.Engine, f.call.w, f.call.last = p, 0, 0, f.Engine, f.W, f.Last
 }
 
-// next moves on to the next chunk of records, if there is one.
+// next advances to the next chunk of records, and reports whether there is one.
 func (f *Frame) next() bool {
 	f.first += f.call.rows
 	if f.call.rows = f.Rows - f.first; f.p.work > 0 {
@@ -170,7 +181,8 @@ func (f *Frame) next() bool {
 	return f.call.rows > 0
 }
 
-// cut returns the chunk's part of a tensor that has the size of step i, or nil if it is nil.
+// cut returns the rows of a batch tensor that belong to the current chunk. Each row has the size of step i's value. A
+// nil tensor gives nil.
 func (f *Frame) cut(all []float32, i int) []float32 {
 	if all == nil {
 		return nil
@@ -205,7 +217,7 @@ func (f *Frame) gradient(i int) []float32 {
 	return f.buffer(f.p.places[i].gradient, f.p.places[i].size)
 }
 
-// bind returns the call of step i.
+// bind returns the operands of step i for the current chunk of records.
 func (f *Frame) bind(i int) *call {
 	s, c := &f.p.Steps[i], &f.call
 	c.x, c.y, c.temp = c.x[:0], f.value(i), f.buffer(f.p.temp, s.temp)
@@ -221,7 +233,7 @@ func (f *Frame) forward(i int) {
 	}
 }
 
-// wants decides whether the gradient of step i is needed, once that is known of its inputs.
+// wants decides whether the gradient of step i is needed. The states of the step's inputs must already be set.
 func (f *Frame) wants(i int) state {
 	s := &f.p.Steps[i]
 	if (s.Op == OpInput || s.Op == OpParameter) && f.gradient(i) != nil {
@@ -235,10 +247,11 @@ func (f *Frame) wants(i int) state {
 	return unwanted
 }
 
-// backward passes the gradient of step i on to its inputs.
+// backward propagates the gradient of step i to the step's inputs.
 func (f *Frame) backward(i int) {
 	s := &f.p.Steps[i]
-	if s.In == nil && f.states[i] == wanted { // the output does not depend on it
+	// The output does not depend on this input or parameter, so its gradient is zero.
+	if s.In == nil && f.states[i] == wanted {
 		clear(f.gradient(i))
 	}
 	if s.In == nil || f.states[i] != written {

@@ -8,9 +8,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// Reductions keep their axis, with length 1, so that the result broadcasts against the operand.
+// Reductions keep the reduced axis with length 1, so that the result broadcasts against the operand.
 
-// Sum adds up along an axis. Ints: the axis.
+// Sum returns the sum along an axis. Step.Ints records the axis.
 func (a Value) Sum(axis int) Value {
 	shape := with(a.Shape, axis, 1)
 	return a.scatter("ReduceSum", shape, repeating(shape, a.Shape)).described([]int{axis})
@@ -19,7 +19,8 @@ func (a Value) Sum(axis int) Value {
 // Mean averages along an axis.
 func (a Value) Mean(axis int) Value { return a.Sum(axis).Div(a.Const(float64(a.Shape[axis]))) }
 
-// reduce adds a reduction whose rule works on rows: it moves the axis to the end first.
+// reduce adds a reduction to the graph. The reduction's rule works on contiguous rows, so the axis is first transposed
+// to the end.
 func (a Value) reduce(op string, axis int, r rule) Value {
 	shape, last := with(a.Shape, axis, 1), len(a.Shape)-1
 	if axis < last {
@@ -29,7 +30,8 @@ func (a Value) reduce(op string, axis int, r rule) Value {
 	return a.g.add(Step{Op: op, In: []Value{a}, Shape: with(a.Shape, last, 1), Ints: []int{last}, rule: r}).Reshape(shape...)
 }
 
-// ReduceMax returns the largest element along an axis. Equal ones share the gradient. Ints: the last axis.
+// ReduceMax returns the largest element along an axis. Tied elements share the gradient equally. The reduced axis is
+// first moved to the end, so Step.Ints records the last axis.
 func (a Value) ReduceMax(axis int) Value {
 	n := a.Shape[axis]
 	return a.reduce("ReduceMax", axis, rule{readsX: true, readsY: true,
@@ -50,7 +52,8 @@ func (a Value) ReduceMax(axis int) Value {
 		}})
 }
 
-// LogSumExp returns log(sum(exp(a))) along an axis, without overflow. Ints: the last axis.
+// LogSumExp returns log(sum(exp(a))) along an axis, without overflow. The reduced axis is first moved to the end, so
+// Step.Ints records the last axis.
 func (a Value) LogSumExp(axis int) Value {
 	n := a.Shape[axis]
 	return a.reduce("ReduceLogSumExp", axis, rule{readsX: true,
@@ -63,10 +66,12 @@ func (a Value) LogSumExp(axis int) Value {
 		}})
 }
 
-// largeLogSum is the size from which rounding a log-sum-exp changes the probabilities by 0.1 %.
+// largeLogSum is the magnitude of a log-sum-exp from which its float32 rounding error changes the softmax probabilities
+// by 0.1 %.
 const largeLogSum = 1 << 14
 
-// LogSoftmax returns the logarithm of Softmax. Rows of large numbers, such as masked scores, are normalized twice.
+// LogSoftmax returns the logarithm of Softmax. Rows of very large magnitude, such as masked scores, are normalized a
+// second time to remove the rounding error of the first pass.
 func (a Value) LogSoftmax() Value {
 	last := len(a.Shape) - 1
 	n, y := a.Shape[last], a.Sub(a.LogSumExp(last))
@@ -94,7 +99,7 @@ func (a Value) Softmax() Value {
 		backward: func(c *call, _ int, dx []float32) { c.RowSoftmaxBackward(dx, c.dy, c.y, len(dx)/n, n) }}, a)
 }
 
-// OneHot turns indices (…, 1) into rows (…, n) that are 1 at the index and 0 elsewhere.
+// OneHot converts indices of shape (…, 1) to one-hot vectors of shape (…, n).
 func (a Value) OneHot(n int) Value {
 	indices := make([]float64, n)
 	for i := range indices {
@@ -103,7 +108,7 @@ func (a Value) OneHot(n int) Value {
 	return a.Equal(a.Const(indices...))
 }
 
-// MatMul multiplies matrices (…, m, k) and (…, k, n) with equal leading axes.
+// MatMul is a batched matrix product of operands with shapes (…, m, k) and (…, k, n). Their leading axes must be equal.
 func (a Value) MatMul(b Value) Value {
 	last := len(a.Shape) - 1
 	m, k, n := a.Shape[last-1], a.Shape[last], b.Shape[last]
