@@ -8,9 +8,10 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
-// Visible returns one spelling for all that look alike: with ordinary spaces, without zero-width
-// characters, in Unicode NFC, and with full-width and half-width forms folded. Splits
-// depend on Canonical, which therefore cannot take its place.
+// Visible normalizes a word so that spellings which look alike become equal. It converts all spaces to ordinary spaces,
+// removes zero-width characters, folds full-width and half-width forms, and applies Unicode NFC.
+//
+// It is separate from Canonical because dataset splits depend on Canonical, which therefore must not change.
 func Visible(word string) string {
 	if strings.IndexFunc(word, func(r rune) bool { return r >= utf8.RuneSelf }) < 0 {
 		return word
@@ -26,7 +27,8 @@ func Visible(word string) string {
 	}, word)))
 }
 
-// FoldCase returns one of the spellings that are equal to a word under case folding and normalization.
+// FoldCase returns a key that is the same for all spellings of a word that differ only in case or Unicode
+// normalization.
 func FoldCase(word string) string {
 	return strings.Map(func(r rune) rune {
 		least := r
@@ -37,16 +39,17 @@ func FoldCase(word string) string {
 	}, unicode15.NFC.String(word))
 }
 
-// Fold is FoldCase without spaces.
+// Fold is like FoldCase, but also ignores spaces and invisible characters.
 func Fold(word string) string { return FoldCase(strings.Join(strings.Fields(Visible(word)), "")) }
 
-// Similar finds words by a folded spelling.
+// Similar is an index that looks words up by a normalized spelling, for example regardless of case.
 type Similar struct {
-	fold   func(string) string
-	places map[string]int // -1 if several words fold alike
+	fold func(string) string
+	// places maps a normalized spelling to the word's index, or to -1 if several words have that spelling.
+	places map[string]int
 }
 
-// NewSimilar indexes words by their folded spelling.
+// NewSimilar builds an index of the words, using fold to normalize their spelling.
 func NewSimilar(words []string, fold func(string) string) *Similar {
 	s := &Similar{fold, make(map[string]int, len(words))}
 	for at, word := range words {
@@ -59,7 +62,8 @@ func NewSimilar(words []string, fold func(string) string) *Similar {
 	return s
 }
 
-// Find returns the place of the only word that folds like this one, or -1.
+// Find returns the index of the word that has the same normalized spelling as the argument. It returns -1 if no word or
+// more than one word matches.
 func (s *Similar) Find(word string) int {
 	if at, found := s.places[s.fold(word)]; found {
 		return at
@@ -67,8 +71,8 @@ func (s *Similar) Find(word string) int {
 	return -1
 }
 
-// Canonical returns what a word is compared by: 1.0 means 1, as in a column of numbers, an accent
-// may be stored with its letter or by itself, and letters may be as wide as Chinese ones.
+// Canonical returns the form in which words are compared. It turns 1.0 into 1, as a numeric column would. It also
+// composes accents with their letters (NFC), and folds full-width characters to their ordinary forms.
 func Canonical(word string) string {
 	if strings.IndexFunc(word, func(r rune) bool { return r >= utf8.RuneSelf }) >= 0 {
 		word = unicode15.NFC.String(unicode15.FoldWidth(strings.ReplaceAll(word, "\u00a0", " ")))
@@ -80,5 +84,5 @@ func Canonical(word string) string {
 	return word
 }
 
-// Key returns what categories and the names of series are compared by.
+// Key returns the normalized form in which categories and the names of time series are compared.
 func Key(word string) string { return Canonical(Visible(word)) }

@@ -6,11 +6,12 @@ import (
 	"strconv"
 )
 
-// Decimal is a short number such as 12 or -0.50, packed so that both its value and its text can be
-// recovered exactly. The zero value is any other field; all others have the highest bit set.
+// Decimal is a short number such as 12 or -0.50, packed into 64 bits so that both its value and its text can be
+// recovered exactly. A valid Decimal has its highest bit set. The zero value stands for a field that is not a short
+// number.
 type Decimal uint64
 
-// The bits of a Decimal, above those of its digits.
+// These constants give the bit layout of a Decimal. The lowest 50 bits hold the digits as an integer.
 const (
 	placesShift = 50
 	formShift   = 54
@@ -18,8 +19,9 @@ const (
 	isDecimal   = 1 << 63
 )
 
-// ParseDecimal packs a field of up to 15 digits and a point, if it has no leading zero or plus sign,
-// and digits on both sides of its point.
+// ParseDecimal packs a number into a Decimal, or returns 0 if it cannot. The number may have up to 15 characters,
+// counting digits and the decimal point. It must have no leading zero or plus sign, and a decimal point must have
+// digits on both sides.
 func ParseDecimal(field string) Decimal {
 	var minus uint64
 	if field != "" && field[0] == '-' {
@@ -30,7 +32,7 @@ func ParseDecimal(field string) Decimal {
 		return 0
 	}
 	var n uint64
-	var at int // of the point, or -1
+	var at int // at is the index of the decimal point, or -1 if there is none.
 	var ok bool
 	if len(digits) <= 8 {
 		n, at, ok = eightDigits(digits)
@@ -51,16 +53,16 @@ func (d Decimal) digits() uint64 { return uint64(d) & (1<<placesShift - 1) }
 func (d Decimal) places() int    { return int(d >> placesShift & 15) }
 func (d Decimal) form() forms    { return forms(d >> formShift) }
 
-// Value returns the number, with its point as a decimal point.
+// Value returns the numeric value. It treats the point as a decimal point, and never as a thousands separator.
 func (d Decimal) Value() float64 {
 	return math.Float64frombits(math.Float64bits(float64(int64(d.digits()))/powers[d.places()]) | uint64(d)>>minusShift<<63)
 }
 
-// String returns the field.
+// String returns the original text of the number.
 func (d Decimal) String() string {
 	n, places, minus := d.digits(), d.places(), d>>minusShift&1 != 0
 	if places == 0 && !minus {
-		return strconv.FormatUint(n, 10) // allocates nothing for the numbers of classes
+		return strconv.FormatUint(n, 10) // FormatUint does not allocate for small integers, such as class labels.
 	}
 	var text [16]byte
 	i := len(text)
@@ -79,10 +81,11 @@ func (d Decimal) String() string {
 	return string(text[i:])
 }
 
-// TakeDecimal is Take for a packed field, whose number is then its Value.
+// TakeDecimal is like Take, for a packed Decimal. It reports whether the column accepts the number, in which case
+// d.Value() is its value.
 func (n *Numbers) TakeDecimal(d Decimal) bool { return n.take(d.form()) }
 
-// SeeDecimal is See for a packed field.
+// SeeDecimal records the notation of a packed Decimal, as See does for text.
 func (n *Numbers) SeeDecimal(d Decimal) {
 	if d.form()&sawPointDoubt != 0 && n.doubt == "" {
 		n.doubt = d.String()
@@ -93,7 +96,7 @@ func (n *Numbers) SeeDecimal(d Decimal) {
 // PlainSize is the number of bytes that Plain.Append writes.
 const PlainSize = 9
 
-// Append appends the encoding of p, which is not the zero value.
+// Append appends the binary encoding of the number to dst. The number must not be the zero Plain.
 func (p Plain) Append(dst []byte) []byte {
 	return append(binary.LittleEndian.AppendUint64(dst, math.Float64bits(p.value)), byte(p.form))
 }

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// pandasDuration matches a timedelta as pandas writes it: "3 days", "0 days 00:51:02.5", "-1 days +23:59:59".
-// People write "1 day".
+// pandasDuration matches a timedelta as pandas writes it: "3 days", "0 days 00:51:02.5", "-1 days +23:59:59". It also
+// matches the singular "1 day", which people write.
 var pandasDuration = regexp.MustCompile(`^(-?\d{1,9}) days?(?: \+?(\d\d):([0-5]\d):([0-5]\d)(?:\.(\d{1,9}))?)?$`)
 
 // IsDuration reports whether Numbers reads a field as a duration, in seconds.
@@ -16,7 +16,8 @@ func IsDuration(field string) bool {
 	return ok
 }
 
-// duration returns the seconds of a duration, rounded as their decimal notation is.
+// duration parses a pandas timedelta into seconds. The result is rounded exactly as if the seconds had been written as
+// a decimal number.
 func duration(field string) (seconds float64, ok bool) {
 	if !strings.Contains(field, " day") {
 		return 0, false
@@ -27,12 +28,12 @@ func duration(field string) (seconds float64, ok bool) {
 	}
 	var whole int64
 	for i, unit := range []int64{86400, 3600, 60, 1} {
-		n, _ := strconv.ParseInt(m[i+1], 10, 64) // 0 without a time of day
+		n, _ := strconv.ParseInt(m[i+1], 10, 64) // Ignore the error: a part that is absent counts as 0.
 		whole += n * unit
 	}
 	nanos, _ := strconv.ParseInt((m[5] + "000000000")[:9], 10, 64)
 	sign := ""
-	if whole < 0 { // the fraction counts forward
+	if whole < 0 { // The fraction is positive even in a negative duration, so it reduces the magnitude.
 		if sign, whole = "-", -whole; nanos > 0 {
 			whole, nanos = whole-1, 1e9-nanos
 		}

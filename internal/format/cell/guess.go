@@ -9,17 +9,19 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
-// This file tests guesses: readings that each field of a column allows, but that only the whole column makes
-// plausible. Parts and Vectors test theirs in the same way.
+// This file tests guesses about a column. A guess is an interpretation that fits each single field, but that only the
+// whole column can make plausible. The types Parts and Vectors test their guesses in the same way.
 
-// Verdict is the result of testing a guess against a whole column. The zero value confirms the guess.
+// Verdict is the result of testing a guessed interpretation against a whole column. The zero value confirms the guess.
 type Verdict struct {
 	Rejected bool
-	// Doubt says how a column is read that stays ambiguous, and Unless when that is wrong. Both are "" for other columns.
+	// Doubt and Unless are parts of a warning about a column that remains ambiguous. Doubt describes how the column is
+	// read, and Unless describes the case in which that is wrong. Both are empty if the column is unambiguous.
 	Doubt, Unless string
 }
 
-// Warning names the doubt and the setting for the other reading. It returns "" if there is no doubt.
+// Warning returns a message that describes how an ambiguous column is read, and which setting selects the other
+// interpretation. It returns "" if the column is unambiguous.
 func (v Verdict) Warning(setting string) string {
 	if v.Doubt == "" {
 		return ""
@@ -29,11 +31,13 @@ func (v Verdict) Warning(setting string) string {
 
 // Amounts tests the guess that letters before numbers are a currency, as in Rp 12.000, and not part of a code, as in Br01.
 type Amounts struct {
-	padded bool // some number has a leading zero
-	marked bool // some field is not letters and a number with at most one decimal, as codes are
+	padded bool // padded is true if some number has a leading zero, which suggests a code.
+	// marked is true if some field does not look like a code. A code consists of letters and then a number with at most
+	// one decimal place.
+	marked bool
 }
 
-// See takes a field that is a quantity.
+// See examines one field of the column. The field must be a number with a unit.
 func (a *Amounts) See(field string) {
 	number := strings.TrimLeftFunc(field, func(r rune) bool { return unicode15.IsLetter(r) || unicode.IsSpace(r) || r == '/' })
 	if len(number) == len(field) {
@@ -48,7 +52,8 @@ func (a *Amounts) See(field string) {
 
 const digits = "0123456789"
 
-// Check returns the verdict. If the spelling does not tell, the caller does: likeAmounts settles it, and likeCodes only suggests codes.
+// Check decides whether the column holds amounts of money or codes. If the spelling of the fields is inconclusive, it
+// uses the caller's hints: likeAmounts decides for amounts, whereas likeCodes chooses codes with a warning.
 func (a *Amounts) Check(unit string, likeAmounts, likeCodes bool) Verdict {
 	switch {
 	case a.padded || a.marked || likeAmounts:
@@ -59,9 +64,12 @@ func (a *Amounts) Check(unit string, likeAmounts, likeCodes bool) Verdict {
 	return Verdict{false, "its values are read as amounts in the currency " + unit, "they are codes"}
 }
 
-// CheckCounts tests the guess that numbers for which Counts holds are serial dates or Unix times. Amounts fall in the same ranges, so
-// the dates must span at most a generation, and end near the present. The years are fixed, as no result may depend on the clock.
-// likeAmounts says that something else, such as the name of the column, suggests amounts.
+// CheckCounts tests the guess that a column's numbers are spreadsheet serial dates or Unix times. Call it only if
+// Counts reports true.
+//
+// Ordinary amounts fall in the same ranges, so the dates must span at most 30 years and end near the present. The
+// limits are fixed years, because no result may depend on the clock. Set likeAmounts if other evidence, such as the
+// column's name, suggests amounts.
 func (t *Times) CheckCounts(likeAmounts bool) Verdict {
 	const maxSpan, lifetime, earliestEnd, latestEnd = 30, 70, 1995, 2040
 	date := func(v float64) time.Time { return time.Unix(int64(t.Value(numberTime(v))), 0).UTC() }
@@ -78,10 +86,10 @@ func (t *Times) CheckCounts(likeAmounts bool) Verdict {
 
 // shortYears tests the guess that the number in 24-Jan or Jan-24 is a year, and not a day.
 type shortYears struct {
-	numbers     [12]uint32 // for each month, a bit for each number
-	certain     bool       // some field is not a month and a day
+	numbers     [12]uint32 // numbers has a bit set for each month. Bit n is set if the number n occurred with that month.
+	certain     bool       // certain is true if some field cannot be read as a month and a day.
 	numberFirst bool
-	likeDays    bool // some number has one digit, or a time of day follows it
+	likeDays    bool // likeDays is true if some number has only one digit or is followed by a time of day.
 }
 
 func (y *shortYears) see(field string) {
@@ -103,10 +111,11 @@ func (y *shortYears) see(field string) {
 	y.likeDays = y.likeDays || len(number) == 1 || clock != ""
 }
 
-// leapYear has every day that a year can have.
+// leapYear is a year that contains every possible day, including February 29.
 const leapYear = 2000
 
-// extents counts the different fields, and the months or days from the first to the last in each reading.
+// extents returns the number of distinct fields such as Jan-24, and the length of the period that they cover. The
+// length is given in months for the case that the numbers are years, and in days for the case that they are days.
 func (y *shortYears) extents() (fields, months, days int) {
 	firstMonth, lastMonth, firstDay, lastDay := 12*32, 0, 366, 0
 	for month, set := range y.numbers {
@@ -121,8 +130,9 @@ func (y *shortYears) extents() (fields, months, days int) {
 	return fields, lastMonth - firstMonth + 1, lastDay - firstDay + 1
 }
 
-// check prefers the reading that leaves few gaps. If neither does, custom decides: spreadsheets write 24-Jan for a day,
-// and Jan-24 for a month.
+// check decides whether the number in fields such as Jan-24 is a year or a day. It prefers the interpretation that
+// leaves few gaps in the sequence of dates. If neither does, it follows the convention of spreadsheets, which write
+// 24-Jan for a day and Jan-24 for a month.
 func (y *shortYears) check() Verdict {
 	switch fields, months, days := y.extents(); {
 	case y.certain, fields == 0, fields == months && fields > 12, 2*months <= days && !y.likeDays:

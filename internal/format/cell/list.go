@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// TextList returns the texts of a field that is a JSON list of strings, without those that are null or
-// blank. The readers of JSON and Parquet write lists so. Any other field is one text, or none if it is blank.
-// Texts keep the white space around them.
+// TextList returns the strings of a field that holds a JSON list of strings, which is how the JSON and Parquet readers
+// represent lists. Any other field counts as a single string. Null and blank strings are dropped, and the others keep
+// their surrounding white space.
 func TextList(field string) (texts []string, isList bool) {
 	list := strings.TrimSpace(field)
 	if isList = bracketed(list) && json.Unmarshal([]byte(list), &texts) == nil; !isList {
@@ -17,7 +17,7 @@ func TextList(field string) (texts []string, isList bool) {
 	return slices.DeleteFunc(texts, func(text string) bool { return strings.TrimSpace(text) == "" }), isList
 }
 
-// IsList reports whether a field is a list, as JSON writes it or as Python writes one of strings.
+// IsList reports whether a field is a JSON list or a Python list of strings.
 func IsList(field string) bool {
 	field = strings.TrimSpace(field)
 	quote := func(b byte) bool { return b == '\'' || b == '"' }

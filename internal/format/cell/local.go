@@ -10,7 +10,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
-// This file looks words up in the tables of locales.go.
+// This file recognizes month names and currencies in many languages, using the generated tables in locales.go.
 
 var (
 	currencies = sync.OnceValue(func() map[string]bool { return setOf(localCurrencies) })
@@ -26,8 +26,8 @@ func setOf(words string) map[string]bool {
 	return set
 }
 
-// indexMonths numbers the names of months, and their beginnings of three or more letters, as programs
-// abbreviate in their own ways. A beginning that several months share has 0, unless it is the name of one.
+// indexMonths maps month names to month numbers. It also maps every prefix of three or more letters, because programs
+// abbreviate in different ways. A prefix that several months share maps to 0, unless it is itself the name of a month.
 func indexMonths() map[string]int {
 	index, names := map[string]int{}, map[string]int{}
 	for i, all := range localMonths {
@@ -49,8 +49,8 @@ func indexMonths() map[string]int {
 
 func localMonthOf(word string) int { return monthNames()[unicode15.ToLower(word)] }
 
-// withoutLocalFillers removes weekdays and words such as "de" from a date that names its month. The
-// month is the last word that can be one: mar is also a Tuesday.
+// withoutLocalFillers removes weekdays and filler words such as "de" from a date that has a month name. Some words are
+// both: "mar" is March, but also Tuesday in Spanish. Such a word counts as the month only if no later word is a month.
 func withoutLocalFillers(pieces []piece) []piece {
 	month := -1
 	for i, p := range pieces {
@@ -68,8 +68,8 @@ func withoutLocalFillers(pieces []piece) []piece {
 	})
 }
 
-// moneyOf reads an amount whose currency is written in letters, before or behind it: Rp 12.000,
-// (12,50) zł. Codes such as R12, K21.0 and PEN-12 are not amounts.
+// moneyOf parses an amount whose currency is written in letters before or after the number, such as "Rp 12.000" or
+// "(12,50) zł". It rejects codes such as R12, K21.0 and PEN-12.
 func moneyOf(field string) (q quantity, ok bool) {
 	inUnit := func(r rune) bool { return unicode15.IsLetter(r) || r == '/' }
 	if len(field) > 32 || !strings.ContainsFunc(field, unicode15.IsLetter) {

@@ -5,28 +5,29 @@ import (
 	"time"
 )
 
-// The warnings of Lookalike.
+// These are the messages that Lookalike.Warning returns.
 const (
-	// MayBeYearFirst is about dates.
+	// MayBeYearFirst warns that dates with a two-digit year may begin with the year.
 	MayBeYearFirst = "dates such as 23/01/31 are read with the year last, but these lie much closer together with the year first; " +
 		"if it is first, write them like 2023-01-31"
-	// MayBeDays is about dates that a job has declared.
+	// MayBeDays warns that a column which the job declares as dates may hold days without a year.
 	MayBeDays = "in dates such as 24-Jan the number is read as the year, but these look like days that lack a year; if so, write them like 2025-01-24"
-	// MayBeMonths is about the times of a series.
+	// MayBeMonths warns that the decimal numbers in a time series' time column may be months.
 	MayBeMonths = "times such as 2015.01 are read as decimal numbers, so 2015.13 follows 2015.12; if they are months, write them like 2015-01"
 )
 
-// Lookalike finds columns of times that can be read, but probably mean something else.
+// Lookalike detects a time column that parses without error, but probably means something other than what was parsed.
 type Lookalike struct {
 	count                 int
 	notYearFirst, notDots bool
-	padded                bool     // some month has two digits
-	first, last           [2]int   // the ranges of these numbers of dates such as 23/01/31
-	days                  [2]int64 // their range with the year first
-	years                 shortYears
+	padded                bool // padded is true if some month is written with two digits.
+	// first and last hold the minimum and maximum of the first and of the last number in dates such as 23/01/31.
+	first, last [2]int
+	days        [2]int64 // days holds the earliest and the latest date, in days since 1970, assuming that the year comes first.
+	years       shortYears
 }
 
-// See takes a field of the column that is not missing.
+// See examines one field of the column. The caller must skip missing values.
 func (l *Lookalike) See(field string) {
 	l.notDots = l.notDots || !l.seeMonth(field)
 	l.notYearFirst = l.notYearFirst || !l.seeDate(field)
@@ -37,7 +38,8 @@ func (l *Lookalike) See(field string) {
 // CheckYears tests the guess that the numbers of dates such as 24-Jan are years.
 func (l *Lookalike) CheckYears() Verdict { return l.years.check() }
 
-// seeMonth reports whether a field is like 2015.01, or 2015.1, which a spreadsheet makes of October.
+// seeMonth reports whether a field looks like a year and a month, such as 2015.01. It also accepts 2015.1, because a
+// spreadsheet drops the trailing zero of October.
 func (l *Lookalike) seeMonth(field string) bool {
 	if len(field) < 6 || len(field) > 7 || field[4] != '.' && field[4] != ',' {
 		return false
@@ -47,7 +49,8 @@ func (l *Lookalike) seeMonth(field string) bool {
 	return 1800 <= year && year <= 2200 && 1 <= month && month <= 12 && (len(field) == 7 || month == 1)
 }
 
-// seeDate reports whether a field is a date if its first two digits are the year.
+// seeDate reports whether a field is a valid date when its first two digits are taken as the year. It also updates the
+// ranges of the dates seen so far.
 func (l *Lookalike) seeDate(field string) bool {
 	if len(field) < 6 || !strings.Contains("/.", field[2:3]) {
 		return false
@@ -72,7 +75,8 @@ func (l *Lookalike) seeDate(field string) bool {
 // Warning returns MayBeYearFirst, MayBeDays, MayBeMonths or "".
 func (l *Lookalike) Warning() string {
 	years := int64(l.last[1] - l.last[0])
-	monthly := l.first[1] <= 4 || l.first[0] >= 26 && l.first[1] >= 30 // the first or last working days of months
+	// Monthly data falls on the first or the last working days of each month, so its days are close together by nature.
+	monthly := l.first[1] <= 4 || l.first[0] >= 26 && l.first[1] >= 30
 	switch {
 	case !l.notDots && l.padded:
 		return MayBeMonths

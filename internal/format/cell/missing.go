@@ -6,14 +6,14 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
-// DefaultMissing are the words that mean missing in every column, unless the job says
-// which do.
+// DefaultMissing returns the strings that mark a missing value in any column, unless the job has its own list.
 func DefaultMissing() []string { return []string{"", "NA", "NaN", "nan", "null"} }
 
-// MissingNumber reports whether a field is one that programs and people write where a
-// number is missing. In a column of words it may be a word.
+// MissingNumber reports whether a field is a common placeholder for a missing number, such as "n/a" or "?". It applies
+// only to numeric columns, because in a text column the field may be a real value.
 func MissingNumber(field string) bool {
-	if len(field) > 1 && field[1]-'0' <= 9 { // a negative number
+	// No placeholder has a digit here, so numbers such as -5 can be rejected quickly.
+	if len(field) > 1 && field[1]-'0' <= 9 {
 		return false
 	}
 	switch unicode15.ToLower(field) {
@@ -23,11 +23,11 @@ func MissingNumber(field string) bool {
 	return false
 }
 
-// IsZeroDash reports whether a field, with the space around it, is the padded dash that the Accounting
-// format of spreadsheets writes for 0.
+// IsZeroDash reports whether an untrimmed field is the space-padded dash that a spreadsheet's Accounting format writes
+// for 0.
 func IsZeroDash(field string) bool {
 	return strings.HasPrefix(field, " - ") && strings.TrimSpace(field) == "-"
 }
 
-// NullOfSQL is NULL in the exports of MySQL and PostgreSQL.
+// NullOfSQL is the text that MySQL and PostgreSQL exports write for NULL.
 const NullOfSQL = `\N`

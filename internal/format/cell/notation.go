@@ -10,11 +10,12 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
-// codes are units of money, besides the signs that Unicode counts as such.
+// codes lists the currency codes that are accepted beside a number, in addition to Unicode's currency signs.
 var codes = []string{"EUR", "USD", "GBP", "CHF", "JPY", "CNY", "INR", "SEK", "NOK", "DKK", "PLN", "CZK", "BRL", "CAD", "AUD"}
 
-// withoutUnit returns a number without the unit beside it, in ASCII, with "-" before it if it is
-// negative. The sign may stand outside or inside the unit. local is as in meanings.
+// withoutUnit splits a field into its number and its currency or percent sign. The number is returned in ASCII, with a
+// leading "-" if it is negative. In the field, the minus sign may come before or after the unit. local is true if the
+// spelling is accepted only under rules.Version.LocalSpellings.
 func withoutUnit(field string) (number, unit string, local bool) {
 	field, local = withoutNoCents(unicode15.Narrow(strings.ReplaceAll(field, "−", "-")))
 	s, sign := cutSign(field)
@@ -27,7 +28,8 @@ func withoutUnit(field string) (number, unit string, local bool) {
 		_, size := utf8.DecodeRuneInString(s[i:])
 		before, after := strings.TrimRightFunc(s[:i], unicode15.IsUpper), strings.TrimLeftFunc(s[i+size:], unicode15.IsUpper)
 		unit = s[i : i+size]
-		if whole := s[len(before) : len(s)-len(after)]; whole != unit && unit != "%" && len(whole) <= size+3 { // R$, CN¥, $US
+		// The currency sign has capital letters attached, as in R$, CN¥ or $US.
+		if whole := s[len(before) : len(s)-len(after)]; whole != unit && unit != "%" && len(whole) <= size+3 {
 			unit, local = whole, true
 		}
 	}
@@ -35,7 +37,7 @@ func withoutUnit(field string) (number, unit string, local bool) {
 		return sign + s, "", local
 	}
 	s = strings.TrimSpace(strings.TrimSuffix(strings.TrimPrefix(s, unit), unit))
-	if unit == "%" && strings.Trim(s, dashes) == "" { // a percentage that is not known
+	if unit == "%" && strings.Trim(s, dashes) == "" { // A percent sign with only a dash is an unknown percentage, and not 0.
 		return "", unit, local
 	}
 	number, inside := signed(sign, s, field)
@@ -46,7 +48,8 @@ func isCurrencySign(r rune) bool { return unicode.Is(unicode15.Sc, r) }
 
 const dashes = "-–—"
 
-// cutSign returns a number without its sign, and "-" if it is negative: accountants also write (5) and 5-.
+// cutSign removes the minus sign from a number, and returns "-" as the sign if there was one. It also accepts the
+// accounting notations (5) and 5-.
 func cutSign(s string) (rest, sign string) {
 	if rest, ok := strings.CutPrefix(s, "-"); ok {
 		return strings.TrimSpace(rest), "-"
@@ -57,8 +60,9 @@ func cutSign(s string) (rest, sign string) {
 	return s, ""
 }
 
-// signed returns the number that is left of a field without its currency and a sign outside of that. inside
-// reports the forms of a spreadsheet's Accounting format: $(12.50), and a dash for 0.
+// signed returns a number with a leading "-" if it is negative. The caller has removed the currency from the field,
+// which left s, and passes any sign that it found outside the currency. inside is true if the field uses a
+// spreadsheet's Accounting format, which writes $(12.50) for a negative amount and a dash for 0.
 func signed(sign, s, field string) (number string, inside bool) {
 	if strings.Trim(s, dashes) == "" && strings.ContainsAny(field, dashes) {
 		return "0", true
@@ -70,7 +74,8 @@ func signed(sign, s, field string) (number string, inside bool) {
 	return sign + rest, sign+rest != s
 }
 
-// withoutNoCents removes the dash by which a price such as 12.- or 12,– says that it has no cents.
+// withoutNoCents removes the suffix that marks a price without cents, as in "12.-" or "12,–". It reports whether there
+// was such a suffix.
 func withoutNoCents(field string) (string, bool) {
 	i := strings.LastIndexAny(field, ".,")
 	if i < 1 || field[i-1]-'0' > 9 {
@@ -82,11 +87,11 @@ func withoutNoCents(field string) (string, bool) {
 	return field, false
 }
 
-// betweenThousands are the characters that separate thousands, besides point and comma.
+// betweenThousands lists the thousands separators other than the point and the comma.
 const betweenThousands = "'’ \u00a0\u2009\u202f"
 
-// parse reads a number with this character before its decimals. Thousands may be
-// separated by the other one, by spaces or by apostrophes.
+// parse parses a number with the given decimal separator, which is a point or a comma. Thousands may be separated by
+// the other of these two characters, by spaces or by apostrophes.
 func parse(s string, decimal byte) (float64, error) {
 	whole, decimals, broken := strings.Cut(s, string(decimal))
 	if i := strings.IndexAny(whole, ".,"+betweenThousands); i >= 0 {
@@ -104,7 +109,7 @@ func parse(s string, decimal byte) (float64, error) {
 	v, err := strconv.ParseFloat(whole, 64)
 	switch {
 	case strings.Contains(s, "_") || decimal == ',' && strings.HasSuffix(s, ","):
-		return 0, ErrNotNumber // Go reads 2024_01 as 202401, tables do not
+		return 0, ErrNotNumber // ParseFloat would read 2024_01 as 202401, but in a table that is not a number.
 	case errors.Is(err, strconv.ErrRange):
 		return 0, ErrRange
 	case err != nil:
@@ -113,8 +118,8 @@ func parse(s string, decimal byte) (float64, error) {
 	return v, nil
 }
 
-// grouped reports whether digits are separated as thousands are: 1 234 567, or as in
-// India 12,34,567.
+// grouped reports whether the groups of digits form a valid thousands grouping: either 1 234 567, or 12,34,567 as in
+// India.
 func grouped(groups []string) bool {
 	last := len(groups) - 1
 	if last < 1 || len(groups[last]) != 3 || groups[0] == "" || groups[0][0] == '0' {

@@ -8,53 +8,54 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
 )
 
-// What can be wrong with a number.
+// These errors are returned when a number cannot be parsed.
 var (
 	// ErrNotNumber means that a field is not a number in any notation.
 	ErrNotNumber = errors.New("is not a number")
 	// ErrRange means that a number is too large.
 	ErrRange = errors.New("is too large")
-	// ErrDoubt means that a number has two meanings, as 3.527 and 3,527: See all numbers
-	// of the table, then Settle.
+	// ErrDoubt means that a number is ambiguous, because its point or comma could separate either decimals or
+	// thousands, as in 3.527. The caller should pass all numbers of the table to Numbers.See, and then call
+	// Numbers.Settle.
 	ErrDoubt = errors.New("has two meanings")
-	// ErrMixed means that a column has numbers with a decimal point and with a comma.
+	// ErrMixed means that a column has both numbers with a decimal point and numbers with a decimal comma.
 	ErrMixed = errors.New("has another decimal sign than other numbers of the column")
-	// ErrUnit means that a column has numbers of two units, or only some percentages: 5
-	// may then be 5 % or 500 %.
+	// ErrUnit means that a column mixes two units, or mixes percentages with plain numbers. In the second case, a plain
+	// 5 could mean 5 % or 500 %.
 	ErrUnit = errors.New("has another unit than other numbers of the column")
 )
 
-// forms are the ways in which the numbers of a column were seen written.
+// forms is a bit set of the number notations that have been seen in a column.
 type forms uint8
 
 const (
-	sawSmall      forms = 1 << iota // 812: no thousands that could be separated
-	sawLarge                        // 3527: thousands are not separated by a point or comma
-	sawPoint                        // 12.5: certainly a decimal point
-	sawComma                        // 12,5: certainly a decimal comma
-	sawPointDoubt                   // 3.527 may be 3527
-	sawCommaDoubt                   // 3,527 may be 3.527
-	sawBare                         // no unit, and not 0
+	sawSmall      forms = 1 << iota // sawSmall marks an integer such as 812, which is too small for a thousands separator.
+	sawLarge                        // sawLarge marks an integer such as 3527, which shows that no point or comma separates thousands.
+	sawPoint                        // sawPoint marks a number such as 12.5, which certainly has a decimal point.
+	sawComma                        // sawComma marks a number such as 12,5, which certainly has a decimal comma.
+	sawPointDoubt                   // sawPointDoubt marks a number such as 3.527, which could also mean 3527.
+	sawCommaDoubt                   // sawCommaDoubt marks a number such as 3,527, which could mean 3527 or 3.527.
+	sawBare                         // sawBare marks a nonzero number without a unit.
 )
 
-// Numbers reads the numbers of one column, whatever their notation, and durations as seconds. The zero
-// value expects decimal points until a number shows the contrary.
+// Numbers parses the numbers of one column in any notation, and parses durations as seconds. The zero value assumes
+// decimal points until it meets a number with a decimal comma.
 type Numbers struct {
 	Rules rules.Version
-	Comma bool // a comma is before the decimals, and a point may be between thousands
-	Fixed bool // Comma is certain
-	// Unit stands beside the numbers. Read finds %, € and the like. Quantities, such as 407 kg and 18:53,
-	// are numbers only if the caller has set their unit: see Units.
+	Comma bool // Comma is true if the decimal separator is a comma. A point may then separate thousands.
+	Fixed bool // Fixed is true once the decimal separator has been decided.
+	// Unit is the unit that is written beside the column's numbers. Read detects percent and currency signs by itself.
+	// Values such as 407 kg and 18:53 are accepted only if the caller has set Unit, which the type Units can detect.
 	Unit string
-	// Assumed is a number that could have another meaning, of which nothing tells but
-	// custom: see Settle.
+	// Assumed is an example of an ambiguous number, such as 1.250, for use in messages. Settle sets it if the table has
+	// no evidence for either decimal separator, so that only convention can decide.
 	Assumed string
 
 	seen  forms
-	doubt string // the first number that has two meanings, of those that See was given
+	doubt string // doubt is the first ambiguous number that was passed to See.
 }
 
-// Read returns the number that a field without space around it holds.
+// Read parses a field as a number. The field must have no surrounding white space.
 func (n *Numbers) Read(field string) (float64, error) {
 	if v, ok := n.Take(ParsePlain(field)); ok {
 		return v, nil
@@ -62,7 +63,7 @@ func (n *Numbers) Read(field string) (float64, error) {
 	return n.read(field)
 }
 
-// read reads a number of any notation.
+// read is the slow path of Read, which handles every notation.
 func (n *Numbers) read(field string) (float64, error) {
 	m, err := n.meanings(field)
 	other := m.form&sawComma != 0 && !n.Comma || m.form&sawPoint != 0 && n.Comma
@@ -88,21 +89,23 @@ func (n *Numbers) read(field string) (float64, error) {
 	return m.point, nil
 }
 
-// Expect says in which unit another file has the numbers of the column.
+// Expect sets the unit that the same column has in another file, so that Read rejects conflicting units.
 func (n *Numbers) Expect(unit string) {
 	if n.Unit = unit; unit == "" {
 		n.seen |= sawBare
 	}
 }
 
-// See takes note of how a field is written, if it is a number.
+// See records the notation of a field, as evidence for the column's decimal separator. It ignores fields that are not
+// numbers.
 func (n *Numbers) See(field string) {
 	p := ParsePlain(field)
 	f := p.form
 	if !p.ok {
-		m, _ := (&Numbers{Rules: n.Rules}).meanings(field) // no number has no form
+		// Ignore the error: a field that is not a number has no notation to record.
+		m, _ := (&Numbers{Rules: n.Rules}).meanings(field)
 		if f = m.form; f&sawLarge != 0 && math.Abs(m.point) < 1000 && n.Rules.LocalSpellings() {
-			f ^= sawLarge | sawSmall // $812 tells nothing of $1,250
+			f ^= sawLarge | sawSmall // An amount such as $812 is no evidence for how to read $1,250.
 		}
 	}
 	if f&(sawPointDoubt|sawCommaDoubt) != 0 && n.doubt == "" {
@@ -111,7 +114,8 @@ func (n *Numbers) See(field string) {
 	n.seen |= f
 }
 
-// SeeQuantity is See for the number of a quantity. It reports whether the field is one.
+// SeeQuantity is like See, for a value with a unit such as 407 kg. It reports whether the field is a single number with
+// a unit.
 func (n *Numbers) SeeQuantity(field string) bool {
 	q, ok := quantityOf(field)
 	if ok {
@@ -120,9 +124,10 @@ func (n *Numbers) SeeQuantity(field string) bool {
 	return ok && q.number != ""
 }
 
-// meanings is meaningsOf with the unit and the rules of the column.
+// meanings parses a field with both decimal separators, taking into account the column's unit and its version of the
+// parsing rules.
 func (n *Numbers) meanings(field string) (m meanings, err error) {
-	if !n.Rules.LocalSpellings() { // the dash of 12.- is a minus sign
+	if !n.Rules.LocalSpellings() { // Under the older rules, the dash in "12.-" is a trailing minus sign.
 		if rest, ok := strings.CutSuffix(strings.ReplaceAll(field, "−", "-"), ".-"); ok && rest != "" && rest[len(rest)-1]-'0' <= 9 {
 			field = rest + ".0-"
 		}
@@ -136,7 +141,8 @@ func (n *Numbers) meanings(field string) (m meanings, err error) {
 	return m, err
 }
 
-// quantity is quantityOf if the column is one of quantities.
+// quantity parses a value such as 407 kg or 18:53. It fails unless the column's unit is a unit of measurement, such as
+// kg or a time.
 func (n *Numbers) quantity(field string) (quantity, bool) {
 	if !IsMeasure(n.Unit) || !n.Rules.DurationsInSeconds() && IsDuration(field) {
 		return quantity{}, false
@@ -145,7 +151,7 @@ func (n *Numbers) quantity(field string) (quantity, bool) {
 	return q, ok && (!q.local || n.Rules.LocalSpellings())
 }
 
-// InUnit reports whether a field is a quantity that the column reads.
+// InUnit reports whether a field is a value such as 407 kg whose unit is the column's unit, or can be converted to it.
 func (n *Numbers) InUnit(field string) bool {
 	q, ok := n.quantity(field)
 	if ok {
@@ -155,12 +161,12 @@ func (n *Numbers) InUnit(field string) bool {
 	return false
 }
 
-// meanings are what a field means with a decimal point and with a decimal comma.
+// meanings holds the two possible values of a field: one for a decimal point and one for a decimal comma.
 type meanings struct {
 	point, comma float64
 	form         forms
 	unit         string
-	local        bool // it takes rules.Version.LocalSpellings
+	local        bool // local is true if the spelling is accepted only under rules.Version.LocalSpellings.
 }
 
 func meaningsOf(field string) (m meanings, err error) {
@@ -194,20 +200,21 @@ func meaningsOf(field string) (m meanings, err error) {
 	return m, nil
 }
 
-// Meanings returns what a field of the column is with a decimal point and with a decimal comma.
+// Meanings returns the two possible values of a field in this column: one for a decimal point and one for a decimal
+// comma.
 func (n *Numbers) Meanings(field string) (point, comma float64) {
-	m, _ := n.meanings(field) // no number is 0
+	m, _ := n.meanings(field) // Ignore the error: a field that is not a number gives 0.
 	return m.point, m.comma
 }
 
-// Meanings returns what a number is with a decimal point and with a decimal comma.
+// Meanings returns the two possible values of a number: one for a decimal point and one for a decimal comma.
 func Meanings(field string) (point, comma float64) {
-	m, _ := meaningsOf(field) // no number is 0
+	m, _ := meaningsOf(field) // Ignore the error: a field that is not a number gives 0.
 	return m.point, m.comma
 }
 
-// formOf tells the form of digits with a point at a place, or without one at -1; n is
-// their number without it.
+// formOf classifies the notation of an unsigned number. at is the index of its point, or -1 if it has none. n is the
+// integer that its digits form without the point.
 func formOf(digits string, at int, n uint64) (f forms) {
 	if n > 0 {
 		f = sawBare
@@ -225,16 +232,16 @@ func formOf(digits string, at int, n uint64) (f forms) {
 	return f | sawPoint
 }
 
-// SeePoint notes that the numbers have a decimal point, even if all are whole.
+// SeePoint records that the column uses a decimal point, even if all of its numbers are integers.
 func (n *Numbers) SeePoint() { n.seen |= sawPoint }
 
-// Any reports whether a number was read.
+// Any reports whether at least one number has been read.
 func (n *Numbers) Any() bool { return n.seen != 0 }
 
-// NoDecimals is the value of Numbers.Decimal for whole numbers.
+// NoDecimals is the result of Numbers.Decimal for a column of integers.
 const NoDecimals = "none"
 
-// Decimal returns what stood before the decimals of the numbers: ".", "," or NoDecimals.
+// Decimal returns the column's decimal separator: ".", "," or NoDecimals.
 func (n *Numbers) Decimal() string {
 	switch {
 	case n.seen&(sawPoint|sawComma|sawPointDoubt|sawCommaDoubt) == 0:
@@ -245,10 +252,16 @@ func (n *Numbers) Decimal() string {
 	return "."
 }
 
-// Settle decides, once all numbers of a table were seen, what those of a column mean that
-// have two meanings. The other numbers of the column tell, or else decimal, which is "."
-// or "," if somebody said so, or else the other columns, or else expected, which is the
-// Decimal of the same column in another file, or "". If nothing tells, Fixed stays false.
+// Settle decides whether the column uses a decimal point or a decimal comma, which resolves ambiguous numbers such as
+// 3.527. Call it after all numbers of the table have been seen. It uses the first of these sources that gives an
+// answer:
+//
+//   - the column's own unambiguous numbers;
+//   - the user's setting, decimal, which is ".", "," or "";
+//   - the table's other columns;
+//   - the separator of the same column in another file, expected, which may be "".
+//
+// If none gives an answer, Fixed stays false, unless the numbers conventionally have a decimal point.
 func (n *Numbers) Settle(decimal string, table []Numbers, expected string) {
 	var all forms
 	for i := range table {
@@ -269,16 +282,19 @@ func (n *Numbers) Settle(decimal string, table []Numbers, expected string) {
 	case expected == "." || expected == ",":
 		n.Comma = expected == ","
 	default:
-		// 1.250 and 2.125, without 812 among them, have always had a decimal point.
+		// A column with only numbers such as 1.250 and 2.125, and no small integer such as 812, has always been read
+		// with a decimal point.
 		n.Comma, n.Fixed = false, expected == "" && doubt == sawPointDoubt && n.seen&sawSmall == 0
 		n.Assumed = n.doubt
 	}
 }
 
-// SettleOwn is Settle for a table that need not be written like the training file. The table's
-// own numbers come first, then decimal, then the convention of its separator: decimal points
-// between commas, decimal commas between semicolons. The training file's decimal sign, expected,
-// can only confirm that a sign is a decimal sign: it never turns 2.125 into 2125.
+// SettleOwn is like Settle, for a table whose notation may differ from the training file's. The table's own numbers
+// have priority, followed by the user's setting, decimal. Next comes the convention for the field separator:
+// comma-separated files use decimal points, and semicolon-separated files use decimal commas.
+//
+// The training file's decimal separator, expected, can only confirm that a point or comma separates decimals. It never
+// turns 2.125 into 2125.
 func (n *Numbers) SettleOwn(separator rune, decimal string, table []Numbers, expected string) {
 	var all forms
 	for i := range table {
@@ -289,7 +305,8 @@ func (n *Numbers) SettleOwn(separator rune, decimal string, table []Numbers, exp
 	switch {
 	case n.Certain(), n.seen&sawLarge != 0 && sign != "", all == sawPoint, all == sawComma:
 		n.Settle("", table, "")
-		// Between commas 2.125 alone has a decimal point, so other rows must not make it 2125.
+		// In a comma-separated file, 2.125 by itself is read with a decimal point. Other rows must not turn it into
+		// 2125.
 		if separator == ',' && n.Comma && decimal != "," && doubt != sawCommaDoubt {
 			n.Fixed = decimal == "." && doubt != 0
 			n.Comma = !n.Fixed
@@ -303,5 +320,5 @@ func (n *Numbers) SettleOwn(separator rune, decimal string, table []Numbers, exp
 	}
 }
 
-// Certain reports whether a number was seen that has only one meaning and decimals.
+// Certain reports whether the column has a number with an unambiguous decimal separator, such as 12.5.
 func (n *Numbers) Certain() bool { return n.seen&(sawPoint|sawComma) != 0 }

@@ -12,16 +12,18 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
-// What the number in a column beside that of the year may count, other than months.
+// These are values of Times.Part. They apply when a time is split into two columns, a year and a number, and the number
+// counts quarters or weeks instead of months.
 const (
 	Quarter = "quarter"
 	Week    = "week"
 )
 
-// MaxParts is the largest number of parts of a year.
+// MaxParts is the largest number of periods into which a year can be divided.
 const MaxParts = 53
 
-// PartOf returns the Times.Part of a year of n parts: "" for months, Quarter, Week, or else n as a text.
+// PartOf returns the value of Times.Part for a year that is divided into n periods. That is "" for months, Quarter for
+// quarters, Week for weeks, and otherwise n as a decimal string.
 func PartOf(n int) string {
 	switch n {
 	case 4:
@@ -34,17 +36,18 @@ func PartOf(n int) string {
 	return strconv.Itoa(n)
 }
 
-// EqualParts returns the number of parts of a Times.Part that is not months, quarters or weeks; otherwise 0.
+// EqualParts returns the number of periods per year that a value of Times.Part specifies. It returns 0 for months,
+// quarters and weeks, which follow the calendar.
 func EqualParts(part string) int {
 	if part == "" || part[0] > '9' {
 		return 0
 	}
-	n, _ := strconv.Atoi(part) // 0 if it is damaged
+	n, _ := strconv.Atoi(part) // Ignore the error: a malformed value gives 0.
 	return max(n, 0)
 }
 
-// PartStart returns the day on which a part of a year of n parts begins. Parts count from 0, and continue in
-// other years. They consist of months if they can.
+// PartStart returns the first day of a period, in a year that is divided into n periods. Periods are numbered from 0,
+// and numbers out of range continue into the neighboring years. If n divides 12, the periods consist of whole months.
 func PartStart(year, part, n int) time.Time {
 	years := int(math.Floor(float64(part) / float64(n)))
 	if year, part = year+years, part-years*n; 12%n == 0 {
@@ -53,14 +56,15 @@ func PartStart(year, part, n int) time.Time {
 	return time.Date(year, time.January, 1+part*365/n, 0, 0, 0, 0, time.UTC)
 }
 
-// The names of such columns.
+// These patterns match the names of columns that hold the number of a month, a quarter or a week.
 var (
 	monthName   = regexp.MustCompile(`(?i)month|monat|mois|^(mes|mm?)$`)
 	quarterName = regexp.MustCompile(`(?i)qtr|quart|trimest|k[vw]art|^q$`)
 	weekName    = regexp.MustCompile(`(?i)week|woche|semaine|semana|^(kw|wk?)$`)
 )
 
-// yearAndPart splits the fields of two columns, such as "2024 3" or "3 2024". at is the place of the part.
+// yearAndPart splits a time that was joined from two columns, such as "2024 3" or "3 2024", into the year and the
+// period's number. at is 0 if the period comes first, and 1 if it comes second.
 func yearAndPart(field string) (year string, part, at int, ok bool) {
 	year, other, _ := strings.Cut(field, " ")
 	if year, other, at = Canonical(year), Canonical(other), 1; len(other) == 4 {
@@ -73,7 +77,8 @@ func yearAndPart(field string) (year string, part, at int, ok bool) {
 	return year, part, at, err == nil
 }
 
-// withPart writes a year and the number of its part as 2024-Q3, or as a date. Other fields stay as they are.
+// withPart rewrites a year and a period number, such as "2024 3", as 2024-Q3, 2024-W3 or a date, depending on the kind
+// of period. It returns other fields unchanged.
 func withPart(field, part string) string {
 	if part == "" {
 		return field
@@ -85,22 +90,24 @@ func withPart(field, part string) string {
 	case n == 0:
 		return year + "-" + unicode15.ToUpper(part[:1]) + strconv.Itoa(i)
 	case i < 1 || i > n:
-		return "" // not a time
+		return "" // The period is out of range, and the empty string will fail to parse as a time.
 	default:
 		return PartStart(piece{text: year}.number(), i-1, n).Format(time.DateOnly)
 	}
 }
 
-// Parts finds what is counted beside the year in a time of two columns.
+// Parts detects whether the number in a two-column time such as "2024 3" counts months, quarters, weeks or other
+// periods.
 type Parts struct {
-	Names [2]string // of the columns
+	Names [2]string // Names holds the names of the two columns.
 
-	ends        map[int]int // the largest number of each year
-	first, last int         // the range of the numbers
-	at          int         // their column
+	ends        map[int]int // ends maps each year to its largest period number.
+	first, last int         // first and last are the smallest and the largest period number.
+	at          int         // at is the index of the column that holds the period numbers.
 }
 
-// See takes the two fields with a space between them, and reports whether they are a year and a number.
+// See examines the fields of the two columns, joined by a space. It reports whether they are a year and a period
+// number.
 func (p *Parts) See(field string) bool {
 	text, part, at, ok := yearAndPart(field)
 	if !ok {
@@ -114,8 +121,8 @@ func (p *Parts) See(field string) bool {
 	return true
 }
 
-// Settle returns the Times.Part. The name of the column tells, or else its numbers, or else expected, the result
-// for another file.
+// Settle returns the kind of period, as a value for Times.Part. It decides by the column's name if possible, and
+// otherwise by the column's numbers. If neither helps, it returns expected, which is the result for another file.
 func (p *Parts) Settle(v rules.Version, expected string) (string, Verdict) {
 	switch name := p.Names[p.at]; {
 	case p.ends == nil:
@@ -136,9 +143,10 @@ func (p *Parts) Settle(v rules.Version, expected string) (string, Verdict) {
 	return expected, Verdict{}
 }
 
-// check divides the year into N if the numbers run from 1 to N in the years that are over. Otherwise they are months or weeks.
+// check infers the kind of period from the numbers alone. If they run from 1 to N in the completed years, a year has N
+// periods. Otherwise they are taken as months or weeks.
 func (p *Parts) check() (string, Verdict) {
-	const nearlyWeeks = 49 // a business may close at the end of the year
+	const nearlyWeeks = 49 // Weekly data can stop short of week 52, because a business may close at the end of the year.
 	complete, n := 0, p.last
 	for _, end := range p.ends {
 		if end == n {

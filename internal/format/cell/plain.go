@@ -7,15 +7,16 @@ import (
 	"strings"
 )
 
-// Plain is a field that was parsed without regard to its column, as programs write numbers: 12,
-// -0.5 or 1.5e-07. The zero value is any other field.
+// Plain is a number in the notation that programs write, such as 12, -0.5 or 1.5e-07. It is parsed without knowing its
+// column. The zero value stands for a field in any other notation.
 type Plain struct {
 	value float64
 	form  forms
 	ok    bool
 }
 
-// ParsePlain parses a field for Numbers.Take.
+// ParsePlain parses a field as a plain number, which can then be passed to Numbers.Take. It returns the zero Plain for
+// any other field.
 func ParsePlain(field string) Plain {
 	if field == "" || field[0] > '9' {
 		return Plain{}
@@ -26,7 +27,7 @@ func ParsePlain(field string) Plain {
 	return parseLong(field)
 }
 
-// parseLong parses a number with a decimal point and too many digits for plain, or an exponent.
+// parseLong parses a number that has a decimal point, and either an exponent or too many digits for the fast path.
 func parseLong(field string) Plain {
 	long := len(field) > 16
 	for i := range len(field) {
@@ -47,7 +48,8 @@ func parseLong(field string) Plain {
 	return Plain{v, sawPoint | sawBare, err == nil}
 }
 
-// Take is Read for a field that is already parsed. If it fails, Read must decide.
+// Take is the fast path of Read, for a field that ParsePlain has already parsed. If it returns false, the caller must
+// fall back to Read.
 func (n *Numbers) Take(p Plain) (float64, bool) {
 	if !p.ok || !n.take(p.form) {
 		return 0, false
@@ -55,7 +57,8 @@ func (n *Numbers) Take(p Plain) (float64, bool) {
 	return p.value, true
 }
 
-// take notes the form of a plain number, unless the column gives it another meaning.
+// take records the notation of a plain number. It returns false instead if the column could give the number another
+// meaning, through a decimal comma or a unit.
 func (n *Numbers) take(form forms) bool {
 	if n.Comma && form&(sawPoint|sawPointDoubt) != 0 || !n.Fixed && form&sawPointDoubt != 0 || n.Unit != "" {
 		return false
@@ -64,8 +67,8 @@ func (n *Numbers) take(form forms) bool {
 	return true
 }
 
-// plain reads digits with or without a point among them, as strconv.ParseFloat does: of
-// so few digits the quotient is the nearest float64.
+// plain quickly parses a short number that consists of digits, an optional minus sign and an optional decimal point.
+// The result is the same as strconv.ParseFloat's: with so few digits, dividing by a power of ten is correctly rounded.
 func plain(s string) (v float64, f forms, ok bool) {
 	var minus uint64
 	if s != "" && s[0] == '-' {
@@ -73,7 +76,7 @@ func plain(s string) (v float64, f forms, ok bool) {
 	}
 	digits := s[minus:]
 	var n uint64
-	var at int // of the point, or -1
+	var at int // at is the index of the decimal point, or -1 if there is none.
 	switch {
 	case digits == "" || len(digits) > 16 || digits == ".":
 	case len(digits) <= 8:
@@ -100,13 +103,14 @@ func load64(s string) uint64 {
 	return uint64(s[0]) | uint64(s[1])<<8 | uint64(s[2])<<16 | uint64(s[3])<<24 | uint64(s[4])<<32 | uint64(s[5])<<40 | uint64(s[6])<<48 | uint64(s[7])<<56
 }
 
-// Bytes of a word, for work on eight characters at once.
+// These masks repeat one byte across a 64-bit word, to process eight characters at once.
 const (
 	ones     = 0x0101010101010101
 	highBits = 0x80 * ones
 )
 
-// eightDigits is manyDigits for 1 to 8 characters, without a branch that depends on each.
+// eightDigits is a faster version of manyDigits for 1 to 8 characters. It processes them together in one 64-bit word,
+// without a branch per character.
 func eightDigits(s string) (n uint64, at int, ok bool) {
 	size := uint(len(s))
 	var w uint64
@@ -115,8 +119,10 @@ func eightDigits(s string) (n uint64, at int, ok bool) {
 	} else {
 		w = uint64(s[0]) | uint64(s[size/2])<<(8*(size/2)) | uint64(s[size-1])<<(8*(size-1)&63)
 	}
-	w = (w ^ '0'*ones) << (8 * (8 - size) & 63) // the last digit is in the top byte
+	// Convert the characters to digit values, and shift the last digit into the top byte.
+	w = (w ^ '0'*ones) << (8 * (8 - size) & 63)
 	at = -1
+	// At most one character may be something other than a digit. It must be the point, which is then removed.
 	if others := (w + 0x76*ones | w) & highBits; others != 0 {
 		shift := uint(bits.TrailingZeros64(others)) & 56
 		if others&(others-1) != 0 || byte(w>>shift) != '.'^'0' {
@@ -125,13 +131,15 @@ func eightDigits(s string) (n uint64, at int, ok bool) {
 		before := uint64(1)<<shift - 1
 		w, at = w&before<<8|w&(^before<<8), int(shift/8+size-8)
 	}
+	// Combine the digits into groups of two, four and finally eight.
 	w = (10*w + w>>8) & 0x00ff00ff00ff00ff
 	w = (100*w + w>>16) & 0x0000ffff0000ffff
 	return (10000*w + w>>32) & 0xffffffff, at, true
 }
 
-// manyDigits returns the number that the digits of s make, if a float64 holds it, and the place of
-// a point among them, or -1.
+// manyDigits returns the digits of a number as an integer, ignoring the decimal point. It also returns the index of the
+// point, or -1 if there is none. ok is false if there are other characters, or if a float64 cannot hold the integer
+// exactly.
 func manyDigits(s string) (n uint64, at int, ok bool) {
 	at = -1
 	for i := range len(s) {
@@ -147,5 +155,5 @@ func manyDigits(s string) (n uint64, at int, ok bool) {
 	return n, at, n <= 1<<53
 }
 
-// powers are the powers of ten that plain divides by; a float64 holds each exactly.
+// powers holds the powers of ten by which short decimal numbers are divided. Each is exact in float64.
 var powers = [...]float64{1, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12, 1e13, 1e14, 1e15, 1e16}

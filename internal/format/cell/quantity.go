@@ -10,7 +10,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
-// The units of columns of times such as 18:53, which are read as seconds. They differ in what two numbers mean.
+// These are the units of columns with clock values such as 18:53, which are read as seconds. The unit determines
+// whether the two numbers are hours and minutes, or minutes and seconds.
 const (
 	HoursMinutes   = "h:mm"
 	MinutesSeconds = "m:ss"
@@ -18,12 +19,15 @@ const (
 
 // quantity is a number with a unit other than a currency sign or percent, a time of day, or a duration.
 type quantity struct {
-	number  string  // of 407 kg; "" for a time of several parts
-	unit    string  // as it is written; HoursMinutes for a clock, "s" for other times of several parts
-	seconds float64 // of a time of several parts
-	pair    bool    // it is like 18:53, and seconds takes that for hours and minutes
-	local   bool    // as in meanings
-	code    bool    // it is like SR 10023, which may be money or an id
+	// number is the numeric part, such as "407" in 407 kg. It is empty for a time with several parts, such as 18:53.
+	number string
+	// unit is the unit as written. It is HoursMinutes or MinutesSeconds for a clock value, and "s" for other times with
+	// several parts.
+	unit    string
+	seconds float64 // seconds is the value of a time with several parts, such as 18:53 or 1h 20m.
+	pair    bool    // pair is true for an ambiguous time such as 18:53. The field seconds then assumes hours and minutes.
+	local   bool    // local is true if the spelling is accepted only under rules.Version.LocalSpellings.
+	code    bool    // code is true for a value such as SR 10023, which could be either money or an ID.
 }
 
 // IsQuantity reports whether a field is a number with a unit such as kg, a time of day, or a duration.
@@ -32,13 +36,14 @@ func IsQuantity(field string) bool {
 	return ok
 }
 
-// IsMeasure reports whether the unit of a column is that of quantities, and not a currency sign, one of the codes, or percent.
+// IsMeasure reports whether a column's unit is a unit of measurement, such as kg or °C. It is false for currency signs,
+// common currency codes such as EUR, and percent.
 func IsMeasure(unit string) bool {
 	first, _ := utf8.DecodeRuneInString(unit)
 	return (unicode15.IsLetter(first) || first == '°') && !slices.Contains(codes, unit) && !strings.ContainsFunc(unit, isCurrencySign)
 }
 
-// UnitName says for a message in which unit the numbers of a column are.
+// UnitName returns a column's unit as it should appear in a message.
 func UnitName(unit string) string {
 	if unit == HoursMinutes || unit == MinutesSeconds {
 		return "seconds (" + unit + ")"
@@ -53,7 +58,7 @@ func quantityOf(field string) (quantity, bool) {
 	return moneyOf(field)
 }
 
-// measureOf reads a time, or a number with any unit behind it.
+// measureOf parses a time of day, a duration, or a number that is followed by any unit.
 func measureOf(field string) (q quantity, ok bool) {
 	if field == "" || len(field) > 64 || field[0]-'0' > 9 && strings.IndexByte("+-.P", field[0]) < 0 && !strings.HasPrefix(field, "−") {
 		return q, false
@@ -80,7 +85,8 @@ func measureOf(field string) (q quantity, ok bool) {
 // unitPattern matches kg, °C, km/h, m², m3 and sq. ft.
 var unitPattern = unicode15.MustCompile(`^(?:° ?)?\pL{1,12}\.?(?:[ /]\pL{1,12}\.?)?[²³]?$|^°$|^[ckd]?m[23]$`)
 
-// in returns the meanings of a quantity in the unit of a column. Only times are converted.
+// in returns the two possible values of the quantity (for a decimal point and a decimal comma) in the given unit. Only
+// units of time are converted. Any other mismatch of units gives ErrUnit.
 func (q quantity) in(unit string) (m meanings, err error) {
 	m = meanings{point: q.seconds, comma: q.seconds, form: sawLarge}
 	from, to := 1.0, secondsOf(unit)
@@ -93,14 +99,15 @@ func (q quantity) in(unit string) (m meanings, err error) {
 	case q.pair && unit == MinutesSeconds:
 		m.point, m.comma = m.point/60, m.comma/60
 	}
-	if from == 0 || to == 0 || unit == "m" { // alone, m is a meter
+	if from == 0 || to == 0 || unit == "m" { // A column whose unit is just "m" holds meters, and not minutes.
 		return m, ErrUnit
 	}
 	m.point, m.comma = float64(m.point*from)/to, float64(m.comma*from)/to
 	return m, err
 }
 
-// unitKey returns what a unit is compared by: KG and kgs are kg, but mW is not MW, and Mb not MB.
+// unitKey normalizes a unit for comparison. For example, KG and kgs both become kg. Case is kept where it matters, so
+// mW differs from MW, and Mb from MB.
 func unitKey(unit string) string {
 	key := strings.ReplaceAll(strings.ReplaceAll(unit, ".", ""), " ", "")
 	if len(key) > 2 || !strings.ContainsAny(key, "mMB") || unicode15.EqualFold(key, "km") || unicode15.EqualFold(key, "cm") {
@@ -112,9 +119,10 @@ func unitKey(unit string) string {
 	return key
 }
 
-// secondsOf returns the length of a unit of time, or 0. Months and years are those of the Julian calendar, on average.
+// secondsOf returns the length of a unit of time in seconds, or 0 for any other unit. Months and years have their
+// average length in the Julian calendar.
 func secondsOf(unit string) float64 {
-	if len(unit) == 1 && unit[0] < 'a' { // 3D, 60W
+	if len(unit) == 1 && unit[0] < 'a' { // A single capital letter, as in 3D or 60W, is not a unit of time.
 		return 0
 	}
 	switch unitKey(unit) {
@@ -141,7 +149,7 @@ func secondsOf(unit string) float64 {
 // clockPattern matches 18:53, 0:16:35.5, 6:53 PM and 6pm.
 var clockPattern = unicode15.MustCompile(`^(-?)(\d{1,5})(?::([0-5]\d)(?::([0-5]\d))?(?:[.,](\d{1,9}))?)?\pZ?(?i:([ap])\.?m\.?|(uhr))?$`)
 
-// clock reads a time of day, or a duration that is written like one.
+// clock parses a time of day, or a duration in the same notation.
 func clock(field string) (q quantity, ok bool) {
 	m := clockPattern.FindStringSubmatch(field)
 	if m == nil || m[3]+m[6] == "" {
@@ -149,7 +157,7 @@ func clock(field string) (q quantity, ok bool) {
 	}
 	var parts [3]int
 	for i := range parts {
-		parts[i], _ = strconv.Atoi(m[2+i]) // 0 if it is absent
+		parts[i], _ = strconv.Atoi(m[2+i]) // Ignore the error: a part that is absent counts as 0.
 	}
 	q.unit = HoursMinutes
 	switch half := unicode15.ToLower(m[6]); {
@@ -159,29 +167,32 @@ func clock(field string) (q quantity, ok bool) {
 		parts[0] %= 12
 	case half == "p":
 		parts[0] = parts[0]%12 + 12
-	case m[4] == "" && m[5] != "": // 1:23.456
+	case m[4] == "" && m[5] != "": // Two parts with a fraction, as in 1:23.456, are minutes and seconds.
 		parts, q.unit = [3]int{0, parts[0], parts[1]}, MinutesSeconds
 	default:
 		q.pair = m[4]+m[7] == ""
 	}
-	q.seconds, _ = strconv.ParseFloat(m[1]+strconv.Itoa(3600*parts[0]+60*parts[1]+parts[2])+"."+m[5], 64) // these are digits
+	// Ignore the error: the string was built from digits, so it always parses.
+	q.seconds, _ = strconv.ParseFloat(m[1]+strconv.Itoa(3600*parts[0]+60*parts[1]+parts[2])+"."+m[5], 64)
 	return q, true
 }
 
-// Durations of several parts: those of ISO 8601, such as PT1H20M, and one part of 1h 20m.
+// These patterns match durations with several parts. isoDuration matches a whole ISO 8601 duration such as PT1H20M, and
+// durationPart matches one part of a duration such as "1h 20m".
 var (
 	isoDuration  = regexp.MustCompile(`^P(?:(\d+)Y)?(?:(\d+)M)?(?:(\d+)W)?(?:(\d+)D)?(?:T(?:(\d+)H)?(?:(\d+)M)?(?:(\d+(?:\.\d+)?)S)?)?$`)
 	durationPart = unicode15.MustCompile(`^(\d+(?:\.\d+)?)\pZ?([A-Za-z]*)\.?,?\pZ?(?:and )?`)
 )
 
-// longDuration returns the seconds of a duration as pandas or ISO 8601 write it, or of one with
-// several parts, the largest first: 1h 20m, 1h20, 2 hours and 5 minutes. After years, m is a month.
+// longDuration parses a duration into seconds. It accepts the formats of pandas and ISO 8601. It also accepts several
+// parts in descending order, such as "1h 20m", "1h20" or "2 hours and 5 minutes". Directly after years, "m" means
+// months.
 func longDuration(field string) (seconds float64, ok bool) {
 	if seconds, ok := duration(field); ok {
 		return seconds, true
 	}
 	add := func(number string, size float64) {
-		v, _ := strconv.ParseFloat(number, 64) // 0 if it is absent
+		v, _ := strconv.ParseFloat(number, 64) // Ignore the error: a part that is absent counts as 0.
 		seconds += float64(v * size)
 	}
 	if m := isoDuration.FindStringSubmatch(field); m != nil {

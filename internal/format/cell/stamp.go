@@ -9,23 +9,24 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
-// stamp is a date with a time of day, as a field writes it.
+// stamp holds the components of a parsed date and time of day.
 type stamp struct {
 	year, month, day int
-	clock            float64 // seconds since midnight, less the offset of the time zone
+	clock            float64 // clock is the number of seconds since midnight, minus the time zone's offset.
 	zone             Zone
-	doubt            bool // day and month may be exchanged
-	short            bool // the year has two digits
-	local            bool // it may be in any language
+	doubt            bool // doubt is true if the day and the month could be the other way around.
+	short            bool // short is true if the year was written with two digits.
+	local            bool // local is true if month names in any language are accepted.
 }
 
-// piece is a run of digits or of letters, after a separator or 0.
+// piece is one token of a date: a run of digits or a run of letters. It includes the separator that precedes the token,
+// which is 0 if there is none.
 type piece struct {
 	text      string
 	separator byte
 }
 
-// number returns the value of a piece of at most 4 digits, or -1.
+// number returns the token's numeric value, or -1 unless it consists of at most 4 digits.
 func (p piece) number() int {
 	n, err := strconv.ParseUint(p.text, 10, 16)
 	if err != nil || len(p.text) > 4 {
@@ -34,10 +35,14 @@ func (p piece) number() int {
 	return int(n)
 }
 
-// parseStamp reads dates that begin with the year, as 2024-01-31, and others, as 31.1.2024,
-// 1/31/24, Wednesday, January 31st, 2024 and 2024年1月31日; weeks, months and quarters, as 2024-W05,
-// 2024-01, 01/2024 and 2024-Q1; each with or without a time of day. Names are English or German,
-// unless local is set: 01-janv.-24, 2 de enero de 2024.
+// parseStamp parses a date, with or without a time of day. It accepts:
+//
+//   - dates that begin with the year, such as 2024-01-31 and 2024年1月31日;
+//   - other dates, such as 31.1.2024, 1/31/24 and "Wednesday, January 31st, 2024";
+//   - weeks, months and quarters, such as 2024-W05, 2024-01, 01/2024 and 2024-Q1.
+//
+// Names must be English or German. If local is set, other languages are accepted too, as in 01-janv.-24 and "2 de enero
+// de 2024".
 func parseStamp(field string, local bool) (s stamp, err error) {
 	var space [16]piece
 	if s.local = local; local {
@@ -50,7 +55,7 @@ func parseStamp(field string, local bool) (s stamp, err error) {
 	if pieces = withoutFillers(pieces); !ok || len(pieces) == 0 {
 		return s, ErrNotTime
 	}
-	date := 0 // pieces of it
+	date := 0 // Count the tokens that belong to the date. The time of day begins with the token before the first colon.
 	for date < len(pieces) && (date+1 == len(pieces) || pieces[date+1].separator != ':') {
 		date++
 	}
@@ -61,7 +66,8 @@ func parseStamp(field string, local bool) (s stamp, err error) {
 		}
 		return s, nil
 	}
-	if len(clock) == 0 && date == 4 { // 2024 1 31 13, of several columns
+	// In a value such as "2024 1 31 13", which was joined from several columns, the fourth number is the hour.
+	if len(clock) == 0 && date == 4 {
 		date, clock = 3, pieces[3:]
 	}
 	if date == 0 {
@@ -76,7 +82,8 @@ func parseStamp(field string, local bool) (s stamp, err error) {
 	return s, nil
 }
 
-// cut appends the pieces of a field.
+// cut splits a field into runs of digits and runs of letters, and appends them to pieces. It fails if the field has an
+// unexpected character, or if the tokens exceed the slice's capacity.
 func cut(field string, pieces []piece) ([]piece, bool) {
 	var separator byte
 	for field != "" {
@@ -137,8 +144,9 @@ func isOneOf(word, list string) bool {
 	return false
 }
 
-// isWeekday reports whether a lowercase word is a weekday or its beginning, in English or German, or
-// one in Chinese, Japanese or Korean, which may follow the unit of the day without a space.
+// isWeekday reports whether a lowercase word is the name of a weekday. It accepts English and German names and their
+// abbreviations. It also accepts Chinese, Japanese and Korean names, which may be attached to the preceding character
+// for "day".
 func isWeekday(word string) bool {
 	const names = " monday tuesday wednesday thursday friday saturday sunday montag dienstag mittwoch donnerstag freitag samstag sonntag"
 	n := utf8.RuneCountInString(word)
@@ -146,7 +154,8 @@ func isWeekday(word string) bool {
 		n <= 4 && (strings.Contains(word, "星期") || strings.HasSuffix(word, "曜日") || strings.HasSuffix(word, "요일"))
 }
 
-// readWeek reads an ISO 8601 week as its Monday, 2024-W05, or with a day, 2024-W05-3.
+// readWeek parses an ISO 8601 week date such as 2024-W05-3. A week without a day, such as 2024-W05, means that week's
+// Monday.
 func (s *stamp) readWeek(pieces []piece) bool {
 	year, week, day := pieces[0].number(), pieces[2].number(), 1
 	if len(pieces) > 3 {
@@ -155,23 +164,26 @@ func (s *stamp) readWeek(pieces []piece) bool {
 	if len(pieces) > 4 || len(pieces[0].text) != 4 || day < 1 || day > 7 {
 		return false
 	}
-	fourth := time.Date(year, time.January, 4, 0, 0, 0, 0, time.UTC) // always in week 1
+	fourth := time.Date(year, time.January, 4, 0, 0, 0, 0, time.UTC) // January 4 is always in week 1.
 	at := fourth.AddDate(0, 0, 7*(week-1)+day-1-(int(fourth.Weekday())+6)%7)
 	s.year, s.month, s.day = at.Year(), int(at.Month()), at.Day()
 	y, w := at.ISOWeek()
 	return y == year && w == week
 }
 
-// readDate reads the pieces before the time of day.
+// readDate parses the tokens that precede the time of day, and reports whether they form a date.
 func (s *stamp) readDate(pieces []piece) bool {
 	var numbers [3]int
 	n, year, month := 0, -1, 0
+	// Collect the numbers, and look for a month name and a four-digit year.
 	for i, p := range pieces {
 		value := p.number()
 		switch {
-		case value < 0 && month == 0 && i > 0 && len(p.text) == 1 && i == len(pieces)-2: // 2024-Q1
+		// A single letter before the last number marks a quarter or a month, as in 2024-Q1.
+		case value < 0 && month == 0 && i > 0 && len(p.text) == 1 && i == len(pieces)-2:
 			return s.readPart(pieces[:i], p.text, pieces[i+1])
-		case s.local && len(pieces) == 3 && i == 0 && unicode15.EqualFold(p.text, "Q"): // Q1 2024
+		// The quarter comes before the year, as in "Q1 2024".
+		case s.local && len(pieces) == 3 && i == 0 && unicode15.EqualFold(p.text, "Q"):
 			return s.readPart(pieces[2:], p.text, pieces[1])
 		case value < 0 && month == 0:
 			if month = monthOf(p.text); month == 0 && s.local {
@@ -193,7 +205,8 @@ func (s *stamp) readDate(pieces []piece) bool {
 		return false
 	}
 	last := pieces[len(pieces)-1]
-	if year < 0 && (n == 3 && last.separator != '-' || n == 2 && month > 0 || n == 1 && month > 0 && last.separator == '-') { // 31.1.24, 31-Jan-24, Jan-24
+	// Without a four-digit year, the last number may be a year from 1950 to 2049, as in 31.1.24, 31-Jan-24 or Jan-24.
+	if year < 0 && (n == 3 && last.separator != '-' || n == 2 && month > 0 || n == 1 && month > 0 && last.separator == '-') {
 		year, s.short = n-1, true
 		numbers[year] += 1900
 		if numbers[year] < 1950 {
@@ -208,6 +221,7 @@ func (s *stamp) readDate(pieces []piece) bool {
 	if year == 0 {
 		others = numbers[1:n]
 	}
+	// Assign the remaining numbers to the month and the day.
 	switch {
 	case month > 0 && len(others) == 1:
 		s.day = others[0]
@@ -223,7 +237,7 @@ func (s *stamp) readDate(pieces []piece) bool {
 	return s.month > 0
 }
 
-// readPart reads a quarter or month of a year, as 2024-Q1 and 2024M01.
+// readPart parses a quarter or a month that is marked by a letter, as in 2024-Q1 and 2024M01.
 func (s *stamp) readPart(year []piece, letter string, number piece) bool {
 	n := number.number()
 	if len(year) != 1 || len(year[0].text) != 4 || n < 1 {
@@ -242,7 +256,7 @@ func (s *stamp) readPart(year []piece, letter string, number piece) bool {
 var months = [12]string{"january januar jänner", "february februar feber", "march märz mrz", "april", "may mai", "june juni",
 	"july juli", "august", "september", "october oktober", "november", "december dezember"}
 
-// monthOf returns the number of a month by its name, or the beginning of it, or 0.
+// monthOf returns the number of the month with this English or German name or abbreviation, or 0 if there is none.
 func monthOf(word string) int {
 	word = unicode15.ToLower(word)
 	if utf8.RuneCountInString(word) < 3 {
@@ -256,7 +270,7 @@ func monthOf(word string) int {
 	return 0
 }
 
-// readClock reads a time of day: 13, 13:45, 13:45:30.5 or 1:45 PM, with a time zone or not.
+// readClock parses a time of day such as 13, 13:45, 13:45:30.5 or 1:45 PM, with an optional time zone.
 func (s *stamp) readClock(pieces []piece) bool {
 	unit, hours, zone := 3600.0, 0, 0.0
 	for i, p := range pieces {
@@ -269,7 +283,8 @@ func (s *stamp) readClock(pieces []piece) bool {
 				return false
 			}
 			s.clock = float64(v) * unit
-		case zone != 0 && len(p.text) == 2 && v < 60 && p.separator == ':': // of the offset
+		// These are the minutes of a time zone offset such as +05:30.
+		case zone != 0 && len(p.text) == 2 && v < 60 && p.separator == ':':
 			s.zone.Offset -= int32(zone) * int32(v) * 60
 		case p.separator == ':' && v >= 0 && v <= 60 && unit > 1:
 			unit /= 60
@@ -303,7 +318,8 @@ func (s *stamp) readClock(pieces []piece) bool {
 	return true
 }
 
-// seconds returns the time since 1970 with this month and day; ok is false if there is none.
+// seconds returns the Unix time of the stamp, using the given month and day in place of its own. ok is false if that
+// date does not exist.
 func (s *stamp) seconds(month, day int) (seconds float64, ok bool) {
 	if month < 1 || month > 12 || day < 1 || day > 31 {
 		return 0, false

@@ -11,66 +11,79 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
 )
 
-// What can be wrong with a time.
+// These errors are returned when a time cannot be parsed.
 var (
-	// ErrNotTime means that a field holds no date and no number.
+	// ErrNotTime means that a field is neither a date nor a number.
 	ErrNotTime = errors.New("is not a time")
 	// ErrNoDate means that a field has a time of day without a date.
 	ErrNoDate = errors.New("is a time of day without a date")
-	// ErrCentury means that years of two digits, as 49 and 50, lie in one or two centuries.
+	// ErrCentury means that the century of a column's two-digit years is ambiguous. For example, 49 and 50 could be
+	// consecutive years, or 2049 and 1950.
 	ErrCentury = errors.New("has a year of two digits that may be of either century")
 	// ErrMixedTimes means that some fields of a column are dates and others numbers, or that
 	// some dates begin with the day and others with the month.
 	ErrMixedTimes = errors.New("is written in another way than other times of the column")
 )
 
-// The orders of day and month in dates such as 01/02/2024.
+// These constants specify the order of day and month in dates such as 01/02/2024.
 const (
 	DayFirst   = "dmy"
 	MonthFirst = "mdy"
 )
 
-// Time is a time in both meanings that it may have. Times.Value tells which one counts.
+// Time is a parsed time that may still be ambiguous: it holds one value for day-first and one for month-first order.
+// Times.Value picks the right value once the column's order is known.
 type Time struct {
-	byDay, byMonth float64 // byMonth is NaN for a number
+	// byDay and byMonth are the Unix times for day-first and month-first order. For a plain number, byDay is the number
+	// and byMonth is NaN.
+	byDay, byMonth float64
 	Zone           Zone
 }
 
-// Zone is the time zone that a field states.
+// Zone is the time zone that is written in a field, if any.
 type Zone struct {
 	Offset int32 // seconds east of UTC
 	Given  bool
 }
 
-// Times reads the times of one column: dates with or without a time of day, weeks, months,
-// quarters, or numbers. Read all, then Settle, then ask for the Value of each.
+// Times parses the times of one column: dates with or without a time of day, weeks, months, quarters, or numbers. Call
+// Read for every field, then Settle to resolve ambiguous dates, and then Value for each parsed time.
 type Times struct {
 	Rules rules.Version
-	// Serials reads numbers as the serial dates of spreadsheets, such as 45322.5, and Unix as seconds, or
-	// milli-, micro- or nanoseconds, since 1970; but only if all numbers of the column can be.
+	// Serials allows numbers to be read as spreadsheet serial dates, such as 45322.5. Unix allows them to be read as
+	// Unix times in seconds, milliseconds, microseconds or nanoseconds. Each applies only if all numbers of the column
+	// are in its range.
 	Serials, Unix bool
-	// Part says what the 3 of "2024 3" counts, unless that is months: see PartOf.
+	// Part specifies what the 3 in a time such as "2024 3" counts. It is empty for months, and PartOf lists the other
+	// values.
 	Part string
-	// NoCompactClock reads 2024013113 as a number, as earlier versions did, and not as an hour.
+	// NoCompactClock makes Read treat 2024013113 as a plain number, as earlier versions did, and not as a date with an
+	// hour.
 	NoCompactClock bool
 
-	order string // "" if all dates have one meaning
+	order string // order is DayFirst or MonthFirst. It is empty if no date depends on the order.
 
 	dates, numbers bool
-	digits         int     // of all numbers, 0 if that differs
-	odd            bool    // some number is not a date such as 20240131
-	low, high      float64 // of the numbers
-	uneven         bool    // some number is not round, as amounts often are
-	compacts       int     // how many more of them are such dates than are not
-	named          uint16  // a bit for each month that a field like ene-24 has named, and bit 0 for other dates
-	// Of the dates with two meanings, which first and second numbers were seen.
-	first, second  uint16
-	years          [2]int // the first and the last
-	ofDay, ofMonth bool   // a number that no month has was first, or second
-	short          [2]int // the first and the last of the years of two digits
+	digits         int     // digits is the length of the column's first number. Dates such as 20240131 must all have this length.
+	odd            bool    // odd is true if some number is not a compact date such as 20240131.
+	low, high      float64 // low and high are the smallest and the largest number in the column.
+	uneven         bool    // uneven is true if some number is not round. A column of only round numbers probably holds amounts.
+	// compacts is the count of numbers that are compact dates such as 20240131, minus the count of other numbers.
+	compacts int
+	// named has bit m set if a field such as ene-24 began with a foreign name of month m. Bit 0 is set by any other
+	// date.
+	named uint16
+	// first and second are bit sets of the values that occurred as the first and the second number of ambiguous dates
+	// such as 01/02/2024.
+	first, second uint16
+	years         [2]int // years holds the earliest and the latest year among the ambiguous dates.
+	// ofDay is true if some date is valid only with the day first, and ofMonth if some date is valid only with the
+	// month first.
+	ofDay, ofMonth bool
+	short          [2]int // short holds the earliest and the latest year that was written with two digits.
 }
 
-// Read reads a field without space around it.
+// Read parses one field of the column. The field must have no surrounding white space.
 func (t *Times) Read(field string) (Time, error) {
 	if v, ok := t.number(field); ok {
 		return t.readNumber(field, v)
@@ -83,6 +96,7 @@ func (t *Times) Read(field string) (Time, error) {
 	if err != nil {
 		return Time{}, err
 	}
+	// Compute the time for both orders of day and month. Settle chooses between them later.
 	byDay, okDay := s.seconds(s.month, s.day)
 	byMonth, okMonth := byDay, okDay
 	if s.doubt {
@@ -111,7 +125,8 @@ func (t *Times) Read(field string) (Time, error) {
 	return Time{byDay, byMonth, s.zone}, nil
 }
 
-// number returns the value of a field that is a number. Only serial dates and Unix times may be long.
+// number parses a field that is a plain number. Numbers that are too long for the fast path are accepted only as serial
+// dates or Unix times.
 func (t *Times) number(field string) (float64, bool) {
 	if v, _, ok := plain(field); ok || !t.Serials && !t.Unix || field == "" || field[0]-'1' > 8 || strings.ContainsAny(field, "-/: ") {
 		return v, ok
@@ -129,7 +144,8 @@ func (t *Times) readNumber(field string, v float64) (Time, error) {
 	}
 	t.numbers, t.low, t.high = true, min(t.low, v), max(t.high, v)
 	t.uneven = t.uneven || !isRound(v)
-	unix := len(field) == 10 && v < 19e8 && t.perDay(v, v) > 0 // 1801011200 is in 2027 rather than 1801
+	// Prefer a Unix time to a compact date: 1801011200 is in 2027 rather than in 1801.
+	unix := len(field) == 10 && v < 19e8 && t.perDay(v, v) > 0
 	if _, ok := compact(v, len(field)); !ok || len(field) != t.digits || t.NoCompactClock && t.digits > 8 || unix {
 		t.odd, t.compacts = true, t.compacts-1
 	} else {
@@ -143,17 +159,20 @@ func (t *Times) readNumber(field string, v float64) (Time, error) {
 
 func numberTime(v float64) Time { return Time{byDay: v, byMonth: math.NaN()} }
 
-// isRound reports whether a number of the size of a serial date is a multiple of 50, or one of the size of
-// Unix seconds a multiple of 10,000. Finer Unix times are often round.
+// isRound reports whether a number looks like a round amount rather than a time. In the range of spreadsheet serial
+// dates, that means a multiple of 50. In the range of Unix seconds, it means a multiple of 10,000. Larger numbers never
+// count, because Unix times in finer units often end in zeros.
 func isRound(v float64) bool {
 	return v < endSerial && math.Mod(v, 50) == 0 || v < 1e11 && math.Mod(v, 1e4) == 0
 }
 
-// The serial dates of 1970 and 2100. Smaller numbers may be years, or days since 1960 or 1970.
+// firstSerial and endSerial are the spreadsheet serial dates of January 1, 1970 and 2100. Smaller numbers are not read
+// as serial dates, because they may be years, or days since 1960 or 1970.
 const firstSerial, endSerial = 25569, 73051
 
-// perDay returns by how much numbers from low to high grow in a day, or 0 if they are neither serial
-// dates nor the Unix times of 1973 to 2099.
+// perDay returns the number of units per day for numeric times between low and high: 1 for spreadsheet serial dates,
+// 86400 for Unix seconds, and so on. It returns 0 if the range fits neither serial dates nor Unix times from 1973 to
+// 2099.
 func (t *Times) perDay(low, high float64) float64 {
 	if t.Serials && firstSerial <= low && high < endSerial {
 		return 1
@@ -169,13 +188,15 @@ func (t *Times) perDay(low, high float64) float64 {
 // Counts reports whether the column has numbers that are read as serial dates or Unix times.
 func (t *Times) Counts() bool { return t.odd && t.compacts <= 0 && t.perDay(t.low, t.high) > 0 }
 
-// IsUnix reports whether they are Unix times.
+// IsUnix reports whether the column's numbers are read as Unix times.
 func (t *Times) IsUnix() bool { return t.Counts() && t.low >= endSerial }
 
-// MayBeCodes reports whether all dates are like PRO-12 and PRO-31, with one word that is a month in some language.
+// MayBeCodes reports whether the column's dates could be codes such as PRO-12 and PRO-31. That is the case if they all
+// begin with the same month's name in some foreign language.
 func (t *Times) MayBeCodes() bool { return t.named&1 == 0 && bits.OnesCount16(t.named) == 1 }
 
-// see takes note of a date that may begin with the day or with the month.
+// see records evidence about the order of day and month from a date such as 01/02/2024. The flags day and month are
+// true if the date is valid with the day first and with the month first, respectively.
 func (t *Times) see(s *stamp, day, month bool) {
 	t.ofDay = t.ofDay || day && !month
 	t.ofMonth = t.ofMonth || month && !day
@@ -190,9 +211,10 @@ func (t *Times) see(s *stamp, day, month bool) {
 	t.second |= 1 << s.month
 }
 
-// Settle decides what the dates mean, once all were read. They tell themselves, or else
-// order, if somebody said it, or else expected, the Order of the same column in another
-// file; both may be "". ErrDoubt means that nothing tells.
+// Settle decides whether the column's dates begin with the day or the month. Call it after all fields have been read.
+// Evidence in the dates themselves has priority, followed by the user's setting, order. The last resort is expected,
+// the order of the same column in another file. Both arguments may be "". Settle returns ErrDoubt if the order remains
+// ambiguous.
 func (t *Times) Settle(order, expected string) error {
 	const one = 1 << 1
 	several := t.years[0] != t.years[1]
@@ -204,7 +226,8 @@ func (t *Times) Settle(order, expected string) error {
 	case t.first == 0:
 	case order != "":
 		t.order = order
-	case several && t.first == one && t.second != one: // the first day of months
+	// If one number is always 1 over several years, the dates are the first days of months.
+	case several && t.first == one && t.second != one:
 		t.order = DayFirst
 	case several && t.second == one && t.first != one:
 		t.order = MonthFirst
@@ -216,13 +239,14 @@ func (t *Times) Settle(order, expected string) error {
 	return nil
 }
 
-// Order returns DayFirst, MonthFirst, or "" if dates have one meaning in either order.
+// Order returns DayFirst or MonthFirst. It returns "" if no date of the column depends on the order.
 func (t *Times) Order() string { return t.order }
 
-// Dates reports whether the times are dates, and not numbers.
+// Dates reports whether the column's times are read as dates, and not as plain numbers.
 func (t *Times) Dates() bool { return t.dates || t.numbers && !t.odd || t.Counts() }
 
-// Value returns a time in seconds since 1970, or as the number that it is unless Dates.
+// Value returns a parsed time in Unix seconds. If the column holds plain numbers and not dates, it returns the number
+// itself.
 func (t *Times) Value(v Time) float64 {
 	switch number := math.IsNaN(v.byMonth); {
 	case !number && t.order == MonthFirst:
@@ -239,7 +263,7 @@ func (t *Times) Value(v Time) float64 {
 	return v.byDay
 }
 
-// Write writes a Value for messages.
+// Write formats a result of Value for use in a message.
 func (t *Times) Write(value float64) string {
 	if !t.Dates() {
 		return strconv.FormatFloat(value, 'g', -1, 64)
@@ -251,13 +275,14 @@ func (t *Times) Write(value float64) string {
 	return at.Format("2006-01-02 15:04:05.999")
 }
 
-// compact reads a number such as 202401, 20240131, 2024013113, 202401311345 or 20240131134530.
+// compact parses a date that is written as one number, such as 202401, 20240131, 2024013113, 202401311345 or
+// 20240131134530. It returns the date in Unix seconds.
 func compact(v float64, digits int) (seconds float64, ok bool) {
 	if digits < 6 || digits > 14 || digits%2 != 0 || v != math.Trunc(v) && digits > 8 {
 		return 0, false
 	}
 	n := int64(v)
-	parts := [5]int{1: 1} // month, day, hour, minute, second
+	parts := [5]int{1: 1} // The parts are the month, day, hour, minute and second. The day defaults to 1.
 	for i := digits/2 - 3; i >= 0; i-- {
 		parts[i], n = int(n%100), n/100
 	}

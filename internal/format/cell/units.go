@@ -7,30 +7,31 @@ import (
 )
 
 const (
-	// unitSample is the number of values that tell the unit of a column.
+	// unitSample is the number of values that are examined to detect a column's unit.
 	unitSample = 1000
-	// maxUnits bounds the units that are counted.
+	// maxUnits is the maximum number of distinct units that are counted in a column.
 	maxUnits = 64
 )
 
-// Units finds the unit of a column: the one that most of its numbers have. All units of time count as one,
-// and make the column one of seconds if they differ. Call See until Done, or until the column ends.
+// Units detects the unit of a column, which is the unit that most of its numbers have. All units of time count as one
+// unit, and a column that mixes them is converted to seconds. Call See for each field until Done reports true or the
+// column ends.
 type Units struct {
 	values, bare int
-	pandas       int // durations that Numbers reads without a unit
+	pandas       int // pandas counts the pandas timedeltas, which Numbers can parse without a unit being set.
 	counts       []unitCount
-	pairs        bool // some times are like 18:53
-	minutes      bool // some of those are not times of day
+	pairs        bool // pairs is true if some times have two parts, such as 18:53.
+	minutes      bool // minutes is true if some two-part times cannot be times of day, so they must be minutes and seconds.
 }
 
 type unitCount struct {
 	key, name string
 	n         int
-	local     bool // its first value takes rules.Version.LocalSpellings
-	marked    bool // some value is not like SR 10023
+	local     bool // local is true if the first value with this unit is accepted only under rules.Version.LocalSpellings.
+	marked    bool // marked is true if some value with this unit does not look like an ID such as SR 10023.
 }
 
-// See takes a field that is not missing.
+// See examines one field of the column. The caller must skip missing values.
 func (u *Units) See(field string) {
 	u.values++
 	q, ok := quantityOf(field)
@@ -44,7 +45,8 @@ func (u *Units) See(field string) {
 		u.pandas++
 	}
 	u.pairs = u.pairs || q.pair
-	u.minutes = u.minutes || q.unit == MinutesSeconds || q.pair && q.seconds >= 30*3600 // timetables and broadcasters count beyond 24:00
+	// The limit is 30 hours, because timetables and broadcasters count beyond 24:00.
+	u.minutes = u.minutes || q.unit == MinutesSeconds || q.pair && q.seconds >= 30*3600
 	key := unitKey(q.unit)
 	if i := slices.IndexFunc(u.counts, func(c unitCount) bool { return c.key == key }); i >= 0 {
 		u.counts[i].n++
@@ -54,10 +56,11 @@ func (u *Units) See(field string) {
 	}
 }
 
-// Done reports whether further values would tell nothing. Any may show that 18:53 has minutes and seconds.
+// Done reports whether enough values have been seen to detect the unit. It stays false while times such as 18:53 are
+// ambiguous, because any later value could show that they are minutes and seconds.
 func (u *Units) Done() bool { return u.values >= unitSample && (!u.pairs || u.minutes) }
 
-// merged returns the units, the most frequent first, with one for all times.
+// merged returns the counts of the units in descending order, with all units of time merged into one entry.
 func (u *Units) merged() []unitCount {
 	var others []unitCount
 	var time, m unitCount
@@ -81,7 +84,7 @@ func (u *Units) merged() []unitCount {
 			others = append(others, c)
 		}
 	}
-	if 20*time.n <= m.n { // meters
+	if 20*time.n <= m.n { // "m" means meters, unless other units of time are common enough to suggest minutes.
 		others = append(others, m)
 	} else if m.n > 0 {
 		join(m)
@@ -102,16 +105,17 @@ func (u *Units) Unit() string {
 	return ""
 }
 
-// MayBeCodes reports whether all values with the unit of the column are capitals and then only digits, such as
-// SR 10023. Without decimals or grouping, nothing shows that the letters are a currency. In a column that is
-// named like an id, nothing does.
+// MayBeCodes reports whether the column's apparent currency could be the prefix of an ID, as in SR 10023. That is the
+// case if all values with the unit consist of capitals and then only digits, since only decimals or thousands
+// separators would suggest money. Set named if the column's name suggests an ID: then even those are not taken as
+// evidence of money.
 func (u *Units) MayBeCodes(named bool) bool {
 	unit := u.Unit()
 	return unit != "" && slices.ContainsFunc(u.counts, func(c unitCount) bool { return c.name == unit && (!c.marked || named && c.local) })
 }
 
-// Names returns the units of a column in which nearly all values are numbers, the most frequent first,
-// and then "" if some have none. For other columns it returns nil.
+// Names returns the units that occur in the column, the most frequent first. It appends "" if some numbers have no
+// unit. It returns nil if fewer than 90 % of the values are numbers.
 func (u *Units) Names() (names []string) {
 	numbers := u.bare
 	for _, c := range u.merged() {

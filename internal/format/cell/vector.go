@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// AppendVector appends the numbers of a list as JSON or Python write it. A null is NaN. It fails for any other field,
-// and for an empty list.
+// AppendVector parses a JSON or Python list of numbers, and appends the numbers to dst. A null becomes NaN. ok is false
+// for an empty list and for any other field.
 func AppendVector(dst []float64, field string) (_ []float64, ok bool) {
 	if !bracketed(field) {
 		return dst, false
@@ -26,7 +26,7 @@ func AppendVector(dst []float64, field string) (_ []float64, ok bool) {
 	return dst, true
 }
 
-// IsEmptyList reports whether a field is [], which among vectors is a missing one.
+// IsEmptyList reports whether a field is the empty list, []. In a column of vectors, that is a missing value.
 func IsEmptyList(field string) bool {
 	return bracketed(field) && strings.TrimSpace(field[1:len(field)-1]) == ""
 }
@@ -35,16 +35,16 @@ func IsEmptyList(field string) bool {
 type Vectors struct {
 	// Length is the common length of the lists so far. It is negative after a field that is not such a list.
 	Length int
-	// Fractions reports that some number is not whole.
+	// Fractions is true if some number is not an integer.
 	Fractions bool
-	// Empty counts the empty lists, which have no part in Length.
+	// Empty counts the empty lists. They do not affect Length.
 	Empty int64
 
-	repeats bool // some list has a number twice
+	repeats bool // repeats is true if some list contains the same number twice, which a set of tags would not.
 	scratch []float64
 }
 
-// See takes a field that is not missing.
+// See examines one field of the column. The caller must skip missing values.
 func (v *Vectors) See(field string) {
 	if IsEmptyList(field) {
 		v.Empty++
@@ -65,7 +65,7 @@ func (v *Vectors) See(field string) {
 	}
 }
 
-// Check returns the verdict on a column whose Length is positive.
+// Check decides whether the column's lists are vectors or sets of tags. Call it only if Length is positive.
 func (v *Vectors) Check() Verdict {
 	switch {
 	case v.Fractions || v.repeats:
