@@ -1,6 +1,7 @@
-// Package gguf writes GGUF files of version 3, the model format of llama.cpp.
+// Package gguf writes version 3 of GGUF, the model format of llama.cpp.
 //
-// A file has typed metadata, a directory of tensors, and their elements. Tensors are written row by row, so memory holds one row.
+// A file contains typed metadata, a directory of tensors, and then the tensors' data. Tensors are written row by row,
+// so only one row has to be in memory.
 package gguf
 
 import (
@@ -15,36 +16,37 @@ import (
 	"github.com/x448/float16"
 )
 
-// Type is how the elements of a tensor are stored.
+// Type is the storage format of a tensor's elements.
 type Type uint32
 
-// The types, with their numbers in ggml.
+// These are the supported element types. Their values are the type codes of the ggml library.
 const (
 	F32 Type = 0
 	F16 Type = 1
-	// Q8 is Q8_0: each Block of a row is a float16 scale and int8 multiples of it.
+	// Q8 is ggml's Q8_0 quantization. Each block of 32 elements is stored as a float16 scale and 32 int8 values.
 	Q8 Type = 8
 )
 
 // Block is the number of elements that share a scale in Q8. It must divide the length of a row.
 const Block = 32
 
-// alignment is the default of the format, in bytes, for the start of each tensor.
+// alignment is the number of bytes to which the start of each tensor is aligned. It is the format's default.
 const alignment = 32
 
-// Metadata has values of the types bool, int (stored as uint32), float64 (as float32), string, []bool, []string, []int32 and []float32.
+// Metadata holds the key-value pairs of a file's header. The supported value types are bool, int (stored as uint32),
+// float64 (stored as float32), string, []bool, []string, []int32 and []float32.
 type Metadata map[string]any
 
-// Tensor is a vector, or a matrix (rows, columns).
+// Tensor describes a tensor to be written. It is a vector, or a matrix of shape (rows, columns).
 type Tensor struct {
 	Name  string
 	Shape []int
 	Type  Type
-	// Rows calls each with all rows in order.
+	// Rows supplies the tensor's data. It must call the callback once for every row, in order.
 	Rows func(each func(row []float32) error) error
 }
 
-// size returns the number of bytes of the elements.
+// size returns the size of the tensor's data in the file, in bytes.
 func (t Tensor) size() int64 {
 	n := int64(1)
 	for _, d := range t.Shape {
@@ -55,7 +57,7 @@ func (t Tensor) size() int64 {
 
 func padding(size int64) int64 { return -size & (alignment - 1) }
 
-// Write writes a file. Equal arguments give equal bytes.
+// Write writes a GGUF file. The output is deterministic: the same arguments give the same bytes.
 func Write(w io.Writer, metadata Metadata, tensors []Tensor) (err error) {
 	head := appendNumbers([]byte("GGUF"), uint32(3), uint64(len(tensors)), uint64(len(metadata)))
 	for _, key := range slices.Sorted(maps.Keys(metadata)) {
@@ -118,13 +120,13 @@ func appendRow(data []byte, t Type, row []float32) []byte {
 		}
 		return data
 	}
-	for block := range slices.Chunk(row, Block) { // as quantize_row_q8_0_ref of ggml
+	for block := range slices.Chunk(row, Block) { // Quantize each block in the same way as ggml's quantize_row_q8_0_ref.
 		var largest, inverse float32
 		for _, x := range block {
 			largest = max(largest, x, -x)
 		}
 		scale := largest / 127
-		if scale > 1e-30 { // a smaller one is 0 in float16, and its inverse may be infinite
+		if scale > 1e-30 { // A smaller scale rounds to 0 in float16, and its inverse could be infinite.
 			inverse = 1 / scale
 		}
 		data = binary.LittleEndian.AppendUint16(data, float16.Fromfloat32(scale).Bits())
@@ -135,7 +137,7 @@ func appendRow(data []byte, t Type, row []float32) []byte {
 	return data
 }
 
-// appendValue appends the number of a value's type, and the value.
+// appendValue appends a metadata value, preceded by its GGUF type code.
 func appendValue(data []byte, value any) ([]byte, error) {
 	const u32, i32, f32, boolean, text, array uint32 = 4, 5, 6, 7, 8, 9
 	switch v := value.(type) {
@@ -169,7 +171,8 @@ func appendString(data []byte, s string) []byte {
 
 func appendNumbers(data []byte, numbers ...any) []byte {
 	for _, n := range numbers {
-		data, _ = binary.Append(data, binary.LittleEndian, n) // all have a fixed size
+		// Ignore the error: Append fails only for types without a fixed size.
+		data, _ = binary.Append(data, binary.LittleEndian, n)
 	}
 	return data
 }
