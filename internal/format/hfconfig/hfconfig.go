@@ -1,14 +1,18 @@
-// Package hfconfig names what lockstep adds, for its own use, to the config.json of a pretrained model in a resolved job.
+// Package hfconfig defines the key that lockstep adds to a pretrained model's config.json for its own use. The extended
+// configuration is stored in the resolved job, which is the job with all defaults filled in.
 package hfconfig
 
 import "regexp"
 
-// SkipsPadding is a key that is true if positions do not count a padding token within a text, as in the RoBERTa, XLM-R and
-// MPNet of transformers. Jobs and models of releases up to 0.6 lack it, and count every token.
+// SkipsPadding is a configuration key that is true if position IDs skip a padding token inside a text. The RoBERTa,
+// XLM-R and MPNet models of transformers behave that way. Jobs and models from releases up to 0.6 lack the key, and
+// count every token.
 const SkipsPadding = "positions_skip_padding"
 
-// Keys are sorted, so model_type and a comma come before this one.
+// added matches the SkipsPadding entry in JSON text, with the comma before it. There always is such a comma, because
+// keys are sorted and model_type comes earlier.
 var added = regexp.MustCompile(`,\\?"` + SkipsPadding + `\\?":true`)
 
-// Strip returns the text of a resolved job without SkipsPadding, as release 0.6 wrote it.
+// Strip removes the SkipsPadding key from the JSON of a resolved job, which gives the text that release 0.6 would have
+// written.
 func Strip(job []byte) []byte { return added.ReplaceAll(job, nil) }
