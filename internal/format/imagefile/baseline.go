@@ -5,14 +5,14 @@ import (
 	"image"
 )
 
-// decodeBaseline is a fast path for the common kind of JPEG file: baseline, gray or YCbCr, in one scan. Its pixels
-// are bit-identical to those of image/jpeg in Go 1.26. It declines every other file, and any with the least
-// irregularity, so image/jpeg alone decides what is an error.
+// This file implements decodeBaseline, a fast path for the most common JPEG files: baseline, grayscale or YCbCr, with a
+// single scan. Its pixels are bit-identical to the output of image/jpeg in Go 1.26. It declines all other files, and
+// any file with the slightest irregularity, so that only image/jpeg decides what is an error.
 //
-// It is faster because it has the whole file in memory: one load and one table lookup give a coefficient.
-// Names such as MCU and DHT are those of ITU T.81.
+// It is faster because it has the whole file in memory, so one load and one table lookup decode a coefficient. Terms
+// such as MCU (minimum coded unit) and DHT (define Huffman table) come from the JPEG standard, ITU T.81.
 
-// The second bytes of markers.
+// These are JPEG marker codes. In a file, each follows a 0xff byte.
 const (
 	sof0  = 0xc0
 	dht   = 0xc4
@@ -27,25 +27,29 @@ const (
 	com   = 0xfe
 )
 
-// jpegHeader holds the segments before the scan.
+// jpegHeader holds the contents of the JPEG segments that precede the compressed pixel data.
 type jpegHeader struct {
-	frame    []byte
-	quant    [4][64]int32 // in zigzag order
-	dc, ac   [2]*huffman
-	interval int // MCUs between restart markers, or 0
+	frame  []byte
+	quant  [4][64]int32 // quant holds the quantization tables, each in zigzag order.
+	dc, ac [2]*huffman
+	// interval is the number of minimum coded units (MCUs) between restart markers, or 0 if there are no restart
+	// markers.
+	interval int
 }
 
-// component is one plane of the image.
+// component holds the decoding state and the pixels of one color plane (Y, Cb or Cr).
 type component struct {
-	h, v      int // blocks in an MCU
-	quant     *[64]int32
-	dc, ac    *huffman
-	predictor int32 // the last DC coefficient
+	h, v   int // h and v are the plane's sampling factors: the number of 8×8 blocks across and down in one minimum coded unit.
+	quant  *[64]int32
+	dc, ac *huffman
+	// predictor is the previous block's DC coefficient. The file stores the next one as a difference from it.
+	predictor int32
 	pix       []byte
 	stride    int
 }
 
-// decodeBaseline returns the image of a file, or nil if it declines. jpeg.DecodeConfig must have accepted the file, and the caller its size.
+// decodeBaseline decodes a JPEG file on the fast path, or returns nil if the fast path does not support the file. The
+// caller must have validated the file with jpeg.DecodeConfig, and checked the image's size.
 func decodeBaseline(file []byte) image.Image {
 	var h jpegHeader
 	for rest := file[2:]; len(rest) >= 4 && rest[0] == 0xff; {
@@ -63,7 +67,7 @@ func decodeBaseline(file []byte) image.Image {
 	return nil
 }
 
-// add reads a segment, and reports whether it is supported.
+// add parses one JPEG segment into the header, and reports whether the fast path supports that segment.
 func (h *jpegHeader) add(marker byte, segment []byte) bool {
 	switch {
 	case marker == sof0 && h.frame == nil:
@@ -104,7 +108,8 @@ func (h *jpegHeader) addHuffman(segment []byte) bool {
 	return len(segment) == 0
 }
 
-// components returns the components of the frame, if the header of the scan has them all in order.
+// components returns the image's color planes. It returns nil unless the scan header lists all of them in order, and
+// their subsampling is 4:4:4, 4:2:2 or 4:2:0.
 func (h *jpegHeader) components(scan []byte) []component {
 	n := (len(h.frame) - 6) / 3
 	if n != 1 && n != 3 || len(scan) != 4+2*n || int(scan[0]) != n {
@@ -125,7 +130,8 @@ func (h *jpegHeader) components(scan []byte) []component {
 	return all
 }
 
-// decode returns the image of a scan, or nil. data is the rest of the file.
+// decode decodes the image from a scan header and the rest of the file, data. It returns nil if the fast path cannot
+// decode them.
 func (h *jpegHeader) decode(scan, data []byte) image.Image {
 	c := h.components(scan)
 	if c == nil {

@@ -1,7 +1,8 @@
 package imagefile
 
-// The factors of the inverse DCT in fixed point. cosN is cos(Nπ/16) in 12 bits. Those of the even half are
-// cos(6π/16) and sin(6π/16), divided by √2, and root is 1/√2; their names end in their bits.
+// These are the fixed-point constants of the inverse DCT. cosN and sinN are cos(Nπ/16) and sin(Nπ/16) with 12
+// fractional bits. evenCos and evenSin are cos(6π/16) and sin(6π/16) divided by √2, and root is 1/√2. The names of
+// these last three end in their number of fractional bits.
 const (
 	cos1, sin1           = 4017, 799
 	cos3, sin3           = 3406, 2276
@@ -12,10 +13,10 @@ const (
 
 func rotate(x, y, cos, sin int32) (int32, int32) { return x*cos - y*sin, x*sin + y*cos }
 
-// inverseDCT writes the 8 x 8 pixels of a block, by the factorization of Loeffler, Ligtenberg and Moschytz.
-// It must round at the same places as image/jpeg.
+// inverseDCT converts a block of DCT coefficients to 8×8 pixels, using the factorization of Loeffler, Ligtenberg and
+// Moschytz. It must round at the same places as image/jpeg, to give the same pixels.
 func inverseDCT(pix []byte, stride int, block *[64]int32) {
-	var t [8][8]int32 // transposed
+	var t [8][8]int32 // The first pass transforms the rows, and stores its result transposed in t.
 	for i := range 8 {
 		f := (*[8]int32)(block[8*i:])
 		if f[0]|f[1]|f[2]|f[3]|f[4]|f[5]|f[6]|f[7] == 0 {
@@ -56,7 +57,8 @@ func inverseDCT(pix []byte, stride int, block *[64]int32) {
 	}
 }
 
-// levelShift returns the pixel for a signed number with 18 fractional bits.
+// levelShift converts a signed fixed-point sample with 18 fractional bits to a pixel. It adds 128 and clamps the result
+// to a byte.
 func levelShift(v int32) byte {
 	v = v>>18 + 128
 	if uint32(v) > 255 {

@@ -7,33 +7,37 @@ import (
 )
 
 const (
-	maxCode   = 16 // bits
+	maxCode   = 16 // maxCode is the length of the longest Huffman code, in bits.
 	shortCode = 10
-	// padding follows the bits of an interval. It exceeds what one block can take.
+	// scanPadding is the number of spare bytes after the compressed data. It is more than one block can consume, so the
+	// decoder checks for the end only once per block.
 	scanPadding = 64*4 + 8
 )
 
-// zigzag has the place in a block of each coefficient of the file.
+// zigzag maps a coefficient's position in the file to its row-major index in the 8×8 block.
 const zigzag = "\x00\x01\x08\x10\x09\x02\x03\x0a\x11\x18\x20\x19\x12\x0b\x04\x05\x0c\x13\x1a\x21\x28\x30\x29\x22\x1b\x14\x0d\x06\x07\x0e\x15\x1c" +
 	"\x23\x2a\x31\x38\x39\x32\x2b\x24\x1d\x16\x0f\x17\x1e\x25\x2c\x33\x3a\x3b\x34\x2d\x26\x1f\x27\x2e\x35\x3c\x3d\x36\x2f\x37\x3e\x3f"
 
-// symbol is a run of zeros, and the size in bits of the coefficient after them. The zero value is an invalid code.
+// symbol is a decoded Huffman symbol. It gives the length of a run of zero coefficients, and the size in bits of the
+// coefficient that follows the run. The zero value marks an invalid code.
 type symbol struct {
-	code, total uint8 // bits, without and with the coefficient
+	code, total uint8 // code is the length of the Huffman code in bits, and total also includes the coefficient's bits.
 	run, size   uint8
 }
 
-// huffman finds a symbol by the next bits. Long codes are the highest, so long needs only the end of all 16-bit values.
+// huffman is a lookup table that maps the next bits of the input to a symbol. Short codes are looked up in short.
+// Longer codes have the highest values, so the table long covers only the 16-bit values from firstLong upward.
 type huffman struct {
 	short     [1 << shortCode]symbol
 	long      []symbol
 	firstLong uint64
 }
 
-// newHuffman returns the table that has counts[i] codes of i+1 bits, or nil, and the values that it leaves.
+// newHuffman builds a lookup table from a JPEG Huffman table definition, in which counts[i] is the number of codes of
+// length i+1. It also returns the symbol values that it did not consume. It returns nil if the definition is invalid.
 func newHuffman(counts, values []byte) (_ *huffman, rest []byte) {
 	h := new(huffman)
-	next, used := 0, 0 // next is a code, padded to maxCode bits
+	next, used := 0, 0 // next is the next code to assign, left-aligned in 16 bits.
 	for i, count := range counts {
 		span := 1 << (maxCode - 1 - i)
 		if used+int(count) > min(len(values), 256) || next+span*int(count) > 1<<maxCode {
@@ -64,7 +68,7 @@ func newHuffman(counts, values []byte) (_ *huffman, rest []byte) {
 	return h, values[used:]
 }
 
-// find returns the symbol at the top of a word.
+// find returns the symbol whose Huffman code is in the most significant bits of word.
 func (h *huffman) find(word uint64) *symbol {
 	s := &h.short[word>>(64-shortCode)]
 	if s.code == 0 {
@@ -75,15 +79,18 @@ func (h *huffman) find(word uint64) *symbol {
 	return s
 }
 
-// value returns the coefficient that follows the code. Its size must not be 0.
+// value extracts the signed coefficient that follows the symbol's Huffman code in word. The symbol's size must not be
+// 0.
 func (s *symbol) value(word uint64) int32 {
 	word <<= s.code & 63
-	negative := ^(int64(word) >> 63) // then the bits are inverted
+	// A leading 0 bit marks a negative coefficient, whose magnitude is stored with inverted bits.
+	negative := ^(int64(word) >> 63)
 	magnitude := int64((word ^ uint64(negative)) >> (-s.size & 63))
 	return int32((magnitude ^ negative) - negative)
 }
 
-// decodeScan fills the components with across x down MCUs. Each interval must end exactly at its marker.
+// decodeScan decodes the compressed pixel data into the color planes, and reports whether it succeeded. The image is a
+// grid of across × down minimum coded units (MCUs). Each restart interval must end exactly at its marker.
 func decodeScan(data []byte, components []component, across, down, interval int) bool {
 	all := across * down
 	interval = cmp.Or(interval, all)
@@ -112,13 +119,14 @@ func decodeScan(data []byte, components []component, across, down, interval int)
 	return true
 }
 
-// bitReader holds one restart interval, without its stuffed bytes.
+// bitReader holds the compressed data of one JPEG restart interval, with the byte stuffing removed.
 type bitReader struct {
 	bits    []byte
-	at, end uint // in bits
+	at, end uint // at and end are the read position and the length of the data, in bits.
 }
 
-// load takes the data up to the next marker, and returns what follows that. It returns nil if the marker is another.
+// load fills the reader with the data up to the next JPEG marker, and returns the data after that marker. It returns
+// nil if the next marker is not the expected one.
 func (r *bitReader) load(data []byte, marker byte) []byte {
 	r.bits = r.bits[:0]
 	for {
@@ -152,7 +160,7 @@ func (r *bitReader) decodeMCU(components []component, x, y int) bool {
 	return true
 }
 
-// peek returns at least 57 bits, at the top of a word.
+// peek returns at least 57 bits from the given bit position, left-aligned in a 64-bit word.
 func peek(bits []byte, at uint) uint64 { return binary.BigEndian.Uint64(bits[at/8:at/8+8]) << (at % 8) }
 
 // decodeBlock reads and dequantizes the coefficients of a block.
@@ -180,7 +188,7 @@ func (r *bitReader) decodeBlock(block *[64]int32, c *component) bool {
 			return false
 		case s.size != 0:
 			block[zigzag[k]&63] = s.value(word) * quant[k]
-		case s.run == 0 && s.code != 0: // the rest is zero
+		case s.run == 0 && s.code != 0: // This is the end-of-block symbol: all remaining coefficients are zero.
 			k = 64
 		case s.run != 15:
 			return false

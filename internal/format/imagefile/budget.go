@@ -6,8 +6,8 @@ import (
 	"golang.org/x/sync/semaphore"
 )
 
-// Budget bounds the memory of the images that are decoded at once. A file of a few kilobytes can
-// take a gigabyte.
+// Budget limits the total memory of the images that are being decoded concurrently. The limit matters because a file of
+// a few kilobytes can decode to a gigabyte.
 type Budget struct {
 	free *semaphore.Weighted
 	size int64
@@ -18,7 +18,7 @@ func NewBudget(size int64) *Budget { return &Budget{semaphore.NewWeighted(size),
 
 type budgetKey struct{}
 
-// WithBudget returns a context in which Reserve draws on b.
+// WithBudget returns a context that carries the memory budget, for later calls of Reserve.
 func WithBudget(ctx context.Context, b *Budget) context.Context {
 	return context.WithValue(ctx, budgetKey{}, b)
 }
@@ -26,8 +26,8 @@ func WithBudget(ctx context.Context, b *Budget) context.Context {
 // HasBudget reports whether ctx has a Budget.
 func HasBudget(ctx context.Context) bool { return ctx.Value(budgetKey{}) != nil }
 
-// Reserve waits until the Budget of ctx, if it has one, has room to decode a file. The caller must
-// call release when it no longer needs the pixels.
+// Reserve waits until the context's memory budget has enough free memory to decode the file, and reserves that memory.
+// It returns at once if the context has no budget. The caller must call release when it no longer needs the pixels.
 func Reserve(ctx context.Context, data []byte) (release func(), err error) {
 	b, ok := ctx.Value(budgetKey{}).(*Budget)
 	if !ok {

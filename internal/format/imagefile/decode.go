@@ -12,22 +12,23 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
 )
 
-// maxPixels is the largest image that is read.
+// maxPixels is the number of pixels in the largest image that Decode accepts.
 const maxPixels = 1 << 26
 
-// progressiveFrame is the marker SOF2 of JPEG.
+// progressiveFrame is the JPEG marker SOF2, which starts a progressive frame.
 const progressiveFrame = 0xc2
 
-// Rules say which pixels a file stands for.
+// Rules are the options that control how a file is converted to pixels.
 type Rules struct {
 	// Background is the brightness that shows through transparent parts.
 	Background uint8
-	// Stored takes pixels as they are stored: in their orientation, and multiplied by their
-	// opacity. The first version of lockstep did so.
+	// Stored selects the behavior of lockstep's first version: the EXIF orientation is ignored, and colors are
+	// premultiplied by alpha.
 	Stored bool
-	// BitDepth is how many of the low bits of a 16-bit sample span black to white, from 8 to 16; 0 means 16.
+	// BitDepth is the number of low bits of a 16-bit sample that are in use, from 8 to 16. They span the range from
+	// black to white. A value of 0 means 16.
 	BitDepth int
-	// BlackLevel is subtracted from a 16-bit sample first.
+	// BlackLevel is subtracted from each 16-bit sample before BitDepth is applied.
 	BlackLevel int
 }
 
@@ -35,19 +36,21 @@ type Rules struct {
 type Image struct {
 	Kind          string
 	Width, Height int
-	RGB           [3][]byte // row by row
-	// Turned says that the stored image was rotated or mirrored. Transparent says that the
-	// background shows somewhere.
+	RGB           [3][]byte // RGB holds one row-major plane for each color.
+	// Turned is true if the stored image was rotated or mirrored to make it upright. Transparent is true if the
+	// background shows through any pixel.
 	Turned, Transparent bool
-	// Bits is the Rules.BitDepth that holds 99.9 % of the pixels of a 16-bit image. It is 0 for other images.
+	// Bits is the smallest bit depth that can represent 99.9 % of the pixels of a 16-bit image. It is 0 for other
+	// images.
 	Bits int
-	// Low and High are the range of those pixels, less Rules.BlackLevel, and widened to multiples of 64.
+	// Low and High are the range of a 16-bit image's values, ignoring 0.1 % of the pixels at each end. The range is
+	// measured after subtracting Rules.BlackLevel, and widened to multiples of 64.
 	Low, High int
 }
 
-// Decode reads a file. The error says what is wrong with it, and what to do if that is known.
+// Decode decodes an image file. An error describes what is wrong with the file, and suggests a remedy where possible.
 func Decode(data []byte, rules Rules) (p *Image, err error) {
-	defer panics.Catch(&err) // the decoders are not ours
+	defer panics.Catch(&err) // A third-party decoder may panic on a damaged file.
 	k := kindOf(data)
 	switch {
 	case len(data) == 0:
@@ -57,6 +60,7 @@ func Decode(data []byte, rules Rules) (p *Image, err error) {
 	case k.decode == nil:
 		return nil, fmt.Errorf("is in the format %s, which lockstep cannot read; save it as JPEG or PNG", k.name)
 	}
+	// Check the header first, so that a damaged file cannot cause a huge allocation.
 	size, err := k.config(bytes.NewReader(data))
 	if err == nil && k.name == "JPEG" {
 		err = checkSubsampling(data)
@@ -109,19 +113,19 @@ func Memory(data []byte) int64 {
 	if err != nil || k.check(size, len(data)) != nil {
 		return 0
 	}
-	perPixel := int64(14) // up to 8 as stored, 3 as RGB, and 3 when rotated
+	perPixel := int64(14) // A pixel takes up to 8 bytes in the decoder's output, 3 as RGB, and 3 more for rotation.
 	if k.name == "JPEG" {
 		perPixel = 9
 		for marker := range jpegSegments(data) {
 			if marker == progressiveFrame {
-				perPixel += 12 // all DCT coefficients
+				perPixel += 12 // A progressive decoder also keeps all DCT coefficients in memory.
 			}
 		}
 	}
 	return perPixel * int64(size.Width) * int64(size.Height)
 }
 
-// Of returns the pixels of an image that was decoded already.
+// Of converts an already decoded image.Image to an Image.
 func Of(img image.Image, rules Rules) *Image {
 	b := img.Bounds()
 	s := newSheet(b.Dx(), b.Dy(), rules.Background)
@@ -139,7 +143,7 @@ func (s *sheet) toImage(kind string) *Image {
 	return &Image{Kind: kind, Width: s.w, Height: s.h, RGB: s.rgb, Transparent: s.transparent, Bits: s.used.bits, Low: s.used.low, High: s.used.high}
 }
 
-// check refuses an image that is too large, or larger than its file can hold.
+// check returns an error if the image has no pixels, too many pixels, or more pixels than a file of this size can hold.
 func (k kind) check(size image.Config, bytes int) error {
 	w, h := size.Width, size.Height
 	switch {
@@ -153,7 +157,7 @@ func (k kind) check(size image.Config, bytes int) error {
 	return nil
 }
 
-// unreadable explains an error of a decoder.
+// unreadable turns a decoder's error into a message for the user, with a remedy.
 func (k kind) unreadable(err error) error {
 	if errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.EOF) || strings.Contains(err.Error(), "not enough") {
 		return fmt.Errorf("is a %s file that ends too early; copy it again", k.name)

@@ -6,10 +6,12 @@ import (
 	"math/bits"
 )
 
-// hotPixels is the inverse of the fraction of pixels that Image.Bits ignores.
+// hotPixels sets the tolerance for outliers such as hot sensor pixels: measuring an image's bit depth ignores one pixel
+// in this many.
 const hotPixels = 1000
 
-// reduceDepth returns an image with 8 bits per sample if img has 16 and the rules scale them, and otherwise img.
+// reduceDepth converts a 16-bit image to 8 bits per sample, if the rules specify a bit depth or a black level.
+// Otherwise it returns the image unchanged. For a 16-bit image it also measures the range of values in use.
 func reduceDepth(img image.Image, rules Rules) (image.Image, usedRange) {
 	var at func(x, y int) color.NRGBA64
 	switch src := img.(type) {
@@ -56,7 +58,7 @@ func unmultiplied(c color.RGBA64) color.NRGBA64 {
 	return color.NRGBA64Model.Convert(c).(color.NRGBA64)
 }
 
-// usedRange has the fields Bits, Low and High of an Image.
+// usedRange describes the values that a 16-bit image uses: their bit depth, their minimum and their maximum.
 type usedRange struct{ bits, low, high int }
 
 func measure(box image.Rectangle, at func(x, y int) color.NRGBA64) usedRange {
@@ -78,16 +80,17 @@ func measure(box image.Rectangle, at func(x, y int) color.NRGBA64) usedRange {
 
 const levelStep = 64
 
-// Levels counts pixels or images by their lowest and their highest value.
+// Levels holds two histograms of 16-bit pixels or images: one of their lowest values and one of their highest values.
 type Levels struct{ low, high [1 << 16 / levelStep]int64 }
 
-// Add counts a 16-bit image.
+// Add adds the value range of a 16-bit image to the histograms.
 func (l *Levels) Add(of *Image) {
 	l.low[uint16(of.Low)/levelStep]++
 	l.high[uint16(of.High)/levelStep]++
 }
 
-// Range returns the values between which all lie, but for some outliers at each end. It is all values if too few are counted.
+// Range returns the range of the counted values, ignoring the given number of outliers at each end. It returns the full
+// 16-bit range if too few values have been counted.
 func (l *Levels) Range(outliers int64) (low, high int) {
 	low, high = 0, len(l.high)-1
 	for n := l.low[low]; n <= outliers && low < high; n += l.low[low] {
@@ -102,10 +105,10 @@ func (l *Levels) Range(outliers int64) (low, high int) {
 	return low * levelStep, (high+1)*levelStep - 1
 }
 
-// BitCounts counts pixels or images by the bits that their values need.
+// BitCounts is a histogram of pixels or images, indexed by the number of bits that their values need.
 type BitCounts [17]int64
 
-// Above returns how many need more than depth bits.
+// Above returns the number of pixels or images that need more than depth bits.
 func (c *BitCounts) Above(depth int) (n int64) {
 	for _, count := range c[depth+1:] {
 		n += count
@@ -113,7 +116,7 @@ func (c *BitCounts) Above(depth int) (n int64) {
 	return n
 }
 
-// Depth returns the lowest depth, from 8 on, that holds all but some outliers.
+// Depth returns the smallest bit depth, at least 8, that is exceeded by no more than the given number of outliers.
 func (c *BitCounts) Depth(outliers int64) int {
 	depth := 8
 	for c.Above(depth) > outliers {

@@ -1,23 +1,24 @@
-// Package imagefile reads images as cameras, phones, browsers and drawing programs save
-// them, and gives the pixels that a viewer shows. Resize brings them to the size that a network reads.
+// Package imagefile decodes images as cameras, phones, browsers and drawing programs save them, and returns the pixels
+// that an image viewer would show. [Resize] then scales them to a network's input size.
 //
 // # Terms
 //
-//	kind         how a file holds an image: JPEG, PNG, WebP, GIF, BMP, TIFF or PNM. It is told by
-//	             the first bytes of the file, never by its name
-//	orientation  how a stored image has to be rotated or mirrored to be upright, as cameras
-//	             note it beside the pixels (EXIF)
-//	background   what shows through transparent parts
+//	kind         the file format: JPEG, PNG, WebP, GIF, BMP, TIFF or PNM. It is detected from
+//	             the first bytes of the file, and never from its name
+//	orientation  the EXIF tag that specifies how to rotate or mirror the stored image to make
+//	             it upright
+//	background   the gray level that shows through transparent parts
 //
-// Of an animation the first image is read, of a file with several pages the first page.
+// Only the first frame of an animation is read, and only the first page of a multi-page file.
 //
-// # The same pixels everywhere
+// # Determinism
 //
-// All arithmetic is on integers, so each machine gets the same bytes. Pixels are those of the
-// usual libraries (libjpeg, libwebp): networks trained on theirs notice a difference.
+// All pixel arithmetic uses integers, so every machine gets the same bytes. The pixels also match the output of the
+// usual libraries, libjpeg and libwebp, because networks that were trained on that output are sensitive to differences.
 //
 // # Cost
 //
-// Decoding a photograph spends most of its time in decodeBaseline, or else in image/jpeg. Memory estimates the allocations.
-// A header that declares more pixels than the file can hold is refused before they are allocated.
+// Decoding a photograph spends most of its time in decodeBaseline, or in image/jpeg for files that the fast path does
+// not handle. [Memory] estimates how much a file will allocate. If a header declares more pixels than the file can
+// hold, the file is rejected before the pixels are allocated.
 package imagefile

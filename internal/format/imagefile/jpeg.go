@@ -5,8 +5,9 @@ import (
 	"image/jpeg"
 )
 
-// checkSubsampling refuses the rare JPEG files that Go 1.26 cannot decode, although later versions can. A job may
-// skip unreadable images, so its records would otherwise depend on the toolchain. jpeg.DecodeConfig must have accepted data.
+// checkSubsampling rejects JPEG files with a rare chroma subsampling that Go 1.26 cannot decode, although later
+// versions can. A job may skip unreadable images, so without this check its training data would depend on the Go
+// version. The caller must have validated the file with jpeg.DecodeConfig.
 func checkSubsampling(data []byte) error {
 	const threeComponents = 6 + 3*3
 	frame := jpegFrame(data)
@@ -14,7 +15,8 @@ func checkSubsampling(data []byte) error {
 		return nil
 	}
 
-	y, cb, cr := frame[7], frame[10], frame[13] // the horizontal and the vertical factor, each 1, 2 or 4
+	// Each byte holds a plane's horizontal and vertical sampling factors, which are 1, 2 or 4.
+	y, cb, cr := frame[7], frame[10], frame[13]
 	if y&15 == 4 || cb != cr || cb>>4 > y>>4 || cb&15 > y&15 {
 		return jpeg.UnsupportedError("luma/chroma subsampling ratio")
 	}

@@ -6,15 +6,15 @@ import (
 	"iter"
 )
 
-// The orientations of EXIF: the first is upright. From the fifth on, rows are stored as
-// columns.
+// These are values of the EXIF orientation tag, which ranges from 1 (upright) to 8. From 5 upward, the stored image is
+// transposed.
 const (
 	upright         = 1
 	firstTransposed = 5
 	lastOrientation = 8
 )
 
-// turn makes a stored image upright.
+// turn rotates or mirrors the image to make it upright, given its EXIF orientation.
 func (p *Image) turn(orientation int) {
 	if p.Turned = orientation != upright; !p.Turned {
 		return
@@ -24,13 +24,13 @@ func (p *Image) turn(orientation int) {
 		p.Width, p.Height = h, w
 	}
 	last := w*h - 1
-	// Where the first stored pixel goes, and how far it is from there to the next one in its row
-	// and in its column.
+	// For each orientation, start is the destination index of the first stored pixel. right and down are the changes of
+	// that index for one step right or down in the stored image.
 	way := [lastOrientation + 1]struct{ start, right, down int }{
 		2: {w - 1, -1, w}, 3: {last, -1, -w}, 4: {last - w + 1, 1, -w},
 		5: {0, h, 1}, 6: {h - 1, h, -1}, 7: {last, -h, -1}, 8: {last - h + 1, -h, 1},
 	}[orientation]
-	const tile = 64 // both sides stay in the cache
+	const tile = 64 // Copy in tiles, so that both the source and the destination stay in the cache.
 	for c, from := range p.RGB {
 		to := make([]byte, len(from))
 		for top := 0; top < h; top += tile {
@@ -48,8 +48,7 @@ func (p *Image) turn(orientation int) {
 	}
 }
 
-// orientation returns how the image in a file is stored. Files that do not say it, or say it
-// in a way that is damaged, are upright.
+// orientation returns the EXIF orientation of an image file. It returns upright if the tag is missing or damaged.
 func orientation(kind string, data []byte) int {
 	switch kind {
 	case "TIFF":
@@ -76,7 +75,7 @@ func orientation(kind string, data []byte) int {
 	return upright
 }
 
-// ifdOrientation returns the orientation in EXIF data, which have the form of a TIFF file.
+// ifdOrientation returns the orientation tag from EXIF data, which has the structure of a TIFF file.
 func ifdOrientation(b []byte) int {
 	if o := ifdShort(b, 0x112); o >= upright && o <= lastOrientation {
 		return o
@@ -84,7 +83,7 @@ func ifdOrientation(b []byte) int {
 	return upright
 }
 
-// ifdShort returns a small number from the first directory of a TIFF file, or 0.
+// ifdShort returns the value of a 16-bit tag in the first directory (IFD) of a TIFF file, or 0 if the tag is absent.
 func ifdShort(b []byte, tag uint16) int {
 	const short, entry = 3, 12
 	var order binary.ByteOrder = binary.LittleEndian
@@ -107,13 +106,13 @@ func ifdShort(b []byte, tag uint16) int {
 	return 0
 }
 
-// jpegSegments yields the segments before the pixels, by marker.
+// jpegSegments yields the marker and the contents of each JPEG segment that precedes the pixel data.
 func jpegSegments(data []byte) iter.Seq2[byte, []byte] {
 	return func(yield func(byte, []byte) bool) {
 		const scan, end = 0xda, 0xd9
 		for b := data[min(len(data), 2):]; len(b) >= 4 && b[0] == 0xff; {
 			marker := b[1]
-			if marker == 0xff { // a byte that fills
+			if marker == 0xff { // Skip a fill byte, which JPEG allows before a marker.
 				b = b[1:]
 				continue
 			}
@@ -126,7 +125,7 @@ func jpegSegments(data []byte) iter.Seq2[byte, []byte] {
 	}
 }
 
-// pngChunks yields the chunks of a PNG file, by name.
+// pngChunks yields the name and the contents of each chunk of a PNG file.
 func pngChunks(data []byte) iter.Seq2[string, []byte] {
 	return func(yield func(string, []byte) bool) {
 		for b := data[min(len(data), 8):]; len(b) >= 12; {
@@ -139,7 +138,7 @@ func pngChunks(data []byte) iter.Seq2[string, []byte] {
 	}
 }
 
-// riffChunks yields the chunks in b, by name.
+// riffChunks yields the name and the contents of each chunk in the body of a RIFF container, such as a WebP file.
 func riffChunks(b []byte) iter.Seq2[string, []byte] {
 	return func(yield func(string, []byte) bool) {
 		for len(b) >= 8 {

@@ -10,8 +10,7 @@ import (
 	"io"
 )
 
-// pnm is the header of an image of the PNM family in binary form: PGM is grey, PPM has
-// colours.
+// pnm is the header of a binary PNM image, which is either a grayscale PGM or a color PPM.
 type pnm struct{ channels, width, height, brightest int }
 
 func readPNM(r *bufio.Reader) (h pnm, err error) {
@@ -31,8 +30,8 @@ func readPNM(r *bufio.Reader) (h pnm, err error) {
 	return h, nil
 }
 
-// numberPNM reads a number of the header and the character behind it. Comments go from # to
-// the end of the line.
+// numberPNM reads one number from a PNM header, and consumes the white space character after it. It skips comments,
+// which run from # to the end of the line.
 func numberPNM(r *bufio.Reader) (int, error) {
 	n, digits := 0, 0
 	for {
@@ -60,7 +59,8 @@ func configPNM(r io.Reader) (image.Config, error) {
 	return image.Config{Width: h.width, Height: h.height}, err
 }
 
-// widePNM is a file that declares all 16 bits, and so may use fewer.
+// widePNM is a decoded PNM image whose header declares the full 16-bit range. It keeps the 16-bit samples as well as
+// the 8-bit ones, because the data may really use fewer bits.
 type widePNM struct {
 	*image.NRGBA
 	wide *image.NRGBA64

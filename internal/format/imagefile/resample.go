@@ -2,27 +2,29 @@ package imagefile
 
 import "math"
 
-// resampling maps one axis of an image to the output: the length pixels from start on are resized
-// to resized pixels, of which count are kept, from skip on.
+// resampling describes how one axis of an image is resized and cropped. The source range [start, start+length) is
+// scaled to a new length, resized. The range [skip, skip+count) of that result is kept.
 //
-// As in Pillow, the filter widens when an image shrinks (antialiasing), weights are fixed-point
-// numbers, and one axis is resized and rounded before the other. Every machine computes the same bytes.
+// As in Pillow, the filter widens when an image shrinks (antialiasing), and the weights are fixed-point numbers. One
+// axis is resized and rounded before the other. Every machine computes the same bytes.
 type resampling struct {
 	start, length int
 	resized       int
 	skip, count   int
 }
 
-// weightBits is the precision of a weight; 8 more bits and the sum still fit 32.
+// weightBits is the number of fractional bits in a filter weight. It is small enough that a weighted sum of 8-bit
+// pixels fits in 32 bits.
 const weightBits = 22
 
-// taps are the weights of one new pixel: of the old pixels from first on.
+// taps holds the filter weights for one output pixel. They apply to consecutive source pixels, beginning at the index
+// first.
 type taps struct {
 	first  int
 	weight []int32
 }
 
-// taps returns the weights of the pixels that are kept.
+// taps computes the filter weights for each output pixel that remains after cropping.
 func (r resampling) taps(bicubic bool) []taps {
 	filter, support := triangle, 1.0
 	if bicubic {
@@ -48,10 +50,10 @@ func (r resampling) taps(bicubic bool) []taps {
 	return out
 }
 
-// triangle is the bilinear filter at a distance d.
+// triangle evaluates the bilinear filter at distance d from its center.
 func triangle(d float64) float64 { return max(0, 1-d) }
 
-// cubic is the bicubic filter of Keys, with a = -0.5, at a distance d.
+// cubic evaluates Keys' bicubic filter, with a = -0.5, at distance d from its center.
 func cubic(d float64) float64 {
 	if d < 1 {
 		return float64((float64(1.5*d)-2.5)*d*d) + 1
@@ -60,7 +62,8 @@ func cubic(d float64) float64 {
 	return float64(-0.5 * (d - 1) * rest * rest)
 }
 
-// resizer returns a function that writes one channel, whose rows in src are stride apart, to dst.
+// resizer returns a function that resizes and crops one channel from src into dst. The rows of src are stride bytes
+// apart.
 func (o Resize) resizer(stride int, across, down resampling) func(dst, src []byte) {
 	w := across.count
 	if across.length == across.resized && down.length == down.resized {
@@ -73,8 +76,8 @@ func (o Resize) resizer(stride int, across, down resampling) func(dst, src []byt
 
 	x, left, right := trimmed(across.taps(o.Bicubic))
 	y, top, bottom := trimmed(down.taps(o.Bicubic))
-	// The order changes rounding and clipping. Pillow 13 begins with the height if that shrinks
-	// much more than the width; without CropPct the width is always first.
+	// The order of the two passes affects rounding and clipping. Pillow 13 resizes the height first if it shrinks much
+	// more than the width, and we do the same if CropPct is set. Otherwise the width always comes first.
 	if o.CropPct != 0 && down.length-down.resized > 2*max(across.length-across.resized, 0) {
 		short := make([]byte, len(y)*(right-left))
 		return func(dst, src []byte) {
@@ -89,7 +92,8 @@ func (o Resize) resizer(stride int, across, down resampling) func(dst, src []byt
 	}
 }
 
-// trimmed returns the range of source pixels that taps read, and makes the taps relative to it.
+// trimmed returns the range of source pixels that the filter taps read. It also shifts the taps in place, so that their
+// positions are relative to the start of that range.
 func trimmed(all []taps) (_ []taps, begin, end int) {
 	last := all[len(all)-1]
 	begin, end = all[0].first, last.first+len(last.weight)
@@ -99,20 +103,22 @@ func trimmed(all []taps) (_ []taps, begin, end int) {
 	return all, begin, end
 }
 
-// resizeRows changes the width: src (rows, stride) -> dst (rows, len(x)). It resizes the columns of transposed strips.
+// resizeRows resizes an image horizontally, from src of shape (rows, stride) to dst of shape (rows, len(x)). It
+// transposes one strip of rows at a time, so that it can reuse the vertical kernel.
 func resizeRows(dst, src []byte, stride, rows int, x []taps) {
 	last := x[len(x)-1]
 	width, strip := last.first+len(last.weight), min(rows, 32)
 	before, after := make([]byte, width*strip), make([]byte, len(x)*strip)
 	for y := 0; y < rows; y += strip {
-		y := min(y, rows-strip) // the last strip overlaps
+		y := min(y, rows-strip) // Move the last strip back so that it is full. It then overlaps the previous strip.
 		transpose(before, strip, src[y*stride:], stride, strip, width)
 		resizeColumns(after, before, strip, strip, x)
 		transpose(dst[y*len(x):], len(x), after, strip, len(x), strip)
 	}
 }
 
-// resizeColumns changes the height: the first width columns of src (rows, stride) -> dst (len(y), width).
+// resizeColumns resizes an image vertically. It reads the first width columns of src, whose rows are stride bytes
+// apart, and writes one row of dst for each set of filter taps in y.
 func resizeColumns(dst, src []byte, stride, width int, y []taps) {
 	for j, t := range y {
 		weighRows(dst[j*width:][:width], src[t.first*stride:], stride, t.weight)

@@ -2,18 +2,19 @@ package imagefile
 
 import "math"
 
-// Resize brings images to one or three channels of Height x Width bytes. It keeps the aspect ratio
+// Resize converts images to a fixed size of Height × Width bytes, with one or three channels. It keeps the aspect ratio
 // and crops the center, unless Stretch is set.
 type Resize struct {
 	Channels, Height, Width int
 	Stretch, Bicubic        bool
-	// CropPct, unless it is 0, resizes the image to Height/CropPct x Width/CropPct before it is
-	// cropped. An odd margin is halved to the nearest even number, or rounded down with CropDown.
+	// CropPct is the fraction of the resized image that the center crop keeps. If it is nonzero, the image is first
+	// resized to Height/CropPct × Width/CropPct. If the margin to crop is odd, half of it is rounded to even, or
+	// rounded down if CropDown is set.
 	CropPct  float64
 	CropDown bool
 }
 
-// Encode writes an image of any size as (channels, height, width) into out.
+// Encode resizes an image and writes it to out, in the layout (channels, height, width).
 func (o Resize) Encode(out []byte, p *Image) {
 	if o.Channels == 1 {
 		grey(p.RGB[0], p.RGB[1], p.RGB[2])
@@ -25,7 +26,7 @@ func (o Resize) Encode(out []byte, p *Image) {
 	}
 }
 
-// resamplings returns what happens to the two axes of an image of w x h pixels.
+// resamplings returns how the horizontal and the vertical axis of a w × h image are resized and cropped.
 func (o Resize) resamplings(w, h int) (across, down resampling) {
 	if o.CropPct == 0 {
 		x0, y0, x1, y1 := 0, 0, w, h
@@ -48,8 +49,7 @@ func (o Resize) half(margin int) int {
 	return int(math.RoundToEven(float64(margin) / 2))
 }
 
-// middle returns the largest box in the middle of w x h with the proportions of
-// tw x th.
+// middle returns the largest centered box in a w × h image that has the aspect ratio of the target size, tw × th.
 func middle(w, h, tw, th int) (x0, y0, x1, y1 int) {
 	bw, bh := w, h
 	if w*th > h*tw {
@@ -61,7 +61,7 @@ func middle(w, h, tw, th int) (x0, y0, x1, y1 int) {
 	return x0, y0, x0 + bw, y0 + bh
 }
 
-// grey puts the brightness into r, by the weights of BT.601.
+// grey converts an RGB image to grayscale with the BT.601 weights. The result overwrites the red plane.
 func grey(r, g, b []byte) {
 	for i := range r {
 		r[i] = byte((19595*uint32(r[i]) + 38470*uint32(g[i]) + 7471*uint32(b[i]) + 1<<15) >> 16)

@@ -6,13 +6,13 @@ import (
 	"image/draw"
 )
 
-// sheet takes the pixels of an image as they are stored.
+// sheet is an RGB canvas onto which a decoded image is drawn, before any rotation.
 type sheet struct {
 	w, h        int
-	origin      image.Point // of the images that are drawn
-	rgb         [3][]byte   // row by row
+	origin      image.Point // origin is the point of the source image that maps to the canvas's top left pixel.
+	rgb         [3][]byte   // rgb holds one row-major plane for each color.
 	background  uint8
-	transparent bool // the background shows somewhere
+	transparent bool // transparent is true if the background shows through any pixel.
 	used        usedRange
 }
 
@@ -24,10 +24,10 @@ func newSheet(w, h int, background uint8) *sheet {
 	return s
 }
 
-// at returns the place of a pixel.
+// at returns the index of the pixel (x, y) in each color plane.
 func (s *sheet) at(x, y int) int { return (y-s.origin.Y)*s.w + x - s.origin.X }
 
-// draw puts an image on the sheet. What it does not cover is transparent.
+// draw draws an image onto the canvas. Any area that the image does not cover counts as transparent.
 func (s *sheet) draw(img image.Image, webp bool) {
 	b := img.Bounds()
 	if b.Dx()*b.Dy() < s.w*s.h {
@@ -61,7 +61,7 @@ func (s *sheet) draw(img image.Image, webp bool) {
 	}
 }
 
-// rows puts the pixels of a box on the sheet.
+// rows draws a rectangle of pixels onto the canvas, calling at for the color of each pixel.
 func (s *sheet) rows(b image.Rectangle, at func(x, y int) color.NRGBA) {
 	for y := b.Min.Y; y < b.Max.Y; y++ {
 		i := s.at(b.Min.X, y)
@@ -72,7 +72,7 @@ func (s *sheet) rows(b image.Rectangle, at func(x, y int) color.NRGBA) {
 	}
 }
 
-// put sets the pixel at i, over the background.
+// put sets the pixel at index i, blending a transparent color with the background.
 func (s *sheet) put(i int, c color.NRGBA) {
 	if c.A != 255 {
 		s.transparent = true
@@ -81,7 +81,7 @@ func (s *sheet) put(i int, c color.NRGBA) {
 	s.rgb[0][i], s.rgb[1][i], s.rgb[2][i] = c.R, c.G, c.B
 }
 
-// blend returns v at that opacity over the background, rounded to the nearest.
+// blend alpha-blends one color value over the background, and rounds to the nearest integer.
 func (s *sheet) blend(v, opacity uint8) uint8 {
 	a := uint32(opacity)
 	return uint8((uint32(v)*a + uint32(s.background)*(255-a) + 127) / 255)
@@ -96,7 +96,7 @@ func (s *sheet) clear() {
 	}
 }
 
-// flat returns a colour in 8 bits: the high byte of 16.
+// flat converts a color to 8 bits per channel, without premultiplied alpha. A 16-bit channel keeps its high byte.
 func flat(c color.Color) color.NRGBA {
 	switch c := c.(type) {
 	case color.NRGBA:
@@ -107,13 +107,13 @@ func flat(c color.Color) color.NRGBA {
 	return color.NRGBAModel.Convert(c).(color.NRGBA)
 }
 
-// fromCMYK takes the ink from white.
+// fromCMYK converts a CMYK color to RGB with the simple formula that uses no color profile.
 func fromCMYK(c color.CMYK) color.NRGBA {
 	light := func(ink uint8) uint8 { return uint8((uint32(255-ink)*uint32(255-c.K) + 127) / 255) }
 	return color.NRGBA{light(c.C), light(c.M), light(c.Y), 255}
 }
 
-// drawStored is draw for Rules.Stored.
+// drawStored draws an image with its colors premultiplied by alpha, as the legacy option Rules.Stored requires.
 func (s *sheet) drawStored(img image.Image) {
 	switch img.(type) {
 	case *image.Gray, *image.YCbCr:

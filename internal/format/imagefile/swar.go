@@ -2,15 +2,18 @@ package imagefile
 
 import "encoding/binary"
 
-// The kernels of resizing treat eight pixels at a time, in 64-bit words (SWAR). A word holds two sums of 32 bits.
+// The resizing kernels process eight pixels at a time in 64-bit words (SIMD within a register). Each word accumulates
+// two 32-bit sums, and these masks apply to both halves.
 const (
 	lowBits  = 1<<32 | 1
 	lowBytes = 255 * lowBits
-	// bias rounds a sum, and adds 256 to its pixel, so that negative weights never borrow from the other sum.
+	// bias is added to each weighted sum. It rounds the sum to nearest, and offsets the resulting pixel by 256. The
+	// offset keeps a negative sum from borrowing from the other sum in the same word.
 	bias = (256<<weightBits + 1<<(weightBits-1)) * lowBits
 )
 
-// weighRows sets out to the weighted sum of some rows of src, which are stride apart.
+// weighRows sets out to a weighted sum of the first rows of src, with one weight per row. The rows are stride bytes
+// apart.
 func weighRows(out, src []byte, stride int, weights []int32) {
 	x := 0
 	for ; x+8 <= len(out); x += 8 {
@@ -39,13 +42,14 @@ func weigh8(src []byte, stride int, weights []int32) uint64 {
 	return clipSums(a+bias) | clipSums(b+bias)<<8 | clipSums(c+bias)<<16 | clipSums(d+bias)<<24
 }
 
-// clipSums returns the pixels of two biased sums, in the low byte of each.
+// clipSums converts the two biased 32-bit sums in a word to pixels, clamped to the range 0 to 255. Each pixel is
+// returned in the low byte of its half.
 func clipSums(sums uint64) uint64 {
 	within, above := sums>>(weightBits+8)&lowBits, sums>>(weightBits+9)&lowBits
 	return (sums>>weightBits)&(255*within) | 255*above
 }
 
-// transpose copies src (rows, columns) to dst (columns, rows).
+// transpose copies the rows × columns matrix src to dst, transposed.
 func transpose(dst []byte, dstStride int, src []byte, srcStride, rows, columns int) {
 	if rows < 8 || columns < 8 {
 		for y := range rows {
@@ -58,13 +62,14 @@ func transpose(dst []byte, dstStride int, src []byte, srcStride, rows, columns i
 
 	for y := 0; y < rows; y += 8 {
 		for x := 0; x < columns; x += 8 {
-			y, x := min(y, rows-8), min(x, columns-8) // the last blocks overlap
+			// Move the blocks at the edges back so that they are full. They then overlap their neighbors.
+			y, x := min(y, rows-8), min(x, columns-8)
 			transpose8(dst[x*dstStride+y:], dstStride, src[y*srcStride+x:], srcStride)
 		}
 	}
 }
 
-// transpose8 transposes 8 x 8 bytes by exchanging blocks of 4, 2 and 1.
+// transpose8 transposes a matrix of 8×8 bytes by swapping sub-blocks of size 4, then 2, then 1.
 func transpose8(dst []byte, dstStride int, src []byte, srcStride int) {
 	var rows [8]uint64
 	for i := range 4 {
@@ -82,7 +87,7 @@ func transpose8(dst []byte, dstStride int, src []byte, srcStride int) {
 	}
 }
 
-// exchange swaps the masked bits of b with those of a that are higher by shift.
+// exchange swaps bits between two words: the bits of b under mask, and the bits of a under mask<<shift.
 func exchange(a, b uint64, shift uint, mask uint64) (uint64, uint64) {
 	differing := (a>>shift ^ b) & mask
 	return a ^ differing<<shift, b ^ differing

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/image/tiff"
 )
 
-// decodeTIFF reads a TIFF file. The library takes black for white in fax compression if the
-// file says that black is 0.
+// decodeTIFF decodes a TIFF file. It works around a fault in the tiff library, which inverts black and white in
+// fax-compressed files that define black as 0.
 func decodeTIFF(r io.Reader) (image.Image, error) {
 	const (
 		compression, group3, group4 = 0x103, 3, 4
@@ -21,7 +21,9 @@ func decodeTIFF(r io.Reader) (image.Image, error) {
 	if err != nil {
 		return nil, err
 	}
-	if ifdShort(data, configuration) == planar && ifdShort(data, meaning) == rgb { // the library would read them as interleaved; others need only the first plane
+	// The library would misread planar RGB as interleaved. Other planar images are fine, because they need only the
+	// first plane.
+	if ifdShort(data, configuration) == planar && ifdShort(data, meaning) == rgb {
 		return nil, errors.New("planar channels (PlanarConfiguration 2) are not supported")
 	}
 

@@ -10,14 +10,15 @@ import (
 	"golang.org/x/image/webp"
 )
 
-// decodeWebP reads a WebP file. The library does not read animations; of those, the first
-// image is read.
+// decodeWebP decodes a WebP file. The webp library does not support animations, so for those it extracts and decodes
+// the first frame.
 func decodeWebP(r io.Reader) (image.Image, error) {
 	data, err := io.ReadAll(r)
 	if err != nil {
 		return nil, err
 	}
-	const header = 16 // of an animation's image: place, size, duration and flags
+	// An animation frame starts with a header of this many bytes, which holds its position, size, duration and flags.
+	const header = 16
 	for name, chunk := range riffChunks(data[min(len(data), 12):]) {
 		if name == "ANMF" && len(chunk) > header {
 			box := image.Rect(0, 0, int24(chunk[6:])+1, int24(chunk[9:])+1).Add(image.Pt(2*int24(chunk), 2*int24(chunk[3:])))
@@ -33,18 +34,19 @@ func decodeWebP(r io.Reader) (image.Image, error) {
 
 var errFrame = errors.New("the first image of the animation has another size than its header says")
 
-// still returns the file of one image of an animation.
+// still wraps one frame of an animation in a standalone WebP file.
 func still(size, frame []byte) []byte {
 	body := []byte("WEBP")
 	if bytes.HasPrefix(frame, []byte("ALPH")) {
-		body = append(body, "VP8X\x0a\x00\x00\x00\x10\x00\x00\x00"...) // with opacity
+		// A frame with an alpha channel needs the extended header, with its alpha flag set.
+		body = append(body, "VP8X\x0a\x00\x00\x00\x10\x00\x00\x00"...)
 		body = append(body, size...)
 	}
 	body = append(body, frame...)
 	return append(binary.LittleEndian.AppendUint32([]byte("RIFF"), uint32(len(body))), body...)
 }
 
-// decodeStill reads an image that fills a box of a larger one.
+// decodeStill decodes one frame of an animation, and positions it at the given box within the full image.
 func decodeStill(data []byte, box image.Rectangle) (image.Image, error) {
 	size, err := webp.DecodeConfig(bytes.NewReader(data))
 	if err != nil {

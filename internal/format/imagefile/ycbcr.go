@@ -5,9 +5,8 @@ import (
 	"image/color"
 )
 
-// rowsYCbCr puts an image on the sheet that stores brightness and colour apart. alpha is nil
-// if all is opaque. Colour that is stored at half the resolution is interpolated, as the usual
-// libraries do.
+// rowsYCbCr draws a YCbCr image onto the canvas. alpha is nil if the image is opaque. Subsampled chroma is interpolated
+// in the same way as in libjpeg and libwebp.
 func (s *sheet) rowsYCbCr(src *image.YCbCr, alpha *image.NYCbCrA, webp bool) {
 	w, h := src.Rect.Dx(), src.Rect.Dy()
 	cb, cr := newChroma(src.Cb, src, w, h), newChroma(src.Cr, src, w, h)
@@ -47,7 +46,7 @@ func (s *sheet) rowsYCbCr(src *image.YCbCr, alpha *image.NYCbCrA, webp bool) {
 	}
 }
 
-// rowToRGB is color.YCbCrToRGB for a row, without a call for each pixel.
+// rowToRGB converts a row of pixels as color.YCbCrToRGB does, but without a function call per pixel.
 func rowToRGB(r, g, b, y, cb, cr []byte) {
 	r, g, b, cb, cr = r[:len(y)], g[:len(y)], b[:len(y)], cb[:len(y)], cr[:len(y)]
 	for i, v := range y {
@@ -58,7 +57,7 @@ func rowToRGB(r, g, b, y, cb, cr []byte) {
 	}
 }
 
-// clip returns the byte for a number with 16 fractional bits.
+// clip converts a fixed-point number with 16 fractional bits to a byte, clamping it to the range 0 to 255.
 func clip(v int32) byte {
 	if uint32(v) < 1<<24 {
 		return byte(v >> 16)
@@ -66,19 +65,19 @@ func clip(v int32) byte {
 	return byte(^(v >> 31))
 }
 
-// chroma is a plane of colour at half the width, and perhaps half the height.
+// chroma upsamples a Cb or Cr plane that is stored at half the width, and possibly at half the height.
 type chroma struct {
 	pix    []byte
 	stride int
 	w, h   int
-	out    []byte // one row at full width
+	out    []byte // out holds the current row, upsampled to the full width.
 }
 
 func newChroma(pix []byte, src *image.YCbCr, w, h int) *chroma {
 	return &chroma{pix, src.CStride, (w + 1) / 2, (h + 1) / 2, make([]byte, w+1)}
 }
 
-// near returns the stored row that is nearest to row y, and the next nearest.
+// near returns the two stored chroma rows that are closest to the output row y, the closer one first.
 func (c *chroma) near(y int) (near, next []byte) {
 	at := y / 2
 	other := at + 1
@@ -89,14 +88,14 @@ func (c *chroma) near(y int) (near, next []byte) {
 	return c.pix[at*c.stride:], c.pix[other*c.stride:]
 }
 
-// row420 makes row y as JPEG does: three parts of the nearest stored row and column, one part
-// of the next nearest. Rounding alternates, so that it has no bias.
+// row420 upsamples row y of 4:2:0 chroma as libjpeg does. Along each axis, the nearest stored sample has weight 3/4 and
+// the next nearest has weight 1/4. The rounding alternates between pixels, to avoid a bias.
 func (c *chroma) row420(y int) {
 	a, b := c.near(y)
 	a, b = a[:c.w], b[:c.w]
 	left := 3*uint32(a[0]) + uint32(b[0])
 	c.out[0] = byte((4*left + 8) >> 4)
-	for i := 1; i < len(a); i++ { // the two pixels between stored columns i-1 and i
+	for i := 1; i < len(a); i++ { // Each iteration computes the two output pixels between the stored columns i-1 and i.
 		right, out := 3*uint32(a[i])+uint32(b[i]), c.out[2*i-1:2*i+1]
 		out[0], out[1] = byte((3*left+right+7)>>4), byte((3*right+left+8)>>4)
 		left = right
@@ -104,7 +103,7 @@ func (c *chroma) row420(y int) {
 	c.put(2*c.w-1, byte((4*left+7)>>4))
 }
 
-// row422 makes row y, whose colour is stored at full height.
+// row422 upsamples row y of 4:2:2 chroma, which is stored at half the width and the full height.
 func (c *chroma) row422(y int) {
 	a := c.pix[y*c.stride : y*c.stride+c.w]
 	for i, v := range a {
@@ -121,7 +120,7 @@ func (c *chroma) row422(y int) {
 	}
 }
 
-// rowWebP makes row y as WebP does: the same shares as row420, but rounded in two steps.
+// rowWebP upsamples row y of 4:2:0 chroma as libwebp does. It uses the same weights as row420, but rounds in two steps.
 func (c *chroma) rowWebP(y int) {
 	a, b := c.near(y)
 	for x := range 2 * c.w {
@@ -142,8 +141,8 @@ func (c *chroma) put(x int, v byte) {
 	}
 }
 
-// studioToRGB converts the colours of WebP, whose black is 16 and white 235. The factors are
-// those of BT.601 in units of 1/2^14.
+// studioToRGB converts WebP's limited-range YCbCr, in which black is 16 and white is 235, to RGB. The constants are the
+// BT.601 coefficients with 14 fractional bits.
 func studioToRGB(y, cb, cr uint8) (r, g, b uint8) {
 	part := func(v uint8, factor int32) int32 { return int32(v) * factor >> 8 }
 	byteOf := func(v int32) uint8 { return uint8(min(max(v>>6, 0), 255)) }
