@@ -7,23 +7,25 @@ import (
 	"io"
 )
 
-// Header describes an array of numbers of any rank.
+// Header describes a numeric array of any rank in a .npy file.
 type Header struct {
-	// Kind is b (bool), i, u or f, and Size the number of bytes in an element.
+	// Kind is NumPy's code for the element type: b (bool), i (signed), u (unsigned) or f (float). Size is the number of
+	// bytes per element.
 	Kind      byte
 	Size      int
 	BigEndian bool
-	// Fortran means that the first index varies fastest.
+	// Fortran is true if the array is column-major, so that the first index varies fastest.
 	Fortran bool
 	Shape   []int64
-	// Bytes is the length of the header, which the elements follow.
+	// Bytes is the length of the header, and so the offset of the first element.
 	Bytes int64
 }
 
-// ErrNotNumbers means that an array holds texts, times, structures or objects. Leave it out, or convert it.
+// ErrNotNumbers means that an array holds strings, times, structures or objects. The caller should skip the array, or
+// ask the user to convert it.
 var ErrNotNumbers = errors.New("does not hold real numbers")
 
-// ReadHeader reads a file up to its first element.
+// ReadHeader reads the header of a .npy file, and leaves the reader at the first element.
 func ReadHeader(r io.Reader) (h Header, err error) {
 	header, start, err := readHeader(r)
 	if err != nil {
@@ -45,7 +47,7 @@ func ReadHeader(r io.Reader) (h Header, err error) {
 	return Header{Kind: t.kind, Size: t.size, BigEndian: code[0] == '>', Fortran: fortran, Shape: shape, Bytes: start}, nil
 }
 
-// AppendHeader appends what precedes the elements of an array in C order. dtype is a code such as <f4.
+// AppendHeader appends the .npy header for a row-major array. dtype is a NumPy type code such as <f4.
 func AppendHeader(dst []byte, dtype string, shape []int) []byte {
 	const before, alignment = len(Magic) + 4, 64
 	text := fmt.Appendf(nil, "{'descr': '%s', 'fortran_order': False, 'shape': (", dtype)

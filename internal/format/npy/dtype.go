@@ -15,16 +15,16 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 )
 
-// dtype is the type of a value.
+// dtype is a parsed NumPy element type.
 type dtype struct {
-	kind  byte // b, i, u, f, S, U, M (datetime64), m (timedelta64) or V (padding)
-	size  int  // bytes
+	kind  byte // kind is NumPy's letter for the type: b, i, u, f, S, U, M (datetime64), m (timedelta64) or V (padding).
+	size  int  // in bytes
 	order binary.ByteOrder
-	unit  string // of a time
-	kept  bool   // a duration stays in its unit
+	unit  string // unit is the unit of a datetime64 or timedelta64, such as "ns".
+	kept  bool   // kept is true if durations are read in their stored unit, and not converted to seconds.
 }
 
-// typeCode matches a type such as <f8, |S12 or <M8[ns].
+// typeCode matches a NumPy type code such as <f8, |S12 or <M8[ns].
 var typeCode = regexp.MustCompile(`^([<>|=]?)([a-zA-Z])(\d{0,7})(?:\[(Y|M|W|D|h|m|s|ms|us|ns)\])?$`)
 
 func parseType(code string) (dtype, error) {
@@ -37,7 +37,7 @@ func parseType(code string) (dtype, error) {
 	if m[1] == ">" {
 		t.order = binary.BigEndian
 	}
-	t.size, _ = strconv.Atoi(m[3]) // objects have no size
+	t.size, _ = strconv.Atoi(m[3]) // Ignore the error: the code for Python objects has no size.
 	var sizes []int
 	switch t.kind {
 	case 'O':
@@ -62,7 +62,7 @@ func parseType(code string) (dtype, error) {
 	return t, nil
 }
 
-// append appends the field of a value.
+// append decodes one stored value from b, and appends its text to dst.
 func (t dtype) append(dst, b []byte) []byte {
 	switch t.kind {
 	case 'S':
@@ -86,7 +86,8 @@ func (t dtype) append(dst, b []byte) []byte {
 		return cell.AppendFloat(dst, float64(math.Float32frombits(uint32(bits))), 32)
 	case t.kind == 'f':
 		return cell.AppendFloat(dst, math.Float64frombits(bits), 64)
-	case t.kind != 'i' && signed == math.MinInt64: // NaT
+	// This is NaT ("not a time"), NumPy's missing value for times and durations.
+	case t.kind != 'i' && signed == math.MinInt64:
 		return dst
 	case t.kind == 'M':
 		return cell.AppendTime(dst, timeOf(signed, t.unit))
@@ -96,7 +97,7 @@ func (t dtype) append(dst, b []byte) []byte {
 	return strconv.AppendInt(dst, signed, 10)
 }
 
-// units has the lengths of the units of timedelta64. Years and months are averages, as in NumPy.
+// units maps each timedelta64 unit to its length. Years and months have their average length, as in NumPy.
 var units = map[string]time.Duration{"Y": 31556952 * time.Second, "M": 2629746 * time.Second, "W": 7 * 24 * time.Hour, "D": 24 * time.Hour,
 	"h": time.Hour, "m": time.Minute, "s": time.Second, "ms": time.Millisecond, "us": time.Microsecond, "ns": time.Nanosecond}
 
@@ -112,7 +113,7 @@ func (t dtype) bits(b []byte) uint64 {
 	return t.order.Uint64(b)
 }
 
-// timeOf returns the time that is n units after 1970.
+// timeOf returns the time that is n units after the Unix epoch.
 func timeOf(n int64, unit string) time.Time {
 	switch unit {
 	case "Y":

@@ -5,17 +5,17 @@ import (
 	"strings"
 )
 
-// maxDepth limits the nesting of a header.
+// maxDepth limits how deeply the Python literals in a header may be nested.
 const maxDepth = 32
 
-// literal parses the Python literals of a header. Tuples and lists become []any, dictionaries
-// map[string]any, and the rest string, int64 or bool.
+// literal is a parser for the Python literals in a .npy header. Tuples and lists become []any, and dictionaries become
+// map[string]any. Other values become string, int64 or bool.
 type literal struct {
 	rest   string
 	failed bool
 }
 
-// skip consumes a token if it comes next.
+// skip consumes the given token if it is next in the input, and reports whether it was.
 func (p *literal) skip(token string) (found bool) {
 	p.rest, found = strings.CutPrefix(strings.TrimLeft(p.rest, " \t\r\n"), token)
 	return found
@@ -47,7 +47,7 @@ func (p *literal) value(depth int) any {
 	default:
 		rest := strings.TrimLeft(p.rest, "0123456789")
 		if n, err := strconv.ParseInt(p.rest[:len(p.rest)-len(rest)], 10, 64); err == nil {
-			p.rest = strings.TrimPrefix(rest, "L") // of Python 2
+			p.rest = strings.TrimPrefix(rest, "L") // Python 2 writes an L after a long integer.
 			return n
 		}
 	}
@@ -86,7 +86,7 @@ func (p *literal) text(quote byte) string {
 	return b.String()
 }
 
-// dimensions returns the integers of a tuple.
+// dimensions converts a parsed Python tuple of integers to a shape.
 func dimensions(v any) (shape []int64, ok bool) {
 	list, ok := v.([]any)
 	for _, item := range list {

@@ -1,8 +1,10 @@
-// Package npy reads a NumPy .npy file as the rows of a table: an array of one or two dimensions in
-// either order, or a structured array, whose fields name the columns. Arrays of Python objects are
-// refused: they are pickled, and unpickling runs code. Rows are read in blocks of about 4 MiB.
+// Package npy reads a NumPy .npy file as the rows of a table. The file may hold an array with one or two dimensions, in
+// C or Fortran order. It may also hold a structured array, whose field names become the column names. Rows are read in
+// blocks of about 4 MiB.
 //
-// For arrays of any rank it reads and writes only the Header.
+// Arrays of Python objects are rejected, because they are pickled and unpickling runs code.
+//
+// For arrays of higher rank, the package only reads and writes the [Header].
 package npy
 
 import (
@@ -14,13 +16,13 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 )
 
-// Magic begins every file.
+// Magic is the signature at the start of every .npy file.
 const Magic = "\x93NUMPY"
 
 const (
 	maxHeader  = 1 << 22
 	maxColumns = 1 << 20
-	maxRow     = 16 << 20 // bytes
+	maxRow     = 16 << 20 // in bytes
 	blockSize  = 4 << 20
 )
 
@@ -29,19 +31,19 @@ var errHeader = errors.New("has a corrupt NumPy header; save the array again")
 // Reader reads the rows of an array.
 type Reader struct {
 	file     io.ReaderAt
-	start    int64 // of the data
+	start    int64 // start is the file offset of the first element.
 	rows     int64
 	rowSize  int
 	columns  []column
 	names    []string
-	byColumn bool // Fortran order
+	byColumn bool // byColumn is true if the file is column-major (Fortran order).
 
 	block             []byte
-	first, next, upto int64 // the block has the rows from first to upto
+	first, next, upto int64 // The buffered block holds the rows in the range [first, upto). next is the next row to return.
 	row               cell.Row
 }
 
-// column is a value at an offset in a row.
+// column holds a column's type and its byte offset within a row.
 type column struct {
 	dtype
 	offset int
@@ -72,7 +74,7 @@ func Open(file io.ReaderAt, size int64) (*Reader, error) {
 	return r, nil
 }
 
-// readHeader returns the dictionary that describes the array, and where the data begin.
+// readHeader returns the header's dictionary, which describes the array, and the file offset of the first element.
 func readHeader(r io.Reader) (header map[string]any, start int64, err error) {
 	var head [12]byte
 	if _, err := io.ReadFull(r, head[:8]); err != nil || string(head[:len(Magic)]) != Magic {
@@ -102,7 +104,7 @@ func readHeader(r io.Reader) (header map[string]any, start int64, err error) {
 	return header, start + length, nil
 }
 
-// layOut makes the columns.
+// layOut derives the table's columns from the array's type description and shape.
 func (r *Reader) layOut(descr any, shape []int64) error {
 	if len(shape) == 0 || len(shape) > 2 {
 		return fmt.Errorf("is an array of shape %v, but a table has 1 or 2 dimensions; reshape it to (rows, columns)", shape)
@@ -118,7 +120,8 @@ func (r *Reader) layOut(descr any, shape []int64) error {
 	return r.add("", descr, shape[1:])
 }
 
-// addFields adds the fields of a structure: (name, type) or (name, type, shape).
+// addFields adds columns for the fields of a structured type. Each field is a tuple, either (name, type) or (name,
+// type, shape).
 func (r *Reader) addFields(prefix string, fields []any) error {
 	for _, f := range fields {
 		field, _ := f.([]any)
@@ -143,7 +146,8 @@ func (r *Reader) addFields(prefix string, fields []any) error {
 	return nil
 }
 
-// add adds the columns of an array of one type. If there are several, their names are numbered.
+// add adds one column for each element of a field with the given type and shape. If the field is an array, the column
+// names get the suffixes .1, .2 and so on.
 func (r *Reader) add(name string, descr any, shape []int64) error {
 	count := int64(1)
 	for _, n := range shape {
@@ -180,7 +184,7 @@ func (r *Reader) addOne(name string, descr any) error {
 	if err != nil {
 		return err
 	}
-	if t.kind != 'V' && t.size > 0 { // padding is not a column
+	if t.kind != 'V' && t.size > 0 { // Padding takes up bytes in the row, but is not a column.
 		if r.columns = append(r.columns, column{t, r.rowSize}); r.names != nil {
 			r.names = append(r.names, name)
 		}
@@ -198,7 +202,7 @@ func (r *Reader) Columns() int { return len(r.columns) }
 // IsFloat reports whether a column holds floating-point numbers.
 func (r *Reader) IsFloat(column int) bool { return r.columns[column].kind == 'f' }
 
-// Next returns the fields of the next row, or io.EOF. The slice is reused.
+// Next returns the fields of the next row, or io.EOF after the last row. The next call reuses the returned slice.
 func (r *Reader) Next() ([]string, error) {
 	if r.next == r.rows {
 		return nil, io.EOF
@@ -221,7 +225,7 @@ func (r *Reader) Next() ([]string, error) {
 	return r.row.Fields(), nil
 }
 
-// fill reads the next block, in the order of the file.
+// fill reads the next block of rows. The block keeps the file's row-major or column-major layout.
 func (r *Reader) fill() error {
 	rows := int(min(r.rows-r.next, int64(max(blockSize/r.rowSize, 1))))
 	if r.block == nil {
@@ -246,14 +250,15 @@ func (r *Reader) fill() error {
 	return nil
 }
 
-// KeepUnits makes durations the integers that the file stores, instead of seconds.
+// KeepUnits makes the reader return durations as the integers that the file stores, instead of converting them to
+// seconds.
 func (r *Reader) KeepUnits() {
 	for i := range r.columns {
 		r.columns[i].kept = true
 	}
 }
 
-// Durations returns the columns with durations that are stored in another unit than seconds.
+// Durations returns the indices of the columns that store durations in a unit other than seconds.
 func (r *Reader) Durations() (columns []int) {
 	for i, c := range r.columns {
 		if c.kind == 'm' && c.unit != "" && c.unit != "s" {
