@@ -8,12 +8,13 @@ import (
 	"time"
 )
 
-// Parquet has no type for durations. pandas and polars store them as integers, and their unit in the
-// Arrow schema among the file's metadata: a FlatBuffer, which Arrow's Message.fbs and Schema.fbs define.
+// Parquet has no duration type. pandas and polars therefore store durations as integers, and record their unit in an
+// Arrow schema in the file's metadata. These constants locate the unit in that schema, which is a FlatBuffer defined by
+// Arrow's Message.fbs and Schema.fbs.
 const (
 	arrowSchemaKey = "ARROW:schema"
 
-	messageHeader = 2 // slots of tables
+	messageHeader = 2 // This group of constants gives the slot numbers of fields in the FlatBuffer's tables.
 	schemaFields  = 1
 	fieldName     = 0
 	fieldTypeTag  = 2
@@ -26,14 +27,15 @@ const (
 
 var errArrowSchema = errors.New("its Arrow schema cannot be read")
 
-// durationUnits returns, for each top-level column of an Arrow schema, the units of its leaves in the
-// order of the file. The unit of a leaf that is not a duration is 0.
+// durationUnits parses a base64-encoded Arrow schema. For each top-level column, it returns the time units of the
+// primitive columns nested in it, in file order. The unit is 0 for a column that is not a duration.
 func durationUnits(encoded string) (map[string][]time.Duration, error) {
 	b, err := base64.StdEncoding.DecodeString(encoded)
 	if err != nil || len(b) < 8 {
 		return nil, errArrowSchema
 	}
-	if binary.LittleEndian.Uint32(b) == 0xffffffff { // since Arrow 0.15
+	// Skip the continuation marker that Arrow has written since version 0.15.
+	if binary.LittleEndian.Uint32(b) == 0xffffffff {
 		b = b[4:]
 	}
 	f := &flatBuffer{bytes: b[4:], budget: len(b)}
@@ -61,15 +63,18 @@ func (f *flatBuffer) unitOf(field int) time.Duration {
 	}
 	unit := f.slot(f.follow(f.slot(field, fieldType)), durationUnit)
 	if unit == 0 {
-		return time.Millisecond // the default, which is not stored
+		return time.Millisecond // Milliseconds are the default unit, and a FlatBuffer omits default values.
 	}
 	return [...]time.Duration{time.Second, time.Millisecond, time.Microsecond, time.Nanosecond}[f.uint(unit, 2)%4]
 }
 
-// flatBuffer reads the tables of a FlatBuffer by their positions. Position 0 stands for an absent value.
+// flatBuffer is a minimal reader for the FlatBuffers format. Tables and values are identified by their byte position,
+// and position 0 means that a value is absent.
 type flatBuffer struct {
-	bytes   []byte
-	budget  int // of elements of vectors: a damaged buffer may refer to the same ones again and again
+	bytes []byte
+	// budget is the number of vector elements that may still be read. It stops a damaged buffer that refers to the same
+	// vectors again and again.
+	budget  int
 	damaged bool
 }
 
@@ -85,7 +90,7 @@ func (f *flatBuffer) uint(at, size int) int {
 
 func (f *flatBuffer) root() int { return f.uint(0, 4) }
 
-// follow returns the position that an offset refers to.
+// follow reads the relative offset at the given position, and returns the position that it points to.
 func (f *flatBuffer) follow(at int) int {
 	if at == 0 {
 		return 0
@@ -93,7 +98,7 @@ func (f *flatBuffer) follow(at int) int {
 	return at + f.uint(at, 4)
 }
 
-// slot returns the position of a value of a table.
+// slot returns the position of a field in a FlatBuffer table, or 0 if the field is absent.
 func (f *flatBuffer) slot(table, slot int) int {
 	if table == 0 {
 		return 0
@@ -105,7 +110,8 @@ func (f *flatBuffer) slot(table, slot int) int {
 	return table + f.uint(slots+entry, 2)
 }
 
-// vector returns the position and the length of a vector whose elements have size bytes.
+// vector returns the position of the first element, and the length, of the vector in a table's slot. Each element has
+// size bytes.
 func (f *flatBuffer) vector(table, slot, size int) (first, length int) {
 	at := f.follow(f.slot(table, slot))
 	if at == 0 {

@@ -10,18 +10,20 @@ import (
 	"github.com/parquet-go/parquet-go"
 )
 
-// featuresKey names the metadata in which Hugging Face's datasets library describes the columns:
+// featuresKey is the metadata key under which Hugging Face's datasets library describes the columns:
 //
 //	{"info": {"features": {"image": {"_type": "Image"}, "label": {"_type": "ClassLabel", "names": ["cat", "dog"]}}}}
 //
-// A struct is an object of features without _type. A list has its element in "feature", or is a JSON array of it.
+// A struct is described by an object of features that has no _type. A list has its element type under "feature", or is
+// written as a JSON array with that one element.
 const featuresKey = "huggingface"
 
-// unlabeled is the ClassLabel of a record whose class is not published.
+// unlabeled is the class number that Hugging Face datasets use for a row whose label is withheld.
 const unlabeled = -1
 
-// readFeatures notes which fields are class labels and images. A feature that does not fit its field is
-// skipped: programs that copy a table may keep the metadata of another one.
+// readFeatures parses the Hugging Face metadata, and marks the columns that hold class labels or images. It skips a
+// description that does not match its column, because a program that copies a table may have kept another table's
+// metadata.
 func (r *Reader) readFeatures(metadata string) error {
 	var file struct {
 		Info struct{ Features map[string]any }
@@ -54,7 +56,8 @@ func (n *node) setFeature(feature any) (err error) {
 	return err
 }
 
-// elementOf returns a feature without the lists around it, or nil.
+// elementOf unwraps any list types around a Hugging Face feature description, and returns the element's description. It
+// returns nil if that is not a JSON object.
 func elementOf(feature any) map[string]any {
 	for {
 		object, _ := feature.(map[string]any)
@@ -72,7 +75,8 @@ func (n *node) isBytes(name string) bool {
 	return n.Name() == name && n.Leaf() && !n.Repeated() && n.Type().Kind() == parquet.ByteArray
 }
 
-// classNames checks the names of a ClassLabel, and trims them as fields are trimmed.
+// classNames returns the class names of a Hugging Face ClassLabel, trimmed of white space like any other field. It
+// fails if a name is empty or repeated.
 func classNames(value any) (names []string, err error) {
 	list, _ := value.([]any)
 	seen := map[string]bool{}
@@ -86,8 +90,8 @@ func classNames(value any) (names []string, err error) {
 	return names, nil
 }
 
-// Classes returns the names of the classes of a ClassLabel column, or of a list of such, by their numbers.
-// It is nil for other columns.
+// Classes returns the class names of a column that holds Hugging Face ClassLabels or lists of them. The names are
+// indexed by class number. It returns nil for other columns.
 func (r *Reader) Classes(column int) []string { return r.columns[column].classes }
 
 // IsList reports whether a column holds lists or maps.
@@ -95,12 +99,12 @@ func (r *Reader) IsList(column int) bool {
 	return r.columns[column].Repeated() || r.columns[column].isList()
 }
 
-// IsImage reports whether ApplyFeatures has made a column of an Image.
+// IsImage reports whether a column holds a Hugging Face Image feature. Such columns exist only after ApplyFeatures.
 func (r *Reader) IsImage(column int) bool { return r.columns[column].isImage }
 
-// ApplyFeatures changes the columns as the metadata of the datasets library says. A ClassLabel gives its
-// name, or nothing if it is -1. An Image is one column, with a data URL or, without bytes, its path.
-// Call it before Next.
+// ApplyFeatures reinterprets the columns according to the Hugging Face metadata. A ClassLabel is then read as its class
+// name, or as an empty field if it is -1. An Image becomes a single column that holds a data URL, or the image's path
+// if the file has no bytes for it. Call ApplyFeatures before Next.
 func (r *Reader) ApplyFeatures() error {
 	if r.featuresErr != nil {
 		return fmt.Errorf("has Hugging Face features that cannot be read (%w)", r.featuresErr)
@@ -131,7 +135,8 @@ func (l *leaf) nameClasses(names []string) {
 	}
 }
 
-// appendImage appends the next value of an Image.
+// appendImage appends the next image of the column as a data URL. If the row has no image bytes, it appends the image's
+// path.
 func (n *node) appendImage(dst []byte) []byte {
 	file, path := n.leaves[0].take().ByteArray(), n.leaves[1].take().ByteArray()
 	if len(file) == 0 {

@@ -7,17 +7,21 @@ import (
 	"strings"
 )
 
-// Images reads a file with an image and a class in each row, as Hugging Face's datasets library writes it.
-// Its functions read one column each, from the first row on, and return io.EOF after the last. Use only one of them.
+// Images reads a Parquet file that has an image and a class in each row, as Hugging Face's datasets library writes it.
+// NextFile and NextClass each read one column from the first row onward, and return io.EOF after the last row. They
+// share one row position, so use only one of the two.
 type Images struct {
 	Rows int64
-	// NextFile returns an image file, which is valid until the next call. It is empty if the row has only a path.
+	// NextFile returns the bytes of the next row's image file, which are valid until the next call. They are empty if
+	// the row has only a path.
 	NextFile func() ([]byte, error)
-	// NextClass returns the name of a class, or "" for a row without one. It fails unless exactly one column has classes.
+	// NextClass returns the next row's class name, or "" if the row has no class. It fails unless exactly one column
+	// holds classes.
 	NextClass func() (string, error)
 }
 
-// OpenImages finds the column of images: a struct of bytes and path, or binary data named image.
+// OpenImages opens a Parquet file of images. The image column is either a struct with the members bytes and path, or a
+// binary column with a name such as "image".
 func OpenImages(file io.ReaderAt, size int64) (*Images, error) {
 	r, err := Open(file, size)
 	if err != nil {
@@ -60,7 +64,8 @@ func OpenImages(file io.ReaderAt, size int64) (*Images, error) {
 
 const readAsTable = "read it as a table, with the column to predict as its target"
 
-// chooseColumn returns the only column with a usual name, or else the only one that the metadata declare. Lists do not count.
+// chooseColumn finds the column that holds the images or the classes. It prefers the only column that has one of the
+// usual names, and otherwise takes the only column that the metadata declares as such. It ignores columns of lists.
 func (r *Reader) chooseColumn(what string, isDeclared func(*node) bool, usual ...string) (*node, error) {
 	var declared, named []*node
 	for i, n := range r.columns {
@@ -83,7 +88,8 @@ func (r *Reader) chooseColumn(what string, isDeclared func(*node) bool, usual ..
 	return nil, fmt.Errorf("has several columns of %s among %.200s; %s", what, strings.Join(r.names, ", "), readAsTable)
 }
 
-// inNextRow calls take, which must take one value of the leaf. No other column is read.
+// inNextRow advances by one row while reading only a single column. The callback must consume exactly one value from
+// that column.
 func (r *Reader) inNextRow(l *leaf, take func(*leaf)) (err error) {
 	defer recoverCorrupt(&err)
 	r.only = l

@@ -18,16 +18,18 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 )
 
-// leaf reads the values of a primitive column. A value is valid until the next one is looked at.
+// leaf reads the values of a primitive column, which is a leaf of the Parquet schema. A value is valid only until the
+// next value is peeked at or taken.
 type leaf struct {
-	name      string
-	append    func([]byte, parquet.Value) []byte
-	isText    bool // quoted in JSON
-	isTime    bool
-	isInt64   bool
-	isInteger bool   // without a meaning such as a time
-	scaled    bool   // a duration that is not stored in seconds
-	err       *error // the reader's
+	name    string
+	append  func([]byte, parquet.Value) []byte
+	isText  bool // isText is true if the values must be quoted in JSON.
+	isTime  bool
+	isInt64 bool
+	// isInteger is true for plain integers, and false for integers that encode something else, such as a time.
+	isInteger bool
+	scaled    bool   // scaled is true for durations that are stored in a unit other than seconds.
+	err       *error // err points to the Reader's error, which all of its columns share.
 
 	pages  parquet.Pages
 	page   parquet.Page
@@ -38,12 +40,12 @@ type leaf struct {
 
 func (l *leaf) start(pages parquet.Pages) {
 	if l.pages != nil {
-		_ = l.pages.Close() // only returns its buffers
+		_ = l.pages.Close() // Ignore the error: Close only releases buffers.
 	}
 	l.pages, l.values, l.ahead = pages, nil, nil
 }
 
-// more reports whether the row group has another value.
+// more reports whether the column has another value in the current row group.
 func (l *leaf) more() bool {
 	for len(l.ahead) == 0 && *l.err == nil {
 		var err error
@@ -87,7 +89,8 @@ func (l *leaf) take() parquet.Value {
 func newLeaf(c *parquet.Column, element *format.SchemaElement, err *error) *leaf {
 	l := &leaf{name: strings.Join(c.Path(), "."), err: err, buffer: make([]parquet.Value, 128)}
 	logical := element.LogicalType.Value
-	if t := c.Type().LogicalType(); t != nil && logical == nil { // from the older annotation
+	// Fall back to the type that the library derives from Parquet's older ConvertedType annotation.
+	if t := c.Type().LogicalType(); t != nil && logical == nil {
 		logical = t.Value
 	}
 	kind := parquet.Kind(element.Type.V)
@@ -147,7 +150,7 @@ func appendUnsigned(dst []byte, v parquet.Value) []byte {
 	return strconv.AppendUint(dst, v.Uint64(), 10)
 }
 
-// appendPhysical appends a value without a logical type.
+// appendPhysical appends the text of a value that has only a physical Parquet type, and no logical type.
 func appendPhysical(dst []byte, v parquet.Value) []byte {
 	switch v.Kind() {
 	case parquet.Boolean:
@@ -158,7 +161,8 @@ func appendPhysical(dst []byte, v parquet.Value) []byte {
 		return cell.AppendFloat(dst, float64(v.Float()), 32)
 	case parquet.Double:
 		return cell.AppendFloat(dst, v.Double(), 64)
-	case parquet.Int96: // a timestamp of Spark: nanoseconds of the day, and the Julian day
+	// Spark writes timestamps as Int96: the nanoseconds within the day, followed by the Julian day number.
+	case parquet.Int96:
 		const julian1970 = 2440588
 		t := v.Int96()
 		return cell.AppendTime(dst, time.Unix(86400*(int64(t[2])-julian1970), int64(t[1])<<32|int64(t[0])))
@@ -169,7 +173,8 @@ func appendPhysical(dst []byte, v parquet.Value) []byte {
 	return append(dst, v.ByteArray()...)
 }
 
-// maxScale is the largest number of decimals; a decimal256 has 76 digits.
+// maxScale is the largest number of decimal places that a decimal column may declare. The widest real type, decimal256,
+// has 76 digits.
 const maxScale = 100
 
 func appendDecimal(dst []byte, v parquet.Value, scale int) []byte {
@@ -178,7 +183,8 @@ func appendDecimal(dst []byte, v parquet.Value, scale int) []byte {
 		n.SetInt64(signed(v))
 	} else if b := v.ByteArray(); len(b) > maxScale {
 		return append(dst, "inf"...)
-	} else if n.SetBytes(b); len(b) > 0 && b[0] >= 0x80 { // two's complement
+	} else if n.SetBytes(b); len(b) > 0 && b[0] >= 0x80 {
+		// The bytes are in two's complement, so a set top bit means a negative number.
 		n.Sub(n, new(big.Int).Lsh(big.NewInt(1), uint(8*len(b))))
 	}
 	if n.Sign() < 0 {
@@ -192,7 +198,7 @@ func appendDecimal(dst []byte, v parquet.Value, scale int) []byte {
 	return dst
 }
 
-// appendJSON appends a value within a list or a map.
+// appendJSON appends a value as JSON, for use inside a list or a map.
 func (l *leaf) appendJSON(dst []byte, v parquet.Value) []byte {
 	switch {
 	case v.IsNull():
@@ -205,10 +211,10 @@ func (l *leaf) appendJSON(dst []byte, v parquet.Value) []byte {
 	if out := l.append(dst, v); len(out) > len(dst) {
 		return out
 	}
-	return append(dst, "null"...) // NaN
+	return append(dst, "null"...) // NaN has no text, so it is written as null.
 }
 
 func appendQuoted(dst []byte, text string) []byte {
-	quoted, _ := json.Marshal(text) // a string always encodes
+	quoted, _ := json.Marshal(text) // Ignore the error: a string can always be encoded.
 	return append(dst, quoted...)
 }

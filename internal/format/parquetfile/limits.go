@@ -14,20 +14,22 @@ import (
 	"github.com/parquet-go/parquet-go/format"
 )
 
-// The library allocates whatever a file declares, so the footer and the page headers are checked first.
+// These limits protect against damaged files. The Parquet library allocates whatever sizes a file declares, so we check
+// the footer and the page headers first.
 const (
 	maxFooter     = 256 << 20
 	maxPageHeader = 16 << 20
 	maxPageValues = 1 << 26
-	// A page may unpack to smallPage bytes, or to maxRatio times its packed size.
+	// A page may decompress to smallPage bytes or to maxRatio times its compressed size, whichever is larger.
 	smallPage = 64 << 20
 	maxRatio  = 1032
-	// A file may hold fewValues values, or valuesPerByte for each of its bytes.
+	// A file may declare fewValues values or valuesPerByte values per byte of its size, whichever is larger.
 	fewValues     = 1 << 28
 	valuesPerByte = 10_000
 )
 
-// boundedLists refuses a list with more elements than the input has bytes.
+// boundedLists is a Thrift reader that rejects a list if it declares more elements than there are bytes left in the
+// input.
 type boundedLists struct {
 	thriftReader
 	size int
@@ -43,7 +45,7 @@ func (r boundedLists) ReadList() (thrift.List, error) {
 	return list, err
 }
 
-// decode decodes the beginning of b, and returns its length.
+// decode decodes the Thrift structure at the start of b, and returns the number of bytes that it consumed.
 func decode(b []byte, into any) (int, error) {
 	r := boundedLists{new(thrift.CompactProtocol).NewReaderFromBytes(b), len(b)}
 	err := thrift.NewDecoder(r).Decode(into)
@@ -71,7 +73,8 @@ func checkFooter(file io.ReaderAt, size int64) error {
 		return err
 	}
 	for _, e := range meta.Schema {
-		if e.Type.Valid && (e.Type.V < format.Boolean || e.Type.V > format.FixedLenByteArray) { // the library would read nulls
+		// The library would silently read a column of an unknown type as nulls.
+		if e.Type.Valid && (e.Type.V < format.Boolean || e.Type.V > format.FixedLenByteArray) {
 			return fmt.Errorf("column %q has the unknown type %d", e.Name, int(e.Type.V))
 		}
 	}
@@ -87,7 +90,8 @@ func checkFooter(file io.ReaderAt, size int64) error {
 	return nil
 }
 
-// checkPages checks the sizes of the pages of a column chunk.
+// checkPages verifies that every page of a column chunk declares a plausible size, before the library allocates memory
+// for it.
 func checkPages(file io.ReaderAt, size int64, chunk *format.ColumnMetaData) error {
 	at := chunk.DataPageOffset
 	if chunk.DictionaryPageOffset != 0 {
@@ -104,7 +108,8 @@ func checkPages(file io.ReaderAt, size int64, chunk *format.ColumnMetaData) erro
 		at += length
 		packed, unpacked, v2 := int64(h.CompressedPageSize), int64(h.UncompressedPageSize), h.DataPageHeaderV2.V
 		values := max(h.DataPageHeader.V.NumValues, v2.NumValues, h.DictionaryPageHeader.V.NumValues)
-		levels := int64(v2.DefinitionLevelsByteLength) + int64(v2.RepetitionLevelsByteLength) // are not compressed
+		// In a version 2 page, the definition and repetition levels are stored uncompressed before the values.
+		levels := int64(v2.DefinitionLevelsByteLength) + int64(v2.RepetitionLevelsByteLength)
 		if levels < 0 || levels > packed || packed > end-at || unpacked > max(smallPage, maxRatio*packed) || values > maxPageValues {
 			return fmt.Errorf("a page of %d bytes declares %d values in %d bytes", packed, values, unpacked)
 		}
@@ -131,14 +136,15 @@ func pageHeader(file io.ReaderAt, at, end int64) (*format.PageHeader, int64, err
 	}
 }
 
-// checkUnpacked checks that a page unpacks to no more than it declares. LZ4 needs no check: its format
-// cannot exceed a ratio of 255.
+// checkUnpacked verifies that a page does not decompress to more than its declared size. LZ4 needs no check, because
+// its format cannot exceed a compression ratio of 255.
 func checkUnpacked(page *io.SectionReader, codec format.CompressionCodec, declared int64) (err error) {
 	var r io.Reader
 	var size int64
 	switch codec {
-	case format.Snappy: // begins with its size
-		head, _ := readAt(page, 0, min(page.Size(), 5)) // the library reports a short page
+	case format.Snappy: // A Snappy block begins with its decompressed size.
+		// Ignore the error: the library will report a truncated page when it reads it.
+		head, _ := readAt(page, 0, min(page.Size(), 5))
 		n, _ := binary.ReadUvarint(bytes.NewReader(head))
 		size = int64(n)
 	case format.Gzip:

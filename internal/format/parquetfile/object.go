@@ -10,9 +10,10 @@ import (
 	"github.com/parquet-go/parquet-go/format"
 )
 
-// AppendObject appends the next row as the JSON object that it may have been written from, or returns
-// io.EOF. Arrow gives all structs of a column the members that any of them has, so null members are
-// left out. Maps with text keys are objects, JSON columns are values, and floats keep a decimal point.
+// AppendObject appends the next row as a JSON object, or returns io.EOF after the last row. It reconstructs the object
+// from which the row may have been converted. Null members are omitted, because Arrow gives each struct in a column the
+// union of all members. Maps with string keys become objects, JSON columns are embedded as values, and floats keep a
+// decimal point.
 func (r *Reader) AppendObject(dst []byte) (_ []byte, err error) {
 	defer recoverCorrupt(&err)
 	if err := r.beginRow(); err != nil {
@@ -51,12 +52,13 @@ func (r *Reader) appendMembers(dst []byte, members []*node) []byte {
 // absent reports whether the next value is null or an empty list.
 func (n *node) absent() bool { return n.leaves[0].peek().DefinitionLevel() < n.MaxDefinitionLevel() }
 
-// isEntry reports whether n is the repeated pair of a map with text keys.
+// isEntry reports whether the node is the repeated key-value pair of a Parquet map with string keys.
 func (n *node) isEntry() bool {
 	return n.Repeated() && n.Name() == "key_value" && len(n.children) == 2 && n.children[0].Leaf() && n.leaves[0].isText
 }
 
-// appendSparse is appendField for AppendObject.
+// appendSparse appends the next value of a schema field as JSON. Unlike appendField, it omits the null members of
+// structs, and writes maps as objects.
 func (r *Reader) appendSparse(dst []byte, n *node) []byte {
 	brackets, first := "[]", n.leaves[0]
 	if n.isEntry() {

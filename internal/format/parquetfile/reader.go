@@ -1,9 +1,11 @@
-// Package parquetfile reads Parquet files as rows of fields, and writes such rows.
+// Package parquetfile reads and writes Parquet files as rows of text fields.
 //
-// The members of a struct are columns of their own, such as address.city. Lists and maps are JSON.
-// Timestamps with a zone are given in UTC, durations in seconds, and binary data that are not text as a
-// data URL. One page of each column is in memory at a time. Sizes that a file declares are checked
-// before they are allocated.
+// Each member of a struct becomes a separate column, such as address.city. Lists and maps are returned as JSON.
+// Timestamps with a time zone are returned in UTC, durations in seconds, and binary data that is not text as a data
+// URL.
+//
+// Only one page of each column is in memory at a time. The sizes that a file declares are checked before any memory is
+// allocated for them.
 package parquetfile
 
 import (
@@ -21,45 +23,46 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 )
 
-// Magic begins every file that is not encrypted.
+// Magic is the signature at the start of every unencrypted Parquet file.
 const Magic = "PAR1"
 
-// maxRow bounds the bytes of the fields of a row.
+// maxRow is the maximum size of a row's text, in bytes.
 const maxRow = 64 << 20
 
-// Reader reads the rows of a file.
+// Reader reads the rows of a Parquet file.
 //
-// Keep it out of the fields and method signatures of other types. Every package that can reach it through a
-// type compiles parquet-go's generics again, which takes a second.
+// Other packages should hold a Reader behind an interface, and keep it out of their struct fields and method
+// signatures. Every package that can reach it through a type compiles parquet-go's generics again, which takes a
+// second.
 type Reader struct {
 	raw     io.ReaderAt
 	file    *parquet.File
 	names   []string
 	columns []*node
 	leaves  []*leaf
-	only    *leaf // unless it is nil, no other leaf is read
+	only    *leaf // only is the single column to read, or nil to read all columns.
 
-	roots       []*node // the top-level fields
+	roots       []*node // roots are the top-level fields of the schema.
 	featuresErr error
-	joinsImages bool // an Image is one column
+	joinsImages bool // joinsImages is true if a Hugging Face Image struct is presented as a single column.
 
-	group int   // the next row group
-	left  int64 // rows of the current one
+	group int   // group is the index of the next row group.
+	left  int64 // left is the number of unread rows in the current row group.
 	row   cell.Row
 	err   error
 }
 
-// node is a field of the schema.
+// node is a field in the tree of a Parquet schema.
 type node struct {
 	*parquet.Column
 	children []*node
-	leaves   []*leaf // all below it
+	leaves   []*leaf // leaves are all primitive columns in the node's subtree.
 
-	classes []string // of a ClassLabel, or a list of them
+	classes []string // classes holds the class names if the field is a Hugging Face ClassLabel or a list of them.
 	isImage bool
 }
 
-// Open reads the schema.
+// Open reads the schema of a Parquet file, and returns a reader for its rows.
 func Open(file io.ReaderAt, size int64) (r *Reader, err error) {
 	defer recoverCorrupt(&err)
 	if err := checkFooter(file, size); err != nil {
@@ -97,7 +100,7 @@ func Open(file io.ReaderAt, size int64) (r *Reader, err error) {
 	return r, nil
 }
 
-// Rows returns the number of rows that the footer states.
+// Rows returns the number of rows according to the file's footer.
 func (r *Reader) Rows() (n int64) {
 	for _, group := range r.file.RowGroups() {
 		n += group.NumRows()
@@ -130,8 +133,9 @@ func (r *Reader) newNode(c *parquet.Column, elements []*format.SchemaElement) *n
 	return n
 }
 
-// setDurations makes the leaves that have a unit give seconds. Programs that copy a table may keep the
-// Arrow schema of another one, which then does not fit.
+// setDurations makes the node's duration columns return seconds, given the unit of each of its primitive columns. It
+// ignores units that do not match the columns, because a program that copies a table may have kept another table's
+// Arrow schema.
 func (n *node) setDurations(units []time.Duration) {
 	if len(units) != len(n.leaves) {
 		return
@@ -144,8 +148,8 @@ func (n *node) setDurations(units []time.Duration) {
 	}
 }
 
-// addColumns makes a column of a node, or of each member of a struct. An index of pandas that has
-// no name is called index if it holds times; otherwise it has no name here either.
+// addColumns adds a table column for a schema field, or one for each member if the field is a struct. An unnamed pandas
+// index gets the name "index" if it holds times, and an empty name otherwise.
 func (r *Reader) addColumns(prefix string, n *node) {
 	name := prefix + n.Name()
 	if n.isStruct() && !(n.isImage && r.joinsImages) {
@@ -166,7 +170,7 @@ func (r *Reader) addColumns(prefix string, n *node) {
 
 func (n *node) isStruct() bool { return !n.Leaf() && !n.Repeated() && !n.isList() }
 
-// isList reports whether a group only wraps the repeated field of a list or a map.
+// isList reports whether the node is a Parquet list or map, that is, a group whose only child is a repeated field.
 func (n *node) isList() bool { return len(n.children) == 1 && n.children[0].Repeated() }
 
 // Names returns the names of the columns.
@@ -178,7 +182,8 @@ func (r *Reader) IsFloat(column int) bool {
 	return n.Leaf() && !n.Repeated() && (n.Type().Kind() == parquet.Float || n.Type().Kind() == parquet.Double)
 }
 
-// KeepUnits makes durations the integers that the file stores, instead of seconds.
+// KeepUnits makes the reader return durations as the integers that the file stores, instead of converting them to
+// seconds.
 func (r *Reader) KeepUnits() {
 	for _, l := range r.leaves {
 		if l.scaled {
@@ -187,7 +192,7 @@ func (r *Reader) KeepUnits() {
 	}
 }
 
-// Durations returns the columns with durations that are stored in another unit than seconds.
+// Durations returns the indices of the columns that store durations in a unit other than seconds.
 func (r *Reader) Durations() (columns []int) {
 	for i, n := range r.columns {
 		if slices.ContainsFunc(n.leaves, func(l *leaf) bool { return l.scaled }) {
@@ -203,8 +208,8 @@ func (r *Reader) IsText(column int) bool {
 	return n.Leaf() && !n.Repeated() && n.Type().Kind() == parquet.ByteArray && n.leaves[0].isText
 }
 
-// Periods returns the dtypes, such as period[M], of the columns that hold periods of pandas, by name.
-// Their values are integers that count the periods from 1970.
+// Periods finds the columns that hold pandas periods, and maps their names to their dtypes, such as period[M]. The
+// values in such a column are integers that count periods since 1970.
 func (r *Reader) Periods() map[string]string {
 	var table struct {
 		Columns []struct {
@@ -213,7 +218,7 @@ func (r *Reader) Periods() map[string]string {
 		}
 	}
 	text, _ := r.file.Lookup("pandas")
-	_ = json.Unmarshal([]byte(text), &table) // no value depends on it
+	_ = json.Unmarshal([]byte(text), &table) // Ignore the error: the rows can be read without the pandas metadata.
 	periods := map[string]string{}
 	for _, c := range table.Columns {
 		if at := slices.Index(r.names, c.Name); at >= 0 && strings.HasPrefix(c.Type, "period[") && r.columns[at].leaves[0].isInt64 && !r.columns[at].leaves[0].isTime {
@@ -223,7 +228,7 @@ func (r *Reader) Periods() map[string]string {
 	return periods
 }
 
-// Next returns the fields of the next row, or io.EOF. The slice is reused.
+// Next returns the fields of the next row, or io.EOF after the last row. The next call reuses the returned slice.
 func (r *Reader) Next() (fields []string, err error) {
 	defer recoverCorrupt(&err)
 	if err := r.beginRow(); err != nil {
@@ -253,7 +258,7 @@ func (r *Reader) Next() (fields []string, err error) {
 	return r.row.Fields(), nil
 }
 
-// beginRow goes on to the row group of the next row, or returns io.EOF.
+// beginRow opens the next row group if the current one is exhausted. It returns io.EOF if no rows remain.
 func (r *Reader) beginRow() error {
 	for r.left <= 0 && r.err == nil {
 		if r.group == len(r.file.RowGroups()) {
@@ -282,15 +287,15 @@ func (r *Reader) nextGroup() error {
 	return nil
 }
 
-// skip passes over a null or an empty list, which has one value in each leaf.
+// skip consumes a null or an empty list. Parquet stores either as one value in each primitive column below the node.
 func (n *node) skip() {
 	for _, l := range n.leaves {
 		l.take()
 	}
 }
 
-// appendField appends a field as JSON. Definition levels tell what is null or empty, and repetition
-// levels where a list continues.
+// appendField appends the next value of a schema field as JSON. Parquet's definition levels show which values are null
+// or empty, and its repetition levels show where a list continues.
 func (r *Reader) appendField(dst []byte, n *node) []byte {
 	first := n.leaves[0]
 	absent := first.peek().DefinitionLevel() < n.MaxDefinitionLevel()
@@ -313,7 +318,7 @@ func (r *Reader) appendField(dst []byte, n *node) []byte {
 	return append(dst, ']')
 }
 
-// appendValue appends one value of a field that is not null.
+// appendValue appends one non-null value of a schema field as JSON.
 func (r *Reader) appendValue(dst []byte, n *node) []byte {
 	switch {
 	case n.Leaf():

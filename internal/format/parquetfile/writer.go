@@ -13,28 +13,29 @@ import (
 	"github.com/parquet-go/parquet-go"
 )
 
-// Type is the type of a column that is written.
+// Type is the type of a column in a file that a Writer produces.
 type Type int
 
-// A column takes the first type, from the one that it is given, that holds all its fields.
+// These are the column types, from the narrowest to the widest. A column starts with its declared type, and is widened
+// until the type can represent all of its values.
 const (
 	Integer Type = iota
-	Number       // a float64, if it keeps the digits: 007 is text
-	Float        // any float64
+	Number       // Number is a float64 that reproduces the field's digits exactly. A field such as 007 therefore needs Text.
+	Float        // Float is a float64 for any field that parses as a number.
 	Text
 )
 
-// Column describes a column that is written.
+// Column describes one column of a file that a Writer produces.
 type Column struct {
 	Name string
 	Type Type
 }
 
-// groupRows is the number of rows of a row group.
+// groupRows is the maximum number of rows that the writer puts in one row group.
 const groupRows = 1 << 17
 
-// Writer writes rows of fields; an empty field is null. The types are known only after the last
-// row, so rows wait in a temporary file until Close.
+// Writer writes rows of text fields to a Parquet file, storing an empty field as null. The column types are known only
+// after the last row, so the rows are spooled to a temporary file until Close.
 type Writer struct {
 	out     io.Writer
 	columns []Column
@@ -43,7 +44,7 @@ type Writer struct {
 	encoder *gob.Encoder
 }
 
-// NewWriter returns a writer that must be closed. A name that occurs twice gets a number.
+// NewWriter returns a Writer, which the caller must close. Duplicate column names get a numeric suffix.
 func NewWriter(out io.Writer, columns []Column) (*Writer, error) {
 	spool, err := os.CreateTemp("", "lockstep-*.rows")
 	if err != nil {
@@ -61,7 +62,7 @@ func NewWriter(out io.Writer, columns []Column) (*Writer, error) {
 	return w, nil
 }
 
-// Write adds a row with a field for each column.
+// Write adds a row, which must have one field for each column.
 func (w *Writer) Write(fields []string) error {
 	for i, field := range fields {
 		w.columns[i].Type = w.columns[i].Type.widen(field)
@@ -69,7 +70,7 @@ func (w *Writer) Write(fields []string) error {
 	return w.encoder.Encode(fields)
 }
 
-// TypeOf returns the first type that holds all fields.
+// TypeOf returns the narrowest column type that can represent all of the fields.
 func TypeOf(fields []string) (t Type) {
 	for _, field := range fields {
 		t = t.widen(field)
@@ -104,7 +105,7 @@ func (t Type) holds(field string) bool {
 	return true
 }
 
-// value returns a field that the type holds.
+// value converts a field to a Parquet value. The type must be able to represent the field.
 func (t Type) value(field string) parquet.Value {
 	switch t {
 	case Integer:
@@ -117,7 +118,7 @@ func (t Type) value(field string) parquet.Value {
 	return parquet.ByteArrayValue([]byte(strings.ToValidUTF8(field, "\uFFFD")))
 }
 
-// orderedGroup keeps the order of its fields, which parquet.Group sorts by name.
+// orderedGroup is a parquet.Group that keeps its fields in the given order, instead of sorting them by name.
 type orderedGroup struct {
 	parquet.Group
 	fields []parquet.Field
@@ -141,7 +142,7 @@ func (w *Writer) schema() *parquet.Schema {
 	return parquet.NewSchema("schema", root)
 }
 
-// Close writes the file.
+// Close writes the Parquet file from the spooled rows, and removes the temporary file.
 func (w *Writer) Close() (err error) {
 	defer func() { err = errors.Join(err, w.spool.Close(), os.Remove(w.spool.Name())) }()
 	if err := w.buffer.Flush(); err != nil {
