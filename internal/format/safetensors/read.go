@@ -10,24 +10,24 @@ import (
 	"slices"
 )
 
-// maxHeader is the longest header that is read, as in the reference reader.
+// maxHeader is the maximum size of a header in bytes. The reference implementation has the same limit.
 const maxHeader = 100_000_000
 
-// Read reads a whole file, and returns the tensors in the order of their data.
-// All floating-point types arrive as float32; of a type that has no slice in Tensor, only
-// the name, shape and type do. It reads r to its end and returns an error that
-// wraps ErrFormat if the bytes are not exactly one file: a part missing, bytes
-// left over, overlaps, gaps, names given twice, sizes that do not agree. Errors
-// of r are returned wrapped.
+// Read reads a whole file, and returns its tensors in file order along with its metadata. All floating-point types are
+// converted to float32. If Tensor has no slice for a tensor's type, only the name, shape and type are returned.
+//
+// Read consumes the reader to its end. It returns an error that wraps ErrFormat unless the input is exactly one valid
+// file. That excludes truncation, trailing bytes, overlaps, gaps, duplicate names and inconsistent sizes. Errors from
+// the reader are returned wrapped.
 func Read(r io.Reader) ([]Tensor, map[string]string, error) { return ReadSized(r, 0) }
 
-// ReadSized is Read for a reader that is known to hold at least size bytes. Tensors within them
-// get their memory at once, so that reading takes no more than the tensors do.
+// ReadSized is like Read, for a reader that is known to hold at least size bytes. Tensors within that size are
+// allocated at once instead of grown, so reading needs no more memory than the tensors themselves.
 func ReadSized(r io.Reader, size int64) ([]Tensor, map[string]string, error) {
 	return read(r, size, false)
 }
 
-// ReadBF16 is ReadSized, except that bfloat16 tensors arrive in Tensor.BF16 and are not widened.
+// ReadBF16 is like ReadSized, but returns bfloat16 tensors in Tensor.BF16 instead of converting them to float32.
 func ReadBF16(r io.Reader, size int64) ([]Tensor, map[string]string, error) {
 	return read(r, size, true)
 }
@@ -36,8 +36,8 @@ func read(r io.Reader, size int64, keepBF16 bool) ([]Tensor, map[string]string, 
 	return readEach(r, nil, func(in info) (Tensor, error) { return in.read(r, in.end <= size, keepBF16) })
 }
 
-// ReadOutline is ReadBF16, but keeps only the elements of the named tensors. The slice of every other
-// tensor is empty, and not nil.
+// ReadOutline is like ReadBF16, but loads the data of only the tensors that are named in keep. Every other tensor gets
+// an empty, non-nil slice, which indicates its type.
 func ReadOutline(r io.Reader, keep ...string) ([]Tensor, map[string]string, error) {
 	return readEach(r, nil, func(in info) (Tensor, error) {
 		if slices.Contains(keep, in.name) {
@@ -47,7 +47,8 @@ func ReadOutline(r io.Reader, keep ...string) ([]Tensor, map[string]string, erro
 	})
 }
 
-// ReadShapes is ReadOutline for a file of a known size. It reads only the header.
+// ReadShapes returns the names, shapes and types of the tensors without their data, as ReadOutline does. It is given
+// the file's size, so it needs to read only the header.
 func ReadShapes(r io.Reader, size int64) ([]Tensor, map[string]string, error) {
 	rest := &io.LimitedReader{R: r, N: size}
 	return readEach(rest, nil, func(in info) (Tensor, error) {
@@ -58,9 +59,11 @@ func ReadShapes(r io.Reader, size int64) ([]Tensor, map[string]string, error) {
 	})
 }
 
-// ReadInto is Read into memory of the caller. It calls buffers with the metadata before it reads any
-// element, and returns its error unchanged. A float32 tensor is read into the buffer of the same name
-// and shape, if there is one. After a later error the buffers may be partly overwritten.
+// ReadInto is like Read, but reuses the caller's memory. Before it reads any tensor data, it passes the metadata to the
+// callback, which returns the buffers to reuse. An error from the callback is returned unchanged.
+//
+// A float32 tensor is read into the buffer with the same name and shape, if there is one. If reading fails later, the
+// buffers may be partly overwritten.
 func ReadInto(r io.Reader, buffers func(metadata map[string]string) ([]Tensor, error)) ([]Tensor, map[string]string, error) {
 	byName := map[string]Tensor{}
 	return readEach(r, func(metadata map[string]string) error {
@@ -77,7 +80,8 @@ func ReadInto(r io.Reader, buffers func(metadata map[string]string) ([]Tensor, e
 	})
 }
 
-// readEach reads the header, calls begin unless it is nil, and has next read each tensor.
+// readEach reads a file with the help of two callbacks. It reads the header, passes the metadata to begin (which may be
+// nil), and then calls next to read each tensor. Finally it checks that no bytes are left.
 func readEach(r io.Reader, begin func(metadata map[string]string) error, next func(info) (Tensor, error)) ([]Tensor, map[string]string, error) {
 	infos, metadata, err := readHeader(r)
 	if err == nil && begin != nil {
@@ -101,8 +105,8 @@ func readEach(r io.Reader, begin func(metadata map[string]string) error, next fu
 	return tensors, metadata, nil
 }
 
-// ReadHead reads the beginning of a file: the names of its tensors and its metadata. Errors
-// are those of Read.
+// ReadHead reads only a file's header, and returns the tensor names and the metadata. It reports errors in the same way
+// as Read.
 func ReadHead(r io.Reader) (names []string, metadata map[string]string, err error) {
 	infos, metadata, err := readHeader(r)
 	for _, info := range infos {
@@ -111,7 +115,7 @@ func ReadHead(r io.Reader) (names []string, metadata map[string]string, err erro
 	return names, metadata, err
 }
 
-// info is one entry of the header.
+// info is the header's entry for one tensor.
 type info struct {
 	name       string
 	dtype      DType
@@ -128,7 +132,7 @@ func readHeader(r io.Reader) ([]info, map[string]string, error) {
 	if n < 2 || n > maxHeader {
 		return nil, nil, malformed("the header has %d bytes; expected 2 to %d", n, maxHeader)
 	}
-	// The buffer grows with what is there, not with what is claimed.
+	// Grow the buffer as data arrives, because a damaged file could declare a huge header.
 	text, err := io.ReadAll(io.LimitReader(r, int64(n)))
 	if err != nil {
 		return nil, nil, fmt.Errorf("reading safetensors: %w", err)
@@ -142,7 +146,7 @@ func readHeader(r io.Reader) ([]info, map[string]string, error) {
 	return parseHeader(text)
 }
 
-// parseHeader reads the JSON and checks that the data has no gaps or overlaps.
+// parseHeader parses the header's JSON, and checks that the tensors' byte ranges have no gaps or overlaps.
 func parseHeader(text []byte) ([]info, map[string]string, error) {
 	entries, err := object(text)
 	if err != nil {
@@ -186,14 +190,13 @@ func compare(a, b int64) int {
 	return 1
 }
 
-// member is one "key: value" of a JSON object.
+// member is one key-value pair of a JSON object.
 type member struct {
 	key   string
 	value json.RawMessage
 }
 
-// object splits a JSON object into its members, in order. Unlike a map it
-// finds keys that are given twice.
+// object splits a JSON object into its members, in order. Unlike decoding into a map, it detects duplicate keys.
 func object(text []byte) ([]member, error) {
 	d := json.NewDecoder(bytes.NewReader(text))
 	if t, err := d.Token(); err != nil || t != json.Delim('{') {
@@ -277,7 +280,7 @@ func parseInfo(name string, value json.RawMessage) (info, error) {
 	return in, in.check()
 }
 
-// check compares type, shape and offsets with each other.
+// check verifies that a tensor's byte range matches its type and shape.
 func (in info) check() error {
 	n, err := elements(in.shape)
 	if err != nil {

@@ -8,14 +8,16 @@ import (
 	"slices"
 )
 
-// ErrNoMatrix means that a file has no matrix of floating-point numbers with a name. Try another file.
+// ErrNoMatrix means that a file has no floating-point matrix with the requested name. The caller should try another
+// file.
 var ErrNoMatrix = errors.New("the file has no such matrix")
 
-// maxRow bounds the elements of a row, which a damaged header could make huge.
+// maxRow is the maximum number of elements in a row. It keeps a damaged header from causing a huge allocation.
 const maxRow = 1 << 24
 
-// ReadRows calls each with the rows of a matrix in turn, until it returns false. It holds one row in
-// memory, which is valid during the call. Other errors than ErrNoMatrix are those of Read.
+// ReadRows passes the rows of the named matrix to a callback, until the callback returns false. Only one row is in
+// memory at a time, and it is valid only during the callback. ReadRows returns ErrNoMatrix if there is no such matrix,
+// and reports other errors in the same way as Read.
 func ReadRows(r io.Reader, name string, each func(row []float32) bool) error {
 	infos, _, err := readHeader(r)
 	if err != nil {

@@ -1,27 +1,25 @@
-// Package safetensors reads and writes the safetensors format, the file form of
-// weights that PyTorch, JAX and others share.
+// Package safetensors reads and writes the safetensors format, which PyTorch, JAX and others use to store weights.
 //
 // # The format
 //
 //	8 bytes   n, the length of the header, little-endian
-//	n bytes   the header, JSON, padded with blanks to a multiple of 8
+//	n bytes   the header, JSON, padded with spaces to a multiple of 8
 //	the rest  the tensors' data, little-endian, row-major, without gaps
 //
-// The header maps each name to {"dtype", "shape", "data_offsets": [begin, end)},
-// counted from the end of the header; the key __metadata__ maps words to words.
+// The header maps each tensor name to {"dtype", "shape", "data_offsets": [begin, end)}, where the offsets count from
+// the end of the header. The special key __metadata__ holds a map of strings to strings.
 //
-// # Bytes
+// # Determinism
 //
-// The bytes that Write produces follow from its arguments alone: metadata stands
-// first and sorted, tensors follow in the order given, those with wider elements
-// first so that each is aligned. Equal weights therefore have equal files.
+// The output of Write depends only on its arguments, so equal weights give identical files. The metadata comes first,
+// sorted by key. Tensors with wider elements come before narrower ones, which keeps every tensor aligned. Otherwise the
+// tensors keep the given order.
 //
 // # Cost
 //
-// Writing needs a buffer of 64 KiB beside the header. Reading needs the memory
-// of the tensors; a file that claims more than it has is found out before more
-// than twice its true size is allocated. ReadInto and ReadOutline need only a buffer.
-// ReadStreamed leaves matrices in their file, from which Write copies them.
+// Writing needs a 64 KiB buffer in addition to the header. Reading needs the memory of the tensors. If a file declares
+// more data than it has, that is detected before more than twice its true size has been allocated. ReadInto and
+// ReadOutline need only a buffer. ReadStreamed leaves matrices in their file, and Write can copy them from there.
 package safetensors
 
 import (
@@ -32,27 +30,29 @@ import (
 	"strings"
 )
 
-// Tensor is a named array. Exactly the slice of its type is set; all are nil if
-// the shape has a 0 and the type is F32, or if Other names a type without a slice.
+// Tensor is a named array. Only the slice that matches its element type is set. All slices may be nil for an F32 tensor
+// with no elements, and they are nil if Other is set.
 type Tensor struct {
 	Name  string
-	Shape []int // row-major; empty for a single number
+	Shape []int // Shape is in row-major order, and is empty for a scalar.
 
 	F32 []float32
 	I32 []int32
 	I64 []int64
 	U8  []byte
-	// BF16 holds bfloat16 numbers, the upper halves of float32. Only ReadBF16, ReadOutline and ReadStreamed set it.
+	// BF16 holds bfloat16 numbers, each of which is the upper 16 bits of a float32. Only ReadBF16, ReadOutline and
+	// ReadStreamed set it.
 	BF16 []uint16
-	// Stream, unless it is nil, has the elements. F32 or BF16 is then empty, and tells their type.
+	// Stream supplies the elements of a tensor that is not loaded into memory, and is nil otherwise. If it is set,
+	// either F32 or BF16 is an empty, non-nil slice that indicates the element type.
 	Stream Stream
 
-	// Other is the type of a tensor that was read without its elements, such as BOOL.
-	// It cannot be written.
+	// Other is the element type of a tensor whose data this package does not read, such as BOOL. Such a tensor cannot
+	// be written.
 	Other DType
 }
 
-// DType returns the type under which the tensor is written, or Other.
+// DType returns the tensor's element type.
 func (t Tensor) DType() DType {
 	switch {
 	case t.Other != "":
@@ -72,13 +72,13 @@ func (t Tensor) DType() DType {
 // length returns the number of elements.
 func (t Tensor) length() int {
 	if t.Stream != nil {
-		n, _ := elements(t.Shape) // the reader has checked the shape
+		n, _ := elements(t.Shape) // Ignore the error: the shape was validated when the file was read.
 		return int(n)
 	}
 	return len(t.F32) + len(t.I32) + len(t.I64) + len(t.U8) + len(t.BF16)
 }
 
-// Bytes returns the size of the elements in a file.
+// Bytes returns the size of the tensor's data in a file, in bytes.
 func (t Tensor) Bytes() int64 { return int64(t.length()) * int64(t.DType().size()) }
 
 // check returns an error if the tensor cannot be written.
@@ -123,23 +123,23 @@ func elements(shape []int) (int64, error) {
 	return n, nil
 }
 
-// ErrFormat means that the bytes are not a safetensors file, or not a whole one.
-// The caller must not use anything of it.
+// ErrFormat means that the input is not a valid, complete safetensors file. The caller must discard everything that it
+// has read from the file.
 var ErrFormat = errors.New("not a valid safetensors file")
 
 func malformed(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrFormat, fmt.Sprintf(format, args...))
 }
 
-// arranged returns the tensors in the order of the file: wider elements first,
-// otherwise as given.
+// arranged returns the tensors in the order in which they are written. Tensors with wider elements come first, and ties
+// keep their given order.
 func arranged(tensors []Tensor) []Tensor {
 	sorted := slices.Clone(tensors)
 	slices.SortStableFunc(sorted, func(a, b Tensor) int { return b.DType().size() - a.DType().size() })
 	return sorted
 }
 
-// duplicate returns a name that two tensors have, or "".
+// duplicate returns a name that is used by more than one tensor, or "" if all names are unique.
 func duplicate(tensors []Tensor) string {
 	names := make([]string, len(tensors))
 	for i, t := range tensors {

@@ -10,29 +10,34 @@ import (
 
 // Stream reads the elements of a tensor that are not in memory. Several goroutines may use it at once.
 type Stream interface {
-	// Pieces calls each with n elements at a time, and then with the rest. They are in the slice of the
-	// tensor's type, and valid during the call. After an error, no piece must be used.
+	// Pieces passes the tensor's elements to the callback in chunks of n, the last of which may be shorter. The
+	// callback gets either a float32 or a bfloat16 slice, according to the tensor's type, and the slice is valid only
+	// during the call. If Pieces returns an error, the caller must discard all chunks.
 	Pieces(n int, each func(f32 []float32, bf16 []uint16) error) error
 	// Checksum returns the CRC-32C of the tensor in its file.
 	Checksum() uint32
 }
 
-// ErrChanged means that a file was overwritten while a Stream of it was in use. Restore the file.
+// ErrChanged means that a file was overwritten while tensors were still being streamed from it. The user must restore
+// the file.
 var ErrChanged = errors.New("the file has changed since it was opened; restore it, and continue from the last checkpoint or open the model again")
 
-// File is a file that tensors can stay in.
+// File is an open file from which tensors can be streamed on demand.
 type File interface {
 	io.ReaderAt
 	io.Closer
 	Name() string
 }
 
-// ReadStreamed is ReadBF16, except that matrices of floating-point numbers stay in the file, and have a
-// Stream. r reads f from its beginning. f must stay open while the streams are in use; each is an io.Closer of f.
+// ReadStreamed is like ReadBF16, but does not load floating-point matrices. Instead, each gets a Stream that reads it
+// from the file on demand. The reader r must read the same file from its start. The file must stay open while the
+// streams are in use. Each stream is also an io.Closer that closes the file.
 func ReadStreamed(r io.Reader, f File) ([]Tensor, map[string]string, error) {
 	header, start := &io.LimitedReader{R: r, N: 8 + maxHeader}, int64(0)
 	return readEach(header, func(map[string]string) error {
-		start, header.N = 8+maxHeader-header.N, 1 // what remains to be read through it is the end of the file
+		// Record where the data starts. Allow one more byte through the limited reader, for the final check that the
+		// file has ended.
+		start, header.N = 8+maxHeader-header.N, 1
 		return nil
 	}, func(in info) (Tensor, error) {
 		t := in.empty(0, true)
@@ -46,7 +51,7 @@ func ReadStreamed(r io.Reader, f File) ([]Tensor, map[string]string, error) {
 	})
 }
 
-// section is a tensor in a file whose data begin at start.
+// section is a Stream that reads one tensor from a file. The field start is the file offset at which the header ends.
 type section struct {
 	info
 	file  File
@@ -77,7 +82,7 @@ func (s *section) Pieces(n int, each func([]float32, []uint16) error) error {
 	return nil
 }
 
-// Load returns the tensor with its elements in memory.
+// Load reads a streamed tensor into memory. It returns any other tensor unchanged.
 func (t Tensor) Load() (Tensor, error) {
 	if t.Stream == nil {
 		return t, nil
@@ -95,8 +100,8 @@ func (t Tensor) Load() (Tensor, error) {
 	return loaded, err
 }
 
-// Map returns the float32 tensor with the elements f(t), which must be as many. If t has a Stream, so has
-// the result, which loads t and calls f whenever it is read.
+// Map returns a float32 tensor whose elements are computed by f, which must keep the number of elements. If the tensor
+// is streamed, the result is lazy too: every read of it loads the source tensor and calls f again.
 func (t Tensor) Map(f func(Tensor) []float32) Tensor {
 	if t.Stream == nil {
 		return Tensor{Name: t.Name, Shape: t.Shape, F32: f(t)}

@@ -12,11 +12,11 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 )
 
-// DType is the type of a tensor's elements as the format spells it.
+// DType is a tensor's element type, spelled as in a safetensors header.
 type DType string
 
-// The types whose elements are read. F64 is rounded to float32; the narrower floating-point
-// types are widened, which is exact. Only F32, BF16, I32, I64 and U8 are written.
+// These are the element types that the package can read. F64 is rounded to float32, and the narrower floating-point
+// types are converted to float32 exactly. Only F32, BF16, I32, I64 and U8 can be written.
 const (
 	F64    DType = "F64"
 	F32    DType = "F32"
@@ -29,7 +29,7 @@ const (
 	U8     DType = "U8"
 )
 
-// size returns the bytes of one element, 0 for a type whose elements are not read.
+// size returns the size of one element in bytes, or 0 for a type that the package cannot read.
 func (t DType) size() int {
 	switch t {
 	case F64, I64:
@@ -44,7 +44,8 @@ func (t DType) size() int {
 	return 0
 }
 
-// read reads the elements. Unless they are known to be present, memory is taken as data arrives.
+// read reads a tensor's data. If present is true, the input is known to contain all of the data, so memory is allocated
+// at once. Otherwise memory grows as the data arrives.
 func (in info) read(r io.Reader, present, keepBF16 bool) (Tensor, error) {
 	if in.dtype.size() == 0 {
 		return in.empty(0, keepBF16), in.skip(r)
@@ -56,7 +57,7 @@ func (in info) read(r io.Reader, present, keepBF16 bool) (Tensor, error) {
 	return in.fill(r, in.empty(n, keepBF16))
 }
 
-// empty returns the tensor without elements, but with room for n.
+// empty returns a tensor with this name, shape and type, whose slice is empty and has capacity n.
 func (in info) empty(n int, keepBF16 bool) Tensor {
 	t := Tensor{Name: in.name, Shape: in.shape}
 	switch {
@@ -76,11 +77,12 @@ func (in info) empty(n int, keepBF16 bool) Tensor {
 	return t
 }
 
-// largeTensor is the number of elements from which a tensor gets large pages. Generating a token
-// reads all weights once, which small pages slow down.
+// largeTensor is the number of elements from which a tensor is allocated in huge pages. Generating a token reads all
+// weights once, and that is slower with small pages.
 const largeTensor = 1 << 18
 
-// weights returns an empty slice with room for n elements.
+// weights returns an empty slice with capacity n. For a large slice, it requests huge pages that are interleaved across
+// NUMA nodes.
 func weights[T uint16 | float32](n int) []T {
 	s := make([]T, 0, n)
 	if n >= largeTensor {
@@ -90,7 +92,7 @@ func weights[T uint16 | float32](n int) []T {
 	return s
 }
 
-// fill appends the elements to t.
+// fill reads the tensor's data from r, and appends it to the slice in t.
 func (in info) fill(r io.Reader, t Tensor) (Tensor, error) {
 	what := fmt.Sprintf("tensor %q", in.name)
 	buf := make([]byte, min(in.end-in.begin, bufferBytes))
@@ -104,7 +106,7 @@ func (in info) fill(r io.Reader, t Tensor) (Tensor, error) {
 	return t, nil
 }
 
-// skip reads past the elements.
+// skip reads and discards the tensor's data.
 func (in info) skip(r io.Reader) error {
 	n, err := io.CopyN(io.Discard, r, in.end-in.begin)
 	if errors.Is(err, io.EOF) {
@@ -116,10 +118,10 @@ func (in info) skip(r io.Reader) error {
 	return nil
 }
 
-// growElements is the room that a tensor gets before any of its data was seen.
+// growElements is the maximum capacity that is allocated for a tensor before any of its data has been read.
 const growElements = 1 << 20
 
-// append converts whole elements.
+// append decodes raw data and appends it to the tensor's slice. The data must consist of whole elements.
 func (in info) append(t *Tensor, data []byte) {
 	le := binary.LittleEndian
 	switch in.dtype {
@@ -151,7 +153,7 @@ func (in info) append(t *Tensor, data []byte) {
 		for ; len(data) > 0; data = data[2:] {
 			t.F32 = append(t.F32, Half(le.Uint16(data)))
 		}
-	case F8E5M2: // the upper byte of a half precision number
+	case F8E5M2: // An F8_E5M2 value is the upper byte of a half-precision float.
 		for _, b := range data {
 			t.F32 = append(t.F32, Half(uint16(b)<<8))
 		}
@@ -169,7 +171,8 @@ func appendDecoded[T float32 | uint16](to []T, data []byte, size int) []T {
 	if littleEndian() {
 		copy(bytesOf(to[len(to)-n:]), data)
 	} else {
-		_, _ = binary.Decode(data, binary.LittleEndian, to[len(to)-n:]) // the sizes agree
+		// Ignore the error: the destination has exactly the size of the data.
+		_, _ = binary.Decode(data, binary.LittleEndian, to[len(to)-n:])
 	}
 	return to
 }
@@ -177,28 +180,30 @@ func appendDecoded[T float32 | uint16](to []T, data []byte, size int) []T {
 // littleEndian reports whether elements have the same bytes in memory as in a file.
 func littleEndian() bool { return binary.NativeEndian.Uint16([]byte{1, 0}) == 1 }
 
-// bytesOf returns the memory of elements.
+// bytesOf reinterprets a slice of numbers as bytes, without copying.
 func bytesOf[T float32 | int32 | int64 | uint16](elements []T) []byte {
 	return unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(elements))), len(elements)*int(unsafe.Sizeof(elements[0])))
 }
 
-// Half widens an IEEE 754 half precision number; the result is exact.
+// Half converts an IEEE 754 half-precision number to float32. The conversion is exact.
 func Half(h uint16) float32 {
 	sign, exponent, fraction := uint32(h>>15)<<31, uint32(h>>10&31), uint32(h&1023)
 	switch exponent {
-	case 0: // zero or subnormal: fraction * 2^-24
+	case 0: // The number is zero or subnormal, so its magnitude is fraction * 2^-24.
 		return math.Float32frombits(sign | math.Float32bits(float32(fraction)*0x1p-24))
-	case 31: // infinity or NaN
+	case 31: // The number is infinity or NaN.
 		return math.Float32frombits(sign | 0xff<<23 | fraction<<13)
 	}
 	return math.Float32frombits(sign | (exponent+112)<<23 | fraction<<13)
 }
 
-// quarter widens a number of 4 exponent and 3 fraction bits, which has no infinity.
+// quarter converts an 8-bit float in the E4M3 format to float32. That format has 4 exponent bits, 3 fraction bits and
+// no infinity.
 func quarter(b byte) float32 {
 	if b&0x7f == 0x7f {
 		return float32(math.NaN())
 	}
-	half := Half(uint16(b&0x80)<<8 | uint16(b&0x7f)<<7) // as if the bias were 15, not 7
+	// Decode the bits as a half-precision float. Its exponent bias is 15 instead of 7, which the factor 256 corrects.
+	half := Half(uint16(b&0x80)<<8 | uint16(b&0x7f)<<7)
 	return half * 256
 }

@@ -13,8 +13,8 @@ import (
 
 const metadataKey = "__metadata__"
 
-// Write writes a whole file. It returns an error if the tensors are not
-// consistent, before anything is written, or if w does.
+// Write writes a complete safetensors file. It validates the tensors before it writes anything, and returns an error if
+// they are inconsistent or if writing fails.
 func Write(w io.Writer, tensors []Tensor, metadata map[string]string) error {
 	header, sorted, err := Header(tensors, metadata)
 	if err != nil {
@@ -31,8 +31,8 @@ func Write(w io.Writer, tensors []Tensor, metadata map[string]string) error {
 	return nil
 }
 
-// Header returns the bytes that precede the data, and the tensors in the order
-// in which WriteData must follow for each.
+// Header validates the tensors and returns the file's header. It also returns the tensors in file order. To complete
+// the file, call WriteData for each of them in that order.
 func Header(tensors []Tensor, metadata map[string]string) ([]byte, []Tensor, error) {
 	for _, t := range tensors {
 		if err := t.check(); err != nil {
@@ -99,16 +99,16 @@ func writeMetadata(b *bytes.Buffer, metadata map[string]string) {
 	b.WriteByte('}')
 }
 
-// writeString writes s as JSON; what is not UTF-8 becomes U+FFFD.
+// writeString writes a JSON string. Invalid UTF-8 is replaced by U+FFFD.
 func writeString(b *bytes.Buffer, s string) {
 	e := json.NewEncoder(b)
 	e.SetEscapeHTML(false)
-	if e.Encode(s) == nil { // a string always encodes
-		b.Truncate(b.Len() - 1) // the newline that Encode adds
+	if e.Encode(s) == nil { // Encoding a string cannot fail.
+		b.Truncate(b.Len() - 1) // Remove the newline that Encode adds.
 	}
 }
 
-// WriteData writes the elements of t, little-endian.
+// WriteData writes a tensor's elements in little-endian byte order.
 func WriteData(w io.Writer, t Tensor) error {
 	if t.Stream != nil {
 		return t.Stream.Pieces(bufferBytes, func(f32 []float32, bf16 []uint16) error { return WriteData(w, Tensor{F32: f32, BF16: bf16}) })
@@ -143,5 +143,6 @@ func writeElements[T float32 | int32 | int64 | uint16](w io.Writer, elements []T
 	return nil
 }
 
-// bufferBytes is the number of bytes in one write. They stay in the cache for a writer that also hashes them.
+// bufferBytes is the number of bytes per read or write. It is small enough that the data stays in the cache for a
+// writer that also hashes it.
 const bufferBytes = 64 << 10
