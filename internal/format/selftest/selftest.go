@@ -1,10 +1,12 @@
-// Package selftest checks known answers of the libraries that records and model files depend on, and that this
-// module cannot pin: the toolchain supplies them, or a program that imports lockstep selects their versions.
-// The answers are those of release 0.8 with Go 1.26. They are a sample, which takes a few milliseconds.
+// Package selftest runs known-answer tests on libraries that affect training records and model files. This module
+// cannot pin those libraries, because they come with the Go toolchain, or because a program that imports lockstep
+// selects their versions. The expected answers come from release 0.8, built with Go 1.26. The tests are only a sample,
+// and take a few milliseconds.
 //
-// A build that fails may still train by itself, but prepares no records for other machines: as a leader it accepts no
-// job unless it listens only on loopback, and as a worker it encodes nothing for the leader. It may still store and
-// serve shards, because their readers verify the leader's checksums. The other entries of a data cache belong to one build.
+// A build that fails the self-test may still train on its own, but it must not prepare records for other machines. As
+// the leader of the coordinators, it accepts jobs only if it listens on loopback alone. As a worker, it encodes no
+// records for the leader. It may still store and serve shards, because their readers verify the leader's checksums. The
+// other entries of a data cache are never shared between builds.
 package selftest
 
 import (
@@ -23,7 +25,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
 )
 
-// images are copies from the test data of package imagefile.
+// images holds sample files that were copied from the test data of package imagefile.
 //
 //go:embed images
 var images embed.FS
@@ -31,7 +33,7 @@ var images embed.FS
 // check is a computation with a known answer.
 type check struct {
 	name  string
-	want  string // the beginning of the SHA-256 of what write writes. Never change it
+	want  string // want is the expected prefix of the SHA-256 of the check's output. Never change it.
 	write func(io.Writer)
 }
 
@@ -49,7 +51,7 @@ func checks() []check {
 	}
 }
 
-// Run returns an error that names the checks that this build fails, and the remedy.
+// Run runs all known-answer tests. If any fail, it returns an error that lists them and explains the remedy.
 func Run() error { return run(checks()) }
 
 func run(checks []check) error {
@@ -76,7 +78,8 @@ func (c check) answer() string {
 func pixels(names ...string) func(io.Writer) {
 	return func(w io.Writer) {
 		for _, name := range names {
-			file, _ := images.ReadFile("images/" + name) // any error changes the answer
+			// Ignore the error: a missing file changes the hash, so the check fails anyway.
+			file, _ := images.ReadFile("images/" + name)
 			if image, err := imagefile.Decode(file, imagefile.Rules{Background: 255}); err == nil {
 				fmt.Fprintf(w, "%x", image.RGB)
 			}
@@ -84,7 +87,8 @@ func pixels(names ...string) func(io.Writer) {
 	}
 }
 
-// writeUnicode writes what package unicode15 leaves to the libraries.
+// writeUnicode writes samples of the Unicode behavior that still depends on Go's libraries, although package unicode15
+// pins the rest.
 func writeUnicode(w io.Writer) {
 	for r := range rune(1 << 16) {
 		if unicode.IsSpace(r) || unicode.IsControl(r) {
@@ -102,7 +106,7 @@ func writeUnicode(w io.Writer) {
 
 // writeJSON writes values like those in the metadata of a model file.
 func writeJSON(w io.Writer) {
-	_ = json.NewEncoder(w).Encode(map[string]any{ // an error changes the answer
+	_ = json.NewEncoder(w).Encode(map[string]any{ // Ignore the error: a failure changes the hash, so the check fails anyway.
 		"numbers": []any{5e-05, 1e-7, 1e20, 1e21, 1.0 / 3, float32(0.1), int64(1) << 60},
 		"Text":    "<a&b>/\"\\\b\f\n\x01\x7f é\u2028\U0001f600",
 		"empty":   []any{[]int(nil), []int{}, map[string]int(nil)},
