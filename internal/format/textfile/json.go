@@ -10,7 +10,8 @@ import (
 )
 
 const (
-	// MaxJSON bounds the bytes of a JSON document, which is held in memory. JSON Lines and lists of objects have no bound.
+	// MaxJSON is the maximum size in bytes of a JSON document that has to be held in memory. JSON Lines and lists of
+	// objects are streamed, so their total size is not limited.
 	MaxJSON     = 1 << 30
 	maxJSONLine = 64 << 20
 )
@@ -18,47 +19,54 @@ const (
 // ErrJSON means that a document or a record is not valid JSON.
 var ErrJSON = errors.New("is not valid JSON")
 
-// JSONRows gives JSONRecords as the rows of a table. A record is an object, whose keys name the columns, or a list.
+// JSONRows presents the records of a JSON file as the rows of a table. A record is either a list of values, or an
+// object whose keys are the column names.
 type JSONRows struct {
-	// Null stands for null, and for a name that the object lacks.
+	// Null is the text that is returned for a JSON null, and for a key that a record lacks.
 	Null string
 
 	records *JSONRecords
-	names   []string        // of the columns; nil if records are lists
-	columns map[string]int  // their places
-	parents map[string]bool // the paths of the objects that hold columns; nil without Select
+	names   []string       // names holds the column names. It is nil if the records are lists.
+	columns map[string]int // columns maps each column name to its index.
+	// parents is the set of paths of the nested objects that contain columns. It is nil unless Select was called.
+	parents map[string]bool
 	schema  Schema
 	fields  []string
-	path    [maxPath]byte // a buffer
+	path    [maxPath]byte // path is scratch space for building the dotted path of a nested key.
 }
 
-// JSONOptions say where the records are in a document that is one object.
+// JSONOptions control how the records are located in a document whose top-level value is an object.
 type JSONOptions struct {
-	// List names the list to take, if there are several.
+	// List is the key of the list that holds the records, in case the object has several lists.
 	List string
-	// Columns are the paths of some columns that the records are expected to have.
+	// Columns are the dotted paths of columns that the records are expected to have. They need not include every
+	// column.
 	Columns []string
-	// Single makes the object one record if it has the Columns, whatever lists it has.
+	// Single treats the top-level object as one record if it has the expected Columns, even if it contains lists of
+	// records.
 	Single bool
-	// AnyColumn makes the object one record if it has one of the Columns, whatever lists it has.
+	// AnyColumn treats the top-level object as one record if it has at least one of the expected Columns, even if it
+	// contains lists of records.
 	AnyColumn bool
-	// Keyed allows an object of objects to be a table.
+	// Keyed allows an object of objects to be read as a table, with either the outer or the inner keys as row IDs.
 	Keyed bool
-	// Header allows a list "columns" to name the values in the rows of "data".
+	// Header allows pandas' "split" layout, in which a list "columns" holds the column names and a list "data" holds
+	// the rows.
 	Header bool
-	// Limited ends the reading with ErrTooWide as soon as the records have too many keys for any table.
+	// Limited makes reading fail with ErrTooWide as soon as the records have more distinct keys than a table may have
+	// columns.
 	Limited bool
 }
 
-// IsJSON reports whether a text that begins with head is JSON, and not a table that begins
-// with a bracket.
+// IsJSON reports whether a file that begins with the given bytes is JSON, as opposed to a table whose first character
+// happens to be a bracket.
 func IsJSON(head []byte) bool {
 	if head = bytes.TrimSpace(head); len(head) < 2 || head[0] != '{' && head[0] != '[' {
 		return false
 	}
 
 	head = StandardJSON(head)
-	if len(head) > bufferSize/2 { // it may be cut within NaN or Infinity
+	if len(head) > bufferSize/2 { // A long prefix may have been cut off in the middle of NaN or Infinity.
 		head = bytes.TrimRight(head, "NaInfity")
 	}
 
@@ -70,8 +78,8 @@ func IsJSON(head []byte) bool {
 	}
 }
 
-// NewJSONRows reads the records once for the names of their columns, and prepares to read them again row by row.
-// open returns the text from its beginning.
+// NewJSONRows reads all records once to collect the column names, and then rewinds so that Next can return the rows.
+// Each call of open must return a new reader at the start of the text.
 func NewJSONRows(open func() (io.Reader, error), o JSONOptions) (*JSONRows, error) {
 	records, err := NewJSONRecords(open, o)
 	if err != nil {
@@ -88,7 +96,8 @@ func NewJSONRows(open func() (io.Reader, error), o JSONOptions) (*JSONRows, erro
 	return s, records.rewind()
 }
 
-// learn finds the keys of all records. A line that is not valid is left to Next, so that the other rows can be read.
+// learn collects the keys of all records. It ignores a line with invalid JSON, which Next reports later, so that the
+// other rows can still be read.
 func (s *JSONRows) learn() error {
 	for {
 		record, err := s.records.Next()
@@ -112,7 +121,8 @@ func (s *JSONRows) learn() error {
 	}
 }
 
-// SetNames makes these keys of the records the columns. Their values stay as they are written.
+// SetNames chooses which top-level keys of the records become the columns. Nested values are returned exactly as they
+// are written.
 func (s *JSONRows) SetNames(names []string) {
 	s.names, s.columns = names, make(map[string]int, len(names))
 	for at, name := range names {
@@ -120,19 +130,19 @@ func (s *JSONRows) SetNames(names []string) {
 	}
 }
 
-// Schema describes the records.
+// Schema returns a description of the keys that occur in the records.
 func (s *JSONRows) Schema() *Schema { return &s.schema }
 
-// Names returns the names of the columns, nil if records are lists.
+// Names returns the column names, or nil if the records are lists.
 func (s *JSONRows) Names() []string { return s.names }
 
-// IDs calls [JSONRecords.IDs].
+// IDs returns the ID of each record, or nil if the document has no IDs of its own. See [JSONRecords.IDs].
 func (s *JSONRows) IDs() []string { return s.records.IDs() }
 
-// Lines reports whether each record is a line.
+// Lines reports whether the file is in the JSON Lines format.
 func (s *JSONRows) Lines() bool { return s.records.Lines() }
 
-// Line returns the line of the last row; 0 if records are not lines.
+// Line returns the line number of the row that was read last, or 0 if the file is not JSON Lines.
 func (s *JSONRows) Line() int {
 	if !s.Lines() {
 		return 0
@@ -140,11 +150,10 @@ func (s *JSONRows) Line() int {
 	return s.records.Line()
 }
 
-// Format returns how a list writes its fields, for messages.
+// Format returns a comma-separated format, so that messages can quote a row in the style of a JSON list.
 func (s *JSONRows) Format() Format { return Format{Separator: ','} }
 
-// Next returns the fields of the next row; the slice is used again. It returns io.EOF after
-// the last row.
+// Next returns the fields of the next row, or io.EOF after the last row. The next call reuses the returned slice.
 func (s *JSONRows) Next() ([]string, error) {
 	record, err := s.records.Next()
 	if err != nil {
@@ -171,7 +180,7 @@ func (s *JSONRows) Next() ([]string, error) {
 	return s.fields, nil
 }
 
-// wrongKind says why a record is not a row.
+// wrongKind returns an error that explains why a record cannot be a row of this table.
 func (s *JSONRows) wrongKind(record json.RawMessage) error {
 	switch {
 	case !json.Valid(record):
@@ -182,7 +191,8 @@ func (s *JSONRows) wrongKind(record json.RawMessage) error {
 	return fmt.Errorf("%w of a table: it is not an object, but other records are", ErrJSON)
 }
 
-// text returns a value as a field: strings without quotes, anything else as it is written.
+// text converts a JSON value to a table field. A string loses its quotes, null becomes the text in Null, and any other
+// value is returned as written.
 func (s *JSONRows) text(value json.RawMessage) string {
 	switch {
 	case len(value) == 0 || string(value) == "null":

@@ -7,8 +7,9 @@ import (
 	"unicode/utf8"
 )
 
-// Canonical gives a field that is a JSON object, or a list of objects, one spelling for all formats: keys are sorted,
-// null members are left out, 1.0 is 1, and the entries of a Parquet map are an object. Other fields stay as they are.
+// Canonical normalizes a field that holds a JSON object or a list of objects, so that its text is the same in every
+// file format. It sorts keys, omits null members, writes 1.0 as 1, and converts the entries of a Parquet map to an
+// object. It returns other fields unchanged.
 func Canonical(field string) string {
 	if field == "" || field[0] != '{' && field[0] != '[' {
 		return field
@@ -27,7 +28,8 @@ func Canonical(field string) string {
 func canonical(value any) any {
 	switch v := value.(type) {
 	case json.Number:
-		if x, err := v.Float64(); err == nil && strings.ContainsAny(string(v), ".eE") { // long integers keep their digits
+		// Leave integers as text, so that long ones keep all their digits.
+		if x, err := v.Float64(); err == nil && strings.ContainsAny(string(v), ".eE") {
 			return x
 		}
 	case []any:
@@ -39,7 +41,7 @@ func canonical(value any) any {
 		}
 	case map[string]any:
 		if maps.DeleteFunc(v, func(_ string, member any) bool { return member == nil }); len(v) == 0 {
-			return []any{} // as Parquet's empty map
+			return []any{} // An empty Parquet map is read as [], so an empty object must give the same text.
 		}
 		for key := range v {
 			v[key] = canonical(v[key])
@@ -48,7 +50,8 @@ func canonical(value any) any {
 	return value
 }
 
-// objectOfEntries returns the object for a list such as [{"key": "a", "value": 1}] without repeated keys, or else nil.
+// objectOfEntries converts a list of map entries, such as [{"key": "a", "value": 1}], to an object. It returns nil if
+// the list has another form or repeats a key.
 func objectOfEntries(list []any) map[string]any {
 	object := map[string]any{}
 	for i, item := range list {

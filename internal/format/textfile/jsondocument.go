@@ -11,19 +11,19 @@ import (
 	"unicode/utf8"
 )
 
-// document has the records of a text that is held in memory.
+// document provides the records of a JSON text that is held in memory.
 type document struct {
-	layout string // as in Schema
+	layout string // layout is the document's value for Schema.Layout.
 	count  int
-	ids    []string           // of the records, or nil
-	record func(i int) []byte // the result is valid until the next call
+	ids    []string           // ids holds the ID of each record, or is nil if the records have none.
+	record func(i int) []byte // record returns the JSON of record i, which is valid until the next call.
 }
 
 func listed(records ...json.RawMessage) document {
 	return document{count: len(records), record: func(i int) []byte { return records[i] }}
 }
 
-// parseDocument finds the records of a text.
+// parseDocument locates the records in a complete JSON document.
 func parseDocument(text []byte, o JSONOptions) (document, error) {
 	if err := checkDocument(text, 1); err != nil {
 		return document{}, err
@@ -44,13 +44,14 @@ func parseDocument(text []byte, o JSONOptions) (document, error) {
 	if json.Unmarshal(text, &list) != nil {
 		return document{}, fmt.Errorf("%w of a table: it is one value; expected a list of records", ErrJSON)
 	}
-	if len(list) > 0 && !isRecord(list[0]) { // one record, of values
+	if len(list) > 0 && !isRecord(list[0]) { // A list of scalar values is a single record.
 		return listed(text), nil
 	}
 	return listed(list...), nil
 }
 
-// checkDocument names the first line that is not valid. The text begins in line first of its file.
+// checkDocument returns an error with a line number if the text is not valid UTF-8 or not valid JSON. first is the line
+// number at which the text begins in its file.
 func checkDocument(text []byte, first int) error {
 	line := first - 1
 	for l := range bytes.Lines(text) {
@@ -70,7 +71,8 @@ func checkDocument(text []byte, first int) error {
 	return fmt.Errorf("%w: line %d: %w", ErrJSON, line, err)
 }
 
-// recordsOfObject returns a list of records in an object, or the object itself.
+// recordsOfObject returns the records from a list inside the top-level object. If there is no such list, or the options
+// say so, the object itself is the only record.
 func recordsOfObject(object []byte, o JSONOptions) (document, error) {
 	lists := map[string][]json.RawMessage{}
 	for name, value := range members(object) {
@@ -78,7 +80,7 @@ func recordsOfObject(object []byte, o JSONOptions) (document, error) {
 		if value[0] == '[' && json.Unmarshal(value, &list) == nil && len(list) > 0 && isRecord(list[0]) {
 			lists[string(name)] = list
 		} else {
-			delete(lists, string(name)) // the last value of a key counts
+			delete(lists, string(name)) // If a key is repeated, only its last value counts.
 		}
 	}
 	names := slices.Sorted(maps.Keys(lists))
@@ -100,12 +102,13 @@ func recordsOfObject(object []byte, o JSONOptions) (document, error) {
 	return listed(list...), nil
 }
 
-// hasAnyColumn reports whether AnyColumn applies to an object.
+// hasAnyColumn reports whether the AnyColumn option is set and the object has at least one expected column.
 func (o JSONOptions) hasAnyColumn(object []byte) bool {
 	return o.AnyColumn && countColumns(keysOf(object), o.Columns) > 0
 }
 
-// isOneRecord reports whether an object fits the columns better than the records of its list, which may be nil.
+// isOneRecord reports whether the top-level object matches the expected columns better than the records in its nested
+// list do. The list may be nil.
 func isOneRecord(object []byte, list []json.RawMessage, columns []string) bool {
 	if hasColumns(object, columns) {
 		return true
@@ -129,7 +132,8 @@ func isRecord(value json.RawMessage) bool {
 	return len(value) > 0 && (value[0] == '{' || value[0] == '[')
 }
 
-// hasColumns reports whether there are columns, and an object has the exact key for each.
+// hasColumns reports whether the object has an exactly spelled key for every expected column. It returns false if no
+// columns are expected.
 func hasColumns(object []byte, columns []string) bool {
 	values := map[string][]byte{}
 	for name, value := range members(object) {
@@ -148,7 +152,8 @@ func hasColumns(object []byte, columns []string) bool {
 	return len(columns) > 0
 }
 
-// keysOf returns the distinct keys of the values that are objects, in the order of their first use.
+// keysOf returns the distinct keys of the given JSON objects, in order of first appearance. It skips values that are
+// not objects.
 func keysOf(values ...json.RawMessage) (keys []string) {
 	seen := map[string]bool{}
 	for _, value := range values {
@@ -166,7 +171,8 @@ func keysOf(values ...json.RawMessage) (keys []string) {
 	return keys
 }
 
-// countColumns returns how many columns are among the keys, or may be their members.
+// countColumns returns how many of the expected columns match one of the keys, ignoring case, spaces and underscores. A
+// nested column such as a.b also matches the key a.
 func countColumns(keys, columns []string) (n int) {
 	folded := make(map[string]bool, len(keys))
 	for _, key := range keys {

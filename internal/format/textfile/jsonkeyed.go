@@ -7,21 +7,23 @@ import (
 	"strconv"
 )
 
-// The layouts of an object of objects.
+// These are the ways in which a JSON object of objects can be interpreted.
 const (
 	oneRecord = "record"    // {"customer": {"age": 30}, "order": {"total": 5}}
 	byID      = "by id"     // {"u1": {"age": 30}, "u2": {"age": 41}}
-	byColumn  = "by column" // {"age": {"0": 30, "1": 41}}, the default of pandas
+	byColumn  = "by column" // {"age": {"0": 30, "1": 41}}, which pandas writes by default
 )
 
 const (
-	// maxFieldNames is the number of keys beyond which any words may be ids.
+	// maxFieldNames is the number of keys above which an object's keys may be row IDs, even if they look like field
+	// names.
 	maxFieldNames = 20
-	// maxColumnName bounds the bytes of a name in a frame, because every record repeats it.
+	// maxColumnName is the maximum length of a column name in a pandas-style document, in bytes. The limit is needed
+	// because the name is copied into every record.
 	maxColumnName = 4096
 )
 
-// hasOnlyObjects reports whether an object has members, and all are objects.
+// hasOnlyObjects reports whether a JSON object has at least one member, and all of its members are objects.
 func hasOnlyObjects(object []byte) (found bool) {
 	for _, value := range members(object) {
 		if !isObject(value) {
@@ -32,14 +34,14 @@ func hasOnlyObjects(object []byte) (found bool) {
 	return found
 }
 
-// keyed is an object of objects.
+// keyed is a parsed JSON object whose values are all objects.
 type keyed struct {
 	outer   []string
-	objects []json.RawMessage // one for each outer key
-	inner   []string          // their distinct keys
+	objects []json.RawMessage // objects holds the value of each outer key.
+	inner   []string          // inner lists the distinct keys of the inner objects.
 }
 
-// keyedRecords returns the records of an object of objects. Their ids are not columns.
+// keyedRecords returns the records of a JSON object of objects. The keys that serve as row IDs do not become a column.
 func keyedRecords(object []byte, columns []string) document {
 	var k keyed
 	for name, value := range members(object) {
@@ -62,7 +64,8 @@ func keyedRecords(object []byte, columns []string) document {
 	return d
 }
 
-// layout decides which keys are ids: not those that name the columns, or else those that look more like ids.
+// layout decides whether the outer keys, the inner keys or neither are row IDs. Keys that match the expected columns
+// are not IDs. If that does not decide it, the keys that look more like IDs are chosen.
 func (k *keyed) layout(columns []string) string {
 	if len(k.inner) == 0 || k.hasMember(columns) {
 		return oneRecord
@@ -80,7 +83,8 @@ func (k *keyed) layout(columns []string) string {
 	return oneRecord
 }
 
-// idScore is 2 if all keys begin with a digit, 1 if they are many, and otherwise 0.
+// idScore rates how much a set of keys looks like row IDs. It returns 2 if all keys begin with a digit, 1 if there are
+// many keys, and 0 otherwise.
 func idScore(keys []string) int {
 	isWord := func(key string) bool { return key == "" || key[0] < '0' || key[0] > '9' }
 	switch {
@@ -92,7 +96,8 @@ func idScore(keys []string) int {
 	return 0
 }
 
-// hasMember reports whether the path of some column leads through an outer and an inner key.
+// hasMember reports whether some expected column has a path of the form outer.inner in this object. That shows that the
+// object is a single nested record.
 func (k *keyed) hasMember(columns []string) bool {
 	below := map[string][]string{}
 	for _, path := range columns {
@@ -110,8 +115,9 @@ func (k *keyed) hasMember(columns []string) bool {
 	return false
 }
 
-// isFrame reports whether all objects have the same keys in the same order, as the columns of a DataFrame do.
-// A single object may as well be a map in one record, so it must have the default index: 0, 1, 2, …
+// isFrame reports whether all inner objects have the same keys in the same order, as the columns of a pandas DataFrame
+// do. A single inner object could just as well be a map within one record, so it counts only if its keys are the
+// default index 0, 1, 2, ….
 func (k *keyed) isFrame() bool {
 	for i, object := range k.objects {
 		n := 0
@@ -128,10 +134,10 @@ func (k *keyed) isFrame() bool {
 	return true
 }
 
-// transposed returns a record for each inner key of a frame.
+// transposed converts a column-oriented DataFrame to records, with one record for each inner key.
 func (k *keyed) transposed() document {
 	rows := len(k.inner)
-	cells := make([][]byte, 0, len(k.outer)*rows) // (columns, rows)
+	cells := make([][]byte, 0, len(k.outer)*rows) // The cells are stored column by column.
 	for _, object := range k.objects {
 		for _, value := range members(object) {
 			cells = append(cells, value)
@@ -140,7 +146,7 @@ func (k *keyed) transposed() document {
 	return framed(k.outer, rows, func(row, column int) []byte { return cells[column*rows+row] })
 }
 
-// framed returns an object for each row of a table.
+// framed returns a document that presents each row of a table as a JSON object, with the column names as keys.
 func framed(columns []string, rows int, cell func(row, column int) []byte) document {
 	names := make([][]byte, len(columns))
 	for i, name := range columns {

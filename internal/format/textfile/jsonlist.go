@@ -7,13 +7,13 @@ import (
 	"strings"
 )
 
-// jsonList gives the values of a list, or values that follow each other, with one in memory at a time. It checks the
-// syntax between them, and allows a comma after the last value of a list.
+// jsonList streams the elements of a JSON list, or a sequence of concatenated JSON values, holding one value in memory
+// at a time. It checks only the syntax between the values, and allows a trailing comma in a list.
 type jsonList struct {
 	r        *bufio.Reader
-	line     int  // of the next byte
-	start    int  // the line in which the last value begins, or 0 before the first
-	brackets bool // the list has begun, and has not ended
+	line     int  // line is the line number of the next byte.
+	start    int  // start is the line on which the most recent value began, or 0 before the first value.
+	brackets bool // brackets is true while the reader is inside the top-level list.
 	value    []byte
 }
 
@@ -21,12 +21,13 @@ func newJSONList(r io.Reader) *jsonList {
 	return &jsonList{r: bufio.NewReaderSize(r, bufferSize), line: 1}
 }
 
-// isJSONList reports whether a text is a list that begins with an object, or an object that another one follows.
+// isJSONList reports whether the text can be streamed by jsonList: it is either a list whose first element is an
+// object, or two or more concatenated objects.
 func isJSONList(r io.Reader) bool {
 	l := newJSONList(r)
-	switch c, _ := l.peek(); c { // an error recurs when the text is read
+	switch c, _ := l.peek(); c { // Ignore the error: it will occur again when the text is read.
 	case '[':
-		_, _ = l.r.Discard(1) // it is buffered
+		_, _ = l.r.Discard(1) // Discard cannot fail, because peek has buffered the byte.
 	case '{':
 		if l.scan(func(byte) {}) != nil {
 			return false
@@ -68,7 +69,7 @@ func (l *jsonList) next() ([]byte, error) {
 	return l.value, err
 }
 
-// peek passes white space, and returns the byte after it without reading it.
+// peek skips white space, and returns the next byte without consuming it.
 func (l *jsonList) peek() (byte, error) {
 	for {
 		switch c, err := l.r.ReadByte(); {
@@ -82,13 +83,13 @@ func (l *jsonList) peek() (byte, error) {
 	}
 }
 
-// skip reads the byte that peek has returned, and peeks again.
+// skip consumes the byte that peek returned, and then peeks at the next byte.
 func (l *jsonList) skip() (byte, error) {
-	_, _ = l.r.Discard(1) // it is buffered
+	_, _ = l.r.Discard(1) // Discard cannot fail, because peek has buffered the byte.
 	return l.peek()
 }
 
-// scan passes the bytes of one value to add.
+// scan consumes one JSON value, and passes each of its bytes to the callback.
 func (l *jsonList) scan(add func(byte)) error {
 	var quoted, escaped bool
 	for size, depth := 0, 0; size < MaxJSON; size++ {
@@ -98,7 +99,8 @@ func (l *jsonList) scan(add func(byte)) error {
 			return l.endsEarly()
 		case err != nil:
 			return err
-		case depth == 0 && size > 0 && !quoted && strings.IndexByte(",] \t\r\n", c) >= 0: // after a string, a number or a word
+		// A delimiter ends a top-level string, number or literal.
+		case depth == 0 && size > 0 && !quoted && strings.IndexByte(",] \t\r\n", c) >= 0:
 			return l.r.UnreadByte()
 		}
 

@@ -7,11 +7,12 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 )
 
-// FoldName removes what may differ between two spellings of a column's name: case, spaces and underscores.
+// FoldName normalizes a column name for comparison, by ignoring case, spaces and underscores.
 func FoldName(name string) string { return cell.Fold(strings.ReplaceAll(name, "_", "")) }
 
-// Merge adds the root of a file's schema to k, which begins as the zero value. A key keeps the spelling of the first
-// file that has it. Point and Comma are left out, because each file has its own notation.
+// Merge combines the schemas of several files. It adds one file's root key to the receiver, which should start as the
+// zero value. A key keeps the spelling from the first file that has it. The fields Point and Comma are not merged,
+// because each file has its own number notation.
 func (k *Key) Merge(root *Key) { k.merge(root, true) }
 
 func (k *Key) merge(other *Key, top bool) {
@@ -32,7 +33,8 @@ func (k *Key) merge(other *Key, top bool) {
 
 	for _, m := range other.Members {
 		into := k.find(m.Name)
-		if into == nil || into.Name != m.Name && given[into.Name] { // two spellings in one file are two keys
+		// If one file has both spellings of a name, they are two different keys.
+		if into == nil || into.Name != m.Name && given[into.Name] {
 			into = k.add(m.Name, top)
 			if k.byFoldedName == nil {
 				k.byFoldedName = map[string]*Key{}
@@ -44,7 +46,8 @@ func (k *Key) merge(other *Key, top bool) {
 	}
 }
 
-// find returns the member of a merged key that has a name in any spelling, or nil.
+// find looks up a member of a merged key by name, ignoring case, spaces and underscores. It returns nil if there is no
+// such member.
 func (k *Key) find(name string) *Key {
 	if m := k.byName[name]; m != nil {
 		return m
@@ -52,7 +55,8 @@ func (k *Key) find(name string) *Key {
 	return k.byFoldedName[FoldName(name)]
 }
 
-// Shares reports whether a root that was merged into k has a key in common with another one.
+// Shares reports whether a file has at least one top-level key in common with another file. The receiver is the merged
+// schema of all files, and root is the one file's schema, which must already be merged.
 func (k *Key) Shares(root *Key) bool {
 	return slices.ContainsFunc(root.Members, func(m *Key) bool {
 		merged := k.find(m.Name)

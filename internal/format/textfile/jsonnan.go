@@ -2,8 +2,9 @@ package textfile
 
 import "bytes"
 
-// StandardJSON replaces the numbers that Python writes although JSON lacks them. NaN becomes null, and an infinity
-// becomes a string, so both are read as in CSV. It never modifies text, and copies it only if it has such a number.
+// StandardJSON replaces NaN and Infinity, which Python writes although they are not valid JSON. NaN becomes null and an
+// infinity becomes a string, so that both are read as they would be from CSV. The input is never modified, and is
+// copied only if it contains such a value.
 func StandardJSON(text []byte) []byte {
 	if !bytes.Contains(text, []byte("NaN")) && !bytes.Contains(text, []byte("Infinity")) {
 		return text
@@ -28,7 +29,8 @@ func StandardJSON(text []byte) []byte {
 	return append(out, text[copied:]...)
 }
 
-// nonFinite returns the NaN or infinity that text begins with, or "", and its replacement.
+// nonFinite checks whether the text begins with NaN, Infinity or -Infinity. It returns that word and its valid JSON
+// replacement, or two empty strings.
 func nonFinite(text []byte) (word, replacement string) {
 	switch {
 	case bytes.HasPrefix(text, []byte("NaN")):

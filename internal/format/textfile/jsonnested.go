@@ -8,7 +8,7 @@ import (
 	"slices"
 )
 
-// Parents yields the paths of the objects that a path may lead through, the innermost first: a.b and a for a.b.c.
+// Parents yields the prefixes of a dotted path, longest first. For a.b.c it yields a.b and then a.
 func Parents(path string) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		for end := min(len(path)-1, maxPath); end >= 0; end-- {
@@ -19,8 +19,9 @@ func Parents(path string) iter.Seq[string] {
 	}
 }
 
-// Select makes the values at these paths the columns, instead of the keys of the records. A key with
-// a dot takes precedence over a member with the same path. Lists of objects get one spelling.
+// Select chooses the columns by dotted paths into nested objects, instead of by top-level keys. A literal key with a
+// dot, such as "a.b", takes precedence over a nested member with the same path. Lists of objects are returned with
+// normalized spacing.
 func (s *JSONRows) Select(paths []string) {
 	s.SetNames(paths)
 	s.parents = map[string]bool{}
@@ -31,7 +32,8 @@ func (s *JSONRows) Select(paths []string) {
 	}
 }
 
-// setFields sets the fields that a valid object has. The paths of its members begin with prefix.
+// setFields copies the values of a valid JSON object into the current row, descending into nested objects. prefix is
+// the dotted path of the object, including a trailing dot, or empty at the top level.
 func (s *JSONRows) setFields(object, prefix []byte) {
 	if len(s.parents) > 0 {
 		for name, value := range members(object) {
@@ -55,7 +57,8 @@ func listsObjects(value []byte) bool {
 	return len(value) > 0 && value[0] == '[' && isObject(bytes.TrimSpace(value[1:]))
 }
 
-// respell writes a valid value as the reader of Parquet does: with a space only behind commas and colons, and without needless escapes.
+// respell reformats valid JSON in the style of the Parquet reader, so that both formats give the same text. That style
+// has a space only after commas and colons, and no unnecessary escapes.
 func respell(value []byte) []byte {
 	out := make([]byte, 0, len(value))
 	for i := 0; i < len(value); i++ {
@@ -75,26 +78,27 @@ func respell(value []byte) []byte {
 	return out
 }
 
-// marshal returns a value as JSON, or nothing if it has no such form.
+// marshal encodes a value as JSON. It returns an empty result if the value cannot be encoded.
 func marshal(value any) []byte {
 	var text bytes.Buffer
 	e := json.NewEncoder(&text)
 	e.SetEscapeHTML(false)
-	_ = e.Encode(value) // it writes nothing then
+	_ = e.Encode(value) // Ignore the error: Encode writes nothing when it fails.
 	return bytes.TrimSpace(text.Bytes())
 }
 
-// Nested is an object or a list of objects, as the field that JSONRows makes of it.
-type Nested struct{ text []byte } // shared with the objects around it
+// Nested holds a JSON object or a list of objects, as the text that JSONRows would return for it.
+type Nested struct{ text []byte } // The text may share memory with the text of the enclosing objects.
 
-// IsObject reports whether n is not a list.
+// IsObject reports whether the value is an object, and not a list of objects.
 func (n Nested) IsObject() bool { return isObject(n.text) }
 
-// String returns the field.
+// String returns the value's JSON text.
 func (n Nested) String() string { return string(n.text) }
 
-// Flatten returns a record that also has the members of its objects, under their paths, as Select finds them. Objects and
-// lists of objects become Nested. text is the JSON that the record was decoded from, which has the order of their keys, or nil.
+// Flatten returns a record in which every nested member is also available under its dotted path, matching the columns
+// of [JSONRows.Select]. Objects and lists of objects are replaced by Nested values. text is the JSON from which the
+// record was decoded, and preserves the order of nested keys. It may be nil.
 func Flatten(record map[string]any, text []byte) map[string]any {
 	for _, value := range record {
 		if isNested(value) {
@@ -119,7 +123,8 @@ func flatten(flat map[string]any, prefix string, object map[string]any, text []b
 	for name, value := range members(text) {
 		texts[string(name)] = value
 	}
-	for _, name := range slices.Sorted(maps.Keys(object)) { // a.b follows a, and so takes precedence
+	// In sorted order, a literal key "a.b" comes after "a", so it overwrites the nested member with the same path.
+	for _, name := range slices.Sorted(maps.Keys(object)) {
 		path, value, text := prefix+name, object[name], texts[name]
 		if flat[path] = value; !isNested(value) {
 			continue

@@ -6,8 +6,8 @@ import (
 	"iter"
 )
 
-// members yields the names and the values of a valid JSON object in UTF-8, in order. Unlike
-// json.Unmarshal it allocates only for names with escapes. Of other bytes it yields anything.
+// members yields the keys and raw values of a JSON object, in order. Unlike json.Unmarshal, it allocates only for keys
+// with escapes. The object must be valid JSON in UTF-8, or else the results are unspecified.
 func members(object []byte) iter.Seq2[[]byte, []byte] {
 	return func(yield func(name, value []byte) bool) {
 		for rest := object; ; {
@@ -30,7 +30,7 @@ func members(object []byte) iter.Seq2[[]byte, []byte] {
 	}
 }
 
-// stringEnd returns the position after the valid string that opens at begin.
+// stringEnd returns the index just after the JSON string whose opening quote is at the index begin.
 func stringEnd(text []byte, begin int) int {
 	i := begin + 1
 	for ; i < len(text) && text[i] != '"'; i++ {
@@ -41,7 +41,7 @@ func stringEnd(text []byte, begin int) int {
 	return i + 1
 }
 
-// valueEnd returns the position of the comma or brace that follows the valid value with which text begins.
+// valueEnd returns the index of the comma or closing brace that follows the first JSON value in the text.
 func valueEnd(text []byte) int {
 	for i, depth := 0, 0; i < len(text); i++ {
 		switch c := text[i]; {
@@ -64,6 +64,6 @@ func unquote(quoted []byte) []byte {
 		return quoted[1 : len(quoted)-1]
 	}
 	var text string
-	_ = json.Unmarshal(quoted, &text) // it is valid
+	_ = json.Unmarshal(quoted, &text) // Ignore the error: the caller guarantees that the string is valid.
 	return []byte(text)
 }

@@ -11,26 +11,29 @@ import (
 	"strconv"
 )
 
-// JSONRecords gives the records of a text, for tables and for chats. The text is
+// JSONRecords iterates over the records of a JSON file, which may hold a table or chat conversations. It supports these
+// layouts:
 //
-//	JSON Lines   one record per line
-//	a list       of records, or objects that follow each other
-//	an object    with such a list, such as {"train": [...], "test": [...]}
-//	an object    of records by their ids, or of columns that each map ids to values
-//	an object    with the lists "columns" and "data"
+//   - JSON Lines, with one record per line;
+//   - a list of records, or concatenated objects;
+//   - an object that contains a list of records, such as {"train": [...], "test": [...]};
+//   - an object that maps IDs to records, or that maps column names to objects of IDs and values;
+//   - an object with the lists "columns" and "data".
 //
-// Lines and lists of objects are streamed, and the caller checks the syntax within their records. Any other text is held in memory.
+// JSON Lines and lists of objects are streamed, and the caller must check the syntax within each record. The other
+// layouts are held in memory.
 type JSONRecords struct {
 	open func() (io.Reader, error)
 
-	// One of these has the records.
+	// Exactly one of lines, list and document supplies the records, depending on the file's layout.
 	lines    *jsonLines
 	list     *jsonList
 	document document
-	read     int // of the records of document
+	read     int // read is the number of records that Next has returned from document.
 }
 
-// NewJSONRecords finds the layout of a text. open returns the text from its beginning.
+// NewJSONRecords detects the layout of a JSON file, and prepares to read its records. Each call of open must return a
+// new reader at the start of the text.
 func NewJSONRecords(open func() (io.Reader, error), o JSONOptions) (*JSONRecords, error) {
 	s := &JSONRecords{open: open}
 	r, err := open()
@@ -56,8 +59,8 @@ func NewJSONRecords(open func() (io.Reader, error), o JSONOptions) (*JSONRecords
 	return s, s.readDocument(o)
 }
 
-// isJSONLines reports whether a text is blank, has several lines that cannot be parts of one value, or has one line that
-// AnyColumn makes a record.
+// isJSONLines reports whether a text should be read as JSON Lines. That is the case if it is blank, or if its first two
+// lines cannot be parts of one JSON value. A single line also counts if the AnyColumn option makes it a record.
 func isJSONLines(r io.Reader, o JSONOptions) (bool, error) {
 	lines := newJSONLines(r)
 	first, err := lines.next()
@@ -82,7 +85,8 @@ func isJSONLines(r io.Reader, o JSONOptions) (bool, error) {
 	return complete || !continues && isObject(second) && json.Valid(second), nil
 }
 
-// readDocument measures the text, and then reads all of it.
+// readDocument loads the whole text into memory and parses it. A first pass measures the text, so that an oversized
+// file is rejected before anything is allocated.
 func (s *JSONRecords) readDocument(o JSONOptions) error {
 	r, err := s.open()
 	if err != nil {
@@ -104,7 +108,7 @@ func (s *JSONRecords) readDocument(o JSONOptions) error {
 		return err
 	}
 	s.document, err = parseDocument(StandardJSON(text), o)
-	if countsFromZero(s.document.ids) { // as the default index of pandas does
+	if countsFromZero(s.document.ids) { // The IDs 0, 1, 2, … are pandas' default index, and carry no information.
 		s.document.ids = nil
 	}
 	return err
@@ -119,10 +123,11 @@ func countsFromZero(ids []string) bool {
 	return true
 }
 
-// IDs returns the key or the index of each record, or nil if the text has none that differ from the numbers of the records.
+// IDs returns the ID of each record, which is its key or its pandas index. It returns nil if the records have no IDs,
+// or if the IDs are just the record numbers.
 func (s *JSONRecords) IDs() []string { return s.document.ids }
 
-// rewind makes Next return the first record.
+// rewind restarts the iteration, so that Next returns the first record again.
 func (s *JSONRecords) rewind() error {
 	if s.lines == nil && s.list == nil {
 		s.read = 0
@@ -156,13 +161,14 @@ func (s *JSONRecords) Next() ([]byte, error) {
 	return s.document.record(s.read - 1), nil
 }
 
-// Lines reports whether each record is a line.
+// Lines reports whether the file is in the JSON Lines format.
 func (s *JSONRecords) Lines() bool { return s.lines != nil }
 
-// InList reports whether the text is a list of objects, of which the last record is one.
+// InList reports whether the most recent record is an element of a streamed top-level list.
 func (s *JSONRecords) InList() bool { return s.list != nil && s.list.brackets }
 
-// Line returns the line in which the last record begins, or 0 if the text is held in memory.
+// Line returns the line on which the most recent record begins. It returns 0 if the document is held in memory instead
+// of streamed.
 func (s *JSONRecords) Line() int {
 	switch {
 	case s.lines != nil:
@@ -173,7 +179,7 @@ func (s *JSONRecords) Line() int {
 	return 0
 }
 
-// jsonLines gives the lines of a text that are not blank.
+// jsonLines iterates over the non-blank lines of a JSON Lines file.
 type jsonLines struct {
 	scanner *bufio.Scanner
 	line    int
@@ -189,7 +195,8 @@ func newJSONLines(r io.Reader) *jsonLines {
 
 // next returns the next line, which is valid until the next call, or io.EOF.
 func (l *jsonLines) next() ([]byte, error) {
-	for l.scanner.Scan() && l.scanner.Err() == nil { // after an error the line is incomplete
+	// After a read error the scanner still returns the incomplete last line, which must not be used.
+	for l.scanner.Scan() && l.scanner.Err() == nil {
 		l.line++
 		if text := bytes.TrimSpace(l.scanner.Bytes()); len(text) > 0 {
 			return StandardJSON(text), nil

@@ -10,53 +10,59 @@ import (
 )
 
 const (
-	// maxPath bounds the bytes of the path of an object whose members are read, and so the depth of nesting.
+	// maxPath is the maximum length in bytes of a nested object's dotted path. Objects with longer paths are not
+	// descended into, which also limits the depth of nesting.
 	maxPath = 256
-	// An object is a map if it has more than maxSparseKeys keys in all, and on average fewer than one in
-	// sparseness of them. From maxLearnedKeys on, that is decided before the end of the file, to bound the memory.
+	// These limits decide when a nested object is a map, whose keys are data and not field names. It is a map if it has
+	// more than maxSparseKeys distinct keys over all records, and the average record has less than 1/sparseness of
+	// them. Once there are more than maxLearnedKeys keys, the decision is made before the end of the file, to limit
+	// memory.
 	maxSparseKeys  = 100
 	maxLearnedKeys = 10_000
 	sparseness     = 10
-	// A table has at most maxColumns columns, and maxSparseColumns if the average column has a value in fewer than
-	// one in sparseness of the records, or in fewer than minValues.
+	// A table may have at most maxColumns columns, and a sparse table at most maxSparseColumns. A table is sparse if
+	// its average column has a value in less than 1/sparseness of the records, or in fewer than minValues records.
 	maxColumns       = 100_000
 	maxSparseColumns = 10_000
 	minValues        = 10
 )
 
-// ErrTooWide means that the keys of the records are probably data.
+// ErrTooWide means that the records have too many distinct keys for a table. The keys are probably data, such as IDs.
 var ErrTooWide = fmt.Errorf("has too many keys: a JSON table may have %d columns, or %d if few records share them", maxColumns, maxSparseColumns)
 
-// Schema describes the records of a document.
+// Schema describes the structure of the records in a JSON document.
 type Schema struct {
-	// Root has their keys as its Members; none if they are lists.
+	// Root describes the records themselves. Its Members are their top-level keys, and it has none if the records are
+	// lists.
 	Root Key
-	// Layout says how an object of objects, or one with "columns" and "data", is read, which depends on JSONOptions.Columns. Other documents have "".
+	// Layout records how an ambiguous document was interpreted, which depends on JSONOptions.Columns. It is set for an
+	// object of objects, and for an object with "columns" and "data". It is empty for other documents.
 	Layout string `json:",omitempty"`
 }
 
-// Key describes the values that the records of a document have under one key.
+// Key summarizes the values that occur under one key, across all records of a JSON document.
 type Key struct {
-	// Path has the keys that lead to it, with dots between them: customer.age. Name is the last of them.
+	// Path is the key's full dotted path, such as customer.age. Name is the last element of the path.
 	Path, Name string
-	// Members are the keys of those values that are objects, in the order of their first use.
+	// Members describes the keys of the nested objects under this key, in order of first appearance.
 	Members []*Key `json:",omitempty"`
-	// Plain means that some value is neither an object nor blank.
+	// Plain is true if some value is neither an object nor blank (null, "" or []).
 	Plain bool `json:",omitempty"`
-	// Empty means that some record is {}. Only a root has it.
+	// Empty is true if some record is the empty object {}. It is set only on a schema's root.
 	Empty bool `json:",omitempty"`
-	// Map means that the keys of its objects are data, such as ids. It has no Members then.
+	// Map is true if the keys of the nested objects are data, such as IDs, and not field names. Members is then empty.
 	Map bool `json:",omitempty"`
-	// Point means that some value is a JSON number, or may have a decimal point. Comma means that some string is a
-	// number only with a decimal comma.
+	// Point is true if some value is a JSON number or may have a decimal point. Comma is true if some string is a
+	// number only when read with a decimal comma.
 	Point, Comma bool `json:",omitempty"`
-	// Objects counts the objects that are not empty, and Values all their members.
+	// Objects counts the non-empty objects under this key. Values is the total number of their members.
 	Objects, Values int64 `json:",omitempty"`
 
 	byName  map[string]*Key
-	limited bool // it is a root that stops learning beyond maxColumns members
+	limited bool // limited is true for a root that stops collecting keys once it has more than maxColumns members.
 
-	// Of a merged key.
+	// These fields are used only by Merge. byFoldedName indexes the members by normalized name, and files counts the
+	// files that have this key.
 	byFoldedName map[string]*Key
 	files        int
 }
@@ -69,11 +75,13 @@ func Paths(keys []*Key) (paths []string) {
 	return paths
 }
 
-// learn adds the keys of a record, if it is a valid object. Next reports a bad one.
+// learn adds a record's keys to the schema. It skips a record that is not a valid object, which JSONRows.Next reports
+// later.
 func (s *Schema) learn(record []byte) error {
 	k := &s.Root
 	objects := k.Objects
-	if isObject(record) && !k.learn(record, true, false) && json.Valid(record) { // few records bring anything new
+	// Few records change the schema, so the costly validation is done only for those that would.
+	if isObject(record) && !k.learn(record, true, false) && json.Valid(record) {
 		k.learn(record, true, true)
 	}
 	k.Empty = k.Empty || k.Objects == objects && isObject(record) && json.Valid(record)
@@ -83,17 +91,20 @@ func (s *Schema) learn(record []byte) error {
 	return nil
 }
 
-// IsKeyedOrSplit reports whether the document has records by id, columns by name, or names apart from its rows.
+// IsKeyedOrSplit reports whether the document's layout is one of these: records keyed by ID, columns keyed by name, or
+// pandas' "split" layout with a separate list of column names.
 func (s *Schema) IsKeyedOrSplit() bool {
 	return s.Layout == byID || s.Layout == byColumn || s.Layout == namedByColumns
 }
 
-// HasOptionalKeys reports whether some record lacks a key that another has. k is a root.
+// HasOptionalKeys reports whether some record lacks a top-level key that another record has. Call it only on a schema's
+// root.
 func (k *Key) HasOptionalKeys() bool { return k.Empty || k.Values < k.Objects*int64(len(k.Members)) }
 
 func (k *Key) isFull() bool { return k.limited && len(k.Members) > maxColumns }
 
-// learn counts the members of an object. Unless that is known to be valid, it returns false at the first that would change the schema.
+// learn adds the members of one JSON object to the key's statistics. If the object has not been validated yet, learn
+// stops and returns false at the first member that would change the schema.
 func (k *Key) learn(object []byte, top, valid bool) bool {
 	var values int64
 	for name, value := range members(object) {
@@ -122,9 +133,9 @@ func (k *Key) learn(object []byte, top, valid bool) bool {
 	return true
 }
 
-// seeDecimalSign sets Point and Comma.
+// seeDecimalSign records whether a value suggests a decimal point or a decimal comma.
 func (k *Key) seeDecimalSign(value []byte) {
-	const maxNumber = 40 // bytes
+	const maxNumber = 40 // in bytes
 	if k.Point || len(value) == 0 || len(value) > maxNumber {
 		return
 	}
@@ -153,7 +164,8 @@ func (k *Key) add(name string, top bool) *Key {
 	return m
 }
 
-// checkMap makes k a map if it has more than maxKeys keys, which are sparse or, in the end, all of one object.
+// checkMap marks the key as a map, whose keys are data, if it has more than maxKeys members and they are sparse. At the
+// end of the file, it also does so if all of those members come from a single object.
 func (k *Key) checkMap(maxKeys int64, end bool) {
 	if keys := int64(len(k.Members)); keys > maxKeys && (sparseness*k.Values < keys*k.Objects || end && k.Objects == 1) {
 		k.makeMap()
@@ -166,7 +178,8 @@ func (k *Key) makeMap() {
 	k.byName, k.byFoldedName = nil, nil
 }
 
-// FindMaps marks the maps below a root that has seen all records.
+// FindMaps marks the nested objects whose keys are data, such as IDs, and not field names. Call it on a schema's root,
+// after all records have been seen.
 func (k *Key) FindMaps(v rules.Version) {
 	for _, m := range k.Members {
 		m.checkMap(maxSparseKeys, true)
@@ -181,7 +194,7 @@ func (k *Key) FindMaps(v rules.Version) {
 	}
 }
 
-// leaves counts the keys without members at any depth below k, and their values.
+// leaves returns the number of leaf keys at any depth below this key, and the total number of their values.
 func (k *Key) leaves() (leaves, values int64) {
 	values = k.Values
 	for _, m := range k.Members {
@@ -197,7 +210,8 @@ func (k *Key) leaves() (leaves, values int64) {
 	return leaves, values
 }
 
-// TooWide reports whether a number of columns is beyond the limit for the records of a root.
+// TooWide reports whether a table with this many columns exceeds the limit, which is lower for sparse records. Call it
+// only on a schema's root.
 func (k *Key) TooWide(columns int) bool {
 	if columns <= maxSparseColumns {
 		return false
@@ -209,7 +223,7 @@ func (k *Key) TooWide(columns int) bool {
 
 func isObject(value []byte) bool { return len(value) > 0 && value[0] == '{' }
 
-// isBlank reports whether a value is one that programs write where there is no object.
+// isBlank reports whether a JSON value is null, "" or [], which programs write in place of a missing object.
 func isBlank(value []byte) bool {
 	return string(value) == "null" || string(value) == `""` || string(value) == "[]"
 }

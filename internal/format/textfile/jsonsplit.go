@@ -6,20 +6,23 @@ import (
 	"slices"
 )
 
-// The layouts of a splitFrame.
+// These are the two ways to read pandas' "split" layout. The column names come either from the list "columns", or from
+// the first row of "data".
 const (
 	namedByColumns  = "split"
 	namedByFirstRow = "split, with a header"
 )
 
-// splitFrame is a table whose names stand apart from its rows, as pandas writes it with orient="split".
+// splitFrame is a table as pandas writes it with orient="split", in which the column names are listed separately from
+// the rows.
 type splitFrame struct {
 	Columns []json.RawMessage
 	Data    [][]json.RawMessage
-	Index   json.RawMessage // any value; only a list with an item for each row gives ids
+	Index   json.RawMessage // Index may be any JSON value. It supplies row IDs only if it is a list with one item per row.
 }
 
-// parseSplitFrame returns nil unless an object has columns, data, and at most an index beside them.
+// parseSplitFrame parses an object in pandas' "split" layout. It returns nil unless the object's keys are exactly
+// "columns", "data" and optionally "index".
 func parseSplitFrame(object []byte) *splitFrame {
 	keys := slices.DeleteFunc(keysOf(object), func(key string) bool { return key == "index" })
 	slices.Sort(keys)
@@ -34,7 +37,8 @@ func parseSplitFrame(object []byte) *splitFrame {
 	return f
 }
 
-// records returns an object for each row. If the first row has all wanted columns, it is a header, and the rows stay lists.
+// records converts each row of the table to a JSON object. If the first row contains the names of all expected columns,
+// it may be the real header, and the rows are then returned as lists.
 func (f *splitFrame) records(wanted []string) (document, error) {
 	names := textsOf(f.Columns)
 	if len(wanted) > 0 && countColumns(textsOf(f.Data[0]), wanted) == len(wanted) &&
@@ -60,7 +64,7 @@ func (f *splitFrame) records(wanted []string) (document, error) {
 	return d, nil
 }
 
-// ids returns the index as texts, or nil.
+// ids returns the row IDs from the pandas index, or nil if the index does not have one item per row.
 func (f *splitFrame) ids() []string {
 	var index []json.RawMessage
 	if json.Unmarshal(f.Index, &index) != nil || len(index) != len(f.Data) {

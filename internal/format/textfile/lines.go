@@ -5,16 +5,15 @@ import (
 	"io"
 )
 
-// Lines returns the text of r with lines that end in LF, whether they end there in LF,
-// CR LF or CR.
+// Lines returns a reader that converts the line endings CR LF and CR to LF.
 func Lines(r io.Reader) io.Reader { return &lines{r: r} }
 
 type lines struct {
 	r  io.Reader
-	cr bool // the last byte was CR, for which LF was returned
+	cr bool // cr is true if the previous byte was a CR, so that a following LF must be dropped.
 }
 
-// Read reads at least a byte, unless r fails.
+// Read returns at least one byte, unless the underlying reader fails.
 func (l *lines) Read(p []byte) (int, error) {
 	for {
 		n, err := l.r.Read(p)

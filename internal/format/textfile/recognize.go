@@ -9,16 +9,16 @@ import (
 	"golang.org/x/text/encoding/htmlindex"
 )
 
-// OwnEncoding returns the encoding to give NewText for a file that need not have the encoding
-// name of another file. That is name, unless the bytes contradict it: then it is "", so that
-// NewText detects the encoding. It reads r up to the first byte that is not UTF-8.
+// OwnEncoding checks whether a file can have the encoding that was chosen for another file. It returns the encoding to
+// pass to NewText. That is the given name, unless the file's bytes contradict it. In that case it returns "", so that
+// NewText detects the encoding. It consumes the reader up to the first byte that is not valid UTF-8.
 func OwnEncoding(r *bufio.Reader, name string) (string, error) {
 	e, err := htmlindex.Get(name)
 	if err != nil {
 		return "", CheckEncoding(name)
 	}
-	canonical, _ := htmlindex.Name(e) // every encoding of the index has a name
-	head, _ := r.Peek(1 << 10)        // a shorter file is not an error
+	canonical, _ := htmlindex.Name(e) // Ignore the error: every encoding that htmlindex returns has a name.
+	head, _ := r.Peek(1 << 10)        // Ignore the error: the file may be shorter than the requested prefix.
 	switch {
 	case canonical == UTF8, zeros(head, 0) != zeros(head, 1):
 		return "", nil

@@ -13,75 +13,78 @@ import (
 	"unicode/utf8"
 )
 
-// MaxRow bounds the bytes of a row, so that a file that is not a table is not read into
-// memory as one field.
+// MaxRow is the maximum size of a row in bytes. It keeps a file that is not a table from being read into memory as a
+// single field.
 const MaxRow = 16 << 20
 
-// blockSize bounds the bytes of lines that share memory. Clone a field to keep it.
+// blockSize is the maximum size of a block of lines that share one allocation. A field keeps its whole block alive, so
+// clone any field that is kept for long.
 const blockSize = 8 << 10
 
-// What can be wrong with a row. RowError wraps each.
+// These errors describe a malformed row. They are always wrapped in a RowError.
 var (
 	ErrLongRow   = fmt.Errorf("is longer than %d MiB", MaxRow>>20)
 	ErrOpenQuote = errors.New("has a quote that is not closed")
 )
 
-// RowError says which line is wrong.
+// RowError is an error in a table, along with the line number at which it occurred.
 type RowError struct {
 	Line int
 	Err  error
 }
 
-// Error joins the line and what is wrong with it.
+// Error returns the line number followed by the cause.
 func (e *RowError) Error() string { return fmt.Sprintf("line %d %v", e.Line, e.Err) }
 
 // Unwrap returns the cause.
 func (e *RowError) Unwrap() error { return e.Err }
 
-// Format says how a table is written.
+// Format describes the dialect of a delimited text table.
 type Format struct {
 	Separator rune
-	Quotes    bool // a field may be put in quotes; a quote inside is doubled
+	Quotes    bool // Quotes is true if fields may be enclosed in double quotes. A quote inside such a field is doubled.
 }
 
-// Rows cuts text into the rows of a table. Lines end in LF or CR LF, and in CR if
-// the first ones do. Empty lines are skipped. Space before and after quotes does not count. A
-// quote that neither opens nor closes a field is text, as in spreadsheets. Where \" has to
-// mean a quote inside quotes, it does so from there on. A quote that is not closed spoils only its own line.
+// Rows splits delimited text, such as CSV, into rows of fields. It is lenient in these ways:
+//
+//   - Lines may end in LF or CR LF. They may also end in a bare CR, if the first lines do.
+//   - Empty lines are skipped, and white space around a quoted field is ignored.
+//   - A quote that neither opens nor closes a field is ordinary text, as in spreadsheets.
+//   - Once \" can only be an escaped quote, backslash escapes apply for the rest of the file.
+//   - An unclosed quote causes an error only for its own line.
 type Rows struct {
-	// EmptyLines makes each empty line a row without fields.
+	// EmptyLines makes Next return an empty line as a row without fields, instead of skipping it.
 	EmptyLines bool
 
 	r       *bufio.Reader
 	format  Format
-	escapes bool // a quote inside quotes has a backslash before it
-	lines   int  // read so far
-	size    int  // bytes of the row
+	escapes bool // escapes is true once the file is known to escape quotes with a backslash.
+	lines   int  // lines is the number of lines read so far.
+	size    int  // size is the number of bytes read for the current row.
 	long    []byte
-	block   string // whole lines that were taken from r in one allocation
+	block   string // block holds complete lines that were copied from the reader in one allocation, and are not yet consumed.
 
 	fields []string
 	line   int
-	joined []string // the lines of a row that has quotes
+	joined []string // joined holds the lines of the current row, if the row contains quotes.
 	stray  strayQuotes
 }
 
-// NewRows returns the rows of a text.
+// NewRows returns a reader that splits the text into rows.
 func NewRows(r *bufio.Reader, f Format) *Rows {
-	if head, _ := r.Peek(r.Size()); endsInCR(head) { // a shorter text is not an error
+	if head, _ := r.Peek(r.Size()); endsInCR(head) { // Ignore the error: the text may be shorter than the buffer.
 		r = bufio.NewReaderSize(Lines(r), r.Size())
 	}
 	return &Rows{r: r, format: f}
 }
 
-// Line returns the line where the last row begins, counted from 1.
+// Line returns the 1-based line number at which the most recent row begins.
 func (s *Rows) Line() int { return s.line }
 
-// Format returns how the table is written.
+// Format returns the table's separator and quoting convention.
 func (s *Rows) Format() Format { return s.format }
 
-// Next returns the fields of the next row; the slice is used again. It returns io.EOF
-// after the last row.
+// Next returns the fields of the next row, or io.EOF after the last row. The next call reuses the returned slice.
 func (s *Rows) Next() ([]string, error) {
 	for {
 		s.size = 0
@@ -111,10 +114,11 @@ func (s *Rows) Next() ([]string, error) {
 	}
 }
 
-// readLine returns the next line without its end.
+// readLine returns the next line, without its line ending.
 func (s *Rows) readLine() (string, error) {
 	if s.block == "" {
-		buffered, _ := s.r.Peek(min(s.r.Buffered(), blockSize)) // they are there
+		// Peek cannot fail, because these bytes are already buffered.
+		buffered, _ := s.r.Peek(min(s.r.Buffered(), blockSize))
 		s.block = string(buffered[:bytes.LastIndexByte(buffered, '\n')+1])
 		_, _ = s.r.Discard(len(s.block))
 	}
@@ -130,7 +134,7 @@ func (s *Rows) readLine() (string, error) {
 	return strings.TrimSuffix(line, "\r"), nil
 }
 
-// readUnbuffered is readLine for a line that does not end within a block.
+// readUnbuffered is the slow path of readLine, for a line whose end is not in the buffered block.
 func (s *Rows) readUnbuffered() (string, error) {
 	line, err := s.r.ReadSlice('\n')
 	if err == bufio.ErrBufferFull {
@@ -156,7 +160,7 @@ func (s *Rows) readUnbuffered() (string, error) {
 	return string(bytes.TrimSuffix(line, []byte{'\r'})), nil
 }
 
-// split is strings.Split into a slice that is used again.
+// split is like strings.Split, but appends to dst so that the slice can be reused. It searches eight bytes at a time.
 func split(dst []string, s string, separator rune) []string {
 	if separator >= utf8.RuneSelf {
 		return append(dst, strings.Split(s, string(separator))...)
@@ -164,7 +168,8 @@ func split(dst []string, s string, separator rune) []string {
 	from, i := 0, 0
 	for ; i+8 <= len(s); i += 8 {
 		w := binary.LittleEndian.Uint64([]byte(s[i:i+8])) ^ uint64(separator)*ones
-		for found := ^(w&^highBits + 0x7f*ones | w) & highBits; found != 0; found &= found - 1 { // the bytes that are 0
+		// After the XOR, separators are zero bytes. found has the high bit set in each of them.
+		for found := ^(w&^highBits + 0x7f*ones | w) & highBits; found != 0; found &= found - 1 {
 			at := i + bits.TrailingZeros64(found)/8
 			dst, from = append(dst, s[from:at]), at+1
 		}
@@ -177,7 +182,8 @@ func split(dst []string, s string, separator rune) []string {
 	return append(dst, s[from:])
 }
 
-// quoted cuts a row that has quotes. More lines are read if one is open at its end.
+// quoted splits a row that contains quotes into fields. If a quoted field is still open at the end of the line, it
+// reads more lines.
 func (s *Rows) quoted(text string) error {
 	for {
 		if text != "" && s.format.Separator < utf8.RuneSelf && !s.escapes {
@@ -198,8 +204,8 @@ func (s *Rows) quoted(text string) error {
 	}
 }
 
-// simpleField is field for the usual cases, of which a separator follows: no space or quote at
-// the beginning, or quotes at both ends and none between.
+// simpleField is a fast path for parsing the first field of a line. It handles a field that is followed by a separator,
+// and is either unquoted without leading space, or quoted without inner quotes. ok is false in all other cases.
 func simpleField(text string, separator byte) (field, rest string, ok bool) {
 	if c := text[0]; c == '"' {
 		end := 1 + strings.IndexByte(text[1:], '"')
@@ -212,7 +218,8 @@ func simpleField(text string, separator byte) (field, rest string, ok bool) {
 	return "", "", false
 }
 
-// field cuts the first field from text; more says that a separator follows it.
+// field parses the first field of the text, and returns the remaining text. more is true if a separator follows the
+// field.
 func (s *Rows) field(text string) (field, rest string, more bool, err error) {
 	inner := s.trim(text)
 	if strings.HasPrefix(inner, `"`) {
@@ -229,13 +236,13 @@ func (s *Rows) field(text string) (field, rest string, more bool, err error) {
 	return field, rest, more, nil
 }
 
-// trim removes space before a quote or a separator.
+// trim removes leading white space, but stops at a separator, which may itself be a tab or a space.
 func (s *Rows) trim(text string) string {
 	return strings.TrimLeftFunc(text, func(r rune) bool { return unicode.IsSpace(r) && r != s.format.Separator })
 }
 
-// inQuotes returns what stands in quotes at the beginning of text, of which the opening
-// one is cut off. ok is false if the quote opens nothing, but is text.
+// inQuotes parses a quoted field. The text begins just after the opening quote. ok is false if that quote turns out to
+// be ordinary text, and not the start of a quoted field.
 func (s *Rows) inQuotes(text string) (field, rest string, ok bool, err error) {
 	var b strings.Builder
 	opened := s.lines
@@ -251,6 +258,7 @@ func (s *Rows) inQuotes(text string) (field, rest string, ok bool, err error) {
 	}
 	for from := 0; ; {
 		i := strings.IndexByte(text[from:], '"')
+		// If this line has no closing quote, the field continues on the next line.
 		if i < 0 {
 			b.WriteString(text)
 			b.WriteByte('\n')
@@ -278,13 +286,14 @@ func (s *Rows) inQuotes(text string) (field, rest string, ok bool, err error) {
 			return "", "", false, s.notClosed(opened)
 		case !s.closedLater(next):
 			return "", "", false, nil
-		default: // a quote inside the field
+		default: // The field is closed later, so this quote is part of its text.
 			from = i + 1
 		}
 	}
 }
 
-// notClosed returns the error of a quote in line opened, and gives the lines after that one back.
+// notClosed returns the error for a quote that was opened on the given line and never closed. It pushes the following
+// lines back, so that they are read again as rows of their own.
 func (s *Rows) notClosed(opened int) error {
 	own := opened - s.line + 1
 	if after := s.joined[own:]; len(after) > 0 {
@@ -299,14 +308,15 @@ func isEscaped(text string) bool {
 	return (len(text)-len(strings.TrimRight(text, `\`)))%2 == 1
 }
 
-// closes reports whether a quote before text ends a field.
+// closes reports whether a quote ends its field, given the text that follows the quote. That is the case if a separator
+// or the end of the line comes next.
 func (s *Rows) closes(text string) bool {
 	text = s.trim(text)
 	return text == "" || strings.HasPrefix(text, string(s.format.Separator))
 }
 
-// closedLater reports whether a quote in text ends the field that is open, before the
-// next one opens.
+// closedLater reports whether the rest of the line has a quote that closes the current field, before any quote that
+// opens a new field.
 func (s *Rows) closedLater(text string) bool {
 	for {
 		before, after, found := strings.Cut(text, `"`)
@@ -324,7 +334,7 @@ func (s *Rows) closedLater(text string) bool {
 	}
 }
 
-// Bytes of a word, for work on eight characters at once.
+// These masks repeat one byte across a 64-bit word, to process eight characters at once.
 const (
 	ones     = 0x0101010101010101
 	highBits = 0x80 * ones

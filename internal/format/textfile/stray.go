@@ -5,10 +5,12 @@ import (
 	"strings"
 )
 
-// This file recognizes what would join many rows into one: line ends that are not expected, and stray quotes.
+// This file detects two problems that would silently merge many rows into one: unexpected line endings and stray
+// quotes.
 
-// endsInCR reports whether the lines of a text that begins with head end in CR. A LF may still stand in
-// quotes, or at the end. A CR before a separator is a remnant of CR LF, as paste leaves it.
+// endsInCR reports whether a file uses a bare CR as its line ending, judging by its first bytes. Such a file may still
+// have an LF inside quotes or at its very end. A CR before a separator does not count, because the paste command leaves
+// it behind when it joins CR LF files.
 func endsInCR(head []byte) bool {
 	if text := bytes.TrimRight(head, "\r\n"); bytes.IndexByte(text, '\n') < 0 {
 		return bytes.IndexByte(text, '\r') >= 0
@@ -16,7 +18,7 @@ func endsInCR(head []byte) bool {
 	if beginsWithRows(head) {
 		return true
 	}
-	quoted, lead := false, 0 // how many more lines have ended in CR than in LF
+	quoted, lead := false, 0 // lead is the number of lines that have ended in CR, minus the number that have ended in LF.
 	for i, c := range head[:len(head)-1] {
 		switch {
 		case c == '"':
@@ -33,8 +35,8 @@ func endsInCR(head []byte) bool {
 	return lead > 0
 }
 
-// beginsWithRows reports whether the first line ends in CR, and the second has as many of some separator.
-// The later lines may then end in any way.
+// beginsWithRows reports whether the file's first line ends in a bare CR, and its first two lines have the same number
+// of some common separator. That is enough evidence for CR line endings, regardless of the later lines.
 func beginsWithRows(head []byte) bool {
 	line, _, _ := bytes.Cut(head, []byte("\n"))
 	first, rest, _ := bytes.Cut(line, []byte("\r"))
@@ -46,17 +48,20 @@ func beginsWithRows(head []byte) bool {
 	})
 }
 
-// Span is a run of lines, counted from 1. The zero value has none.
+// Span is an inclusive range of 1-based line numbers. The zero value is an empty range.
 type Span struct{ First, Last int }
 
-// strayQuotes compares the rows of several lines with those of one.
+// strayQuotes detects multi-line rows that were probably caused by a stray quote. It checks whether their individual
+// lines look like the table's single-line rows.
 type strayQuotes struct {
-	width         int  // the fields of the last row of one line
-	first         Span // the first row whose lines look like rows
-	alike, others int  // such rows, and the other rows of several lines
+	width int  // width is the number of fields in the most recent single-line row.
+	first Span // first is the first multi-line row whose lines look like separate rows.
+	// alike counts the multi-line rows whose lines look like separate rows, and others counts the remaining multi-line
+	// rows.
+	alike, others int
 }
 
-// see looks at the lines of a row that has several.
+// see examines a row that spans several lines, and counts whether those lines look like separate rows.
 func (q *strayQuotes) see(lines []string, first int, separator rune) {
 	numbered := func(line string) bool { return line != "" && '0' <= line[0] && line[0] <= '9' }
 	complete := func(line string) bool { return line != "" && strings.Count(line, string(separator)) >= q.width-1 }
@@ -73,11 +78,12 @@ func (q *strayQuotes) see(lines []string, first int, separator rune) {
 	}
 }
 
-// Swallowed returns the first row so far that stray quotes seem to have made of several: most of its lines
-// look like rows. That is chance if other rows of several lines are as frequent. In a single column, where
-// any line looks like a row, such rows must be rare.
+// Swallowed returns the lines of the first row that a stray quote seems to have merged from several rows, or the zero
+// Span. The evidence is that most of the row's lines look like complete rows. That is dismissed as chance if other
+// multi-line rows are at least as common. In a single-column table every line looks like a row, so the suspect rows
+// must also be rare.
 func (s *Rows) Swallowed() Span {
-	const rare = 50 // lines for each
+	const rare = 50 // Suspect rows are rare if there is less than one per this many lines.
 	if q := &s.stray; q.alike > q.others && (q.width > 1 || rare*q.alike < s.lines) {
 		return q.first
 	}

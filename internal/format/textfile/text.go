@@ -18,7 +18,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 )
 
-// The encodings that are recognized.
+// These are the encodings that Text detects automatically.
 const (
 	UTF8        = "utf-8"
 	UTF16       = "utf-16"
@@ -28,19 +28,20 @@ const (
 // bufferSize is the number of bytes that are read ahead.
 const bufferSize = 1 << 16
 
-// Text is the text of a file in UTF-8, without a byte-order mark.
+// Text is a reader that decodes a file to UTF-8, and removes any byte-order mark.
 type Text struct {
 	*bufio.Reader
 	raw      *bufio.Reader
 	open     func() (*bufio.Reader, error)
 	encoding string
-	decoded  io.Reader // what follows, once the encoding is known
+	decoded  io.Reader // decoded supplies the rest of the text in UTF-8. It is nil until the encoding has been decided.
 }
 
-// NewText returns the text of a file from its beginning. The encoding is that of name,
-// or is recognized if name is ""; a byte-order mark overrules both. open returns the
-// file's bytes from the beginning; it is called again if an encoding other than UTF-8
-// has to be recognized.
+// NewText returns a reader that decodes a file from the named encoding. If the name is empty, the encoding is detected.
+// A byte-order mark takes precedence in both cases.
+//
+// Each call of open must return a new reader at the start of the file. It is called a second time only to detect an
+// encoding other than UTF-8.
 func NewText(open func() (*bufio.Reader, error), name string) (*Text, error) {
 	raw, err := open()
 	if err != nil {
@@ -57,8 +58,8 @@ func NewText(open func() (*bufio.Reader, error), name string) (*Text, error) {
 	return t, nil
 }
 
-// Encoding returns the encoding of what was read. It is "" if the bytes are not UTF-8
-// and it is not certain what they are; they are then passed on unchanged.
+// Encoding returns the encoding of the text that has been read so far. It returns "" if the text is not UTF-8 and its
+// encoding could not be detected. The bytes are then passed through unchanged.
 func (t *Text) Encoding() string { return t.encoding }
 
 // CheckEncoding returns an error if no encoding has this name.
@@ -69,8 +70,8 @@ func CheckEncoding(name string) error {
 	return nil
 }
 
-// Readings lists what some encodings make of bytes that are not UTF-8, for a person to
-// choose from: each with the setting that selects it.
+// Readings helps the user choose an encoding for a field that is not UTF-8. It returns a message that shows how several
+// common encodings would decode the field, each with the setting that selects it.
 func Readings(field string) string {
 	var out []string
 	seen := map[string]bool{}
@@ -89,9 +90,10 @@ func Readings(field string) string {
 	return strings.Join(out, ", ")
 }
 
-// begin looks at the first bytes.
+// begin chooses the initial encoding from the byte-order mark, the given name, or the pattern of zero bytes at the
+// start of the file.
 func (t *Text) begin(name string) error {
-	head, _ := t.raw.Peek(1 << 10) // a shorter file is not an error
+	head, _ := t.raw.Peek(1 << 10) // Ignore the error: the file may be shorter than the requested prefix.
 	switch {
 	case bytes.HasPrefix(head, []byte("\xef\xbb\xbf")):
 		_, err := t.raw.Discard(3)
@@ -114,7 +116,7 @@ func (t *Text) begin(name string) error {
 	case zeros(head, 0) && !zeros(head, 1):
 		t.decode(UTF16, encodings.UTF16(encodings.BigEndian, encodings.IgnoreBOM))
 	default:
-		t.encoding = UTF8 // as far as one can see
+		t.encoding = UTF8 // Assume UTF-8 for now. The first non-ASCII byte will decide.
 	}
 	return nil
 }
@@ -123,8 +125,8 @@ func (t *Text) decode(name string, e encoding.Encoding) {
 	t.encoding, t.decoded = name, e.NewDecoder().Reader(t.raw)
 }
 
-// zeros reports whether most bytes at even (0) or odd (1) places are zero, as in text
-// of UTF-16.
+// zeros reports whether most bytes at even offsets (odd = 0) or at odd offsets (odd = 1) are zero, which is typical of
+// UTF-16.
 func zeros(head []byte, odd int) bool {
 	n := 0
 	for i := odd; i < len(head); i += 2 {
@@ -135,10 +137,10 @@ func zeros(head []byte, odd int) bool {
 	return len(head) >= 4 && 4*n > len(head)
 }
 
-// source feeds Text.Reader while the encoding may still change.
+// source is the reader behind a Text whose encoding may not be decided yet, or is not UTF-8.
 type source struct{ t *Text }
 
-// Read passes ASCII on and decides about the encoding at the first other byte.
+// Read passes ASCII through unchanged, and detects the encoding when it reaches the first non-ASCII byte.
 func (s source) Read(p []byte) (int, error) {
 	t := s.t
 	if t.decoded != nil {
@@ -159,10 +161,10 @@ func (s source) Read(p []byte) (int, error) {
 	return t.raw.Discard(n)
 }
 
-// decide chooses the encoding; the next byte is not ASCII.
+// decide detects the file's encoding. It is called when the next byte is the first non-ASCII byte.
 func (t *Text) decide() error {
 	t.decoded = t.raw
-	head, _ := t.raw.Peek(utf8.UTFMax) // a shorter rest is not an error
+	head, _ := t.raw.Peek(utf8.UTFMax) // Ignore the error: fewer bytes may be left in the file.
 	if r, _ := utf8.DecodeRune(head); r != utf8.RuneError {
 		return nil
 	}
@@ -175,7 +177,7 @@ func (t *Text) decide() error {
 		return err
 	}
 	switch {
-	case s.valid >= s.invalid: // UTF-8 with a stray byte
+	case s.valid >= s.invalid: // The file is UTF-8 with some stray bytes, so leave it as it is.
 	case s.western():
 		t.decode(Windows1252, charmap.Windows1252)
 	default:

@@ -13,23 +13,24 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
-// westernLetters are the letters beyond ASCII of the languages of Western Europe, small
-// ones. The encodings of other languages have letters of their own at these places or
-// use further ones, so their texts do not pass for Western ones.
+// westernLetters lists the lowercase non-ASCII letters of Western European languages. Text in another encoding, when
+// decoded as windows-1252, has other letters as well or implausibly many of these, so it does not pass as Western.
 const westernLetters = "àáâãäåæçèéêëìíîïñòóôõöøùúûüœß"
 
-// survey collects what tells windows-1252 from other encodings that are not UTF-8.
+// survey collects statistics about a file, to distinguish windows-1252 from other encodings that are not UTF-8.
 type survey struct {
-	valid, invalid int  // characters beyond ASCII that are UTF-8, and bytes that are not
-	letters, plain int  // of words with letters beyond ASCII: those, and the ASCII ones
-	odd            bool // something no Western text has
+	// valid counts the valid multi-byte UTF-8 characters, and invalid counts the bytes that are not valid UTF-8.
+	valid, invalid int
+	// letters and plain count the non-ASCII letters and the ASCII letters, in the words that have any non-ASCII letter.
+	letters, plain int
+	odd            bool // odd is true if the file contains something that Western European text would not.
 
 	word  struct{ letters, plain int }
-	last  rune // the character before
-	ended bool // by a sign that ends words, such as ”
+	last  rune // last is the previous character.
+	ended bool // ended is true if the previous character was a sign that must end a word, such as ”.
 }
 
-// read reads all of r.
+// read consumes the whole file, and updates the statistics.
 func (s *survey) read(r *bufio.Reader) error {
 	for {
 		c, n, err := r.ReadRune()
@@ -57,21 +58,22 @@ func (s *survey) read(r *bufio.Reader) error {
 	}
 }
 
-// see takes the next character as windows-1252 reads it.
+// see updates the statistics with the next character, decoded as windows-1252.
 func (s *survey) see(c rune) {
 	small := unicode15.LowerRune(c)
 	plain, letter := 'a' <= small && small <= 'z', strings.ContainsRune(westernLetters, small)
 	within := unicode15.IsLetter(s.last)
 	switch {
 	case plain || letter:
-		capital := letter && c != small && unicode15.IsLower(s.last) // KÖln
+		// A non-ASCII capital after a lowercase letter is implausible.
+		capital := letter && c != small && unicode15.IsLower(s.last)
 		s.odd = s.odd || s.ended || capital
 	case unicode15.IsLetter(c) || c >= utf8.RuneSelf && unicode.IsControl(c):
 		s.odd = true
 	case within && c >= utf8.RuneSelf && !strings.ContainsRune("’´·–—\u00a0"+endSigns, c):
 		s.odd = true
 	}
-	// Portuguese has õ only before e; elsewhere it is the ő of Hungarian.
+	// In Portuguese, õ occurs only before e. Anywhere else it is probably a misread Hungarian ő.
 	s.odd = s.odd || s.last == 'õ' && small != 'e'
 	s.ended = within && strings.ContainsRune(endSigns, c)
 	s.last = c
@@ -89,8 +91,8 @@ func (s *survey) see(c rune) {
 	}
 }
 
-// endSigns may stand behind a word, but not within one.
+// endSigns lists the symbols that may directly follow a word, but do not occur within one.
 const endSigns = "”“»«…°²³®™€"
 
-// western reports whether the text is one of a Western European language beyond doubt.
+// western reports whether the file is clearly Western European text in windows-1252.
 func (s *survey) western() bool { return !s.odd && s.letters <= s.plain }
