@@ -1,6 +1,6 @@
 package torchfile
 
-// constructor is one of the functions that a pickle may name.
+// constructor identifies one of the few Python functions that a pickle is allowed to call.
 type constructor int
 
 const (
@@ -9,7 +9,8 @@ const (
 	newParameter
 )
 
-// elementType is a class of storages, with its name in safetensors and the bytes of an element.
+// elementType describes a PyTorch storage class, such as FloatStorage, by its safetensors dtype and its element size in
+// bytes.
 type elementType struct {
 	dtype string
 	size  int64
@@ -21,20 +22,21 @@ type storage struct {
 	count int64
 }
 
-// tensor is a view of a storage. Offset and strides count elements.
+// tensor is a strided view of a PyTorch storage. Its offset and strides are measured in elements.
 type tensor struct {
 	storage
 	offset         int64
 	shape, strides []int64
 }
 
-// Limits of a tensor, which keep its arithmetic from overflowing.
+// These limits on a tensor's rank and size keep the index arithmetic from overflowing.
 const (
 	maxAxes     = 16
 	maxElements = 1 << 40
 )
 
-// global returns what a name stands for. This is the whole list of allowed names.
+// global resolves a Python name that a pickle refers to. The names in this function are the complete allowlist, and any
+// other name is an error.
 func (u *unpickler) global(module, name string) any {
 	switch module + " " + name {
 	case "collections OrderedDict":
@@ -58,11 +60,13 @@ func (u *unpickler) construct(c constructor, args tuple) any {
 		return &dict{}
 	case c == newDict && len(args) == 1:
 		return u.dictOfPairs(as[*list](u, args[0]))
-	case c == newParameter && len(args) == 3: // data, requires_grad, hooks
+	case c == newParameter && len(args) == 3: // The arguments are the data, requires_grad and the backward hooks.
 		return as[*tensor](u, args[0])
 	case c == newTensor && len(args) == 7:
 		u.fail(malformed("a tensor is a negated or conjugated view; %s", resave))
-	case c == newTensor && len(args) >= 4 && len(args) <= 6: // requires_grad and hooks may follow
+	// The first four arguments are the storage, offset, shape and strides. requires_grad and the backward hooks may
+	// follow.
+	case c == newTensor && len(args) >= 4 && len(args) <= 6:
 		t := &tensor{as[storage](u, args[0]), u.count(args[1]), u.counts(args[2]), u.counts(args[3])}
 		u.expect(len(t.shape) == len(t.strides))
 		return t
@@ -71,11 +75,13 @@ func (u *unpickler) construct(c constructor, args tuple) any {
 	return nil
 }
 
-// dictOfPairs returns an OrderedDict as Python 2 wrote it.
+// dictOfPairs builds a dict from a list of key-value pairs, which is how Python 2 pickled an OrderedDict.
 func (u *unpickler) dictOfPairs(pairs *list) *dict {
 	d := &dict{}
 	for i := 0; u.err == nil && i < len(pairs.items); i++ {
-		u.copied++ // the memo could repeat a long list
+		// Limit the copied entries to the bytes read so far, because a small pickle could reuse one long list many
+		// times.
+		u.copied++
 		if pair := as[*list](u, pairs.items[i]); u.expect(pair != nil && len(pair.items) == 2 && int64(u.copied) <= u.offset) {
 			d.items = append(d.items, pair.items...)
 		}
@@ -83,7 +89,8 @@ func (u *unpickler) dictOfPairs(pairs *list) *dict {
 	return d
 }
 
-// storage returns the storage of a persistent id: "storage", class, key, device, elements, and in the legacy format None.
+// storage parses the persistent ID by which a pickle refers to a PyTorch storage. The ID is the tuple ("storage",
+// class, key, device, element count). The legacy format appends None.
 func (u *unpickler) storage(id tuple) storage {
 	if !u.expect((len(id) == 5 || len(id) == 6 && id[5] == nil) && as[string](u, id[0]) == "storage") {
 		return storage{}

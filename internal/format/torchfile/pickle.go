@@ -10,18 +10,20 @@ import (
 	"strings"
 )
 
-// Limits of the pickles of a file. A tensor takes about 150 bytes of them.
+// These limits bound the total size of a file's pickles, and the length of a string in them. A tensor's description
+// takes about 150 bytes.
 const (
 	maxPickleBytes = 8 << 20
 	maxString      = 1 << 12
 )
 
-// The values of a pickle are these, nil, bool, int64, string, and those of constructors.go.
+// These types represent unpickled Python values. The other possible values are nil, bool, int64, string, and the
+// PyTorch types in constructors.go.
 type (
 	tuple  []any
 	list   struct{ items []any }
-	dict   struct{ items []any } // keys and values in turn
-	unused struct{}              // a float, or an integer of more than 64 bits
+	dict   struct{ items []any } // The items alternate between keys and values.
+	unused struct{}              // unused is a placeholder for a float, or for an integer of more than 64 bits.
 )
 
 // byName returns the entries whose keys are strings.
@@ -35,12 +37,12 @@ func (d *dict) byName() map[string]any {
 	return entries
 }
 
-// unpickler interprets the opcodes with which protocols 2 to 5 write a state dict. Python's pickletools documents
-// them. After the first error, its methods return zero values.
+// unpickler interprets the subset of pickle opcodes that protocols 2 to 5 use for a state dict. Python's pickletools
+// module documents the opcodes. After the first error, the unpickler's methods return zero values.
 type unpickler struct {
 	r        *bufio.Reader
-	offset   int64 // bytes read
-	copied   int   // entries of dicts
+	offset   int64 // offset is the number of bytes read so far.
+	copied   int   // copied is the number of entries that have been copied from lists into dicts.
 	stack    []any
 	marks    []int
 	memo     map[uint64]any
@@ -58,7 +60,7 @@ func (u *unpickler) fail(err error) {
 	}
 }
 
-// expect fails unless a condition holds, and reports whether all is well.
+// expect records an error if the condition is false. It reports whether the unpickler is still free of errors.
 func (u *unpickler) expect(ok bool) bool {
 	if !ok && u.err == nil {
 		u.err = damaged(fmt.Sprintf("its pickle is invalid at byte %d", u.offset))
@@ -81,7 +83,7 @@ func (u *unpickler) load() (any, error) {
 	return u.top(), u.err
 }
 
-// text returns the next n bytes.
+// text reads the next n bytes as a string.
 func (u *unpickler) text(n uint64) string {
 	if n > maxString || u.offset+int64(n) > maxPickleBytes {
 		u.fail(malformed("its pickle has more than %d bytes, or a string of more than %d; %s", maxPickleBytes, maxString, resave))
@@ -95,12 +97,12 @@ func (u *unpickler) text(n uint64) string {
 	}
 	u.fail(err)
 	text := string(data)
-	_, _ = u.r.Discard(len(data)) // they are buffered
+	_, _ = u.r.Discard(len(data)) // Ignore the error: Peek has already buffered these bytes.
 	u.offset += int64(len(data))
 	return text
 }
 
-// uint returns a little-endian number of at most 8 bytes.
+// uint reads an n-byte little-endian integer. Only its first 8 bytes are used.
 func (u *unpickler) uint(n uint64) uint64 {
 	var data [8]byte
 	copy(data[:], u.text(n))
@@ -115,7 +117,7 @@ func (u *unpickler) line() string {
 	return line.String()
 }
 
-// pop removes the last n values.
+// pop removes the top n values from the stack, and returns them.
 func (u *unpickler) pop(n int) tuple {
 	floor, values := 0, make(tuple, n)
 	if len(u.marks) > 0 {
@@ -128,7 +130,7 @@ func (u *unpickler) pop(n int) tuple {
 	return values
 }
 
-// popMarked removes the last mark, and the values since.
+// popMarked pops and returns all values that were pushed since the last MARK opcode, and removes the mark.
 func (u *unpickler) popMarked() tuple {
 	if !u.expect(len(u.marks) > 0) {
 		return nil
@@ -145,7 +147,7 @@ func (u *unpickler) top() any {
 	return u.stack[len(u.stack)-1]
 }
 
-// literal returns the value of an opcode that does not use the stack.
+// literal executes an opcode that creates a value without using the stack. ok is false for any other opcode.
 func (u *unpickler) literal(op byte) (v any, ok bool) {
 	switch op {
 	case 'N': // NONE
@@ -181,7 +183,8 @@ func (u *unpickler) literal(op byte) (v any, ok bool) {
 	return nil, false
 }
 
-// compound returns the value that an opcode makes of earlier ones.
+// compound executes an opcode that creates a value from earlier values, on the stack or in the memo. ok is false for
+// any other opcode.
 func (u *unpickler) compound(op byte) (v any, ok bool) {
 	switch op {
 	case ')': // EMPTY_TUPLE
@@ -206,7 +209,7 @@ func (u *unpickler) compound(op byte) (v any, ok bool) {
 	return nil, false
 }
 
-// statement follows an opcode that makes no value.
+// statement executes an opcode that does not create a value.
 func (u *unpickler) statement(op byte) {
 	switch op {
 	case 0x80: // PROTO
@@ -229,7 +232,7 @@ func (u *unpickler) statement(op byte) {
 		u.setItems(u.pop(2))
 	case 'u': // SETITEMS
 		u.setItems(u.popMarked())
-	case 'b': // BUILD sets the attribute _metadata of a state dict, which holds the versions of its modules
+	case 'b': // BUILD sets a state dict's _metadata attribute, which holds module versions that we do not need.
 		u.pop(1)
 		as[*dict](u, u.top())
 	default:
@@ -237,7 +240,7 @@ func (u *unpickler) statement(op byte) {
 	}
 }
 
-// as returns a value that must be of a type.
+// as converts an unpickled value to type T, and records an error if the value has another type.
 func as[T any](u *unpickler, v any) T {
 	x, ok := v.(T)
 	u.expect(ok)

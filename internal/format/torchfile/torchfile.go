@@ -2,22 +2,24 @@
 //
 // # The formats
 //
-// Both hold a pickle that describes each tensor as a view (offset, shape, strides) of a storage, and the bytes of the storages:
+// PyTorch has two file formats. Both contain a pickle that describes each tensor as a view (offset, shape, strides) of
+// a storage, and the raw bytes of those storages:
 //
 //	zip, since PyTorch 1.6   NAME/data.pkl, and NAME/data/KEY for each storage, uncompressed
 //	legacy                   five pickles: a magic number, a version, the machine, the state dict and the
-//	                         keys of the storages; then each storage behind its number of elements
+//	                         keys of the storages; then each storage, preceded by its element count
 //
 // # Safety
 //
-// A pickle is a program, which Python would run. This package runs nothing: it builds plain values, and
-// knows the few constructors of a state dict by name. Any other name is an error. Pickles have at
-// most 8 MiB, and the tensors together may be at most 16 times as large as the file, plus 1 MiB.
+// A pickle is a program, and Python would execute it. This package executes no code. It builds plain values, and
+// recognizes the few constructors of a state dict by name. Any other name is an error. The pickles may have at most 8
+// MiB, and the tensors together may be at most 16 times as large as the file, plus 1 MiB.
 //
 // # Cost
 //
-// Open reads only the pickles. It presents the file as safetensors, so that one set of readers serves
-// both formats. Elements stay in the file, except those of the latest tensor with unusual strides.
+// Open reads only the pickles. It presents the file as a virtual safetensors file, so that the same readers serve both
+// formats. Tensor data stays in the file. The exception is a non-contiguous tensor, which is buffered in memory while
+// it is being read.
 package torchfile
 
 import (
@@ -31,7 +33,8 @@ import (
 	"strings"
 )
 
-// ErrFormat means that a file is damaged, or holds more than tensors. The caller must not use anything of it.
+// ErrFormat means that a file is damaged, or contains objects other than tensors. The caller must discard everything
+// that it has read from the file.
 var ErrFormat = errors.New("cannot be read as a PyTorch file of tensors")
 
 func malformed(format string, args ...any) error {
@@ -42,19 +45,22 @@ func damaged(what string) error {
 	return malformed("%s, so it is damaged or incomplete; download or copy it again", what)
 }
 
-// resave is the remedy for files that PyTorch can read.
+// resave is the remedy that error messages suggest for a file that PyTorch can read, but this package cannot.
 const resave = "if you trust the file, load it in Python and save the model with save_pretrained"
 
 const (
-	zipMagic    = "PK\x03\x04"
-	legacyMagic = "\x8a\x0a\x6c\xfc\x9c\x46\xf9\x20\x6a\xa8\x50\x19" // the number in the first pickle
+	zipMagic = "PK\x03\x04"
+	// legacyMagic is the pickled magic number at the start of a legacy file.
+	legacyMagic = "\x8a\x0a\x6c\xfc\x9c\x46\xf9\x20\x6a\xa8\x50\x19"
 )
 
-// Open returns the tensors of a file as a safetensors file, sorted by name. Entries that are not tensors are left out.
-// The result reads r, and is safe for concurrent calls of ReadAt. Errors wrap ErrFormat, or are those of r.
+// Open presents a PyTorch file as a virtual safetensors file, with the tensors sorted by name. Entries that are not
+// tensors are omitted. The result reads from r on demand, and is safe for concurrent calls of ReadAt. An error either
+// wraps ErrFormat or comes from r.
 func Open(r io.ReaderAt, size int64) (*io.SectionReader, error) { return OpenEntry(r, size, "") }
 
-// OpenEntry is Open for a checkpoint, a dict that has the state dict under a key. Without a key, the file is the state dict.
+// OpenEntry is like Open, for a checkpoint that stores the state dict under a key of an outer dict. If the key is
+// empty, the whole file is the state dict.
 func OpenEntry(r io.ReaderAt, size int64, key string) (*io.SectionReader, error) {
 	start := make([]byte, 32)
 	if _, err := r.ReadAt(start, 0); err != nil && !errors.Is(err, io.EOF) {
@@ -76,7 +82,7 @@ func OpenEntry(r io.ReaderAt, size int64, key string) (*io.SectionReader, error)
 	return newView(r, size, root, stored)
 }
 
-// extent is the place of a storage in the file.
+// extent is a range of bytes in the file, such as the data of one storage.
 type extent struct{ at, size int64 }
 
 func readZip(file *io.SectionReader) (root any, stored map[string]extent, err error) {

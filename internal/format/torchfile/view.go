@@ -13,25 +13,28 @@ import (
 	"unicode/utf8"
 )
 
-// maxGrowth bounds the size of all tensors as a multiple of the file's. Tied weights share a storage, so it can exceed 1.
+// maxGrowth limits the total size of the tensors, as a multiple of the file's size. The tensors can legitimately be
+// larger than the file, because tied weights share one storage.
 const maxGrowth = 16
 
-// view is a safetensors file whose elements are in a PyTorch file.
+// view is a virtual safetensors file that reads its tensor data from a PyTorch file.
 type view struct {
 	file    io.ReaderAt
 	header  []byte
-	entries []entry // in the order of their elements
+	entries []entry // entries lists the tensors in the order of their data in the virtual file.
 
-	mu       sync.Mutex
-	latest   *entry // whose elements are gathered
+	mu sync.Mutex
+	// latest is the non-contiguous tensor that is being read. The buffer gathered holds its elements in row-major
+	// order.
+	latest   *entry
 	gathered []byte
 }
 
-// entry is a tensor in the view.
+// entry describes one tensor of the virtual safetensors file.
 type entry struct {
 	*tensor
-	begin, end int64  // its bytes, counted from the end of the header
-	from       extent // its first to its last element in the file
+	begin, end int64  // begin and end are the tensor's byte range in the virtual file, counted from the end of the header.
+	from       extent // from is the byte range in the PyTorch file that spans all of the tensor's elements.
 	contiguous bool
 }
 
@@ -65,7 +68,8 @@ func newView(file io.ReaderAt, size int64, root any, stored map[string]extent) (
 	return io.NewSectionReader(v, 0, int64(len(v.header))+end), err
 }
 
-// place returns the entry of a tensor that begins at a byte of the view, and whether it lies within its storage.
+// place builds the entry for a tensor whose data starts at the offset begin in the virtual file. ok is false if the
+// tensor does not lie within its storage.
 func place(t *tensor, storage extent, begin int64) (e entry, ok bool) {
 	e = entry{tensor: t, contiguous: true}
 	elements, span := int64(1), int64(1)
@@ -87,7 +91,7 @@ func place(t *tensor, storage extent, begin int64) (e entry, ok bool) {
 	return e, storage.size == t.count*t.size && (span == 0 || t.offset+span <= t.count)
 }
 
-// ReadAt implements io.ReaderAt for the bytes that the view has.
+// ReadAt implements io.ReaderAt. The requested range must lie within the virtual file.
 func (v *view) ReadAt(p []byte, at int64) (n int, err error) {
 	if at < int64(len(v.header)) {
 		n = copy(p, v.header[at:])
@@ -135,7 +139,8 @@ func (v *view) readStrided(p []byte, e *entry, at int64) error {
 	return nil
 }
 
-// gather appends the elements along the axes from one on, in row-major order.
+// gather recursively appends the elements of a strided tensor in row-major order, covering the given axis and all later
+// axes.
 func (t *tensor) gather(to, from []byte, axis int) []byte {
 	if axis == len(t.shape) {
 		return append(to, from[:t.size]...)
