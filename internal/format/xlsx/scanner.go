@@ -11,26 +11,29 @@ import (
 	"strings"
 )
 
-// maxToken bounds the bytes of a tag or a text. A cell holds at most 32767 characters.
+// maxToken is the maximum size in bytes of an XML tag or text. It is ample, because an Excel cell holds at most 32767
+// characters.
 const maxToken = 1 << 20
 
 var errLongToken = errors.New("a cell is larger than 1 MiB")
 
-// scanner reads the tags of the large XML parts, sheets and shared strings. Unlike encoding/xml it
-// does not allocate for each tag. Namespace prefixes are dropped.
+// scanner is a minimal XML tokenizer for a workbook's large files: the sheets and the shared strings. Unlike
+// encoding/xml, it does not allocate for each tag. It drops namespace prefixes.
 type scanner struct {
-	r   *bufio.Reader
-	err error // io.ErrUnexpectedEOF at the end of the input: callers stop at a closing tag
+	r *bufio.Reader
+	// err is the first error. The end of the input is io.ErrUnexpectedEOF, because callers stop at a closing tag before
+	// they reach it.
+	err error
 
-	text             []byte // before the tag, still escaped
+	text             []byte // text is the character data before the current tag, with XML escapes not yet decoded.
 	name, attributes []byte
-	closing, empty   bool // </name>, <name/>
+	closing, empty   bool // closing is true for a tag such as </name>, and empty for a tag such as <name/>.
 	tag              []byte
 }
 
 func newScanner(r io.Reader) *scanner { return &scanner{r: bufio.NewReaderSize(r, 1<<16)} }
 
-// until appends the input up to and including a delimiter.
+// until reads the input up to and including the delimiter, and appends it to dst.
 func (s *scanner) until(dst []byte, delimiter byte) []byte {
 	for s.err == nil {
 		b, err := s.r.ReadSlice(delimiter)
@@ -79,7 +82,7 @@ func (s *scanner) next() bool {
 	return true
 }
 
-// complete reports whether the > at the end of a tag closes it.
+// complete reports whether the final > really ends the tag. It might instead be inside a comment or a CDATA section.
 func complete(tag []byte) bool {
 	switch {
 	case tag[0] == '!' && bytes.HasPrefix(tag, []byte("!--")):
@@ -87,16 +90,19 @@ func complete(tag []byte) bool {
 	case tag[0] == '!' && bytes.HasPrefix(tag, []byte("![CDATA[")):
 		return bytes.HasSuffix(tag, []byte("]]>"))
 	}
-	return true // attributes that are read hold no >, and text between cells is ignored
+	// A > inside an attribute is harmless: the attributes that we read never have one, and text between cells is
+	// ignored.
+	return true
 }
 
-// opens reports whether the tag opens an element of that name.
+// opens reports whether the current tag opens an element with the given name.
 func (s *scanner) opens(name string) bool { return !s.closing && string(s.name) == name }
 
-// ends reports whether the tag ends an element of that name.
+// ends reports whether the current tag ends an element with the given name.
 func (s *scanner) ends(name string) bool { return (s.closing || s.empty) && string(s.name) == name }
 
-// attribute returns the value of an attribute of the tag, or nil. It is valid until next.
+// attribute returns the value of the current tag's named attribute, or nil if it is absent. The value is valid until
+// the scanner advances.
 func (s *scanner) attribute(name string) []byte {
 	for rest := s.attributes; ; {
 		key, after, _ := bytes.Cut(rest, []byte("="))
@@ -110,7 +116,8 @@ func (s *scanner) attribute(name string) []byte {
 	}
 }
 
-// richText reads the runs of text up to the end of an element, without their phonetic guides.
+// richText reads up to the end of the given element, and returns its runs of rich text joined together. It omits
+// phonetic guides.
 func (s *scanner) richText(element string) string {
 	var text []byte
 	for phonetic := false; !s.ends(element) && s.next(); {
@@ -126,16 +133,16 @@ func (s *scanner) richText(element string) string {
 	return unescape(text)
 }
 
-// escapedUnit matches how Excel writes a control character.
+// escapedUnit matches Excel's escape sequence for a control character, such as _x000D_.
 var escapedUnit = regexp.MustCompile(`_x[0-9A-Fa-f]{4}_`)
 
 func unescape(b []byte) string {
 	text := html.UnescapeString(string(b))
 	if strings.Contains(text, "_x") {
 		text = escapedUnit.ReplaceAllStringFunc(text, func(code string) string {
-			r, _ := strconv.ParseUint(code[2:6], 16, 16) // it matched
+			r, _ := strconv.ParseUint(code[2:6], 16, 16) // Ignore the error: the pattern guarantees four hexadecimal digits.
 			return string(rune(r))
 		})
 	}
-	return strings.ReplaceAll(text, "\r\n", "\n") // as in a CSV file
+	return strings.ReplaceAll(text, "\r\n", "\n") // Normalize line endings, as the CSV reader does.
 }

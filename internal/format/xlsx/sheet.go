@@ -15,44 +15,49 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
 )
 
-// The size of a sheet.
+// These are Excel's limits on the size of a sheet.
 const (
 	maxRows    = 1 << 20
 	maxColumns = 1 << 14
 )
 
-// Rows reads the rows of a sheet, from the first that has a value to the last.
+// Rows reads the rows of a sheet, from the first non-empty row to the last.
 type Rows struct {
-	// Uncalculated counts the formulas that have no cached result, or a placeholder.
+	// Uncalculated counts the formulas whose result the file does not store, or stores only as a placeholder.
 	Uncalculated int
 
 	book *Workbook
 	s    *scanner
 	done bool
 
-	line      int      // of the row that Next returned
-	ahead     []string // the next row with values
+	line      int      // line is the number of the row that Next returned last.
+	ahead     []string // ahead holds the fields of the next non-empty row, which has been read in advance.
 	aheadLine int
 	held      bool
 	fields    []string
 	scratch   []byte
 
-	texts, aheadTexts []int // the columns of fields and ahead whose cells are stored as text
+	// texts lists the columns whose cells are stored as text in the current row. aheadTexts does the same for the row
+	// that was read in advance.
+	texts, aheadTexts []int
 
-	pending, active []merge // pending is sorted by top
+	// pending holds the merged ranges that have not started yet, sorted by their top row. active holds the ranges that
+	// cover the current row.
+	pending, active []merge
 
 	mu        sync.Mutex
 	durations []int // guarded by mu
 }
 
-// merge is a range of several rows. Its value is that of its first cell, and belongs to its first column.
+// merge is a range of merged cells that spans several rows. The value of its top left cell is repeated in the first
+// column of each of those rows.
 type merge struct {
 	column, top, bottom int
 	value               string
 	text                bool
 }
 
-// Rows starts to read a sheet.
+// Rows returns a reader for the rows of a sheet.
 func (w *Workbook) Rows(sheet Sheet) (*Rows, error) {
 	merges, err := w.merges(sheet)
 	if err != nil {
@@ -65,7 +70,8 @@ func (w *Workbook) Rows(sheet Sheet) (*Rows, error) {
 	return &Rows{book: w, s: newScanner(part), pending: merges}, nil
 }
 
-// merges reads the merged ranges, which follow the cells. It also verifies the sheet's checksum.
+// merges reads a sheet's merged ranges. This needs a separate pass, because the file lists them after the cells. The
+// pass also verifies the sheet's zip checksum.
 func (w *Workbook) merges(sheet Sheet) (all []merge, err error) {
 	part, err := w.open(sheet.part, math.MaxUint64)
 	if err != nil {
@@ -73,7 +79,7 @@ func (w *Workbook) merges(sheet Sheet) (all []merge, err error) {
 	}
 	defer part.Close()
 	s := newScanner(part)
-	for s.err == nil { // to the first mention of a merge, which is much faster than tag by tag
+	for s.err == nil { // Skip ahead to the first mention of a merged cell. That is much faster than scanning tag by tag.
 		b, err := s.r.Peek(s.r.Size())
 		if bytes.Contains(b, []byte("mergeCell")) || err != nil {
 			break
@@ -100,8 +106,8 @@ func (w *Workbook) merges(sheet Sheet) (all []merge, err error) {
 	return all, nil
 }
 
-// position returns the column, from 0, and the row of a reference such as B7. The column is -1 if
-// there is none.
+// position parses a cell reference such as B7 into a 0-based column and a 1-based row. The column is -1 if it is
+// missing or out of range.
 func position(ref []byte) (column, row int) {
 	for ; len(ref) > 0 && 'A' <= ref[0] && ref[0] <= 'Z'; ref = ref[1:] {
 		if column = 26*column + int(ref[0]-'A') + 1; column > maxColumns {
@@ -111,7 +117,7 @@ func position(ref []byte) (column, row int) {
 	return column - 1, max(integer(ref), 0)
 }
 
-// integer parses a number that is not negative, or returns -1.
+// integer parses a non-negative integer. It returns -1 for any other input.
 func integer(b []byte) int {
 	n, err := strconv.ParseUint(string(bytes.TrimSpace(b)), 10, 31)
 	if err != nil {
@@ -120,13 +126,14 @@ func integer(b []byte) int {
 	return int(n)
 }
 
-// Line returns the number of the last row, as Excel shows it.
+// Line returns the number of the most recent row, as Excel displays it.
 func (r *Rows) Line() int { return r.line }
 
-// Texts returns the columns of the last row whose cells are stored as text. The slice is reused.
+// Texts returns the columns whose cells are stored as text in the most recent row. The slice is reused for later rows.
 func (r *Rows) Texts() []int { return r.texts }
 
-// Durations returns the columns that have had a duration so far. It may be called while another goroutine reads.
+// Durations returns the columns in which a duration has occurred so far. It is safe to call while another goroutine is
+// reading rows.
 func (r *Rows) Durations() []int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -141,7 +148,8 @@ func (r *Rows) sawDuration(column int) {
 	}
 }
 
-// Next returns the fields of the next row up to its last value, or io.EOF. The slice is reused.
+// Next returns the fields of the next row, without trailing empty cells, or io.EOF after the last row. The returned
+// slice is reused for later rows.
 func (r *Rows) Next() ([]string, error) {
 	for !r.held {
 		if r.done {
@@ -179,7 +187,7 @@ func (r *Rows) fillMerged() {
 	}
 }
 
-// set sets a field, and lengthens the row unless the value is empty.
+// set stores a value in a column of a row, extending the row if necessary. It ignores an empty value.
 func set(fields []string, column int, value string) []string {
 	if value == "" {
 		return fields
@@ -191,7 +199,7 @@ func set(fields []string, column int, value string) []string {
 	return fields
 }
 
-// readRow reads the next row element into ahead.
+// readRow parses the sheet's next <row> element into the read-ahead buffer.
 func (r *Rows) readRow() error {
 	s := r.s
 	r.ahead, r.aheadTexts = r.ahead[:0], r.aheadTexts[:0]
@@ -231,7 +239,8 @@ func (r *Rows) readRow() error {
 	return s.err
 }
 
-// readCell reads the rest of a cell. A formula without a result gives its text, such as =A2*2.
+// readCell parses the cell whose opening tag was just read, and returns its value as text. For a formula without a
+// stored result, it returns the formula itself, such as =A2*2.
 func (r *Rows) readCell(column int) (string, error) {
 	s := r.s
 	var space [16]byte
@@ -281,14 +290,14 @@ func (r *Rows) readCell(column int) (string, error) {
 
 // number formats the value of a numeric cell.
 func (r *Rows) number(value []byte, kind numberKind) string {
-	const lastDay = 2958465 // 9999-12-31
+	const lastDay = 2958465 // This is the serial number of 9999-12-31, Excel's last date.
 	v, err := strconv.ParseFloat(string(value), 64)
 	var space [40]byte
 	switch {
 	case err != nil:
 		return unescape(value)
 	case kind == plainNumber && integral(value):
-		return string(value) // an id may have more digits than a float64
+		return string(value) // Keep the original digits, because an ID may be too long for a float64.
 	case kind == duration:
 		return string(cell.AppendFloat(space[:0], math.Round(v*86400e3)/1e3, 64))
 	case kind == plainNumber || !(0 <= v && v <= lastDay):
@@ -300,7 +309,7 @@ func (r *Rows) number(value []byte, kind numberKind) string {
 		return string(cell.AppendClock(space[:0], time.Duration(ms)*time.Millisecond))
 	case r.book.date1904:
 		ms += 1462 * 86400e3
-	case v < 60: // Excel counts a 29 February 1900
+	case v < 60: // Excel wrongly counts a February 29 in 1900, so the dates before it are off by one day.
 		ms += 86400e3
 	}
 	return string(cell.AppendTime(space[:0], time.UnixMilli(ms-25569*86400e3)))

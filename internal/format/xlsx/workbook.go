@@ -1,9 +1,11 @@
-// Package xlsx reads the sheets of an Excel workbook (.xlsx, .xlsm) as rows of fields.
+// Package xlsx reads the sheets of an Excel workbook (.xlsx, .xlsm) as rows of text fields.
 //
-// A cell gives its stored value, not what its number format displays; the format only tells dates
-// and durations, which are given in seconds, from numbers. A formula gives its cached result. Cells that are
-// merged over several rows repeat their value in each. Sheets are streamed; only the shared strings are
-// held in memory.
+// A cell yields its stored value, and not the text that its number format would display. The format is used only to
+// recognize dates and durations, and durations are returned in seconds. A formula yields its cached result. Cells that
+// are merged across several rows repeat their value in each row.
+//
+// A workbook is a zip archive of XML files, which are called parts. Sheets are streamed, and only the table of shared
+// strings is held in memory.
 package xlsx
 
 import (
@@ -20,15 +22,16 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
-// A part may unpack to smallPart bytes, or to maxRatio times its packed size. Parts other than
-// sheets are held in memory, and have a limit besides.
+// These limits guard against zip bombs. A file in the archive may decompress to smallPart bytes or to maxRatio times
+// its compressed size, whichever is larger. The shared strings are held in memory, so they are also limited to
+// maxStrings bytes.
 const (
 	smallPart  = 64 << 20
 	maxRatio   = 200
 	maxStrings = 1 << 30
 )
 
-// ErrNotWorkbook means that a zip archive holds something else.
+// ErrNotWorkbook means that a file is a zip archive, but not an Excel workbook.
 var ErrNotWorkbook = errors.New("is not an Excel workbook")
 
 // Sheet describes a worksheet.
@@ -43,18 +46,19 @@ type Workbook struct {
 	// Sheets lists the worksheets, in the order of their tabs.
 	Sheets []Sheet
 
-	parts    map[string]*zip.File // by their names in lower case
+	parts    map[string]*zip.File // parts maps the lowercase name of each file in the archive to that file.
 	strings  []string
 	styles   []numberKind
 	date1904 bool
-	stale    bool // the writer did not calculate formulas
+	stale    bool // stale is true if the program that wrote the workbook did not calculate its formulas.
 	rules    rules.Version
 }
 
 // Open reads the list of sheets, the styles and the shared strings.
 func Open(file io.ReaderAt, size int64, v rules.Version) (*Workbook, error) {
 	archive, err := zip.NewReader(file, size)
-	if err != nil && !errors.Is(err, zip.ErrInsecurePath) { // nothing is unpacked to disk
+	// Insecure paths are harmless here, because nothing is extracted to disk.
+	if err != nil && !errors.Is(err, zip.ErrInsecurePath) {
 		return nil, fmt.Errorf("is an incomplete or corrupt Excel workbook or zip archive; copy it again (%w)", err)
 	}
 	w := &Workbook{parts: map[string]*zip.File{}, rules: v}
@@ -86,7 +90,7 @@ func corrupt(err error) error {
 	return fmt.Errorf("is an incomplete or corrupt Excel workbook (%w); copy or save it again", err)
 }
 
-// partName resolves a reference from a folder of the archive.
+// partName resolves a reference relative to a folder in the archive, and returns the lowercase name of the target file.
 func partName(folder, target string) string {
 	if strings.HasPrefix(target, "/") {
 		folder = ""
@@ -94,7 +98,8 @@ func partName(folder, target string) string {
 	return unicode15.ToLower(path.Join("/", folder, target)[1:])
 }
 
-// open unpacks a part of at most limit bytes. archive/zip fails if it is larger than declared.
+// open opens a file in the archive, unless its declared size exceeds the limit. The declared size can be trusted,
+// because archive/zip fails if the file turns out to be larger.
 func (w *Workbook) open(name string, limit uint64) (io.ReadCloser, error) {
 	f := w.parts[name]
 	if f == nil {
@@ -110,7 +115,7 @@ func (w *Workbook) open(name string, limit uint64) (io.ReadCloser, error) {
 	return r, nil
 }
 
-// decode reads a small part, if the workbook has it.
+// decode unmarshals a small XML file from the archive. It does nothing if the file is absent.
 func (w *Workbook) decode(name string, into any) error {
 	if w.parts[name] == nil {
 		return nil
@@ -126,7 +131,8 @@ func (w *Workbook) decode(name string, into any) error {
 	return nil
 }
 
-// relationships returns the worksheets that a part refers to by their ids, and the other parts by their types.
+// relationships returns the names of the files that a file in the archive links to. Worksheets are indexed by
+// relationship ID, and all other files by relationship type.
 func (w *Workbook) relationships(part string) (byID, byType map[string]string, err error) {
 	var list struct {
 		Relationship []struct {
@@ -167,7 +173,7 @@ func (w *Workbook) readSheets(part string, parts map[string]string) error {
 	}
 	w.date1904, w.stale = book.Properties.Date1904, book.Calculation.OnLoad
 	for _, s := range book.Sheets {
-		if parts[s.ID] != "" { // not a chart
+		if parts[s.ID] != "" { // Skip chart sheets, which have no worksheet file.
 			w.Sheets = append(w.Sheets, Sheet{Name: s.Name, Hidden: s.State != "" && s.State != "visible", part: parts[s.ID]})
 		}
 	}
@@ -177,14 +183,14 @@ func (w *Workbook) readSheets(part string, parts map[string]string) error {
 	return nil
 }
 
-// numberKind says what the number of a cell means.
+// numberKind is the meaning of a cell's numeric value, as implied by its number format.
 type numberKind uint8
 
 const (
 	plainNumber numberKind = iota
-	date                   // days since the workbook's epoch
-	clock                  // the same, displayed without the date
-	duration               // days, displayed as elapsed hours, minutes or seconds
+	date                   // A date is stored as days since the workbook's epoch.
+	clock                  // A clock value is stored like a date, but only its time of day is displayed.
+	duration               // A duration is stored in days, and displayed as elapsed hours, minutes or seconds.
 )
 
 func (w *Workbook) readStyles(part string) error {
@@ -213,7 +219,7 @@ func (w *Workbook) readStyles(part string) error {
 	return err
 }
 
-// builtinKind classifies the number formats of ECMA-376, part 1, 18.8.30.
+// builtinKind classifies Excel's built-in number formats, which are listed in ECMA-376, part 1, section 18.8.30.
 func builtinKind(id int) numberKind {
 	switch {
 	case 18 <= id && id <= 21, id == 32, id == 33, id == 45, id == 47:
@@ -227,21 +233,23 @@ func builtinKind(id int) numberKind {
 }
 
 var (
-	// decoration matches what a number format displays as it is, and colors and locales.
+	// decoration matches the parts of a number format that do not affect its meaning: literal text, colors and locales.
 	decoration = regexp.MustCompile(`"[^"]*"|[\\_*].|\[[^\]]*\]|general`)
 	elapsed    = regexp.MustCompile(`\[(h+|m+|s+)\]`)
-	// unquotedUnit matches a number with a unit that a program did not quote, such as 0.00 USD.
+	// unquotedUnit matches a number format whose unit was written without quotes, such as 0.00 USD. The unit's letters
+	// must not be mistaken for date codes.
 	unquotedUnit = regexp.MustCompile(`^[^:]*0[^:]*$`)
 )
 
-// hasDigitPlaces reports whether any section of a number format has a place for a digit, other than in fractions of a second.
+// hasDigitPlaces reports whether any section of a number format has a digit placeholder (0, # or ?), other than for
+// fractions of a second.
 func hasDigitPlaces(code string) bool {
 	bare := decoration.ReplaceAllString(unicode15.ToLower(code), "")
 	return strings.ContainsAny(bare, "#?") || strings.Contains(bare, "0") && !strings.Contains(bare, "s.0")
 }
 
-// kindOfCode classifies a number format by its first section, that of positive numbers. A date or a time
-// may have zeros, as hh:00 and ss.000 do.
+// kindOfCode classifies a custom number format by its first section, which applies to positive numbers. A zero does not
+// rule out a date or a time, because formats such as hh:00 and ss.000 contain zeros.
 func kindOfCode(code string) numberKind {
 	code = unicode15.ToLower(code)
 	switch bare, _, _ := strings.Cut(decoration.ReplaceAllString(code, ""), ";"); {
@@ -275,7 +283,7 @@ func (w *Workbook) readStrings(part string) error {
 		}
 	}
 	if s.err == nil {
-		_, s.err = io.Copy(io.Discard, s.r) // verifies the checksum
+		_, s.err = io.Copy(io.Discard, s.r) // Read to the end, so that archive/zip verifies the checksum.
 	}
 	if s.err != nil {
 		return corrupt(s.err)
