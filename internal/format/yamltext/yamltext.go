@@ -1,14 +1,13 @@
-// Package yamltext turns a YAML file as editors save it into text that a YAML parser
-// reads. It changes
+// Package yamltext cleans up a YAML file as editors save it, so that a YAML parser can read it. It makes these changes:
 //
-//	UTF-16 with a byte-order mark   to UTF-8: what PowerShell writes
-//	a byte-order mark               to nothing: what Notepad and Excel write
-//	line ends of Windows            to line feeds
-//	no-break and other wide spaces  to blanks, where they indent or separate: what is
-//	                                copied from web pages and documents
+//   - UTF-16 with a byte-order mark, which PowerShell writes, becomes UTF-8.
+//   - A UTF-8 byte-order mark, which Notepad and Excel write, is removed.
+//   - Windows line endings become line feeds.
+//   - No-break spaces and other Unicode spaces, which are often copied from web pages and documents, become ASCII
+//     spaces where they indent or separate tokens.
 //
-// Spaces between two words of a text, or in quotes, belong to the text and stay. Lines
-// and columns stay the same, so that errors have the places that an editor shows.
+// Spaces between the words of a string, or inside quotes, are part of the string and are kept. Line and column numbers
+// do not change, so parse errors point to the positions that an editor shows.
 package yamltext
 
 import (
@@ -21,8 +20,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
-// Clean returns the text of a file for a parser. Bytes that are neither UTF-8 nor
-// marked as UTF-16 stay as they are.
+// Clean returns the contents of a YAML file with its encoding, line endings and spaces normalized. Bytes that are
+// neither valid UTF-8 nor marked as UTF-16 are left unchanged.
 func Clean(file []byte) []byte {
 	switch {
 	case bytes.HasPrefix(file, []byte{0xff, 0xfe}):
@@ -48,26 +47,26 @@ func fromUTF16(file []byte, order binary.ByteOrder) []byte {
 	return []byte(string(utf16.Decode(units)))
 }
 
-// isWide reports a space that is not a blank.
+// isWide reports whether r is a Unicode space other than the ASCII space.
 func isWide(r rune) bool { return r != ' ' && unicode.Is(unicode15.Zs, r) }
 
-// blanks replaces wide spaces beside blanks, line ends and the signs of YAML, but not
-// in quotes.
+// blanks replaces Unicode spaces with ASCII spaces where they are next to white space or YAML punctuation. It leaves
+// quoted strings alone.
 func blanks(text []byte) []byte {
 	runes := []rune(string(text))
 	if string(runes) != string(text) {
-		return text // not UTF-8
+		return text // The text is not valid UTF-8, and converting it would lose bytes.
 	}
 	separates := func(i int) bool {
 		return i < 0 || i >= len(runes) || unicode.IsSpace(runes[i]) || strings.ContainsRune(":,[]{}#", runes[i])
 	}
-	quote := rune(0) // the open one
+	quote := rune(0) // quote is the character that opened the current quoted string, or 0 outside of quotes.
 	for i := 0; i < len(runes); i++ {
 		switch r := runes[i]; {
 		case r == '\n' || r == quote:
 			quote = 0
 		case quote == '"' && r == '\\':
-			i++ // the next character is part of the text, a quote too
+			i++ // Skip the escaped character, so that an escaped quote does not end the string.
 		case quote != 0:
 		case (r == '"' || r == '\'') && separates(i-1):
 			quote = r
