@@ -1,17 +1,17 @@
-// Package onnx reads files in the Open Neural Network Exchange format (https://onnx.ai). Read
-// returns the graph and its initializers, which is all it takes to start training from the
-// weights of a file. Package importer turns the graph into layers, and package exporter writes
-// layers as a graph. The tests of this package cover all three, against onnxruntime.
+// Package onnx reads files in the Open Neural Network Exchange format (https://onnx.ai). [Read] returns the graph and
+// its initializers, which is enough to start training from a file's weights. The subpackage importer converts the graph
+// to lockstep's layers, and the subpackage exporter writes layers as a graph. This package's tests cover all three, by
+// comparing against onnxruntime.
 //
 // # Terms
 //
-//	operator     what a node of a file computes: Conv, Relu
-//	layer        what a node of a job computes: conv2d, relu; one or more operators
-//	initializer  a constant tensor of a file, mostly a weight
-//	record       one row of a batch; layers work with the shape of a record, operators
-//	             with that of a batch
+//	operator     one node of an ONNX graph, such as Conv or Relu
+//	layer        one node of a lockstep network, such as conv2d or relu; it corresponds to one or more operators
+//	initializer  a constant tensor in an ONNX file, usually a weight
+//	record       one example of a batch. A layer's shapes describe a single record, whereas an operator's shapes
+//	             include the batch axis
 //
 // # Cost
 //
-// Memory holds a file once, and its tensors a second time.
+// Reading holds the whole file in memory, plus a second copy of its tensors.
 package onnx

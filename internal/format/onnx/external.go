@@ -12,24 +12,24 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 )
 
-// Open opens a file by its slash-separated path, relative to the folder of the ONNX file. It is
-// called only for files inside that folder.
+// Open is a function that opens a file of external tensor data. The name is a slash-separated path relative to the ONNX
+// file's folder, and never leads outside of that folder.
 type Open func(name string) (io.ReadCloser, error)
 
-// Beside returns an Open for the folder of the ONNX file at path.
+// Beside returns an Open function that looks for external data in the folder of the given ONNX file.
 func Beside(path string) Open {
 	return func(name string) (io.ReadCloser, error) { return os.Open(filepath.Join(filepath.Dir(path), name)) }
 }
 
-// location says where in another file the data of a tensor is.
+// location is the file and the byte range that hold a tensor's external data.
 type location struct {
 	tensor     *pb.TensorProto
 	file       string
-	begin, end int64 // end is -1 for the end of the file
+	begin, end int64 // end is -1 if the data extends to the end of the file.
 }
 
-// loadExternal reads the data of tensors that is in other files. It reads each file once, in the
-// order of the tensors, up to the last byte that one of them needs.
+// loadExternal loads the data of the tensors that are stored outside the ONNX file. It reads each external file once,
+// and only up to the last byte that a tensor needs.
 func loadExternal(tensors []*pb.TensorProto, open Open) error {
 	var locations []location
 	for _, t := range tensors {
@@ -86,7 +86,7 @@ func locate(t *pb.TensorProto) (location, error) {
 	return p, nil
 }
 
-// load reads a file and gives each tensor its part.
+// load reads one external data file, and assigns each tensor its range of bytes.
 func load(name string, locations []location, open Open) error {
 	f, err := open(name)
 	if err != nil {

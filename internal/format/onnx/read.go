@@ -11,8 +11,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 )
 
-// ErrFormat means that a file is not ONNX, is incomplete, or holds something that is not
-// supported. The caller must not use any part of it.
+// ErrFormat means that a file is not ONNX, is truncated, or uses an unsupported feature. The caller must not use any
+// part of the file.
 var ErrFormat = errors.New("not a usable ONNX file")
 
 // Malformed returns an error that wraps ErrFormat.
@@ -23,21 +23,22 @@ func Malformed(format string, args ...any) error {
 // MaxBytes is the size of the largest file that the format allows.
 const MaxBytes = 1<<31 - 1
 
-// Tensor is a named array, as in a model file. All floating-point numbers become float32.
+// Tensor is a named array, of the same type as the tensors of a lockstep model file. All floating-point data is
+// converted to float32.
 type Tensor = safetensors.Tensor
 
-// Model is the content of a file.
+// Model is a parsed ONNX file.
 type Model struct {
 	Graph *pb.GraphProto
 	// Opset is the version of the standard operator set.
 	Opset int64
-	// Producer names the program that wrote the file.
+	// Producer is the name of the program that wrote the file.
 	Producer string
 	tensors  []Tensor
 }
 
-// Read reads a file. It calls open for the files beside it that hold some of the tensors.
-// Errors wrap ErrFormat, except those of reading.
+// Read parses an ONNX file. It calls open for each neighboring file that holds external tensor data. All errors except
+// I/O errors wrap ErrFormat.
 func Read(r io.Reader, open Open) (*Model, error) {
 	data, err := io.ReadAll(io.LimitReader(r, MaxBytes+1))
 	if err != nil {
@@ -80,8 +81,10 @@ func Read(r io.Reader, open Open) (*Model, error) {
 	return m, nil
 }
 
-// Tensors returns the initializers with the names, shapes and order of the file. Weights
-// have the layout of their operator. It is that of lockstep's layers for Conv, ConvTranspose,
-// Gemm with transB, embeddings (Gather) and normalizations, but (inputs, outputs) for MatMul.
-// The caller must not change the slices.
+// Tensors returns the graph's initializers, with the names, shapes and order that they have in the file. The caller
+// must not modify them.
+//
+// Weights are in their ONNX operator's layout. That matches lockstep's layout for Conv, ConvTranspose, Gemm with
+// transB, embeddings (Gather) and normalizations. The weight of a MatMul is transposed: it has the shape (inputs,
+// outputs).
 func (m *Model) Tensors() []Tensor { return m.tensors }

@@ -8,8 +8,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 )
 
-// width returns the size of an element in raw_data in bytes, or 0 for a type that no layer
-// uses.
+// width returns the size in bytes of one element of the given type, or 0 for a type that no layer uses.
 func width(t pb.TensorProto_DataType) int {
 	switch t {
 	case pb.TensorProto_UINT8, pb.TensorProto_INT8, pb.TensorProto_BOOL:
@@ -24,7 +23,7 @@ func width(t pb.TensorProto_DataType) int {
 	return 0
 }
 
-// Decode checks a tensor and converts its elements to a type of Tensor.
+// Decode validates an ONNX tensor, and converts its elements to one of the types that Tensor supports.
 func Decode(t *pb.TensorProto) (Tensor, error) {
 	kind := pb.TensorProto_DataType(t.GetDataType())
 	out := Tensor{Name: t.GetName(), Shape: []int{}}
@@ -39,7 +38,7 @@ func Decode(t *pb.TensorProto) (Tensor, error) {
 		n *= int(d)
 		out.Shape = append(out.Shape, int(d))
 	}
-	if width(kind) == 0 { // such as strings, which may be the names of classes
+	if width(kind) == 0 { // Keep only the name, shape and type of an unsupported tensor, such as a list of class names.
 		out.Other = safetensors.DType(kind.String())
 		return out, nil
 	}
@@ -56,7 +55,7 @@ func Decode(t *pb.TensorProto) (Tensor, error) {
 	return out, nil
 }
 
-// fromRaw converts n little-endian elements.
+// fromRaw decodes n little-endian elements from a tensor's raw_data field.
 func fromRaw(out *Tensor, kind pb.TensorProto_DataType, raw []byte, n int) {
 	le := binary.LittleEndian
 	switch kind {
@@ -79,9 +78,10 @@ func fromRaw(out *Tensor, kind pb.TensorProto_DataType, raw []byte, n int) {
 	}
 }
 
-// fromFields converts the elements in the field for their type and returns their number.
+// fromFields decodes a tensor whose elements are in a typed protobuf field, such as float_data. It returns the number
+// of elements.
 func fromFields(out *Tensor, kind pb.TensorProto_DataType, t *pb.TensorProto) int {
-	ints := t.GetInt32Data() // also narrower types stand here
+	ints := t.GetInt32Data() // ONNX also stores all narrower types in int32_data.
 	switch kind {
 	case pb.TensorProto_INT64:
 		out.I64 = append([]int64{}, t.GetInt64Data()...)
@@ -112,7 +112,7 @@ func fill[T any](n int, at func(int) T) []T {
 	return s
 }
 
-// Encode returns the tensor as it is written. Bytes become booleans.
+// Encode converts a tensor to its ONNX message. A uint8 tensor is written with the type bool.
 func Encode(t Tensor) *pb.TensorProto {
 	out := &pb.TensorProto{Name: t.Name, Dims: fill(len(t.Shape), func(i int) int64 { return int64(t.Shape[i]) })}
 	le := binary.LittleEndian

@@ -10,7 +10,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 )
 
-// programOf returns the primitive operations of a layer, or nil if it is not made of any.
+// programOf returns the autodiff program of a layer that is composed of primitive operations. It returns nil for any
+// other layer.
 func programOf(l nn.Layer) *autodiff.Program {
 	if c, ok := l.(interface{ Program() *autodiff.Program }); ok {
 		return c.Program()
@@ -18,19 +19,21 @@ func programOf(l nn.Layer) *autodiff.Program {
 	return nil
 }
 
-// composition writes a layer that is made of primitive operations, one by one.
+// composition exports a layer that is composed of autodiff primitives, by translating each primitive to ONNX operators.
 type composition struct {
 	*layer
-	lead    int       // the number of axes before those of a record or position: N, or N and T
-	written []operand // per step
-	at      int       // the step that is written
+	// lead is the number of batch axes that precede the program's own axes: 1, or 2 if there is also a variable
+	// sequence axis.
+	lead    int
+	written []operand // written holds the ONNX value for each step that has been translated.
+	at      int       // at is the index of the step that is being translated.
 }
 
-// operand is a value of a composition in the graph.
+// operand is the ONNX value that holds the result of one autodiff step.
 type operand struct {
 	name   string
 	shape  []int
-	shared bool // it is the same for all records, and has no leading axes
+	shared bool // shared is true if the value is the same for all records, and so has no batch axes.
 }
 
 func (l *layer) compose() {
@@ -39,6 +42,7 @@ func (l *layer) compose() {
 		c.at = i
 		c.written = append(c.written, c.write(s))
 	}
+	// If the output does not depend on the input, broadcast it to the batch size.
 	if y := c.read(autodiff.Value{Step: c.at, Shape: l.program.Shape}, "result", true); y.shared {
 		batch := c.step("Shape", "batch", l.in[:1], onnx.AttrInt("end", c.lead))
 		ones := c.ints("ones", slices.Repeat([]int{1}, len(l.program.Shape))...)
@@ -48,17 +52,18 @@ func (l *layer) compose() {
 	last.Name, last.Output[0] = l.inner("y"), l.out
 }
 
-// local returns a name inside the current step.
+// local prefixes a name with the current step's index, to make it unique within the layer.
 func (c *composition) local(name string) string { return fmt.Sprint(c.at, " ", name) }
 
-// read returns a value in the shape in which it is read.
+// read returns the ONNX value for an operand of a step. It inserts a Reshape if the step uses the operand with another
+// shape than it was computed with.
 func (c *composition) read(v autodiff.Value, name string, broadcasts bool) operand {
 	x := c.written[v.Step]
-	shape := slices.Concat(make([]int, c.lead), v.Shape) // 0 keeps an axis
+	shape := slices.Concat(make([]int, c.lead), v.Shape) // In ONNX's Reshape, a 0 keeps the length of the input's axis.
 	if x.shared {
 		shape = v.Shape
 	}
-	// Broadcasting adds the leading axes of length 1 that a shared value lacks.
+	// A value without batch axes needs no Reshape just to add leading axes of length 1, if the operator broadcasts.
 	if more := len(v.Shape) - len(x.shape); more < 0 || more > 0 && !(x.shared && broadcasts) || !slices.Equal(v.Shape[more:], x.shape) {
 		x.name, x.shape = c.step("Reshape", c.local(name), []string{x.name, c.ints(c.local(name+" shape"), shape...)}), v.Shape
 	}
@@ -81,7 +86,7 @@ func (c *composition) write(s autodiff.Step) operand {
 		y.name = c.numbers(c.local("constant"), append([]int{}, s.Shape...), s.Numbers)
 	case autodiff.OpGather:
 		y.name = c.gather(in[1], in[0], s.In[1].Shape[1])
-	case autodiff.OpBroadcast: // the operators of ONNX do that themselves
+	case autodiff.OpBroadcast: // ONNX operators broadcast implicitly, so this step needs no operator.
 		y.name = in[0]
 	default:
 		y.name = c.operator(s, in, c.lead*flag(!y.shared))
@@ -89,7 +94,9 @@ func (c *composition) write(s autodiff.Step) operand {
 	return y
 }
 
-// gather picks from the last axis of x, which has n elements. GatherElements fails for an index beyond them.
+// gather writes operators that select elements from the last axis of x, which has length n. An invalid index must
+// select 0, but would make ONNX's GatherElements fail. The indices are therefore clamped first, and the results of
+// invalid indices are replaced afterwards.
 func (c *composition) gather(x, index string, n int) string {
 	zero := c.number(c.local("zero"), 0)
 	within := c.step("Clip", c.local("within"), []string{c.step("Floor", c.local("whole"), []string{index}), zero, c.number(c.local("highest"), float32(n-1))})
@@ -98,7 +105,8 @@ func (c *composition) gather(x, index string, n int) string {
 	return c.step("Where", c.local("gathered"), []string{c.step("Equal", c.local("valid"), []string{within, index}), picked, zero})
 }
 
-// operator writes the operator of a step and returns its output. Its inputs have lead axes before those of a record.
+// operator writes the ONNX operator for one autodiff step, and returns the name of its output. lead is the number of
+// batch axes that its inputs have.
 func (c *composition) operator(s autodiff.Step, in []string, lead int) string {
 	var attributes []*pb.AttributeProto
 	list := func(name string, values ...int) { in = append(in, c.ints(c.local(name), values...)) }
@@ -123,12 +131,14 @@ func (c *composition) operator(s autodiff.Step, in []string, lead int) string {
 		attributes = append(attributes, onnx.AttrInt("keepdims", 1))
 	case "ReduceMax", "ReduceLogSumExp":
 		attributes = append(attributes, onnx.AttrInts("axes", -1), onnx.AttrInt("keepdims", 1))
-	case "Slice": // with its step, by which the reader tells slice from gaussian_sample
+	// Write the optional step input too. The importer uses it to distinguish a slice layer from a gaussian_sample
+	// layer.
+	case "Slice":
 		list("from", s.Ints[1])
 		list("to", s.Ints[2])
 		list("axes", lead+s.Ints[0])
 		list("step", 1)
-	case "Pad": // the zeros before each axis of a batch, then those after each
+	case "Pad": // ONNX lists the padding before every axis first, and then the padding after every axis.
 		pads := make([]int, 2*(lead+rank))
 		pads[lead+s.Ints[0]], pads[2*lead+rank+s.Ints[0]] = s.Ints[1], s.Ints[2]
 		list("pads", pads...)

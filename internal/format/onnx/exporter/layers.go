@@ -11,8 +11,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 )
 
-// operators maps kinds of layers to the methods that write them. A composition needs one only if ONNX
-// has a better form for it than its primitive operations.
+// operators maps each kind of layer to the method that exports it. A layer that is composed of autodiff primitives
+// needs an entry only if ONNX has a better representation than those primitives.
 func operators() map[string]func(*layer) {
 	return map[string]func(*layer){
 		"dense": (*layer).dense, "conv1d": (*layer).conv1d, "conv2d": (*layer).conv, "conv_transpose2d": (*layer).convTranspose,
@@ -65,22 +65,22 @@ func operators() map[string]func(*layer) {
 	}
 }
 
-// pair returns height and width from a field that has one number for both or two.
+// pair returns the height and width from a layer setting that has either two numbers, or one number for both.
 func pair(a nn.Args, name string) (h, w int) {
 	v := a.Ints(name)
 	return v[0], v[len(v)-1]
 }
 
-// reshape gives every record a shape.
+// reshape writes a Reshape that keeps the batch axis, and gives each record the given shape.
 func (l *layer) reshape(x, out string, record []int) string {
 	return l.op("Reshape", out, []string{x, l.shapeOf(append([]int{-1}, record...))})
 }
 
-// shapeOf writes the shape of a batch for Reshape.
+// shapeOf writes a shape that includes the batch axis as a constant, for use as the second input of a Reshape.
 func (l *layer) shapeOf(batch []int) string { return l.ints(fmt.Sprint("shape ", batch[1:]), batch...) }
 
-// dense writes a Gemm for vectors, and a MatMul, whose weights are transposed, for sequences
-// of vectors.
+// dense exports a dense layer, with its optional tanh softcap. It uses Gemm for vector inputs, and MatMul with
+// transposed weights for sequences of vectors.
 func (l *layer) dense() {
 	if !l.Has("softcap") {
 		l.linear(l.out)
@@ -108,7 +108,8 @@ func (l *layer) linear(out string) {
 	l.op("Gemm", out, inputs, onnx.AttrInt("transB", 1))
 }
 
-// matMul writes out = x weightᵀ + bias, over the last axis of x. name begins the names of its steps.
+// matMul writes operators that compute x·weightᵀ + bias over the last axis of x, and names the result out. The names of
+// the intermediate values begin with name.
 func (l *layer) matMul(name, weight, bias, x, out string, biased bool) string {
 	inputs := []string{x, l.step("Transpose", name+"T", []string{weight}, onnx.AttrInts("perm", 1, 0))}
 	if !biased {
@@ -117,7 +118,7 @@ func (l *layer) matMul(name, weight, bias, x, out string, biased bool) string {
 	return l.op("Add", out, []string{l.step("MatMul", name+" x", inputs), l.weight(bias)})
 }
 
-// convInputs returns the inputs of a convolution's operator.
+// convInputs returns the inputs of an ONNX convolution: the data, the weight and, if the layer has one, the bias.
 func (l *layer) convInputs() []string {
 	inputs := []string{l.in[0], l.weight("weight")}
 	if l.Bool("bias") {
@@ -181,12 +182,13 @@ func (l *layer) upsample() {
 		onnx.AttrText("coordinate_transformation_mode", "asymmetric"), onnx.AttrText("nearest_mode", "floor"))
 }
 
-// sample returns the means, which are the first half.
+// sample exports a gaussian_sample layer. At inference time that layer returns the means, which are the first half of
+// its input.
 func (l *layer) sample() {
 	l.last("Slice", []string{l.in[0], l.ints("from", 0), l.ints("to", l.shape[0]), l.ints("axes", 1)})
 }
 
-// add adds the inputs in their order.
+// add exports an add layer, which sums its inputs from left to right.
 func (l *layer) add() {
 	if l.program != nil {
 		l.compose()
@@ -215,8 +217,8 @@ func (l *layer) layerNorm() {
 	l.last("LayerNormalization", in, onnx.AttrInt("axis", -1), onnx.AttrFloat("epsilon", l.Float("epsilon")))
 }
 
-// groupNorm normalizes the groups as if they were channels, then scales and
-// shifts the channels.
+// groupNorm exports a group normalization. It applies InstanceNormalization with each group as one channel, and then
+// scales and shifts the real channels.
 func (l *layer) groupNorm() {
 	groups, channels := l.Int("groups"), l.shape[0]
 	one := make([]float32, groups)
@@ -227,14 +229,15 @@ func (l *layer) groupNorm() {
 	x = l.step("InstanceNormalization", "hat", []string{x, l.numbers("one", []int{groups}, one), l.numbers("zero", []int{groups}, make([]float32, groups))},
 		onnx.AttrFloat("epsilon", l.Float("epsilon")))
 	x = l.reshape(x, l.inner("channels"), l.shape)
-	each := slices.Repeat([]int{1}, len(l.shape)) // (C, 1, 1)
+	// Reshape the weight and bias to (channels, 1, …, 1), so that they broadcast over the other axes.
+	each := slices.Repeat([]int{1}, len(l.shape))
 	each[0] = channels
 	by := l.ints("each", each...)
 	x = l.step("Mul", "scaled", []string{x, l.step("Reshape", "scale", []string{l.affine("weight", channels, 1), by})})
 	l.last("Add", []string{x, l.step("Reshape", "shift", []string{l.affine("bias", channels, 0), by})})
 }
 
-// gelu writes x/2 (1 + erf(x/sqrt 2)).
+// gelu exports the exact GELU, x/2 · (1 + erf(x/√2)).
 func (l *layer) gelu() {
 	x := l.in[0]
 	erf := l.step("Erf", "erf", []string{l.step("Div", "scaled", []string{x, l.number("root", math.Sqrt2)})})

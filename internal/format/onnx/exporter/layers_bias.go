@@ -6,7 +6,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 )
 
-// relativeBias writes the biases of all distances as a table, whose rows the positions select.
+// relativeBias exports a relative position bias. It precomputes a table with the biases for every distance, and looks
+// up one row for each position.
 func (l *layer) relativeBias() {
 	heads, weight := l.Int("heads"), l.tensor("weight").F32
 	var rows []float32
@@ -17,7 +18,8 @@ func (l *layer) relativeBias() {
 	l.last("Gather", []string{l.numbers("table", l.shape, rows), at}, onnx.AttrInt("axis", 0))
 }
 
-// unlessPadding makes integers (N, T) 0 at the padding, where they may lie beyond a table.
+// unlessPadding zeroes the padded positions of an index tensor of shape (batch, length). Indices at those positions
+// could otherwise be out of range for a table lookup.
 func (l *layer) unlessPadding(name, x string) string {
 	if l.sequence == nil {
 		return x
@@ -25,12 +27,15 @@ func (l *layer) unlessPadding(name, x string) string {
 	return l.step("Mul", name, []string{x, l.sequence.mask})
 }
 
-// addBias adds a bias by distance (N, T, 2*heads) to scores (N, heads…, T, T).
+// addBias adds a relative position bias to attention scores of shape (N, heads…, T, T), where N is the batch size and T
+// the sequence length. The bias has shape (N, T, 2*heads): for each distance, it has one value per head and direction.
 func (l *layer) addBias(scores, bias string, heads int) string {
 	one, at := l.scalar("bias one", 1), l.unlessPadding("bias position", l.positionNumbers())
 	pair := []string{l.unsqueeze("bias key", at, 1), l.unsqueeze("bias query", at, 2)}
 	row := l.step("Abs", "bias distance", []string{l.step("Sub", "bias offset", pair)})
-	if s := l.sequence; s != nil { // distance 0 is at the first real position, if there is one
+	// With left padding, the bias for distance 0 is at the first real position instead of at index 0, so offset the
+	// lookup.
+	if s := l.sequence; s != nil {
 		begun := l.step("Min", "begun", []string{l.step("CumSum", "bias count", []string{s.mask, one}), one})
 		first := l.step("ReduceSum", "left padding", []string{l.step("Sub", "not begun", []string{one, begun}), l.ints("bias axes", 1)}, onnx.AttrInt("keepdims", 1))
 		first = l.step("Mul", "first real", []string{first, l.step("Min", "has positions", []string{s.lengths(), one})})

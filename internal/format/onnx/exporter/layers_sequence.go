@@ -7,14 +7,15 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 )
 
-// attention writes the definition: for each head, a softmax of the products of all pairs of
-// positions.
+// attention exports multi-head self-attention in its textbook form, which computes the full matrix of scores for each
+// head.
 func (l *layer) attention() {
 	steps, dim, heads := l.shape[0], l.shape[1], l.Int("heads")
 	width := dim / heads
 	x := l.matMul("in_proj_weight", l.weight("in_proj_weight"), "in_proj_bias", l.in[0], l.inner("qkv"), true)
 	x = l.reshapePositions(x, l.inner("split"), []int{steps, 3, heads, width})
-	x = l.step("Transpose", "heads", []string{x}, onnx.AttrInts("perm", 2, 0, 3, 1, 4)) // (3, N, heads, T, width)
+	// The result has shape (3, batch, heads, length, head width). Its first axis selects query, key or value.
+	x = l.step("Transpose", "heads", []string{x}, onnx.AttrInts("perm", 2, 0, 3, 1, 4))
 	part := func(name string, i int) string {
 		return l.step("Gather", name, []string{x, l.scalar("number of "+name, i)}, onnx.AttrInt("axis", 0))
 	}
@@ -38,7 +39,7 @@ func (l *layer) attention() {
 	l.matMul("out_proj.weight", l.weight("out_proj.weight"), "out_proj.bias", y, l.out, true)
 }
 
-// sequencePool reduces the axis of the positions.
+// sequencePool exports a layer that pools over the sequence axis.
 func (l *layer) sequencePool() {
 	switch kind := l.Text("kind"); {
 	case l.padded(0):
@@ -52,7 +53,7 @@ func (l *layer) sequencePool() {
 	}
 }
 
-// conv1d writes a convolution that reads padding as zeros.
+// conv1d exports a 1-D convolution. Padded positions of the input are treated as zeros.
 func (l *layer) conv1d() {
 	inputs := l.convInputs()
 	if axis := l.lengthAxis(); l.padded(axis) {
@@ -76,19 +77,20 @@ func (l *layer) conv1d() {
 	}
 	swap := onnx.AttrInts("perm", 0, 2, 1)
 	inputs[0] = l.step("Transpose", "channels", []string{inputs[0]}, swap)
-	y := l.step("Conv", "convolved", inputs, attributes(max(after, span-before))...) // the kernel must fit into any batch
+	// Pad enough that the kernel fits even if every sequence in the batch is very short.
+	y := l.step("Conv", "convolved", inputs, attributes(max(after, span-before))...)
 	if stride > 1 || before+after != span {
 		y = l.resize(y, before+after-span, stride)
 	}
 	l.last("Transpose", []string{y}, swap)
 }
 
-// mask excludes scores from the softmax.
+// mask sets attention scores to -inf wherever the boolean tensor where is true, which excludes them from the softmax.
 func (l *layer) mask(name, scores, where string) string {
 	return l.step("Where", name, []string{where, l.number("never", float32(math.Inf(-1))), scores})
 }
 
-// pairs returns a square boolean matrix.
+// pairs returns an n×n boolean matrix whose element (i, j) is the result of the given predicate.
 func pairs(n int, is func(i, j int) bool) []byte {
 	m := make([]byte, n*n)
 	for at := range m {
@@ -97,24 +99,25 @@ func pairs(n int, is func(i, j int) bool) []byte {
 	return m
 }
 
-// Cell describes the operator of a recurrent layer.
+// Cell describes the ONNX operator that implements one kind of recurrent layer.
 type Cell struct {
 	Op         string
-	GateOrder  []int // the gates of the layer in the order of the operator
+	GateOrder  []int // GateOrder gives, for each gate in ONNX's order, the index of that gate in lockstep's order.
 	Attributes []*pb.AttributeProto
 }
 
-// Cells returns the operator of each kind of recurrent layer.
+// Cells returns the ONNX operator for each kind of recurrent layer.
 func Cells() map[string]Cell {
 	return map[string]Cell{
 		"rnn":  {Op: "RNN", GateOrder: []int{0}},
-		"lstm": {Op: "LSTM", GateOrder: []int{0, 3, 1, 2}},                                                                       // ours are i, f, g, o
-		"gru":  {Op: "GRU", GateOrder: []int{1, 0, 2}, Attributes: []*pb.AttributeProto{onnx.AttrInt("linear_before_reset", 1)}}, // r, z, n
+		"lstm": {Op: "LSTM", GateOrder: []int{0, 3, 1, 2}}, // lockstep orders the LSTM gates i, f, g, o.
+		// lockstep orders the GRU gates r, z, n.
+		"gru": {Op: "GRU", GateOrder: []int{1, 0, 2}, Attributes: []*pb.AttributeProto{onnx.AttrInt("linear_before_reset", 1)}},
 	}
 }
 
-// recurrent writes the operator of the cell between two Transposes, because its first axis is
-// time.
+// recurrent exports an RNN, LSTM or GRU layer. The ONNX operator is wrapped in two Transposes, because it expects time
+// as the first axis.
 func (l *layer) recurrent() {
 	hidden, dirs := l.Int("units"), 1
 	c := Cells()[l.kind]
@@ -132,7 +135,8 @@ func (l *layer) recurrent() {
 	isPadding := ""
 	if padded {
 		isPadding = l.paddingMask()
-		used := l.step("Cast", "used", []string{l.step("Not", "is used", []string{isPadding})}, onnx.AttrInt("to", 6)) // int32
+		// The type code 6 is int32.
+		used := l.step("Cast", "used", []string{l.step("Not", "is used", []string{isPadding})}, onnx.AttrInt("to", 6))
 		inputs = append(inputs, l.step("ReduceSum", "lengths", []string{used, l.ints("axes", 1)}, onnx.AttrInt("keepdims", 0)))
 	}
 	attributes := append(c.Attributes, onnx.AttrInt("hidden_size", hidden), onnx.AttrText("direction", direction))
@@ -144,7 +148,8 @@ func (l *layer) recurrent() {
 		last.Output = []string{"", final}
 		l.reshape(l.step("Transpose", "states", []string{final}, onnx.AttrInts("perm", 1, 0, 2)), l.out, l.shape)
 	default:
-		y := l.step("Transpose", "records", []string{all}, onnx.AttrInts("perm", 2, 0, 1, 3)) // (N, T, dirs, H)
+		// The result has shape (batch, length, directions, hidden units).
+		y := l.step("Transpose", "records", []string{all}, onnx.AttrInts("perm", 2, 0, 1, 3))
 		if padded && l.sequence == nil {
 			last.Output = []string{all, final}
 			y = l.holdLastState(y, isPadding, final, dirs)
@@ -153,8 +158,9 @@ func (l *layer) recurrent() {
 	}
 }
 
-// holdLastState repeats the last state at padded positions, where the operator returns zeros. The
-// backward direction has not started there, so its state stays zero.
+// holdLastState fills the padded positions of a recurrent layer's output with the final state, because the ONNX
+// operator returns zeros there. The backward direction has not started yet at those positions, so its output stays
+// zero.
 func (l *layer) holdLastState(y, isPadding, final string, dirs int) string {
 	steps, hidden := l.shape[0], l.Int("units")
 	state := l.step("Transpose", "states", []string{final}, onnx.AttrInts("perm", 1, 0, 2))
@@ -165,7 +171,8 @@ func (l *layer) holdLastState(y, isPadding, final string, dirs int) string {
 	return l.step("Where", "kept", []string{l.reshape(isPadding, l.inner("where"), []int{steps, 1, 1}), state, y})
 }
 
-// gates joins the tensors of both directions and puts the gates in the order of the operator.
+// gates packs a recurrent layer's weights into the single constant that ONNX expects. It concatenates the tensors of
+// both directions, and reorders their gates.
 func (l *layer) gates(name string, shape, order []int, tensors ...string) string {
 	t := onnx.Tensor{Name: l.name + "." + name, Shape: shape}
 	sources := ""
@@ -173,14 +180,14 @@ func (l *layer) gates(name string, shape, order []int, tensors ...string) string
 		for _, tensor := range tensors {
 			source := l.tensor(tensor + []string{"_l0", "_l0_reverse"}[dir])
 			sources += source.Name + " "
-			ours := source.F32 // none in a template
+			ours := source.F32 // The slice is empty when a Template is built, because templates have no weight values.
 			n := len(ours) / len(order)
 			for _, g := range order {
 				t.F32 = append(t.F32, ours[g*n:][:n]...)
 			}
 		}
 	}
-	if l.g.packed[sources] == "" { // else the layer is tied to an earlier one
+	if l.g.packed[sources] == "" { // A layer whose weights are tied to an earlier layer's reuses that layer's constant.
 		l.g.packed[sources] = l.g.constant(t)
 	}
 	return l.g.packed[sources]

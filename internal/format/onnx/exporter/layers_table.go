@@ -5,7 +5,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 )
 
-// piecewise writes how full each bin is, and multiplies that by the weights of each number.
+// piecewise exports a piecewise-linear embedding of numeric features. For each feature, it computes the fraction of
+// each bin that lies below the value. It multiplies those fractions by the feature's weights, and adds a linear term.
 func (l *layer) piecewise() {
 	n, bins, dim, limit := shapes.Size(l.inValues[0].Shape), l.Int("bins"), l.Int("dim"), l.Float("limit")
 	first := make([]float32, bins)
@@ -19,7 +20,8 @@ func (l *layer) piecewise() {
 	l.reshape(l.step("Add", "vectors", []string{l.step("MatMul", "pieces", []string{full, l.weight("weight")}), l.step("Mul", "line", []string{x, slope})}), l.out, l.shape)
 }
 
-// ensembleHead applies each member's weights, and averages.
+// ensembleHead exports the output layer of an ensemble. It applies each member's own linear layer, and averages the
+// results.
 func (l *layer) ensembleHead() {
 	members, in := l.inValues[0].Shape[0], l.inValues[0].Shape[1]
 	y := l.step("MatMul", "products", []string{l.weight("weight"), l.reshape(l.in[0], l.inner("x"), []int{members, in, 1})})

@@ -26,7 +26,8 @@ func (l *layer) embedding() {
 	l.last("Gather", []string{l.weight("weight"), tokens}, onnx.AttrInt("axis", 0))
 }
 
-// tokenTypes reads the second column of the tokens. Without one, every type is 0.
+// tokenTypes exports a token type embedding. The types are in the second column of the token input. If there is no such
+// column, every token has type 0.
 func (l *layer) tokenTypes() {
 	types, highest := l.in[0], 0
 	if shape := l.inValues[0].Shape; len(shape) == 2 {
@@ -36,7 +37,8 @@ func (l *layer) tokenTypes() {
 	l.last("Gather", []string{l.weight("weight"), l.step("Min", "types", []string{types, l.scalar("highest", highest)})}, onnx.AttrInt("axis", 0))
 }
 
-// positions writes only the rows of the table that the input can reach.
+// positions exports a position embedding. It writes only the rows of the table that the input's maximum length can
+// reach.
 func (l *layer) positions() {
 	if l.Has("skip_token") {
 		l.skippingPositions()
@@ -52,13 +54,16 @@ func (l *layer) positions() {
 		table = l.weight("weight")
 	}
 	if l.sequence != nil {
-		rows := l.step("Mul", "row", []string{l.sequence.positions(), l.sequence.mask}) // padding may lie beyond the table
+		// Use row 0 for padding, whose position could be beyond the end of the table.
+		rows := l.step("Mul", "row", []string{l.sequence.positions(), l.sequence.mask})
 		table = l.step("Gather", "rows", []string{table, rows}, onnx.AttrInt("axis", 0))
 	}
 	l.last("Add", []string{l.in[0], table})
 }
 
-// skippingPositions numbers the counted tokens from 1 on. The others get row 0 of a table that begins before the offset.
+// skippingPositions exports a position embedding that does not count one special token, as in RoBERTa. The counted
+// tokens are numbered from 1, and the skipped ones get position 0. The exported table therefore begins one row before
+// the layer's offset.
 func (l *layer) skippingPositions() {
 	rows, dim, ids := l.shape[0]+1, l.shape[1], l.in[1]
 	table := l.numbers("table", []int{rows, dim}, l.tensor("weight").F32[(l.Int("offset")-1)*dim:][:rows*dim])
@@ -72,14 +77,15 @@ func (l *layer) skippingPositions() {
 	l.last("Add", []string{l.in[0], l.step("Gather", "rows", []string{table, row}, onnx.AttrInt("axis", 0))})
 }
 
-// classToken pads both the input and the token with zeros to the output's length, and adds them.
+// classToken exports a layer that prepends a learned token to a sequence. It zero-pads both the input and the token to
+// the output's length, and adds them.
 func (l *layer) classToken() {
 	x := l.step("Pad", "shifted", []string{l.in[0], l.ints("pads", 0, 1, 0, 0, 0, 0)})
 	l.last("Add", []string{x, l.step("Pad", "token", []string{l.weight("weight"), l.ints("token pads", 0, 0, l.shape[0]-1, 0)})})
 }
 
-// denseWeight writes the weight of a dense layer, with its LoRA adapter merged. That one has a name
-// of its own, because tied layers may read the plain weight.
+// denseWeight writes the weight of a dense layer, with its LoRA adapter merged in. A merged weight gets its own name,
+// because tied layers may still need the unmerged weight.
 func (l *layer) denseWeight() string {
 	if l.Int("lora_rank") == 0 {
 		return l.weight("weight")
@@ -92,8 +98,9 @@ func (l *layer) denseWeight() string {
 	return l.g.packed[sources]
 }
 
-// dotProductAttention computes with (N, key heads, query heads per key head, T, width), so that
-// MatMul repeats the keys and values for the heads of a group.
+// dotProductAttention exports scaled dot-product attention, including grouped-query attention. It uses the shape
+// (batch, key heads, query heads per key head, length, head width). MatMul then broadcasts the keys and values across
+// the query heads of a group.
 func (l *layer) dotProductAttention() {
 	heads := l.Int("heads")
 	kvHeads, width := cmp.Or(l.Int("kv_heads"), heads), l.shape[1]/heads
@@ -122,8 +129,8 @@ func (l *layer) dotProductAttention() {
 	l.reshapePositions(y, l.out, l.shape)
 }
 
-// attentionWeights writes the softmax of the scores plus the mask, if there is one. The weights of a
-// query that sees no key are 0.
+// attentionWeights writes the softmax of the attention scores, after adding the layer's mask input if it has one. A
+// query whose keys are all masked gets weights of 0, instead of NaN.
 func (l *layer) attentionWeights(scores string, kvHeads int) string {
 	if !l.Bool("mask") {
 		return l.step("Softmax", "weights", []string{scores}, onnx.AttrInt("axis", -1))
@@ -143,8 +150,9 @@ func (l *layer) attentionWeights(scores string, kvHeads int) string {
 	return l.step("Where", "visible", []string{blind, l.number("zero", 0), l.step("Softmax", "weights", []string{scores}, onnx.AttrInt("axis", -1))})
 }
 
-// rotate replaces values (N, T, key heads, group, width) by their rotary embeddings: the halves
-// (a, b) of the rotated part of a head become (a, b) cos + (b, a) (-sin, sin).
+// rotate applies rotary position embeddings (RoPE), replacing the entries of values in place. Each value has shape
+// (batch, length, key heads, query heads per key head, head width). The rotated part of a head is split into halves (a,
+// b), which become (a, b)·cos + (b, a)·(-sin, sin).
 func (l *layer) rotate(values []string, frequencies []float32, width int) {
 	half := len(frequencies)
 	signed := slices.Concat(frequencies, frequencies)
@@ -198,7 +206,7 @@ func (l *layer) root(x string, epsilon float64) string {
 	return l.step("Sqrt", "root", []string{l.step("Add", "positive", []string{x, l.number("epsilon", float32(epsilon))})})
 }
 
-// geluTanh writes x sigmoid(x (a + b x²)), which equals the tanh approximation of GELU.
+// geluTanh exports the tanh approximation of GELU, in the equivalent form x·sigmoid(x·(a + b·x²)).
 func (l *layer) geluTanh() {
 	x, a := l.in[0], 2*math.Sqrt(2/math.Pi)
 	factor := l.step("Add", "factor", []string{l.step("Mul", "scaled", []string{l.square(), l.number("b", float32(0.044715*a))}), l.number("a", float32(a))})

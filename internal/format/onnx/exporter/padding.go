@@ -7,22 +7,26 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 )
 
-// PaddingConstant names the padding token in a file whose layers rely on nn.Input.Padded.
+// PaddingConstant is the name of the ONNX constant that holds the padding token. It is present in files whose layers
+// rely on nn.Input.Padded.
 const PaddingConstant = inputName + "/padding"
 
-// padded reports whether the layer's input has padding along an axis of a record.
+// padded reports whether the layer's input may contain padding along the given axis. The axis number does not count the
+// batch axis.
 func (l *layer) padded(axis int) bool {
 	return l.inValues[0].Padding.Along(axis) != nil || l.sequence != nil && axis == 0
 }
 
-// lengthAxis returns the axis of the positions in the input of conv1d or of global pooling. A
-// variable length stays first.
+// lengthAxis returns the sequence axis in the input of conv1d or global pooling, not counting the batch axis. It is
+// normally 1, after the channels. It is 0 for a variable-length sequence, whose sequence axis always stays first.
 func (l *layer) lengthAxis() int { return flag(l.sequence == nil) }
 
-// skips reports whether a layer with the field padding skips positions.
+// skips reports whether the layer must ignore padded positions. It applies to layers that have a "padding" token
+// setting, such as attention and recurrent layers.
 func (l *layer) skips() bool { return l.Int("padding") >= 0 || l.padded(0) }
 
-// paddingMask computes whether such a layer skips each position (N, T).
+// paddingMask writes a boolean tensor of shape (batch, length), which is true at the positions that the layer must
+// ignore.
 func (l *layer) paddingMask() string {
 	if token := l.Int("padding"); token >= 0 {
 		isPadding := l.step("Equal", "filling", []string{l.tokens, l.scalar("padding", token)})
@@ -34,7 +38,8 @@ func (l *layer) paddingMask() string {
 	return l.isPadding(l.lengths(0), 0, l.inValues[0].Shape[:1])
 }
 
-// lengths computes the number of real positions along an axis of each record, (N, 1).
+// lengths writes operators that count each record's non-padding positions along an axis. The result has shape (batch,
+// 1).
 func (l *layer) lengths(axis int) string {
 	if l.sequence != nil {
 		return l.sequence.lengths()
@@ -46,13 +51,14 @@ func (l *layer) lengths(axis int) string {
 	return l.step("Gather", "length", []string{l.ints("length by words", l.inValues[0].Padding.Along(axis)...), words}, onnx.AttrInt("axis", 0))
 }
 
-// compare compares the index of each position along an axis with a number per record, (N, 1), and
-// gives the result a shape for broadcasting.
+// compare writes a comparison between each position's index along an axis and a per-record number of shape (batch, 1).
+// It reshapes the boolean result to the given shape, so that it can be broadcast.
 func (l *layer) compare(op, name, with string, axis int, shape []int) string {
 	return l.reshapePositions(l.step(op, name, []string{l.indices(axis), with}), l.inner(name+" of record"), shape)
 }
 
-// indices writes 0, 1, … for an axis of fixed size, or sequence.positions.
+// indices writes the position numbers 0, 1, … along an axis of the input. For a variable-length sequence, the numbers
+// are computed from its attention mask.
 func (l *layer) indices(axis int) string {
 	if l.sequence != nil {
 		return l.sequence.positions()
@@ -68,19 +74,21 @@ func (l *layer) isPadding(lengths string, axis int, shape []int) string {
 	return l.compare("GreaterOrEqual", "is padding", lengths, axis, shape)
 }
 
-// broadcast returns the shape in which flags of the positions along an axis apply to the input.
+// broadcast returns the shape that a per-position mask along the given axis needs, in order to broadcast against the
+// layer's input.
 func (l *layer) broadcast(axis int) []int {
 	shape := []int{1, 1}
 	shape[axis] = l.inValues[0].Shape[axis]
 	return shape
 }
 
-// fillPadding replaces the padding in the input by a number.
+// fillPadding writes operators that replace the padded positions of the layer's input with a constant.
 func (l *layer) fillPadding(lengths string, axis int, with float64) string {
 	return l.step("Where", "filled", []string{l.isPadding(lengths, axis, l.broadcast(axis)), l.number("fill", float32(with)), l.in[0]})
 }
 
-// poolPadded pools the real positions along an axis, as a kind of sequence_pool does.
+// poolPadded exports pooling over an axis that contains padding, so that only the real positions count. kind is "mean",
+// "max", "first" or "last".
 func (l *layer) poolPadded(kind string, axis int) {
 	n := l.lengths(axis)
 	sum := func(x, out string) string {

@@ -10,7 +10,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 )
 
-// The names of a graph's only input of fixed shape, and of its only output.
+// These are the default names for a graph that has a single fixed-shape input or a single output.
 const (
 	inputName  = "input"
 	outputName = "output"
@@ -19,13 +19,14 @@ const (
 // Port is an input or an output of a graph.
 type Port struct {
 	Name string
-	// Shape begins with "N", the batch size. A variable length is a name too, such as "T".
+	// Shape lists the axis lengths as strings. It begins with "N", the batch size. A variable length also has a
+	// symbolic name, such as "T".
 	Shape []string
-	// Integers means int64 instead of float32.
+	// Integers is true if the element type is int64, and false if it is float32.
 	Integers bool
 }
 
-// Ports returns the inputs and outputs of the graph that Write writes for a plan.
+// Ports returns the inputs and outputs of the ONNX graph that Write would produce for a network.
 func Ports(plan *nn.Plan) (inputs, outputs []Port) {
 	values, nodes := plan.Graph()
 	lengths := make([]string, len(values))
@@ -67,7 +68,7 @@ func (p Port) info() *pb.ValueInfoProto {
 	return &pb.ValueInfoProto{Name: p.Name, Type: &pb.TypeProto{TensorType: &pb.TypeProto_Tensor{ElemType: int32(kind), Shape: shape}}}
 }
 
-// declare lists the inputs and outputs in a graph.
+// declare adds the declarations of the network's inputs and outputs to an ONNX graph.
 func declare(g *pb.GraphProto, plan *nn.Plan) error {
 	inputs, outputs := Ports(plan)
 	taken := map[string]bool{}
@@ -84,16 +85,18 @@ func declare(g *pb.GraphProto, plan *nn.Plan) error {
 	return nil
 }
 
-// input is an input of the network.
+// input describes how one input of the network maps to inputs of the ONNX graph.
 type input struct {
-	// ports are its values; for a variable length, then its mask; for a pair of texts, then the token types.
-	ports   []Port
-	length  string // the name of its variable length, or ""
-	longest int    // if the input is only a length for the layer pack: its maximum
+	// ports are the ONNX inputs. The first holds the values. A variable-length input also has an attention mask, and a
+	// pair of texts then has token types.
+	ports  []Port
+	length string // length is the symbolic name of the input's variable length, or "" if its shape is fixed.
+	// longest is the maximum sequence length if the input only supplies lengths to a pack layer, and 0 otherwise.
+	longest int
 }
 
-// inputsOf returns the inputs in the order of the plan's values. A text has the names that the
-// tokenizers of transformers give to their results.
+// inputsOf describes the network's inputs, in the plan's order. Text inputs get the names that Hugging Face tokenizers
+// use for their results, such as input_ids and attention_mask.
 func inputsOf(plan *nn.Plan) []input {
 	values, nodes := plan.Graph()
 	values = values[:nodes[0].Out]
@@ -131,7 +134,8 @@ func inputsOf(plan *nn.Plan) []input {
 	return inputs
 }
 
-// write returns the name of the input's value, and its sequence if the length is variable.
+// write adds any operators that prepare the input for the layers, and returns the name of the resulting value. For a
+// variable-length input, it also returns a description of the padding.
 func (in input) write(g *graph) (string, *sequence) {
 	x := in.ports[0].Name
 	if in.length == "" {
@@ -148,7 +152,7 @@ func (in input) write(g *graph) (string, *sequence) {
 	return x, &sequence{writer: l, mask: in.ports[1].Name}
 }
 
-// output names a value of the plan's graph.
+// output is an output of the ONNX graph: its name, and the index of the plan's value that it returns.
 type output struct {
 	name  string
 	value int

@@ -12,38 +12,42 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 )
 
-// The operator set that has LabelEncoder.
+// These constants identify the ONNX operator set that provides LabelEncoder.
 const (
 	mlDomain  = "ai.onnx.ml"
 	mlVersion = 2
 )
 
-// Raw says how the rows of a table become the inputs of a network, and its outputs predictions.
+// Raw describes the preprocessing and postprocessing around a tabular network. It specifies how raw table rows are
+// encoded as the network's inputs, and how its outputs become predictions.
 type Raw struct {
-	// Data has the fitted columns. All must be Encodable.
+	// Data holds the columns' encodings, as fitted to the training data. Every column must be Encodable.
 	Data *shard.Manifest
-	// Missing has the words that stand for a missing category.
+	// Missing lists the strings that mark a missing category.
 	Missing []string
-	// Heads has an entry for each output of the plan.
+	// Heads has one entry for each output of the network.
 	Heads []Head
 }
 
-// Head says what an output of a network means.
+// Head describes how one output of a network is converted to a prediction.
 type Head struct {
-	// Name begins the names of the graph's outputs.
+	// Name is the prefix for the names of the resulting ONNX outputs.
 	Name string
-	// Activation is the operator that makes probabilities of the output, or "".
+	// Activation is the ONNX operator that converts the output to probabilities, or "" for none.
 	Activation string
-	// Classes is nil unless the output has a number for each class, or one for the second of two.
+	// Classes holds the class names of a classifier, and is nil for other outputs. The output has one number per class.
+	// A binary classifier may instead have a single number, for the second class.
 	Classes []string
-	// Scale and Shift have an entry for each number of any other output, and bring it to the unit of the data.
+	// Scale and Shift convert a regression output back to the units of the data. Each has one entry per number of the
+	// output.
 	Scale, Shift []float64
-	// Levels is the number of quantiles of each target, or 0.
+	// Levels is the number of quantiles that are predicted for each target, or 0 if the output does not hold quantiles.
 	Levels int
 }
 
-// WriteRaw is Write for a graph that has an input for each column of a table, and returns predictions.
-// docs/reference/onnx.md lists them. It encodes in float64, as package dataset does.
+// WriteRaw is like Write, but includes the preprocessing and postprocessing in the graph. The graph has one input for
+// each column of the table, and returns predictions, as docs/reference/onnx.md describes. Columns are encoded in
+// float64, as in package dataset.
 func WriteRaw(w io.Writer, plan *nn.Plan, tensors []onnx.Tensor, metadata map[string]string, raw Raw) error {
 	file, err := export(plan, tensors)
 	if err != nil {
@@ -73,12 +77,12 @@ func WriteRaw(w io.Writer, plan *nn.Plan, tensors []onnx.Tensor, metadata map[st
 	return writeFile(w, file, metadata)
 }
 
-// hideNames renames the values of a network, so that columns may have their names.
+// hideNames adds a prefix to all value names in the network's graph, so that they cannot collide with column names.
 func hideNames(g *pb.GraphProto) {
 	hidden := func(names []string) []string {
-		names = slices.Clone(names) // nodes may share them
+		names = slices.Clone(names) // Copy the slice first, because several nodes may share it.
 		for i, name := range names {
-			if name != "" { // an optional value
+			if name != "" { // An empty name marks an omitted optional value, and must stay empty.
 				names[i] = "network/" + name
 			}
 		}
@@ -95,14 +99,16 @@ func hideNames(g *pb.GraphProto) {
 	}
 }
 
-// rawGraph collects the operators around a network. Its methods take and return the names of values.
+// rawGraph builds the preprocessing and postprocessing operators around a network. Its methods take and return the
+// names of ONNX values.
 type rawGraph struct {
 	*pb.GraphProto
 	missing []string
-	values  int // that have a name so far
+	values  int // values is the number of value names that have been generated so far.
 }
 
-// predict adds the outputs for y, an output of the network. single means that it has one number.
+// predict adds the operators and graph outputs that turn the network output y into a prediction. single is true if y
+// has only one number per record.
 func (g *rawGraph) predict(h Head, y string, single bool) {
 	if h.Activation != "" {
 		y = g.op(h.Activation, y)
@@ -127,13 +133,14 @@ func (g *rawGraph) predict(h Head, y string, single bool) {
 	g.output(y, h.Name+"_probabilities", pb.TensorProto_DOUBLE, "N", strconv.Itoa(len(h.Classes)))
 }
 
-// sorted sorts the quantiles of each target, so that they never cross.
+// sorted sorts the predicted quantiles of each target, so that they never cross.
 func (g *rawGraph) sorted(y string, targets, levels int) string {
 	groups := g.op("Reshape", y, g.ints(0, targets, levels))
 	y = g.node("TopK", []string{groups, g.ints(levels)}, onnx.AttrInt("largest", 0))
 
 	topK := g.Node[len(g.Node)-1]
-	topK.Output = append(topK.Output, g.newName()) // the indices
+	// TopK must also have a second output, for the indices, which is not used.
+	topK.Output = append(topK.Output, g.newName())
 	return g.op("Reshape", y, g.ints(0, targets*levels))
 }
 
@@ -188,12 +195,12 @@ func (g *rawGraph) constant(t *pb.TensorProto) string {
 	return t.Name
 }
 
-// doubles writes a vector of float64.
+// doubles adds a constant float64 vector to the graph, and returns its name.
 func (g *rawGraph) doubles(values ...float64) string {
 	return g.constant(&pb.TensorProto{DataType: int32(pb.TensorProto_DOUBLE), Dims: []int64{int64(len(values))}, DoubleData: values})
 }
 
-// ints writes a vector of int64.
+// ints adds a constant int64 vector to the graph, and returns its name.
 func (g *rawGraph) ints(values ...int) string {
 	return g.constant(&pb.TensorProto{DataType: int32(pb.TensorProto_INT64), Dims: []int64{int64(len(values))}, Int64Data: onnx.AttrInts("", values...).Ints})
 }

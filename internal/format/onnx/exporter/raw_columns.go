@@ -15,18 +15,21 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 )
 
-// This file writes the encoders of pkg/dataset/internal/encoder as operators. Values have the shape (N, features).
+// This file expresses the column encoders of pkg/dataset/internal/encoder as ONNX operators. All values have the shape
+// (batch, features).
 
-// Encodable reports whether WriteRaw can encode a column. ONNX has no operators that split texts or decode images.
+// Encodable reports whether WriteRaw can express a column's encoding in ONNX. Text and image columns cannot be encoded,
+// because ONNX has no operators to tokenize text or decode images. Columns with Tails set are not supported either.
 func Encodable(c shard.Column) bool {
 	return c.Type != "text" && c.Type != "image" && !c.Tails
 }
 
-// encode adds an input for each column, and returns the input of the network that they form.
+// encode adds a graph input for each column, and the operators that encode them. It returns the concatenated features,
+// which form one input of the network.
 func (g *rawGraph) encode(columns []shard.Column) string {
 	var parts []string
 	if columns[0].Type == "id" {
-		first := 1 // 0 is unknown
+		first := 1 // ID 0 is reserved for unknown values.
 		for _, c := range columns {
 			parts = append(parts, g.lookUp(g.input(c.Name, pb.TensorProto_STRING, "1"), c.Categories, first, 0, 0))
 			first += len(c.Categories)
@@ -35,7 +38,9 @@ func (g *rawGraph) encode(columns []shard.Column) string {
 	}
 
 	for len(columns) > 0 {
-		n := 0 // thousands of scaled numbers share their operators
+		// Encode a run of similar numeric columns with one set of operators, because a table may have thousands of
+		// them.
+		n := 0
 		for n < len(columns) && isScaledNumber(columns[n]) && columns[n].Clip == columns[0].Clip {
 			n++
 		}
@@ -57,10 +62,10 @@ func isScaledNumber(c shard.Column) bool {
 	return c.Type == "number" && len(c.Quantiles) == 0 && c.Width() == 1
 }
 
-// column adds the input of a column, and returns its features.
+// column adds the graph input for one column, and returns the values that hold its encoded features.
 func (g *rawGraph) column(c shard.Column) []string {
 	var features []string
-	var missing string // (N, 1)
+	var missing string // missing will be a boolean value of shape (batch, 1), which is true where the column has no value.
 	switch c.Type {
 	case "category", "list":
 		return []string{g.categories(c)}
@@ -92,7 +97,7 @@ func (g *rawGraph) column(c shard.Column) []string {
 	return features
 }
 
-// reduce reduces axis 1.
+// reduce applies a reduction operator along axis 1, the feature axis.
 func (g *rawGraph) reduce(kind, x string, keep bool) string {
 	keepdims := 0
 	if keep {
@@ -101,7 +106,7 @@ func (g *rawGraph) reduce(kind, x string, keep bool) string {
 	return g.node(kind, []string{x}, onnx.AttrInts("axes", 1), onnx.AttrInt("keepdims", keepdims))
 }
 
-// filled imputes the missing numbers of the columns that have a value for that.
+// filled replaces NaN with each column's imputation value. It leaves NaN in a column that has no such value.
 func (g *rawGraph) filled(x string, columns ...shard.Column) string {
 	fills := slices.Repeat([]float64{math.NaN()}, len(columns))
 	for i, c := range columns {
@@ -112,7 +117,8 @@ func (g *rawGraph) filled(x string, columns ...shard.Column) string {
 	return g.op("Where", g.op("IsNaN", x), g.doubles(fills...), x)
 }
 
-// scaled shifts and scales columns that have the same Clip.
+// scaled standardizes numeric columns with their shifts and scales, and then soft-clips them. All of the columns must
+// have the same Clip setting.
 func (g *rawGraph) scaled(x string, columns ...shard.Column) string {
 	var shifts, scales []float64
 	for _, c := range columns {
@@ -127,11 +133,14 @@ func (g *rawGraph) scaled(x string, columns ...shard.Column) string {
 	return g.op("Div", x, g.op("Sqrt", g.op("Add", g.op("Mul", r, r), g.doubles(1))))
 }
 
-// ranks returns the rank of x among each set of quantiles: the sum of how full each step is, times its height.
+// ranks applies a quantile transform to x, and returns one feature for each set of quantiles. The transform is
+// piecewise linear. It is computed as a sum over the segments: the fraction of each segment that lies below x, times
+// that segment's rise.
 func (g *rawGraph) ranks(x string, sets ...[]float64) (features []string) {
 	for _, quantiles := range sets {
 		knots, ranks := quantile.Knots(quantiles)
-		widths, heights := slices.Repeat([]float64{1}, len(knots)), make([]float64, len(knots)) // the last step is flat
+		// The segment after the last knot keeps a rise of 0.
+		widths, heights := slices.Repeat([]float64{1}, len(knots)), make([]float64, len(knots))
 		for i := range len(knots) - 1 {
 			widths[i], heights[i] = knots[i+1]-knots[i], (ranks[i+1]-ranks[i])*math.Sqrt(12)
 		}
@@ -144,7 +153,8 @@ func (g *rawGraph) ranks(x string, sets ...[]float64) (features []string) {
 	return features
 }
 
-// categories adds the input of a category or a list, and returns its one-hot or multi-hot features.
+// categories adds the graph input for a category column or a list column, and returns its one-hot or multi-hot
+// encoding.
 func (g *rawGraph) categories(c shard.Column) string {
 	const none = -1
 	unknown, missing := none, none
@@ -164,14 +174,16 @@ func (g *rawGraph) categories(c shard.Column) string {
 		return g.cast(g.op("Equal", index, g.ints(features...)), pb.TensorProto_DOUBLE)
 	}
 
-	// "" pads a list, so another word must mark a missing one.
+	// The empty string is the padding of a list, so it must map to no feature. Only the other missing-value words mark
+	// a missing list.
 	tags := g.input(c.Name, pb.TensorProto_STRING, c.Name+"_tags")
 	index := g.lookUp(tags, slices.Concat([]string{""}, c.Categories), none, unknown, missing)
 	hot := g.cast(g.op("Equal", g.op("Unsqueeze", index, g.ints(2)), g.ints(features...)), pb.TensorProto_FLOAT)
 	return g.cast(g.reduce("ReduceMax", hot, false), pb.TensorProto_DOUBLE)
 }
 
-// lookUp returns first plus the position of each text among some words.
+// lookUp writes a LabelEncoder that maps strings to integers. The i-th of the given words maps to first+i, and so do
+// its alternative spellings. Missing-value words map to missing, and all other strings to unknown.
 func (g *rawGraph) lookUp(x string, words []string, first, unknown, missing int) string {
 	index := map[string]int{"": missing}
 	for i, w := range words {
@@ -197,12 +209,13 @@ func (g *rawGraph) lookUp(x string, words []string, first, unknown, missing int)
 	return out
 }
 
-// spellings returns other ways to write a category: those that predict takes for it, and how a program prints
-// one that it has read as a number or a boolean.
+// spellings returns alternative spellings of a category. They include the variants that lockstep's own prediction
+// accepts, and the text that a program prints after it has parsed the category as a number or a boolean.
 func spellings(word string) []string {
 	plain := cell.Key(word)
 	all := []string{plain, plain + ".", strings.TrimSuffix(plain, ".")}
-	if n, err := strconv.ParseInt(strings.TrimSuffix(plain, ".0"), 10, 64); err == nil { // also 01234
+	// This also handles leading zeros, so 01234 is accepted as 1234.
+	if n, err := strconv.ParseInt(strings.TrimSuffix(plain, ".0"), 10, 64); err == nil {
 		all = append(all, strconv.FormatInt(n, 10), strconv.FormatInt(n, 10)+".0")
 	}
 	for _, ways := range [][]string{{"true", "True", "TRUE"}, {"false", "False", "FALSE"}} {
@@ -213,14 +226,15 @@ func spellings(word string) []string {
 	return slices.DeleteFunc(all, func(w string) bool { return w == "" })
 }
 
-// The calendar repeats after 400 years.
+// The Gregorian calendar repeats every 400 years. These constants give the length of that cycle in months and in days,
+// and the length of a day.
 const (
 	cycleMonths = 4800
 	cycleDays   = 146097
 	daySeconds  = 86400
 )
 
-// calendar returns the calendar features of seconds since 1970.
+// calendar writes operators that compute a date column's calendar features, such as the weekday, from Unix seconds.
 func (g *rawGraph) calendar(seconds string, c shard.Column) (features []string) {
 	whole := g.cast(g.op("Floor", seconds), pb.TensorProto_INT64)
 	clock := g.op("Mod", whole, g.ints(daySeconds))
@@ -236,7 +250,7 @@ func (g *rawGraph) calendar(seconds string, c shard.Column) (features []string) 
 			features = append(features, g.scaled(seconds, c))
 		case wave != "":
 			angle := g.op("Mul", turns[cycle], g.doubles(2*math.Pi))
-			if wave == "cos" { // onnxruntime has Cos only for float32
+			if wave == "cos" { // Compute the cosine as a shifted sine, because onnxruntime implements Cos only for float32.
 				angle = g.op("Add", angle, g.doubles(math.Pi/2))
 			}
 			features = append(features, g.op("Sin", angle))
@@ -248,7 +262,9 @@ func (g *rawGraph) calendar(seconds string, c shard.Column) (features []string) 
 	return features
 }
 
-// monthTurns returns the years since 1970, and the fraction of its month that has passed, for a day of the cycle.
+// monthTurns locates a day within its year and its month. The input counts days from 1970 within the 400-year calendar
+// cycle. The results are the fractional number of years since 1970, and the fraction of the current month that has
+// passed.
 func (g *rawGraph) monthTurns(day string) (years, fraction string) {
 	firstDays := make([]int, cycleMonths+1)
 	for i := range firstDays {
@@ -256,7 +272,8 @@ func (g *rawGraph) monthTurns(day string) (years, fraction string) {
 	}
 	table := g.ints(firstDays...)
 
-	// Rounding gives this month or the next; the table of first days decides.
+	// Dividing by the average month length gives either the right month or the next one. The table of first days then
+	// corrects it.
 	nearest := g.op("Div", g.op("Mul", g.op("Add", day, g.ints(15)), g.ints(cycleMonths)), g.ints(cycleDays))
 	month := g.op("Sub", nearest, g.cast(g.op("Less", day, g.op("Gather", table, nearest)), pb.TensorProto_INT64))
 	first, next := g.op("Gather", table, month), g.op("Gather", table, g.op("Add", month, g.ints(1)))

@@ -9,23 +9,23 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 )
 
-// Template is one layer as Write writes it, with placeholder names. The importer matches it
-// against a file.
+// Template is the ONNX subgraph that Write produces for one layer, with placeholder names. The importer searches a file
+// for such subgraphs in order to recognize layers.
 type Template struct {
 	Nodes []*pb.NodeProto
 	// Constants are the initializers that the nodes read. Weights have a shape but no values.
 	Constants []onnx.Tensor
-	// Inputs, Tokens and Output name the inputs of the layer, the input of the network, and the
-	// output of the layer.
+	// Inputs are the placeholder names of the layer's inputs, and Output is the name of its output. Tokens is the name
+	// of the network's token input, which some layers read to find padding.
 	Inputs         []string
 	Tokens, Output string
 }
 
-// templateName is the name of the layer in a template.
+// templateName is the placeholder that a Template uses as the layer's name.
 const templateName = "layer"
 
-// NewTemplate returns the template of a layer that nn.FitLayer has fitted to its inputs. The kind
-// must be one that Write supports.
+// NewTemplate returns the ONNX subgraph for a layer whose shapes nn.FitLayer has inferred from its inputs. The kind of
+// layer must be one that Write supports.
 func NewTemplate(kind string, args nn.Args, f nn.Fitted, in []nn.Value) Template {
 	l := &layer{Args: args, g: newGraph(), name: templateName, kind: kind, inValues: in, out: "out", shape: f.Out, params: f.Params, program: programOf(f.Layer),
 		tokens: "tokens"}
@@ -44,8 +44,8 @@ func NewTemplate(kind string, args nn.Args, f nn.Fitted, in []nn.Value) Template
 	return Template{Nodes: l.g.nodes, Constants: l.g.constants, Inputs: l.in, Tokens: l.tokens, Output: l.out}
 }
 
-// WeightName returns the name that a constant of a template has within its layer. ok is false
-// if the constant is not a weight.
+// WeightName returns the parameter name, such as "bias", for one of a template's constants. ok is false if the constant
+// is not one of the layer's weights.
 func WeightName(constant onnx.Tensor) (name string, ok bool) {
 	return strings.CutPrefix(constant.Name, templateName+".")
 }

@@ -8,19 +8,21 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 )
 
-// sequence describes the positions of an input of variable length, and of all values that derive
-// from it. The graph holds such values padded, (N, T, …), where lockstep packs them. What is
-// computed at padded positions is finite, and never reaches a real one.
+// sequence describes the padding of a variable-length input, and of all values that are derived from it. lockstep
+// stores such values packed, but the ONNX graph pads them to the shape (batch, length, …). The results at padded
+// positions are finite, and never affect a real position.
 type sequence struct {
 	writer *layer
-	mask   string // (N, T): 1 for real positions, 0 for padding
+	mask   string // mask names a value of shape (batch, length), which is 1 at real positions and 0 at padding.
 
-	// The names of values that are written when a layer first needs them.
+	// These fields cache the results of positions and lengths, whose operators are written only when a layer first
+	// needs them.
 	positionsName, lengthsName string
 }
 
-// positions returns the number of real positions before each one, and the length for padding:
-// (N, T). So padding on either side looks like that at the end of a sequence of fixed length.
+// positions returns the position numbers, with shape (batch, length). A real position's number is the count of real
+// positions before it, and padding gets the sequence's length. Left padding therefore looks the same to the layers as
+// right padding.
 func (s *sequence) positions() string {
 	if l := s.writer; s.positionsName == "" {
 		one := l.scalar("one", 1)
@@ -30,7 +32,7 @@ func (s *sequence) positions() string {
 	return s.positionsName
 }
 
-// lengths returns the number of real positions: (N, 1).
+// lengths returns the number of real positions in each record, with shape (batch, 1).
 func (s *sequence) lengths() string {
 	if l := s.writer; s.lengthsName == "" {
 		s.lengthsName = l.step("ReduceSum", "lengths", []string{s.mask, l.ints("axes", 1)}, onnx.AttrInt("keepdims", 1))
@@ -38,21 +40,23 @@ func (s *sequence) lengths() string {
 	return s.lengthsName
 }
 
-// sequenceOfLength returns the tokens, which are all 0, and the sequence for the lengths n, (N, 1).
+// sequenceOfLength builds a variable-length sequence from its lengths alone, which are in the value n of shape (batch,
+// 1). It returns dummy tokens that are all 0, and the description of the padding.
 func (l *layer) sequenceOfLength(n string, longest int) (string, *sequence) {
 	places := l.step("Range", "places", []string{l.scalar("none", 0), l.scalar("longest", longest), l.scalar("one", 1)})
 	mask := l.step("Cast", "mask", []string{l.step("Less", "is within", []string{places, n})}, onnx.AttrInt("to", int(pb.TensorProto_INT64)))
 	return l.step("Sub", "tokens", []string{mask, mask}), &sequence{writer: l, mask: mask, lengthsName: n}
 }
 
-// unpack sets the padding to 0.
+// unpack exports an unpack layer. The values are already padded in ONNX, so it only has to zero the padded positions.
 func (l *layer) unpack() {
 	flags := append([]int{l.shape[0]}, slices.Repeat([]int{1}, len(l.shape)-1)...)
 	l.last("Where", []string{l.isPadding(l.lengths(0), 0, flags), l.number("zero", 0), l.in[1]})
 }
 
-// resize gives the layer the sequence behind a convolution, which adds some positions to a record and
-// takes one of every stride. It cuts the convolution's result y, (N, C, T), to the longest record.
+// resize updates the layer's sequence lengths and mask after a convolution that changes the length. The argument added
+// is the change in length before striding. resize returns the convolution's result y, of shape (batch, channels,
+// length), trimmed to the longest new length.
 func (l *layer) resize(y string, added, stride int) string {
 	n, zero, one := l.sequence.lengths(), l.scalar("none", 0), l.scalar("one", 1)
 	last := l.step("Max", "last window", []string{l.step("Add", "extended", []string{n, l.scalar("added", added-1)}), zero})
@@ -65,7 +69,8 @@ func (l *layer) resize(y string, added, stride int) string {
 	return l.step("Slice", "cut", []string{y, l.ints("from", 0), l.unsqueeze("to", longest, 0), l.ints("axis of positions", 2)})
 }
 
-// positionNumbers returns sequence.positions, or (1, T) for an input of fixed length.
+// positionNumbers returns the number of each position in the layer's input. The shape is (batch, length) for a
+// variable-length input, and (1, length) for a fixed length.
 func (l *layer) positionNumbers() string {
 	if l.sequence != nil {
 		return l.sequence.positions()
@@ -77,8 +82,9 @@ func (l *layer) positionNumbers() string {
 	return l.g.constant(onnx.Tensor{Name: l.inner("positions"), Shape: []int{1, len(numbers)}, I64: numbers})
 }
 
-// atPositions turns an axis of x that is as long as the longest sequence into the T padded positions.
-// The permutation swap exchanges that axis with axis 1.
+// atPositions re-indexes one axis of x to match the padded batch. That axis has one entry for each position up to the
+// maximum length, and the result has one for each position of the padded input. swap is the permutation that exchanges
+// the axis with axis 1.
 func (l *layer) atPositions(name, x string, swap ...int) string {
 	index := l.unsqueeze(name+" index", l.unlessPadding(name+" positions", l.positionNumbers()), 2)
 	x = l.step("Transpose", name+" first", []string{x}, onnx.AttrInts("perm", swap...))
@@ -86,17 +92,22 @@ func (l *layer) atPositions(name, x string, swap ...int) string {
 	return l.step("Transpose", name, []string{x}, onnx.AttrInts("perm", swap...))
 }
 
-// reshapePositions is reshape for a shape that begins with the positions of the input.
+// reshapePositions is like reshape, for a record shape whose first axis is the sequence length. It also works if that
+// length is variable.
 func (l *layer) reshapePositions(x, out string, record []int) string {
 	if l.sequence == nil {
 		return l.reshape(x, out, record)
 	}
-	return l.op("Reshape", out, []string{x, l.shapeOf(append([]int{0, 0}, record[1:]...))}) // 0 keeps an axis
+	// In ONNX's Reshape, a 0 keeps the length of the input's axis.
+	return l.op("Reshape", out, []string{x, l.shapeOf(append([]int{0, 0}, record[1:]...))})
 }
 
-// hide excludes padding, positions outside a window other than 0 and, if the layer is causal, later ones
-// from the softmax of scores (N, heads…, T, T). They get the lowest number: infinity would make NaN
-// where nothing is left. With a mask, which may hold that number, they get -inf: see attentionWeights.
+// hide masks attention scores of shape (batch, heads…, queries, keys) before the softmax. It masks padding, future
+// positions if the layer is causal, and positions outside the sliding window if window is nonzero.
+//
+// Masked scores get the lowest finite float, because a row of only -inf would give NaN. If the layer has a mask input,
+// which may itself contain that lowest float, they get -inf instead. attentionWeights then handles the fully masked
+// rows.
 func (l *layer) hide(scores string, window int, headAxes ...int) string {
 	queries := len(headAxes) + 1
 	spread := func(name, x string, axis int) string { return l.unsqueeze(name, x, append(headAxes, axis)...) }

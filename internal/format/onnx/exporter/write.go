@@ -15,22 +15,21 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 )
 
-// The versions of the format and of the operator set that Write writes.
+// These are the versions of the ONNX file format and of its operator set that exported files use.
 const (
 	irVersion    = 8
 	opsetVersion = 17
 )
 
-// Producer names this program in the files that it writes.
+// Producer is the producer name that is recorded in exported files.
 const Producer = "lockstep"
 
-// Write writes the network of a plan with the tensors of its model file. The
-// graph computes what Executor.Predict does, for any number of records; Ports lists its inputs and
-// outputs.
+// Write exports a network as an ONNX file, given its plan and the tensors of its model file. The graph computes the
+// same function as Executor.Predict, for any batch size. [Ports] lists its inputs and outputs.
 //
-// Weights keep their names and, unless the operator needs another, their layout. Tensors that
-// the network does not have are ignored. metadata is text for other programs. Write checks
-// everything before it writes the first byte. Equal arguments give equal bytes.
+// Weights keep their names, and keep their layout unless the operator requires another. Tensors that the network does
+// not use are ignored. The metadata is stored in the file for other programs to read. Write validates everything before
+// it writes the first byte, and its output is deterministic.
 func Write(w io.Writer, plan *nn.Plan, tensors []onnx.Tensor, metadata map[string]string) error {
 	file, err := export(plan, tensors)
 	if err != nil {
@@ -54,38 +53,41 @@ func writeFile(w io.Writer, file *pb.ModelProto, metadata map[string]string) err
 	return err
 }
 
-// graph collects the operators and constants that are written.
+// graph collects the operators and constants of the ONNX graph that is being built.
 type graph struct {
 	nodes     []*pb.NodeProto
 	constants []onnx.Tensor
-	known     map[string]bool // names of constants
-	// packed maps the names of several weights to the constant that is made of them.
+	known     map[string]bool // known is the set of names of the constants.
+	// packed caches the constants that are built from several weights, so that tied layers share them. Its key is made
+	// from the names of those weights.
 	packed map[string]string
 }
 
 func newGraph() *graph { return &graph{known: map[string]bool{}, packed: map[string]string{}} }
 
-// layer is a layer while its operators are written. Names inside it begin with its own name
-// and a slash.
+// layer holds the state for exporting one layer. The names of its intermediate values begin with the layer's name and a
+// slash.
 type layer struct {
 	nn.Args
 	g         *graph
 	name      string
 	kind      string
-	in        []string // inputs
+	in        []string // in holds the names of the layer's input values.
 	inValues  []nn.Value
 	out       string
-	shape     []int     // of a record's output
-	tokens    string    // the network's input, which layers with padding read
-	tokenAxes int       // of a record of that input
-	sequence  *sequence // of the first input, if its length is variable
-	params    []nn.Param
-	program   *autodiff.Program // nil unless the layer is a composition
-	// tensor returns a tensor of the layer by its name.
+	shape     []int  // shape is the layer's output shape, without the batch axis.
+	tokens    string // tokens is the name of the network's token input, which some layers read to find padding.
+	tokenAxes int    // tokenAxes is the rank of the network's token input, without the batch axis.
+	// sequence describes the padding of the layer's first input. It is nil if that input has a fixed length.
+	sequence *sequence
+	params   []nn.Param
+	// program holds the layer's primitive operations. It is nil unless the layer is composed of autodiff primitives.
+	program *autodiff.Program
+	// tensor looks up one of the layer's tensors by its local name, such as "weight".
 	tensor func(name string) onnx.Tensor
 }
 
-// export translates the layers one by one.
+// export builds the ONNX model for a network, by translating its layers one by one.
 func export(plan *nn.Plan, tensors []onnx.Tensor) (*pb.ModelProto, error) {
 	byName, err := check(plan, tensors)
 	if err != nil {
@@ -122,10 +124,11 @@ func export(plan *nn.Plan, tensors []onnx.Tensor) (*pb.ModelProto, error) {
 	return file, declare(file.Graph, plan)
 }
 
-// write writes the operators of the layer, and reports whether it knows them.
+// write adds the layer's operators to the graph. It returns false if this kind of layer cannot be exported.
 func (l *layer) write() bool {
 	write, ok := operators()[l.kind]
-	if l.kind == "transpose" && l.sequence != nil { // its readers take the positions first
+	// A variable-length value keeps its sequence axis first, and later layers expect that, so the transpose is skipped.
+	if l.kind == "transpose" && l.sequence != nil {
 		write, ok = operators()["identity"]
 	}
 	switch {
@@ -137,7 +140,8 @@ func (l *layer) write() bool {
 	return ok || l.program != nil
 }
 
-// tensorName returns the name that a tensor of the layer has in a model file. It is empty if the layer lacks the tensor.
+// tensorName converts the local name of a layer's tensor, such as "weight", to its full name in a model file. It
+// returns "" if the layer has no such tensor.
 func tensorName(n nn.GraphNode, name string) string {
 	if i := slices.IndexFunc(n.Params, func(p nn.Param) bool { return p.Name == name }); i >= 0 {
 		return n.ParamNames[i]
@@ -148,14 +152,16 @@ func tensorName(n nn.GraphNode, name string) string {
 	return ""
 }
 
-// check returns the tensors by name, if they are those that the plan needs.
+// check verifies that every tensor that the network needs is present and has the right shape. It returns the tensors
+// indexed by name.
 func check(plan *nn.Plan, tensors []onnx.Tensor) (map[string]onnx.Tensor, error) {
 	byName := make(map[string]onnx.Tensor, len(tensors))
 	for _, t := range tensors {
 		byName[t.Name] = t
 	}
 	inputs, outputs := Ports(plan)
-	for _, p := range slices.Concat(inputs, outputs) { // they share a namespace with the constants
+	// Rename any tensor that has the name of a graph input or output, because ONNX has one namespace for all of them.
+	for _, p := range slices.Concat(inputs, outputs) {
 		if t, ok := byName[p.Name]; ok {
 			t.Name += "/tensor"
 			byName[p.Name] = t
@@ -191,7 +197,7 @@ func check(plan *nn.Plan, tensors []onnx.Tensor) (map[string]onnx.Tensor, error)
 	return byName, nil
 }
 
-// constant writes a constant, once, and returns its name.
+// constant adds a constant to the graph unless it is already there, and returns its name.
 func (g *graph) constant(t onnx.Tensor) string {
 	if !g.known[t.Name] {
 		g.known[t.Name] = true
@@ -200,10 +206,10 @@ func (g *graph) constant(t onnx.Tensor) string {
 	return t.Name
 }
 
-// inner returns a name inside the layer.
+// inner prefixes a name with the layer's name, to make it unique in the graph.
 func (l *layer) inner(name string) string { return l.name + "/" + name }
 
-// op writes an operator and returns the name of its output.
+// op adds an operator to the graph, and returns the name of its output.
 func (l *layer) op(kind, out string, inputs []string, attributes ...*pb.AttributeProto) string {
 	name := out
 	if out == l.out {
@@ -213,24 +219,26 @@ func (l *layer) op(kind, out string, inputs []string, attributes ...*pb.Attribut
 	return out
 }
 
-// step writes an operator inside the layer. Inlining its many calls would only slow down the build.
+// step adds an operator that computes an intermediate value of the layer, and returns that value's name. It is not
+// inlined, because it has so many callers that inlining would only slow down the build.
 //
 //go:noinline
 func (l *layer) step(kind, out string, inputs []string, attributes ...*pb.AttributeProto) string {
 	return l.op(kind, l.inner(out), inputs, attributes...)
 }
 
-// last writes the operator that computes the output of the layer.
+// last adds the operator that computes the layer's output.
 func (l *layer) last(kind string, inputs []string, attributes ...*pb.AttributeProto) {
 	l.op(kind, l.out, inputs, attributes...)
 }
 
-// weight writes a tensor of the layer unchanged.
+// weight adds one of the layer's tensors to the graph unchanged, and returns the constant's name.
 func (l *layer) weight(name string) string {
 	return l.g.constant(l.tensor(name))
 }
 
-// affine writes the weight or the bias of a normalization, or n times a value if the layer has no parameters.
+// affine adds a normalization layer's weight or bias to the graph. If the layer has no learned parameters, it adds a
+// vector of n copies of the given value instead.
 func (l *layer) affine(name string, n int, value float32) string {
 	if l.Bool("affine") {
 		return l.weight(name)
@@ -238,7 +246,7 @@ func (l *layer) affine(name string, n int, value float32) string {
 	return l.numbers(name, []int{n}, slices.Repeat([]float32{value}, n))
 }
 
-// ints writes a list of integers, such as a shape; scalar writes a single one.
+// ints adds a constant int64 vector, such as a shape, and returns its name.
 func (l *layer) ints(name string, values ...int) string {
 	t := onnx.Tensor{Name: l.inner(name), Shape: []int{len(values)}, I64: make([]int64, len(values))}
 	for i, v := range values {
@@ -256,7 +264,7 @@ func (l *layer) unsqueeze(name, x string, axes ...int) string {
 	return l.step("Unsqueeze", name, []string{x, l.ints(name+" axes", axes...)})
 }
 
-// number writes one number.
+// number adds a constant float32 scalar, and returns its name.
 func (l *layer) number(name string, value float32) string {
 	return l.numbers(name, []int{}, []float32{value})
 }
@@ -265,7 +273,7 @@ func (l *layer) numbers(name string, shape []int, values []float32) string {
 	return l.g.constant(onnx.Tensor{Name: l.inner(name), Shape: shape, F32: values})
 }
 
-// bools writes booleans.
+// bools adds a constant boolean tensor, and returns its name.
 func (l *layer) bools(name string, shape []int, values []byte) string {
 	return l.g.constant(onnx.Tensor{Name: l.inner(name), Shape: shape, U8: values})
 }

@@ -12,14 +12,14 @@ import (
 // importedLayer is a layer of the network under construction.
 type importedLayer struct {
 	nn.Node
-	inputs     []int         // indices of layers; -1 is the input of the network
-	tensors    []onnx.Tensor // under their names within the layer
+	inputs     []int         // inputs holds the indices of the layers that feed this layer. The index -1 is the network's input.
+	tensors    []onnx.Tensor // tensors holds the layer's weights under their local names, such as "bias".
 	hasBuffers bool
-	sources    []onnx.Tensor // the constants of the file that the tensors were made from
+	sources    []onnx.Tensor // sources holds the ONNX constants from which the layer's tensors were made.
 }
 
-// assemble builds the network from the layers that the output depends on. Others were only
-// needed for their shapes.
+// assemble builds the final network from the layers that the output depends on. It drops the other layers, which were
+// needed only to compute shapes.
 func (im *importer) assemble(output int) {
 	needed := map[int]bool{output: true}
 	for i := output; i >= 0; i-- {
@@ -33,6 +33,7 @@ func (im *importer) assemble(output int) {
 		if !needed[i] {
 			continue
 		}
+		// A layer must list its inputs explicitly, unless its only input is the previous layer.
 		if len(l.inputs) > 1 || index[l.inputs[0]] != len(layers)-1 {
 			for _, in := range l.inputs {
 				l.From = append(l.From, im.nameOf(layers, index[in]))
@@ -45,6 +46,7 @@ func (im *importer) assemble(output int) {
 	} else {
 		im.nameAfterLayers(layers)
 	}
+	// Report the frozen layers that hold a tensor which might really be a trainable parameter.
 	doubtful := func(t onnx.Tensor) bool { return im.mayBeTrained(t) && (len(t.F32) > 1 || im.module.Stores(t.Name)) }
 	for i, l := range layers {
 		im.net.Model = append(im.net.Model, l.Node)
@@ -54,7 +56,8 @@ func (im *importer) assemble(output int) {
 	}
 }
 
-// nameAfterLayers adds the tensors of the layers to the network, under their default names.
+// nameAfterLayers adds the layers' tensors to the network under lockstep's default names, which have the form
+// layer.tensor.
 func (im *importer) nameAfterLayers(layers []*importedLayer) {
 	im.tieSharedWeights(layers)
 	for i, l := range layers {
@@ -72,7 +75,7 @@ func (l *importedLayer) set(field string, value any) {
 	l.Fields[field] = value
 }
 
-// label returns the prefix of the layer's tensors, if it is layer i.
+// label returns the prefix of the layer's tensor names. That is the layer's name, or its index i if it has no name.
 func (l *importedLayer) label(i int) string {
 	if l.Name == "" {
 		return strconv.Itoa(i)
@@ -80,7 +83,7 @@ func (l *importedLayer) label(i int) string {
 	return l.Name
 }
 
-// nameOf returns the name of layer i, and first gives it one if it has none.
+// nameOf returns the name of layer i, after generating a name if the layer has none.
 func (im *importer) nameOf(layers []*importedLayer, i int) string {
 	if i < 0 {
 		return "input"

@@ -1,19 +1,22 @@
-// Package importer turns an ONNX graph into layers, with weights that have the names and the
-// layout of lockstep's own model files. A value of the graph is a variable if it depends on the
-// input, else a constant.
+// Package importer converts an ONNX graph to lockstep layers, with weights that have the names and the layout of
+// lockstep's own model files.
 //
-// Import finds the output (output.go) and the input (input.go), and then takes the nodes in order:
+// A value in the graph is called a variable if it depends on the network's input, and a constant otherwise. A record is
+// one example of a batch. ONNX shapes include the batch axis, whereas a layer's shapes describe a single record.
 //
-//	fuse      several nodes that make up one layer (fuse*.go)
-//	fold      a node that computes a constant (fold*.go)
-//	convert   a node that is a layer (op_*.go)
+// [Import] finds the output (output.go) and the input (input.go), and then processes the nodes in order:
+//
+//	fuse      replace several nodes that form one layer (fuse*.go)
+//	fold      evaluate a node whose inputs are all constants (fold*.go)
+//	convert   translate a single node to a layer (op_*.go)
 //	assemble  drop unused layers, tie shared weights, name the tensors (assemble.go, parameters.go)
 //
-// In a file of PyTorch, the constants are first traced back to the module's state_dict (module.go).
+// If PyTorch exported the file, the constants are first traced back to the entries of the module's state_dict
+// (module.go), so that the weights keep their names.
 //
-// Operators that only move axes add no layer until one is needed (layout.go, op_shape.go).
+// Operators that only reshape or permute axes are applied lazily. They add a layer only when a later layer needs the
+// data in the new form (layout.go, op_shape.go).
 //
-// Every rewrite must hold for all inputs, for all batch sizes that the file accepts, and for
-// every other reader of a value. A node that cannot be converted in this way is an error that
-// names it.
+// Every rewrite must be correct for all inputs, for all batch sizes that the file accepts, and for every other consumer
+// of a value. If a node cannot be converted under these conditions, Import returns an error that identifies the node.
 package importer

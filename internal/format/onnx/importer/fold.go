@@ -9,14 +9,15 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 )
 
-// Files compute constants from others: mostly shapes, from that of the input, and weights in
-// another layout. The importer folds them while it reads the graph.
+// This file implements constant folding. ONNX graphs often compute constants from other constants, mostly shapes that
+// are derived from the input's shape, and weights in another layout. The importer evaluates those nodes while it reads
+// the graph.
 
-// maxComputed is the largest number of elements of a computed constant, unless it is computed
-// from one that is as large.
+// maxComputed is the maximum number of elements in a folded constant. A larger result is allowed only if its source is
+// at least as large.
 const maxComputed = 1 << 22
 
-// isConstant reports whether all inputs are constants, or there are none.
+// isConstant reports whether all of the node's inputs are constants. That includes a node without inputs.
 func (o *operator) isConstant() bool {
 	return !slices.ContainsFunc(o.node.GetInput(), func(name string) bool {
 		_, ok := o.im.constant[name]
@@ -24,7 +25,7 @@ func (o *operator) isConstant() bool {
 	})
 }
 
-// folders maps each operator to the method that computes it for constants.
+// folders maps each ONNX operator to the function that evaluates it on constant inputs.
 func folders() map[string]func(*operator) onnx.Tensor {
 	arithmetic := func(ints func(a, b int64) int64, floats func(a, b float32) float32) func(*operator) onnx.Tensor {
 		return func(o *operator) onnx.Tensor { return o.combine(ints, floats) }
@@ -45,7 +46,7 @@ func folders() map[string]func(*operator) onnx.Tensor {
 	}
 }
 
-// fold computes an operator whose inputs are constants.
+// fold evaluates a node whose inputs are all constants, and records the result as a new constant.
 func (o *operator) fold() {
 	f, ok := folders()[o.node.GetOpType()]
 	if !ok {
@@ -69,8 +70,9 @@ func (o *operator) fold() {
 	o.propagateDynamic(t)
 }
 
-// keepsIdentity reports whether a folded constant is still the same parameter as its input.
-// PyTorch writes Identity for a separate parameter that happens to have equal values.
+// keepsIdentity reports whether the result of folding this node is still the same parameter as the node's input. An
+// Identity from PyTorch does not count, because PyTorch uses it for a separate parameter that happens to have equal
+// values.
 func (o *operator) keepsIdentity() bool {
 	op := o.node.GetOpType()
 	return slices.Contains([]string{"Transpose", "Reshape", "Squeeze", "Unsqueeze", "Cast"}, op) || op == "Identity" && !o.im.fromPyTorch()
@@ -130,7 +132,8 @@ func (o *operator) intInput(i int) int {
 	return v[0]
 }
 
-// foldCast converts to int64, float32 or bytes, whichever comes closest to the type in the file.
+// foldCast evaluates a Cast of a constant. The result is int64, float32 or bytes, whichever is closest to the requested
+// type.
 func (o *operator) foldCast() onnx.Tensor {
 	t, to := o.constant(0), pb.TensorProto_DataType(o.int("to", 0))
 	switch to {
@@ -164,7 +167,7 @@ func floats32(t onnx.Tensor) onnx.Tensor {
 	return t
 }
 
-// integers returns the elements of a tensor that is not float32 as int64.
+// integers returns the elements of an integer or boolean tensor as int64.
 func integers(t onnx.Tensor) []int64 {
 	switch {
 	case t.I32 != nil:
@@ -175,7 +178,8 @@ func integers(t onnx.Tensor) []int64 {
 	return t.I64
 }
 
-// gatherElements returns a tensor of the given shape whose element i is element from(i) of t.
+// gatherElements returns a tensor of the given shape, whose i-th element is the source tensor's element at the flat
+// index from(i).
 func (o *operator) gatherElements(t onnx.Tensor, shape []int, from func(i int) int) onnx.Tensor {
 	out, n := onnx.Tensor{Name: t.Name, Shape: shape}, 1
 	for _, d := range shape {
@@ -201,7 +205,7 @@ func (o *operator) gatherElements(t onnx.Tensor, shape []int, from func(i int) i
 	return out
 }
 
-// combine computes a function of two constants element by element, repeating axes of length 1.
+// combine applies a binary function elementwise to the node's two constant inputs, with broadcasting.
 func (o *operator) combine(ints func(a, b int64) int64, floats func(a, b float32) float32) onnx.Tensor {
 	a, b := o.constant(0), o.constant(1)
 	shape, ok := broadcast(a.Shape, b.Shape)
@@ -230,8 +234,8 @@ func (o *operator) mapElements(f func(float64) float64) onnx.Tensor {
 	return onnx.Tensor{Shape: t.Shape, F32: fill(len(t.F32), func(i int) float32 { return float32(f(float64(t.F32[i]))) })}
 }
 
-// broadcast returns the common shape of a and b: axes of length 1 are repeated, and missing
-// ones are added at the front.
+// broadcast returns the shape to which two shapes broadcast under NumPy's rules, and reports whether they are
+// compatible.
 func broadcast(a, b []int) ([]int, bool) {
 	if len(a) < len(b) {
 		a, b = b, a
@@ -247,8 +251,8 @@ func broadcast(a, b []int) ([]int, bool) {
 	return out, ok
 }
 
-// broadcastIndex returns a function that maps element i of shape to the element that it repeats in a
-// tensor of shape of.
+// broadcastIndex returns a function that maps a flat index in a broadcast result to the flat index in its source. The
+// first argument is the result's shape, and the second is the source's shape.
 func broadcastIndex(shape, of []int) func(i int) int {
 	return func(i int) int {
 		at, stride := 0, 1

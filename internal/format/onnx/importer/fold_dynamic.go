@@ -7,11 +7,12 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 )
 
-// A dynamic batch axis has the length symbolicBatch while shapes are folded. That number must
-// never become part of the network, so the importer marks every element of a constant that is
-// computed from it. Only a shape or a bound of the batch axis may use a marked element.
+// If the batch size is dynamic, constant folding uses the placeholder symbolicBatch for it. That placeholder must never
+// end up in the network. The importer therefore marks every element of a constant that is computed from the batch size.
+// A marked element may be used only in a shape, or as a bound on the batch axis.
 
-// symbolicBatch stands for the length of a dynamic batch axis. It is prime.
+// symbolicBatch is the placeholder for the length of a dynamic batch axis during constant folding. It is a prime
+// number.
 const symbolicBatch = 31
 
 // markDynamic records which elements of a constant depend on the batch size.
@@ -21,7 +22,8 @@ func (im *importer) markDynamic(name string, marks []bool) {
 	}
 }
 
-// isDynamic reports whether element at of input i depends on the batch size.
+// isDynamic reports whether one element of the node's constant input i depends on the batch size. at is the element's
+// flat index.
 func (o *operator) isDynamic(i, at int) bool {
 	if !o.has(i) {
 		return false
@@ -30,7 +32,7 @@ func (o *operator) isDynamic(i, at int) bool {
 	return at < len(marks) && marks[at]
 }
 
-// propagateDynamic marks the elements of a folded constant that come from marked elements.
+// propagateDynamic works out which elements of a newly folded constant depend on the batch size, and marks them.
 func (o *operator) propagateDynamic(out onnx.Tensor) {
 	inputs := o.node.GetInput()
 	marked := func(name string) bool { return o.im.dynamic[name] != nil }
@@ -55,8 +57,8 @@ func (o *operator) propagateDynamic(out onnx.Tensor) {
 	o.im.markDynamic(o.node.GetOutput()[0], marks)
 }
 
-// moveMarks folds an operator that only moves elements once more, with the marks of its first
-// count inputs in place of their values.
+// moveMarks returns which output elements depend on the batch size, for an operator that only rearranges elements. It
+// evaluates the operator again, with 0/1 flags in place of the values of its first count inputs.
 func (o *operator) moveMarks(count int) []bool {
 	again := &operator{im: o.im, node: o.node, allowDynamic: true}
 	for i, name := range o.node.GetInput()[:count] {

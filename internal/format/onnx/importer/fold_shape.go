@@ -7,14 +7,14 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 )
 
-// shapeOf returns the output of Shape for an input of that shape.
+// shapeOf evaluates ONNX's Shape operator for an input of the given shape.
 func (o *operator) shapeOf(shape []int) onnx.Tensor {
 	from, to := clamp(o.int("start", 0), len(shape)), clamp(o.int("end", len(shape)), len(shape))
 	shape = shape[from:max(from, to)]
 	return onnx.Tensor{Shape: []int{len(shape)}, I64: fill(len(shape), func(i int) int64 { return int64(shape[i]) })}
 }
 
-// clamp limits an index to an axis of length n. Negative indices count from its end.
+// clamp limits an index to the range from 0 to n. A negative index counts from the end of the axis, as in Python.
 func clamp(at, n int) int {
 	if at < 0 {
 		at += n
@@ -68,8 +68,8 @@ func (o *operator) foldExpand() onnx.Tensor {
 	return o.gatherElements(t, shape, broadcastIndex(shape, t.Shape))
 }
 
-// constantAxis checks an axis of a constant. It also returns the number of elements at each index of
-// the axis.
+// constantAxis validates an axis of a constant tensor, and returns the axis as a non-negative index. It also returns
+// the axis's stride in elements.
 func (o *operator) constantAxis(t onnx.Tensor, axis int) (at, inner int) {
 	if axis < 0 {
 		axis += len(t.Shape)
@@ -116,10 +116,10 @@ func (o *operator) foldSlice() onnx.Tensor {
 	return t
 }
 
-// sliceRange is a part of one axis.
+// sliceRange is a strided, half-open range along one axis.
 type sliceRange struct{ axis, from, to, step int }
 
-// sliceRanges returns the parts that Slice takes of a value of that shape.
+// sliceRanges returns the range that a Slice node selects along each sliced axis, for an input of the given shape.
 func (o *operator) sliceRanges(shape, from, to []int) []sliceRange {
 	axes, steps := fill(len(from), func(i int) int { return i }), slices.Repeat([]int{1}, len(from))
 	if o.has(3) || o.attributes["axes"] != nil {
@@ -146,7 +146,8 @@ func (o *operator) sliceRanges(shape, from, to []int) []sliceRange {
 	return out
 }
 
-// foldConcat joins constants, mostly lists. All axes before the joined one must have length 1.
+// foldConcat concatenates constants, which are usually vectors. All axes before the concatenated axis must have length
+// 1.
 func (o *operator) foldConcat() onnx.Tensor {
 	out := o.constant(0)
 	axis, inner := o.constantAxis(out, o.int("axis", 0))

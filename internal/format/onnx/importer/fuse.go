@@ -7,13 +7,15 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 )
 
-// A fusion replaces several nodes by one. It must hold for all inputs, so patterns are matched
-// by their structure, and no node outside the pattern may read an intermediate result.
+// This file implements fusion, which replaces a pattern of several nodes with one node. A fusion must be correct for
+// all inputs, so patterns are matched by their structure. No node outside the pattern may use one of its intermediate
+// results.
 
-// lookahead is the number of nodes that a pattern may span.
+// lookahead is the maximum number of consecutive nodes that are searched for one fusion pattern.
 const lookahead = 24
 
-// fuse rewrites the graph until no activation or normalization pattern starts at node i.
+// fuse replaces any activation or layer normalization pattern that starts at node i with a single node. It repeats
+// until no such pattern is left there.
 func (im *importer) fuse(i int) {
 	for {
 		n, members := im.matchLayerNorm(i)
@@ -32,7 +34,7 @@ func (im *importer) fuse(i int) {
 	}
 }
 
-// countUses counts how often each value is read.
+// countUses counts the consumers of each value in the graph.
 func (im *importer) countUses() {
 	im.uses = map[string]int{}
 	for _, n := range im.nodes {
@@ -43,7 +45,8 @@ func (im *importer) countUses() {
 	im.uses[im.output]++
 }
 
-// closed reports whether only these nodes read the outputs of all but the last of them.
+// closed reports whether a group of nodes can be fused. That requires that no node outside the group uses an
+// intermediate result, that is, the output of any member but the last.
 func (im *importer) closed(members []int) bool {
 	inside := map[string]int{"": im.uses[""]}
 	for _, j := range members {
@@ -56,14 +59,14 @@ func (im *importer) closed(members []int) bool {
 	})
 }
 
-// isOp reports whether n is a standard operator with that many inputs, one output, and no
-// attributes other than the named ones. n may be nil.
+// isOp reports whether the node is the given standard operator, with the given number of inputs and a single output. It
+// must have no attributes other than the listed ones. The node may be nil.
 func isOp(n *pb.NodeProto, op string, inputs int, attributes ...string) bool {
 	return n.GetOpType() == op && (n.GetDomain() == "" || n.GetDomain() == "ai.onnx") && len(n.GetInput()) == inputs && len(n.GetOutput()) == 1 &&
 		!slices.ContainsFunc(n.GetAttribute(), func(a *pb.AttributeProto) bool { return !slices.Contains(attributes, a.GetName()) })
 }
 
-// static returns a constant that does not depend on the batch size, or an empty tensor.
+// static returns the named constant, or an empty tensor if it does not exist or depends on the batch size.
 func (im *importer) static(name string) onnx.Tensor {
 	if im.dynamic[name] != nil {
 		return onnx.Tensor{}
@@ -71,8 +74,8 @@ func (im *importer) static(name string) onnx.Tensor {
 	return im.constant[name]
 }
 
-// scalar returns the value of a float constant with one element, provided that broadcasting it
-// adds no axes to a tensor of the given rank, and that it is not a tensor of the module.
+// scalar returns the value of a float constant that has a single element. ok is false if broadcasting the constant
+// would add axes to a tensor of the given rank. It is also false if the constant is an entry of the PyTorch state_dict.
 func (im *importer) scalar(name string, rank int) (v float64, ok bool) {
 	t := im.static(name)
 	if len(t.F32) != 1 || len(t.Shape) > rank || im.module.Stores(t.Name) {
@@ -81,8 +84,8 @@ func (im *importer) scalar(name string, rank int) (v float64, ok bool) {
 	return float64(t.F32[0]), true
 }
 
-// reducesAxis reports whether n is the reduction op over exactly one of the given axes, and
-// keeps that axis.
+// reducesAxis reports whether the node is the given reduction operator with keepdims set, and reduces a single axis
+// that is among those listed.
 func (im *importer) reducesAxis(n *pb.NodeProto, op string, oneOf ...int64) bool {
 	axes := attributeOf(n, "axes").GetInts()
 	if isOp(n, op, 2, "keepdims", "noop_with_empty_axes") {
@@ -94,7 +97,7 @@ func (im *importer) reducesAxis(n *pb.NodeProto, op string, oneOf ...int64) bool
 	return len(axes) == 1 && slices.Contains(oneOf, axes[0]) && (keep == nil || keep.GetI() == 1)
 }
 
-// onFeatureAxis reports whether the attribute axis of n names the columns of a matrix.
+// onFeatureAxis reports whether the node's axis attribute selects the feature axis of a (batch, features) matrix.
 func onFeatureAxis(n *pb.NodeProto) bool {
 	axis := attributeOf(n, "axis").GetI()
 	return axis == 1 || axis == -1

@@ -9,34 +9,36 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 )
 
-// Exporters write activations that have no operator as arithmetic, each in its own order. The
-// importer brings such arithmetic into a normal form, using only identities that hold for every
-// real x, and compares that with the normal forms of the activations.
+// If ONNX has no operator for an activation, exporters spell it out in arithmetic, and each exporter orders the
+// operations differently. The importer rewrites such arithmetic to a normal form, using only identities that hold for
+// every real x. It then compares the result with the normal forms of the known activations.
 
-// term is a function of x in normal form: a coefficient times a sorted product of factors.
+// term is a symbolic function of one variable x, in normal form: a coefficient times a sorted product of factors.
 type term struct {
 	coefficient float64
 	factors     []string
 }
 
-// maxTermLength bounds the text of a term. Those of the activations are far shorter.
+// maxTermLength is the maximum length of a symbolic term's text. Longer terms are abandoned, because all known
+// activations are far shorter.
 const maxTermLength = 200
 
 func literal(c float64) term { return term{coefficient: c} }
 
 func identity() term { return term{1, []string{"x"}} }
 
-// String rounds to six digits, which absorbs the float32 rounding of 1/6 and of sqrt 2.
+// String formats the term for comparison. It rounds the coefficient to six digits, which hides the float32 rounding of
+// constants such as 1/6 and √2.
 func (t term) String() string { return fmt.Sprintf("%.6g%v", t.coefficient, t.factors) }
 
 func (t term) times(u term) term {
 	return term{t.coefficient * u.coefficient, slices.Sorted(slices.Values(slices.Concat(t.factors, u.factors)))}
 }
 
-// apply returns f(t) for a function that the normal form does not look into.
+// apply wraps the term in a function, such as "Exp", which the normal form treats as opaque.
 func (t term) apply(f string) term { return term{1, []string{fmt.Sprintf("%s(%v)", f, t)}} }
 
-// plus returns t + c as c (1 + t/c).
+// plus adds a constant c to the term t. The sum is normalized to the form c·(1 + t/c).
 func (t term) plus(c float64) term {
 	if c == 0 {
 		return t
@@ -51,7 +53,8 @@ func (t term) reciprocal() term {
 	return term{1, t.factors}.apply("1/").times(literal(1 / t.coefficient))
 }
 
-// clip returns min(max(t, 0), high) as high clip(t/high). high must be positive.
+// clip clamps the term t to the range from 0 to high, which must be positive. The result is normalized to the form
+// high·clip(t/high).
 func (t term) clip(high float64) term {
 	return t.times(literal(1 / high)).apply("clip").times(literal(high))
 }
@@ -62,7 +65,7 @@ func (t term) hardSigmoid(alpha, beta float64) term {
 	return t.times(literal(alpha)).plus(beta).clip(1)
 }
 
-// activations maps the normal form of each activation to its operator.
+// activations maps the normal form of each known activation function to the equivalent ONNX operator.
 func activations() map[string]*pb.NodeProto {
 	x := identity()
 	return map[string]*pb.NodeProto{
@@ -76,8 +79,8 @@ func activations() map[string]*pb.NodeProto {
 	}
 }
 
-// matchActivation finds nodes, starting with i, that together compute an activation. It
-// returns the node that replaces them, or nil.
+// matchActivation looks for a group of nodes that starts at node i and computes an activation function. It returns the
+// replacement node and the indices of the group's nodes, or nil.
 func (im *importer) matchActivation(i int) (fused *pb.NodeProto, members []int) {
 	inputs := im.nodes[i].GetInput()
 	at := slices.IndexFunc(inputs, func(name string) bool { _, ok := im.variables[name]; return ok })
@@ -85,6 +88,7 @@ func (im *importer) matchActivation(i int) (fused *pb.NodeProto, members []int) 
 		return nil, nil
 	}
 	x, known := inputs[at], activations()
+	// For each value that is derived from x, track its symbolic form and the nodes that compute it.
 	terms, needs := map[string]term{x: identity()}, map[string][]int{}
 	for j := i; j < min(i+lookahead, len(im.nodes)); j++ {
 		n := im.nodes[j]
@@ -109,8 +113,8 @@ func (im *importer) matchActivation(i int) (fused *pb.NodeProto, members []int) 
 	return fused, members
 }
 
-// normalForm returns the output of n as a term. ok is false unless every input is one of the
-// terms or a scalar, and the normal form has a rule for n. rank is that of x.
+// normalForm returns a node's output as a symbolic function of the activation's input, whose rank is given. ok is false
+// if the operator is not supported, or if one of its inputs is neither a known term nor a scalar constant.
 func (im *importer) normalForm(n *pb.NodeProto, terms map[string]term, rank int) (y term, ok bool) {
 	var in []term
 	for _, name := range n.GetInput() {

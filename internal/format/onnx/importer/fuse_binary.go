@@ -7,20 +7,22 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 )
 
-// scikit-learn computes the probabilities of two classes from one number x in several ways,
-// which all equal the softmax of (0, x):
+// scikit-learn has several ways to compute the probabilities of two classes from one logit x. All of them equal the
+// softmax of (0, x):
 //
 //	(1 - sigmoid(x), sigmoid(x))                   MLPClassifier
 //	sigmoid((-x, x))                               LogisticRegression
-//	s / sum(|s|) with s = sigmoid((-x, x))         LogisticRegression of float64
+//	s / sum(|s|) with s = sigmoid((-x, x))         LogisticRegression in float64
 //
-// One node replaces the first and the last before the graph is read.
+// Before the graph is converted, the first and the last of these patterns are replaced with a single node.
 
-// twoClasses is the operator of that node. It reads x or (-x, x), the output of a dense layer;
-// its attribute width says which.
+// twoClasses is an internal operator that stands for scikit-learn's computation of binary class probabilities. Its
+// input is the output of a dense layer: either a logit x or the pair (-x, x). Its attribute "width" is 1 or 2
+// accordingly.
 const twoClasses = "two classes"
 
-// joinTwoClasses replaces the nodes that compute the scores in one of these ways.
+// joinTwoClasses checks whether the network's output is computed by one of scikit-learn's patterns for binary class
+// probabilities. If so, it replaces the pattern with one twoClasses node.
 func (im *importer) joinTwoClasses(producers map[string]*pb.NodeProto, scores string) {
 	last := producers[scores]
 	in := last.GetInput()
@@ -47,7 +49,8 @@ func (im *importer) joinTwoClasses(producers map[string]*pb.NodeProto, scores st
 		Attribute: []*pb.AttributeProto{onnx.AttrInt("width", width)}}
 }
 
-// twoClasses makes the dense layer that returns x return (0, x), and adds the softmax.
+// twoClasses converts the node for binary class probabilities. It rewrites the preceding dense layer to output (0, x)
+// for the logit x, and adds a softmax.
 func (o *operator) twoClasses() {
 	x, width := o.variable(0), []int{o.int("width", 1)}
 	if o.err != nil {
@@ -72,13 +75,13 @@ func (o *operator) twoClasses() {
 	o.emit("softmax", nil, nil, x)
 }
 
-// opposite reports whether the two rows of a weight or bias differ only in sign.
+// opposite reports whether a weight or bias has exactly two rows, each of which is the negation of the other.
 func opposite(t onnx.Tensor) bool {
 	n := len(t.F32) / 2
 	return len(t.Shape) > 0 && t.Shape[0] == 2 && slices.EqualFunc(t.F32[:n], t.F32[n:], func(a, b float32) bool { return a == -b })
 }
 
-// secondOnly returns a weight or bias of two rows with zeros in the first one.
+// secondOnly returns a copy of a two-row weight or bias in which the first row is zeroed.
 func secondOnly(t onnx.Tensor) onnx.Tensor {
 	n := len(t.F32) / 2
 	t.F32 = append(make([]float32, n), t.F32[n:]...)

@@ -7,8 +7,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 )
 
-// matchLayerNorm returns the LayerNormalization that the nodes from i on amount to, or nil.
-// Operator sets before version 17 lack that operator, so exporters write its arithmetic:
+// matchLayerNorm checks whether the nodes from index i onward compute a layer normalization, and returns an equivalent
+// LayerNormalization node or nil. ONNX lacks that operator before opset 17, so exporters spell it out:
 //
 //	r = ReduceMean(x)    d = x - r    v = ReduceMean(d²)    y = d / Sqrt(v + epsilon) * weight + bias
 func (im *importer) matchLayerNorm(i int) (fused *pb.NodeProto, members []int) {
@@ -37,7 +37,8 @@ func (im *importer) matchLayerNorm(i int) (fused *pb.NodeProto, members []int) {
 		Attribute: []*pb.AttributeProto{onnx.AttrFloat("epsilon", epsilon)}}, members
 }
 
-// otherInput returns the input of a binary operator that is not name, or "" if neither is name.
+// otherInput takes one input of a binary operator, and returns the operator's other input. It returns "" if the given
+// name is not an input.
 func otherInput(n *pb.NodeProto, name string) string {
 	if at := slices.Index(n.GetInput(), name); at >= 0 {
 		return n.GetInput()[1-at]

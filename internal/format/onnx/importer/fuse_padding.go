@@ -2,8 +2,9 @@ package importer
 
 import "github.com/lockstep-ml/lockstep/pkg/nn"
 
-// paddedCandidates returns the layers that may start at operator i by counting the words of a padded input. They read the first
-// value that a later operator takes from an earlier layer.
+// paddedCandidates returns the pooling and convolution layers whose exported form could start at node i by counting the
+// non-padding tokens. It assumes that the layer's input is the first output of an earlier layer that one of the
+// following nodes uses.
 func (im *importer) paddedCandidates(i int) []candidate {
 	var in []string
 	for _, n := range im.nodes[i:min(i+lookahead, len(im.nodes))] {

@@ -12,17 +12,18 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 )
 
-// To recognize a layer that takes several operators, the importer guesses it from the first
-// ones, writes that layer itself and compares the result with the file.
+// This file recognizes layers that lockstep exports as several operators. The importer guesses the layer and its
+// settings from the first few operators. It then exports that layer as a template, and compares the template with the
+// file.
 
-// candidate is a layer that may start at an operator, with the names of its inputs.
+// candidate is a guess at a layer that starts at some node, along with the names of the layer's inputs.
 type candidate struct {
 	node nn.Node
 	in   []string
 }
 
-// matchTemplate reads the operators from i on if several of them make up one layer. It returns
-// their number, or 0.
+// matchTemplate checks whether the nodes from index i onward are the exported form of a single layer, and adds that
+// layer if they are. It returns the number of nodes that it consumed, or 0.
 func (im *importer) matchTemplate(i int) (int, error) {
 	for _, g := range im.candidates(i) {
 		variables := make([]variable, len(g.in))
@@ -60,15 +61,16 @@ func (im *importer) matchTemplate(i int) (int, error) {
 	return 0, nil
 }
 
-// template is a guessed layer as the exporter writes it, with placeholder names.
+// template is the exported form of a guessed layer, with placeholder names, while it is being matched against the file.
 type template struct {
 	exporter.Template
 	kind  string
-	bound map[string]string // from names in the template to names in the file
+	bound map[string]string // bound maps each placeholder name in the template to the matching name in the file.
 	title string
 }
 
-// matches reports whether the nodes begin with the template, and binds its names to theirs.
+// matches reports whether the given nodes begin with the template's operators. Along the way, it binds the template's
+// placeholder names to the names in the file.
 func (t *template) matches(im *importer, nodes []*pb.NodeProto, in []string) bool {
 	written := t.Nodes
 	if len(nodes) < len(written) {
@@ -100,7 +102,8 @@ func (t *template) matches(im *importer, nodes []*pb.NodeProto, in []string) boo
 	return true
 }
 
-// same reports whether an input in the template can be the given one in the file.
+// same reports whether an operator's input in the template, want, matches the corresponding input in the file, got. A
+// weight needs only the same shape, whereas any other constant must also have the same values.
 func (t *template) same(im *importer, want, got string) bool {
 	if bound, ok := t.bound[want]; ok {
 		return bound == got
@@ -128,7 +131,7 @@ func equalAttributes(a, b []*pb.AttributeProto) bool {
 	return true
 }
 
-// tensors returns the weights in the file under the names of the layer, and as they are.
+// tensors returns the matched weights twice: converted to the layer's names and layout, and as they appear in the file.
 func (t *template) tensors(im *importer) (out, sources []onnx.Tensor) {
 	c, recurrent := exporter.Cells()[t.kind]
 	for _, ours := range t.Constants {
@@ -145,7 +148,8 @@ func (t *template) tensors(im *importer) (out, sources []onnx.Tensor) {
 	return out, sources
 }
 
-// splitGates converts the tensors of a recurrent operator to those of its layer.
+// splitGates converts the packed tensors of an ONNX recurrent operator to the layer's separate tensors, with the gates
+// in lockstep's order.
 func splitGates(c exporter.Cell, joined []onnx.Tensor) []onnx.Tensor {
 	parts := map[string][]string{"W": {"weight_ih"}, "R": {"weight_hh"}, "B": {"bias_ih", "bias_hh"}}
 	var out []onnx.Tensor
@@ -167,7 +171,7 @@ func splitGates(c exporter.Cell, joined []onnx.Tensor) []onnx.Tensor {
 	return out
 }
 
-// candidates returns the layers that may start at operator i.
+// candidates guesses which multi-operator layers could start at node i.
 func (im *importer) candidates(i int) []candidate {
 	n := im.nodes[i]
 	in := n.GetInput()
@@ -179,11 +183,12 @@ func (im *importer) candidates(i int) []candidate {
 	case "Mul":
 		return slices.Concat(plain("l2_norm", in[0]), plain("dot", in...), plain("gelu_tanh", in[0]), im.rmsNormCandidates(i))
 	case "Slice":
-		if im.m.Producer == exporter.Producer { // for others it is a slice
+		if im.m.Producer == exporter.Producer { // In files from other programs, a Slice is always an ordinary slice.
 			return plain("gaussian_sample", in[0])
 		}
 	case "ReduceMean", "ReduceMax", "Gather":
-		if im.m.Producer == exporter.Producer { // others reduce and gather along any axis
+		// Other programs use these operators on arbitrary axes, so the general converters handle their files.
+		if im.m.Producer == exporter.Producer {
 			return sequencePoolCandidates(in[0])
 		}
 	case "Pad":
@@ -198,7 +203,8 @@ func (im *importer) candidates(i int) []candidate {
 	return nil
 }
 
-// findAhead returns the first operator of one of the kinds within the lookahead of i, or nil.
+// findAhead returns the first node with one of the given operator types, searching a limited number of nodes from index
+// i. It returns nil if there is none.
 func (im *importer) findAhead(i int, kinds ...string) *pb.NodeProto {
 	for _, n := range im.nodes[i:min(i+lookahead, len(im.nodes))] {
 		if slices.Contains(kinds, n.GetOpType()) {
@@ -208,8 +214,8 @@ func (im *importer) findAhead(i int, kinds ...string) *pb.NodeProto {
 	return nil
 }
 
-// paddings returns the padding tokens that a layer may ignore: none (-1), and the one that an
-// Equal within the lookahead compares with.
+// paddings returns the possible padding tokens for a layer that starts at node i. They are -1, for no padding, and the
+// constant that a nearby Equal node compares against, if there is one.
 func (im *importer) paddings(i int) []int64 {
 	out := []int64{-1}
 	if n := im.findAhead(i, "Equal"); n != nil && len(n.GetInput()) == 2 {
@@ -258,8 +264,9 @@ func (im *importer) rmsNormCandidates(i int) []candidate {
 		{nn.Node{Kind: "rms_norm", Fields: map[string]any{"epsilon": epsilon, "zero_centered": true}}, x}}
 }
 
-// attentionCandidates reads the number of heads from the shape of q, k and v. It guesses a mask
-// only if the file has one: masks grow with the square of the steps.
+// attentionCandidates guesses attention layers that could start at node i. It takes the number of heads from the
+// Reshape that splits query, key and value. It guesses a masked layer only if the file contains a mask, because
+// building a mask is quadratic in the sequence length.
 func (im *importer) attentionCandidates(i int) []candidate {
 	if i+1 >= len(im.nodes) || im.nodes[i+1].GetOpType() != "MatMul" {
 		return nil

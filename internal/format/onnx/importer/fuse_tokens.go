@@ -8,23 +8,24 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 )
 
-// fact is what is known of a value, given that the input holds token ids.
+// fact is a property that can be proved for a value in the graph, given that the network's input holds non-negative
+// token IDs.
 type fact int
 
 const (
 	unknown   fact = iota
-	isToken        // equals the input
-	isShifted      // the input plus a constant
+	isToken        // isToken means that the value equals the input token IDs.
+	isShifted      // isShifted means that the value is the input token IDs plus a constant.
 	isZero
 	isOne
 )
 
-// simplifyLookups lets embeddings read the input directly. TensorFlow wraps negative indices
-// around before each Gather, with Where or with the equivalent arithmetic:
+// simplifyLookups connects embedding lookups directly to the network's input. Before each Gather, TensorFlow wraps
+// negative indices around, using Where or equivalent arithmetic:
 //
 //	index = x + rows if x < 0, else x
 //
-// Token ids are never negative, so index is x.
+// Token IDs are never negative, so the index is just x.
 func (im *importer) simplifyLookups() {
 	facts := map[string]fact{im.input: isToken}
 	for i, n := range im.nodes {
@@ -38,11 +39,11 @@ func (im *importer) simplifyLookups() {
 	im.prune()
 }
 
-// infer returns what is known of the output of n.
+// infer derives a fact about a node's output from the known facts about its inputs.
 func (im *importer) infer(n *pb.NodeProto, facts map[string]fact) fact {
 	in := fill(len(n.GetInput()), func(i int) fact { return facts[n.GetInput()[i]] })
 	both := func(a, b fact) bool { return in[0] == a && in[1] == b || in[0] == b && in[1] == a }
-	var operand []float32 // the second input, if it is a scalar
+	var operand []float32 // operand holds the node's second input if that is a scalar constant.
 	if len(in) == 2 {
 		if t := im.static(n.GetInput()[1]); len(t.Shape) <= 1 && shapes.Size(t.Shape) == 1 {
 			operand = floats32(t).F32

@@ -14,32 +14,36 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 )
 
-// Network describes a graph as layers.
+// Network is the result of importing an ONNX graph: its layers, their weights, and what is known about its input and
+// output.
 type Network struct {
-	// Input is the shape of a record, and the size of the vocabulary if records are tokens.
-	// Images have their channels first, even if the file has them last.
+	// Input gives the shape of one input record, and the vocabulary size if the input consists of tokens. Images are
+	// channels-first, even if the file has them channels-last.
 	Input nn.Value
-	// Columns names the numbers of a record; nil if the file does not.
+	// Columns holds the names of the input features. It is nil if the file does not name them.
 	Columns []string
-	// Output is the shape of what the network gives for a record.
+	// Output is the network's output shape for one record.
 	Output []int
-	// Classes names the classes in the order of the output; nil if the file does not.
+	// Classes holds the class names, in the order of the output. It is nil if the file does not name them.
 	Classes []string
 	// Model lists the layers in the order in which they are computed.
 	Model []nn.Node
 	// Tensors holds the weights, named and shaped as in a model file for Model.
 	Tensors []onnx.Tensor
-	// Frozen names the layers that hold a tensor of the file which is taken for a fixed buffer.
+	// Frozen lists the layers that will not be trained, because the importer assumed that one of their tensors is a
+	// fixed buffer and not a parameter.
 	Frozen []string
-	// Untied lists the shared weights of which each layer has its own copy.
+	// Untied lists the weights that layers share in the file, but that had to be imported as separate copies.
 	Untied []Untied
-	// Differences is empty unless PyTorch wrote the file.
+	// Differences describes how the network differs from the original PyTorch module. It is empty unless PyTorch wrote
+	// the file.
 	Differences Differences
-	// Foreign is set if another program than lockstep wrote the file.
+	// Foreign is true if the file was written by a program other than lockstep.
 	Foreign bool
 }
 
-// Untied is a tensor that two layers of a file share in a way that a job cannot express.
+// Untied describes a tensor that two layers share in the ONNX file, in a way that lockstep's weight tying cannot
+// express.
 type Untied struct {
 	Tensor string
 	Layers [2]string
@@ -48,45 +52,53 @@ type Untied struct {
 // maxRecord is the largest number of elements that a value may have per record.
 const maxRecord = 1 << 27
 
-// variable is a value of the graph that depends on the input.
+// variable describes a value in the ONNX graph that depends on the network's input. Reshapes and transposes are applied
+// lazily, so its shape may differ from the output shape of the layer that computes it.
 type variable struct {
-	layer        int      // the index of its layer, -1 for the input
-	value        nn.Value // as the next layer sees it
-	layerShape   []int    // the output shape of that layer
-	column       int      // the selected column of the tokens, -1 for all
-	batchAxis    int      // the batch axis in the file: 1 for (steps, N, numbers)
-	channelsLast bool     // the file has the channels last, the layer has them first
-	states       bool     // it holds all states of a unidirectional recurrent layer
-	// exclusive is set if nothing else reads the output of the layer, under any name. Only then
-	// may the reader change the layer.
+	layer      int      // layer is the index of the layer that computes the value, or -1 for the network's input.
+	value      nn.Value // value has the per-record shape in which the next layer should see the data.
+	layerShape []int    // layerShape is the per-record shape in which the producing layer really outputs the data.
+	column     int      // column is the selected column of a token input, or -1 if the value has all columns.
+	// batchAxis is the position of the batch axis in the file. For example, it is 1 for (time, batch, features).
+	batchAxis int
+	// channelsLast is true if the value is channels-last in the file, although its layer outputs it channels-first.
+	channelsLast bool
+	states       bool // states is true if the value holds a unidirectional recurrent layer's hidden states for all time steps.
+	// exclusive is true if this is the only use of the producing layer's output, under any name. Only then may the
+	// consumer modify that layer, for example to add a bias.
 	exclusive bool
-	merged    []int // the shape in the file if the batch axis was merged or squeezed, else nil
+	// merged is the value's full shape in the file if its batch axis was merged with another axis or squeezed away.
+	// Otherwise it is nil.
+	merged []int
 }
 
-// importer turns the operators of a graph into layers, one after the other.
+// importer holds the state for converting the nodes of an ONNX graph to layers, one after the other.
 type importer struct {
 	m            *onnx.Model
-	module       *torchModule // nil unless the file describes a PyTorch module
+	module       *torchModule // module describes the PyTorch module that the file was exported from. It is nil if that is unknown.
 	nodes        []*pb.NodeProto
 	constant     map[string]onnx.Tensor
 	variables    map[string]variable
 	sequences    map[string]pieces
-	uses         map[string]int // of a value, the graph's output included
+	uses         map[string]int // uses counts the consumers of each value. The graph's output counts as a consumer.
 	input        string
 	output       string
-	batchSize    int // symbolicBatch if the batch axis is dynamic
+	batchSize    int // batchSize is the file's fixed batch size, or the placeholder symbolicBatch if the batch size is dynamic.
 	net          Network
 	layers       []*importedLayer
 	dynamicBatch bool
-	dynamic      map[string][]bool   // the elements of constants that depend on the batch size
-	reshaped     map[string]variable // variables in another shape that have a layer
-	named        map[string]bool
+	dynamic      map[string][]bool // dynamic marks, for each constant, the elements that depend on the batch size.
+	// reshaped caches the reshape and transpose layers that have been added, so that several consumers share them.
+	reshaped map[string]variable
+	named    map[string]bool
 }
 
-// Import turns the graph of m into layers. The graph must have one input, whose first axis is
-// the batch axis, and one output; a classifier may also output the class that it
-// chooses. record is the shape of a record in the file. It may be nil unless the file leaves
-// the shape open (ErrDynamicShape). Errors wrap ErrFormat and name the node that has no layer.
+// Import converts an ONNX model to layers. The graph must have one input, whose first axis is the batch axis. It must
+// have one output, although a classifier may also output its predicted class.
+//
+// record is the shape of one input record, in the file's axis order. It may be nil if the file fixes that shape.
+// Otherwise a nil shape gives ErrDynamicShape. Errors wrap onnx.ErrFormat, and identify any node that could not be
+// converted.
 func Import(m *onnx.Model, record []int) (*Network, error) {
 	im := &importer{m: m, nodes: slices.Clone(m.Graph.GetNode()), dynamic: map[string][]bool{}, constant: map[string]onnx.Tensor{}, variables: map[string]variable{}, sequences: map[string]pieces{},
 		reshaped: map[string]variable{}, named: map[string]bool{"input": true}}
@@ -113,7 +125,8 @@ func Import(m *onnx.Model, record []int) (*Network, error) {
 	return &im.net, nil
 }
 
-// next reads the operators from i on that make up one layer and returns their number.
+// next converts the node at index i, along with any following nodes that belong to the same layer. It returns the
+// number of nodes that it consumed.
 func (im *importer) next(i int) (int, error) {
 	im.fuse(i)
 	n := im.nodes[i]
@@ -123,7 +136,8 @@ func (im *importer) next(i int) (int, error) {
 	return 1, im.readNode(n)
 }
 
-// readNode reads an operator that computes a constant or is a whole layer.
+// readNode processes a single node. It folds the node if its inputs are constants, and converts it to a layer
+// otherwise.
 func (im *importer) readNode(n *pb.NodeProto) error {
 	if domain := n.GetDomain(); domain != "" && domain != "ai.onnx" && domain != mlDomain {
 		return im.fail(n, "it is an operator of %s", domain)
@@ -168,8 +182,8 @@ func (im *importer) checkOutputs() error {
 	return nil
 }
 
-// constants reads the nodes that only name constants and removes them, so that the operators
-// of a layer follow one another.
+// constants evaluates and removes the Constant nodes, and the Identity nodes that only rename a constant. Afterwards
+// the operators of each layer are adjacent, as pattern matching requires.
 func (im *importer) constants() error {
 	var rest []*pb.NodeProto
 	for _, n := range im.nodes {
@@ -188,7 +202,7 @@ func (im *importer) constants() error {
 
 func (im *importer) fail(n *pb.NodeProto, format string, args ...any) error {
 	node := fmt.Sprintf("node %q", n.GetName())
-	if n.GetName() == "" && len(n.GetOutput()) > 0 { // names are optional
+	if n.GetName() == "" && len(n.GetOutput()) > 0 { // Node names are optional, so identify an unnamed node by its output.
 		node = fmt.Sprintf("the node with output %q", n.GetOutput()[0])
 	}
 	return onnx.Malformed("%s (%s): %s", node, n.GetOpType(), fmt.Sprintf(format, args...))
@@ -218,8 +232,8 @@ func (im *importer) end() error {
 	return nil
 }
 
-// add appends a layer that reads the variables and returns its output. title is its name in the
-// file. The error says why the layer does not fit.
+// add appends a layer with the given inputs to the network, and returns its output. title is the layer's name in the
+// file. It returns an error if the layer does not accept the inputs' shapes or its tensors.
 func (im *importer) add(title string, n nn.Node, tensors, sources []onnx.Tensor, in ...variable) (variable, error) {
 	if len(in) == 0 {
 		return variable{}, errors.New("it has no inputs")
@@ -256,8 +270,8 @@ func (im *importer) add(title string, n nn.Node, tensors, sources []onnx.Tensor,
 	return out, nil
 }
 
-// reshape adds a layer that gives f the shape that the file expects, if f does not have it
-// yet. Several changes of shape in a row thus become one layer or none.
+// reshape applies a variable's pending reshape, by adding a layer if its shape differs from the producing layer's
+// output shape. Because reshapes are deferred until here, several in a row become one layer or none.
 func (im *importer) reshape(f variable) (variable, error) {
 	shape := f.value.Shape
 	if slices.Equal(shape, f.layerShape) {
@@ -279,7 +293,7 @@ func (im *importer) reshape(f variable) (variable, error) {
 	return out, err
 }
 
-// fits checks that the tensors are those that a layer needs.
+// fits checks that the tensors have exactly the names and shapes that the layer requires.
 func fits(f nn.Fitted, tensors []onnx.Tensor) error {
 	shapeOf := map[string][]int{}
 	for _, p := range f.Params {
@@ -300,8 +314,8 @@ func fits(f nn.Fitted, tensors []onnx.Tensor) error {
 	return nil
 }
 
-// uniqueName returns an unused name for a layer that resembles title, or "" if title is unusable or
-// a number, which stands for a layer without a name. It drops what Write appends to names.
+// uniqueName derives an unused layer name from a node's name. It removes the suffixes that lockstep's exporter appends.
+// It returns "" if the name is empty, too long or a number, because a number is the label of an unnamed layer.
 func (im *importer) uniqueName(title string) string {
 	title = strings.TrimSuffix(strings.TrimSuffix(title, "/y"), "/weight x")
 	title = strings.Map(func(r rune) rune {
@@ -324,10 +338,10 @@ func (im *importer) uniqueName(title string) string {
 	return name
 }
 
-// fromTensorFlow reports whether TensorFlow wrote the file; its images are (height, width, channels).
+// fromTensorFlow reports whether the file was converted from TensorFlow, which stores images channels-last.
 func (im *importer) fromTensorFlow() bool {
 	return im.m.Producer == "tf2onnx" || im.m.Producer == "keras2onnx"
 }
 
-// fromPyTorch reports whether PyTorch wrote the file; its parameters keep their names.
+// fromPyTorch reports whether PyTorch wrote the file. PyTorch preserves the names of parameters.
 func (im *importer) fromPyTorch() bool { return im.m.Producer == "pytorch" }

@@ -12,8 +12,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 )
 
-// ErrDynamicShape means that a file leaves the shape of a record open, as for images of any size.
-// Pass the shape to Import.
+// ErrDynamicShape means that a file does not fix the shape of its input, for example because it accepts images of any
+// size. The caller must pass the shape to Import.
 var ErrDynamicShape = errors.New("the file leaves the size of a record open")
 
 // findInput finds the input of the network, and the shape and type of its records.
@@ -59,8 +59,9 @@ func (im *importer) findInput(record []int) error {
 	return nil
 }
 
-// joinColumns finds the input of a network that has one input for each column of a table, as
-// scikit-learn writes pipelines with named columns. The first node joins them into records.
+// joinColumns handles a graph that has a separate input for each table column, which is how scikit-learn exports
+// pipelines with named columns. It removes the node that concatenates the columns, and makes that node's output the
+// network's input.
 func (im *importer) joinColumns(inputs []*pb.ValueInfoProto) error {
 	names := fill(len(inputs), func(i int) string { return inputs[i].GetName() })
 	at := slices.IndexFunc(im.nodes, func(n *pb.NodeProto) bool {
@@ -82,8 +83,8 @@ func (im *importer) joinColumns(inputs []*pb.ValueInfoProto) error {
 	return nil
 }
 
-// recordShape returns the shape of a record: that of the file, or the given one where the
-// file leaves it open.
+// recordShape returns the shape of one input record. It uses the file's declared dimensions, and fills in the dynamic
+// ones from the shape that the caller gave.
 func (im *importer) recordShape(dims []*pb.TensorShapeProto_Dimension, given []int) ([]int, error) {
 	if len(dims) == 0 && given == nil {
 		return nil, onnx.Malformed("input %q has no batch axis", im.input)
@@ -119,7 +120,7 @@ func (im *importer) recordShape(dims []*pb.TensorShapeProto_Dimension, given []i
 	return shape, nil
 }
 
-// bounded reports whether a record of positive axes has at most maxRecord numbers.
+// bounded reports whether a shape has at most maxRecord elements, without overflowing. All lengths must be positive.
 func bounded(shape []int) bool {
 	n := 1
 	for _, d := range shape {
@@ -131,11 +132,11 @@ func bounded(shape []int) bool {
 	return true
 }
 
-// vocabulary returns the number of tokens that the input can be, or 0 if it is numbers. An
-// input is tokens if it selects rows of a table of vectors, whatever its type.
+// vocabulary returns the vocabulary size if the network's input consists of token IDs, and 0 if it is numeric. The
+// input counts as tokens if it indexes an embedding table, even if its type is float.
 func (im *importer) vocabulary(kind pb.TensorProto_DataType) (int, error) {
 	rows, only := 0, true
-	number := false // the input is integers that the file takes for numbers
+	number := false // number is true if the graph uses an integer input as numeric values, and not as indices.
 	for _, n := range im.nodes {
 		if table := im.table(n); table.F32 != nil && rows == 0 {
 			rows = table.Shape[0]
@@ -159,7 +160,8 @@ func (im *importer) vocabulary(kind pb.TensorProto_DataType) (int, error) {
 	return 0, onnx.Malformed("input %q is of type %v; networks read numbers or tokens", im.input, kind)
 }
 
-// table returns the constant table of vectors that a Gather reads, or an empty tensor.
+// table returns the embedding table if the node is a Gather from a constant matrix. Otherwise it returns an empty
+// tensor.
 func (im *importer) table(n *pb.NodeProto) onnx.Tensor {
 	if n.GetOpType() != "Gather" || len(n.GetInput()) != 2 {
 		return onnx.Tensor{}

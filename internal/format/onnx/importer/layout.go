@@ -8,18 +8,19 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// Files may order the axes of a batch differently from layers:
+// An ONNX file may order the axes of a batch differently from lockstep's layers:
 //
-//	(N, height, width, channels)  images of TensorFlow; a layer has the channels first
-//	(steps, N, numbers)           what recurrent operators read
+//	(batch, height, width, channels)  TensorFlow's images; lockstep's layers are channels-first
+//	(time, batch, features)           the input of ONNX's recurrent operators
 //
-// The importer reorders axes only where a layer needs it. Usually the file has a Transpose of
-// its own there, and the two cancel out.
+// The importer transposes data only where a layer needs it. The file usually has its own Transpose at that point, and
+// the two cancel out.
 
-// batchFirst reports whether the first axis of f in the file is the batch axis.
+// batchFirst reports whether the variable's first axis in the file is the batch axis.
 func (f variable) batchFirst() bool { return f.merged == nil && f.batchAxis == 0 }
 
-// channelsFirst returns f with its channels first, as in the output of the layer.
+// channelsFirst returns the variable with its shape in channels-first order, which is how its layer really outputs it.
+// It adds no layer.
 func (f variable) channelsFirst() variable {
 	if n := len(f.value.Shape) - 1; f.channelsLast {
 		f.value.Shape = append([]int{f.value.Shape[n]}, f.value.Shape[:n]...)
@@ -28,13 +29,14 @@ func (f variable) channelsFirst() variable {
 	return f
 }
 
-// isImage reports whether a record is an image with its channels last in the file. The
-// network reads and returns images with their channels first.
+// isImage reports whether a record of this shape is a channels-last TensorFlow image. The imported network takes and
+// returns such images channels-first.
 func (im *importer) isImage(record []int) bool {
 	return im.fromTensorFlow() && len(record) == 3 && record[2] <= 4
 }
 
-// outputOf returns f as the output of the network.
+// outputOf applies a variable's pending transposes and reshapes, so that it can be the network's output. An image is
+// returned channels-first.
 func (im *importer) outputOf(f variable) (variable, error) {
 	var err error
 	shape := f.value.Shape
@@ -45,7 +47,8 @@ func (im *importer) outputOf(f variable) (variable, error) {
 		f = f.channelsFirst()
 	default:
 		pixels, channels := shape[0]*shape[1], shape[2]
-		f.value.Shape, f.channelsLast = []int{channels, pixels}, true // the layer gives (pixels, channels)
+		// The layer really outputs (pixels, channels), so pretend that a transpose is pending and apply it.
+		f.value.Shape, f.channelsLast = []int{channels, pixels}, true
 		f, err = im.ordered(f)
 		f.value.Shape = []int{channels, shape[0], shape[1]}
 	}
@@ -55,7 +58,8 @@ func (im *importer) outputOf(f variable) (variable, error) {
 	return im.reshape(f)
 }
 
-// ordered returns f with its axes in the order of the file.
+// ordered returns the variable with its data in the file's axis order. It adds a transpose layer if the variable is
+// channels-last in the file.
 func (im *importer) ordered(f variable) (variable, error) {
 	if !f.channelsLast {
 		return f, nil
@@ -81,7 +85,7 @@ func (im *importer) ordered(f variable) (variable, error) {
 	return f, nil
 }
 
-// input returns input i with its axes in any order.
+// input returns the node's input i as a variable, without applying any pending change of its axis order.
 func (o *operator) input(i int) variable {
 	if !o.has(i) {
 		o.failf("input %d is missing", i)
@@ -99,7 +103,8 @@ func (o *operator) input(i int) variable {
 	return f
 }
 
-// orderedInput returns input i with its axes in the order of the file. Any of them may be the records.
+// orderedInput returns the node's input i with its data in the file's axis order. Its batch axis may be at any
+// position.
 func (o *operator) orderedInput(i int) variable {
 	f := o.input(i)
 	if o.err != nil {
@@ -112,7 +117,8 @@ func (o *operator) orderedInput(i int) variable {
 	return f
 }
 
-// variable returns input i, whose first axis must be the records.
+// variable returns the node's input i with its data in the file's axis order. It fails unless the batch axis comes
+// first.
 func (o *operator) variable(i int) variable {
 	f := o.orderedInput(i)
 	if o.err == nil && !f.batchFirst() {
@@ -121,7 +127,7 @@ func (o *operator) variable(i int) variable {
 	return f
 }
 
-// transpose reorders the axes of a batch.
+// transpose converts a Transpose node. Where possible, it only records the new axis order instead of adding a layer.
 func (o *operator) transpose() {
 	x := o.input(0)
 	shape, rank := x.value.Shape, len(x.value.Shape)+1
@@ -134,7 +140,7 @@ func (o *operator) transpose() {
 		return
 	}
 	at := slices.Index(perm, x.batchAxis)
-	var moved []int // axes of a record in their new order
+	var moved []int // moved is the permutation of the record's axes, without the batch axis.
 	for _, axis := range perm {
 		if axis != x.batchAxis {
 			moved = append(moved, o.im.recordAxis(x, axis))
@@ -143,7 +149,9 @@ func (o *operator) transpose() {
 	last := len(moved) - 1
 	switch {
 	case slices.IsSorted(moved):
-	case x.value.Padding != nil && len(moved) == 2: // only a layer moves the padding to the other axis
+	// A padded input needs a real transpose layer, because only a layer moves the padding information to the other
+	// axis.
+	case x.value.Padding != nil && len(moved) == 2:
 		x = o.layer("transpose", nil, nil, o.variable(0))
 	case x.channelsLast && slices.Equal(moved, append([]int{last}, fill(last, func(i int) int { return i })...)):
 		x = x.channelsFirst()
@@ -156,7 +164,8 @@ func (o *operator) transpose() {
 	o.setOutput(x)
 }
 
-// recordAxis converts an axis of the batch, other than the batch axis, to one of a record.
+// recordAxis converts an axis index that counts the batch axis to one that does not. The axis must not be the batch
+// axis itself.
 func (im *importer) recordAxis(x variable, axis int) int {
 	if axis > x.batchAxis {
 		return axis - 1
@@ -164,8 +173,8 @@ func (im *importer) recordAxis(x variable, axis int) int {
 	return axis
 }
 
-// swapAxes swaps two runs of axes: that is a transpose, or, if other axes follow, a shuffle of
-// channels.
+// swapAxes converts a permutation that swaps two adjacent groups of axes at the start of a record. It adds a transpose
+// layer, or a channel shuffle if further axes follow the two groups.
 func (o *operator) swapAxes(x variable, perm, moved []int) variable {
 	shape := x.value.Shape
 	rows, cols, rest, ok := swapped(shape, moved)
@@ -189,14 +198,15 @@ func (o *operator) swapAxes(x variable, perm, moved []int) variable {
 	return x
 }
 
-// swapped describes perm as a swap of the first two of the axes (rows, cols, rest...). ok is
-// false if it is none. Axes of length 1 may move anywhere.
+// swapped checks whether a permutation swaps two adjacent groups of leading axes, turning (rows, cols, rest...) into
+// (cols, rows, rest...). It returns the sizes of the two groups and the remaining shape. Axes of length 1 may move
+// anywhere.
 func swapped(shape, perm []int) (rows, cols int, rest []int, ok bool) {
 	end := len(shape)
 	for end > 0 && perm[end-1] == end-1 {
 		end--
 	}
-	var moved []int // axes of more than 1
+	var moved []int // moved lists the permuted axes whose length is greater than 1.
 	for _, axis := range perm[:end] {
 		if shape[axis] > 1 {
 			moved = append(moved, axis)
@@ -206,7 +216,7 @@ func swapped(shape, perm []int) (rows, cols int, rest []int, ok bool) {
 	if len(moved) == 0 {
 		return rows, cols, shape[end:], true
 	}
-	turn := slices.Index(moved, slices.Min(moved)) // where the first axis is now
+	turn := slices.Index(moved, slices.Min(moved)) // turn is the new position of the axis that used to be first.
 	for i, axis := range moved {
 		if i < turn {
 			cols *= shape[axis]

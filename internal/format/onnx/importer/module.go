@@ -10,24 +10,29 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 )
 
-// If a file describes a PyTorch module (statedict.go), the tensors of the network get the names and the
-// shapes of its state_dict, and layers share a tensor exactly if they read the same entry.
+// This file names the imported tensors after the PyTorch module that the file was exported from, if statedict.go could
+// reconstruct it. The tensors then have the names and shapes of the module's state_dict. Two layers share a tensor
+// exactly if they use the same state_dict entry.
 
-// Differences says how a network differs from the PyTorch module that its file was exported from.
+// Differences describes how an imported network differs from the PyTorch module that its file was exported from.
 type Differences struct {
-	// NoDropout is set if the file has no dropout, and may be of a module in eval mode, which hides it.
+	// NoDropout is true if the file has no dropout, but may have been exported in eval mode, which omits dropout.
 	NoDropout bool
-	// FoldedBatchNorm is set if the exporter merged a batch normalization into the layer before it.
+	// FoldedBatchNorm is true if the exporter merged a batch normalization into the preceding layer.
 	FoldedBatchNorm bool
-	// GuessedNames is set if constant folding has lost the names of tensors, and with them any tie between them.
+	// GuessedNames is true if the exporter's constant folding has lost the names of some tensors. Any weight tying
+	// between those tensors is lost too.
 	GuessedNames bool
-	// Missing lists the tensors that only the state_dict has, and Extra those that only the network has.
+	// Missing lists the tensors that are in the state_dict but not in the imported network. Extra lists those that are
+	// only in the imported network.
 	Missing, Extra []string
-	// Trained lists the buffers that are trained, because their layer also has parameters or running statistics.
+	// Trained lists the module's fixed buffers that lockstep will train anyway, because their layer also has parameters
+	// or running statistics.
 	Trained []string
 }
 
-// restoreModule makes the nodes read the tensors of the module, if the file describes one.
+// restoreModule reconnects the graph's nodes to the original PyTorch module's tensors, if the file has enough
+// information about that module.
 func (im *importer) restoreModule() error {
 	im.module = restoreModule(im.m, im.nodes, im.constant)
 	dropout := slices.ContainsFunc(im.nodes, func(n *pb.NodeProto) bool { return n.GetOpType() == "Dropout" })
@@ -35,7 +40,7 @@ func (im *importer) restoreModule() error {
 	return nil
 }
 
-// entry returns what the module says of a constant, or of the matrix that it is the transpose of.
+// entry returns the PyTorch module's entry for a constant. A transposed matrix maps to the entry of its original.
 func (im *importer) entry(t onnx.Tensor) (e moduleEntry, ok bool) {
 	if im.module != nil {
 		e, ok = im.module.Entries[originalName(t.Name)]
@@ -43,7 +48,8 @@ func (im *importer) entry(t onnx.Tensor) (e moduleEntry, ok bool) {
 	return e, ok
 }
 
-// transposedName returns the name for the transpose of a matrix. Only the tensors of a module get another one.
+// transposedName returns the name to give a matrix after transposing it. Only tensors of the PyTorch module are
+// renamed, and other constants keep their name.
 func (im *importer) transposedName(t onnx.Tensor) string {
 	if _, ok := im.entry(t); ok {
 		return transposedName(t.Name)
@@ -51,7 +57,8 @@ func (im *importer) transposedName(t onnx.Tensor) string {
 	return t.Name
 }
 
-// storedShape returns the shape of a tensor of the module in a model file, which has no scalars.
+// storedShape returns the shape that a tensor has in a lockstep model file. That format has no scalars, so a scalar
+// gets the shape [1].
 func storedShape(t onnx.Tensor) []int {
 	if len(t.Shape) == 0 {
 		return []int{1}
@@ -59,7 +66,8 @@ func storedShape(t onnx.Tensor) []int {
 	return t.Shape
 }
 
-// entryName returns the name of tensor i of a layer if it is a tensor of the module or its transpose, else "".
+// entryName returns the state_dict name of a layer's i-th tensor. It returns "" unless the tensor is an entry of the
+// PyTorch module, or the transpose of one.
 func (im *importer) entryName(l *importedLayer, i int) string {
 	if i >= len(l.sources) {
 		return ""
@@ -77,7 +85,7 @@ func equal(a, b onnx.Tensor) bool {
 	return slices.Equal(a.Shape, b.Shape) && slices.Equal(a.F32, b.F32)
 }
 
-// owner is the first layer that reads a tensor of the module.
+// owner describes the first layer that uses a tensor of the PyTorch module.
 type owner struct {
 	layer     string
 	tensor    onnx.Tensor
@@ -85,12 +93,14 @@ type owner struct {
 	frozen    bool
 }
 
-// canShare reports whether a job can give the tensor of o to a later reader too.
+// canShare reports whether a later layer can share the tensor with its first user. They must be different layers with
+// identical tensors, and either both or neither must be frozen. Running statistics are never shared.
 func (o owner) canShare(later owner) bool {
 	return equal(o.tensor, later.tensor) && o.layer != later.layer && o.frozen == later.frozen && !o.statistic && !later.statistic
 }
 
-// nameAfterModule adds the tensors of the layers to the network, under their names in the module.
+// nameAfterModule adds the layers' tensors to the network under their names in the PyTorch module. It also records how
+// the result differs from the module's state_dict.
 func (im *importer) nameAfterModule(layers []*importedLayer) {
 	owners, d := map[string]owner{}, &im.net.Differences
 	for i, l := range layers {
@@ -115,7 +125,7 @@ func (im *importer) nameAfterModule(layers []*importedLayer) {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(im.module.Entries)) {
-		// load_state_dict does not miss the counter of a batch normalization.
+		// Do not report batch normalization's counter as missing, because load_state_dict does not require it.
 		if _, ok := owners[name]; !ok && im.module.Stores(name) && !strings.HasSuffix(name, "num_batches_tracked") {
 			d.Missing = append(d.Missing, name)
 		}
@@ -123,8 +133,9 @@ func (im *importer) nameAfterModule(layers []*importedLayer) {
 	d.FoldedBatchNorm, d.GuessedNames = im.module.FoldedBatchNorm, im.module.Guessed
 }
 
-// claim returns the name for a tensor of a layer, and adds the tensor to the network unless an earlier layer has.
-// name is that in the module, or "" if it has none. Then the tensor gets an unused name that resembles usual.
+// claim chooses the name for one of a layer's tensors, and adds the tensor to the network unless it is shared with an
+// earlier layer. name is the tensor's state_dict name, or "" if it has none. If that name is empty or cannot be shared,
+// the tensor gets an unused name that is derived from its default name, usual.
 func (im *importer) claim(owners map[string]owner, name, usual string, o owner) string {
 	first, read := owners[name]
 	if read && first.canShare(o) {
@@ -152,7 +163,8 @@ func (im *importer) claim(owners map[string]owner, name, usual string, o owner) 
 	return name
 }
 
-// mayBeTrained reports whether a constant is not known to be fixed.
+// mayBeTrained reports whether a constant could be a trainable parameter. It is false only if the PyTorch metadata
+// shows that the constant is fixed.
 func (im *importer) mayBeTrained(t onnx.Tensor) bool {
 	e, _ := im.entry(t)
 	return e.Kind == unknownEntry || e.Kind == parameterEntry

@@ -9,9 +9,9 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 )
 
-// constantInput returns which of the two inputs is a constant, or -1.
+// constantInput returns the index of a binary operator's constant input, or -1 if neither input is constant.
 func (o *operator) constantInput() int {
-	o.int("broadcast", 0) // of version 6; later ones decide by the shapes
+	o.int("broadcast", 0) // Accept and ignore this attribute of opset 6. Later opsets broadcast according to the shapes.
 	if len(o.node.GetInput()) != 2 {
 		o.failf("it has %d inputs", len(o.node.GetInput()))
 		return -1
@@ -19,8 +19,9 @@ func (o *operator) constantInput() int {
 	return slices.IndexFunc(o.node.GetInput(), func(name string) bool { _, ok := o.im.constant[name]; return ok })
 }
 
-// operands returns input i and the constant that it is combined with. Before version 7 the
-// attribute axis said which axis of x the first one of the constant belongs to.
+// operands returns the variable and the constant operand of a binary operator, given their input indices. Before opset
+// 7, the attribute "axis" aligned the constant's first axis with an axis of the variable. The constant is reshaped to
+// have the same effect.
 func (o *operator) operands(i, constant int) (x variable, t onnx.Tensor) {
 	x, t = o.input(i), o.constant(constant)
 	o.sources = append(o.sources, t)
@@ -30,14 +31,15 @@ func (o *operator) operands(i, constant int) (x variable, t onnx.Tensor) {
 	if len(t.Shape) > len(o.im.batchShape(x)) {
 		o.failf("its constant of shape %v adds axes to %s", t.Shape, o.im.formatShape(o.im.batchShape(x)))
 	}
-	// Channels may stay the last axis if the constant is one number, or one for each.
+	// A channels-last variable needs no transpose if the constant is a scalar or has one value per channel.
 	if axis, ok := channels(x.value.Shape, t.Shape); !x.channelsLast || !x.batchFirst() || !ok || len(t.F32) != 1 && axis != len(x.value.Shape)-1 {
 		x = o.variable(i)
 	}
 	return x, t
 }
 
-// add adds two values, a bias to the layer before, positions, or a constant to each channel.
+// add converts an Add node. Depending on its operands, it becomes a sum of two variables, the previous layer's bias, a
+// position embedding, or a per-channel shift.
 func (o *operator) add() {
 	known := o.constantInput()
 	if o.err != nil || known < 0 {
@@ -62,7 +64,7 @@ func (o *operator) add() {
 
 func (o *operator) sum() { o.emit("add", nil, nil, fill(len(o.node.GetInput()), o.variable)...) }
 
-// sub subtracts a constant, or subtracts from one.
+// sub converts a Sub node. One of its two operands must be a constant.
 func (o *operator) sub() {
 	known := o.constantInput()
 	if o.operation("subtract", known) {
@@ -90,7 +92,7 @@ func (o *operator) mul() {
 	o.setOutput(o.scale(x, o.im.isParameter(t), t))
 }
 
-// div divides by a constant.
+// div converts a Div node. The divisor must be a constant.
 func (o *operator) div() {
 	if o.constantInput() == 1 && o.operation("divide", 1) {
 		return
@@ -111,7 +113,8 @@ func scaled(t onnx.Tensor, f func(float32) float32) onnx.Tensor {
 	return t
 }
 
-// addBias gives the layer before a bias, if it has none and nothing else reads its output.
+// addBias tries to make an added constant the bias of the layer that computes x, and reports whether it succeeded. That
+// layer must have no bias yet, and nothing else may use its output.
 func (o *operator) addBias(x variable, t onnx.Tensor) bool {
 	if !x.exclusive || x.channelsLast || t.F32 == nil {
 		return false
@@ -121,12 +124,13 @@ func (o *operator) addBias(x variable, t onnx.Tensor) bool {
 	if before.Kind != "scale" && !given || biased {
 		return false
 	}
-	// Only PyTorch names the bias of a dense layer or a convolution reliably.
+	// The bias and the layer must be both trained or both frozen. Only PyTorch names biases reliably, so in other files
+	// a constant after a dense layer or convolution counts as trained.
 	if trained := o.im.isParameter(t) || before.Kind != "scale" && !o.im.fromPyTorch(); trained == before.frozen() {
 		return false
 	}
 	axis, ok := channels(x.value.Shape, t.Shape)
-	own := 0 // the axis of the channels in what the layer gives
+	own := 0 // own is the channel axis in the previous layer's output.
 	switch before.Kind {
 	case "dense":
 		own = len(x.layerShape) - 1
@@ -135,7 +139,8 @@ func (o *operator) addBias(x variable, t onnx.Tensor) bool {
 		own = int(axis)
 	}
 	n := x.layerShape[own]
-	// The same elements are meant if as many follow the axis as follow it in the layer.
+	// The value may have been reshaped since. The two channel axes are equivalent if they have the same length and
+	// stride.
 	if !ok || len(t.F32) != n || x.value.Shape[axis] != n || shapes.Size(x.value.Shape[axis+1:]) != shapes.Size(x.layerShape[own+1:]) {
 		return false
 	}
@@ -143,7 +148,8 @@ func (o *operator) addBias(x variable, t onnx.Tensor) bool {
 	if before.Kind == "scale" {
 		before.Fields["bias"] = true
 	}
-	if o.module = module(t.Name); o.module != "" && o.title() == o.module { // more telling than the name of a product
+	// The module name in the bias makes a better layer name than the name of the MatMul node.
+	if o.module = module(t.Name); o.module != "" && o.title() == o.module {
 		delete(o.im.named, before.Name)
 		before.Name = o.im.uniqueName(o.module)
 	}
@@ -153,8 +159,8 @@ func (o *operator) addBias(x variable, t onnx.Tensor) bool {
 	return true
 }
 
-// channels returns the axis of a record along which a constant varies. All its other axes
-// must have length 1 or be missing at the front.
+// channels returns the axis of a record along which a broadcast constant varies. ok is false unless all other axes of
+// the constant have length 1 or are absent.
 func channels(record, constant []int) (axis int, ok bool) {
 	for len(constant) > len(record) && constant[0] == 1 {
 		constant = constant[1:]
@@ -176,8 +182,8 @@ func channels(record, constant []int) (axis int, ok bool) {
 	return max(axis, 0), len(record) > 0
 }
 
-// scale multiplies each channel by a constant and may add another. The layer is frozen unless
-// trained is set and the weight has one element for each channel.
+// scale adds a layer that multiplies each channel by a weight, and optionally adds a bias. The layer is frozen, unless
+// trained is set and the weight has one element per channel.
 func (o *operator) scale(x variable, trained bool, weight onnx.Tensor, bias ...onnx.Tensor) variable {
 	if o.err != nil {
 		return variable{}
@@ -222,8 +228,8 @@ func (o *operator) scale(x variable, trained bool, weight onnx.Tensor, bias ...o
 	return f
 }
 
-// module returns the PyTorch name of the layer that a weight or bias belongs to, or "" for
-// other constants.
+// module returns the name of the PyTorch module that owns a weight or bias, such as "fc" for "fc.weight". It returns ""
+// for other constants.
 func module(constant string) string {
 	for _, of := range []string{".weight", ".bias"} {
 		if name, ok := strings.CutSuffix(originalName(constant), of); ok {

@@ -17,14 +17,14 @@ func decimal(v float32) float64 {
 	return d
 }
 
-// window holds the settings that convolutions and pools share, for each axis of an image.
+// window holds the sliding-window settings of a convolution or a pooling operator, with one entry per spatial axis.
 type window struct {
 	size, stride, dilation []int
-	before, after          []int // padding
+	before, after          []int // before and after are the amounts of padding at the two ends of each axis.
 }
 
-// window reads the attributes of a window over the axes of x. kernel is its size according to
-// the weights, or nil if there are none.
+// window reads the sliding-window attributes of a convolution or pooling node whose input is x. kernel is the window
+// size that the weights imply, or nil if there are no weights.
 func (o *operator) window(x variable, kernel []int) (w window) {
 	axes := len(x.value.Shape) - 1
 	if o.err == nil && axes != 1 && axes != 2 {
@@ -64,7 +64,7 @@ func (o *operator) window(x variable, kernel []int) (w window) {
 	return w
 }
 
-// same pads axis i so that the output has the length of the input divided by the stride.
+// same sets "SAME" padding on axis i, so that the output length is the input length divided by the stride, rounded up.
 func (w *window) same(i, in int, lower bool) {
 	out := (in + w.stride[i] - 1) / w.stride[i]
 	total := max((out-1)*w.stride[i]+(w.size[i]-1)*w.dilation[i]+1-in, 0)
@@ -74,7 +74,8 @@ func (w *window) same(i, in int, lower bool) {
 	}
 }
 
-// symmetricPadding makes the padding equal on both sides. A layer of its own adds what one side has more.
+// symmetricPadding makes a window's padding equal on both sides of each axis. It moves any excess on one side into a
+// separate pad layer.
 func (o *operator) symmetricPadding(x variable, w *window) variable {
 	for i := range w.before {
 		smaller := min(w.before[i], w.after[i])
@@ -84,7 +85,7 @@ func (o *operator) symmetricPadding(x variable, w *window) variable {
 	return x
 }
 
-// padAxis pads an axis of a record.
+// padAxis adds a layer that zero-pads one axis of a record, unless both amounts are 0.
 func (o *operator) padAxis(x variable, axis, before, after int) variable {
 	if before == 0 && after == 0 {
 		return x
@@ -96,7 +97,7 @@ func (o *operator) padAxis(x variable, axis, before, after int) variable {
 	return o.layer("pad", fields, nil, x)
 }
 
-// conv reads a conv1d or conv2d.
+// conv converts a Conv node to a conv1d or conv2d layer.
 func (o *operator) conv() {
 	x, weight := o.variable(0), o.weight(1, "weight")
 	if o.err == nil && len(weight.Shape) < 3 {
@@ -130,7 +131,7 @@ func (o *operator) conv() {
 	o.emit(kind, fields, tensors, x)
 }
 
-// setPairUnless sets a field for height and width unless it has its default.
+// setPairUnless sets a layer setting that has a height and a width, unless both equal the default.
 func setPairUnless(fields map[string]any, name string, value []int, fallback int64) {
 	if v := pairField(value); v != any(fallback) {
 		fields[name] = v
@@ -192,12 +193,13 @@ func (o *operator) pool(kind string) {
 		o.failf("its padding %v and %v must be alike with ceil_mode", w.before, w.after)
 	}
 	flat := len(w.size) == 1
-	if flat { // a sequence is an image of height 1
+	if flat { // Implement 1-D pooling as 2-D pooling over an image of height 1.
 		x.value.Shape = []int{x.value.Shape[0], 1, x.value.Shape[1]}
 		w = window{size: []int{1, w.size[0]}, stride: []int{1, w.stride[0]}, before: []int{0, w.before[0]}, after: []int{0, w.after[0]}}
 	}
 	if counted == 1 {
-		x = o.symmetricPadding(x, &w) // what is counted may as well be zeros of the image
+		// Padding that counts toward the average is equivalent to explicit zeros, so a pad layer can supply it.
+		x = o.symmetricPadding(x, &w)
 	}
 	if o.err != nil {
 		return
@@ -222,9 +224,9 @@ func (o *operator) pool(kind string) {
 	o.setOutput(f)
 }
 
-// equivalentCeilMode returns the ceil_mode that gives a pool as many windows as the file's, which has
-// other padding after the image than before it. Padding that is not counted has no other
-// effect.
+// equivalentCeilMode handles a pooling operator with asymmetric padding, which lockstep's layers lack. It returns the
+// ceil_mode that gives the same output size with symmetric padding. That is enough, because padding that is not counted
+// affects only the number of windows.
 func (o *operator) equivalentCeilMode(x variable, kind string, fields map[string]any, w window) bool {
 	want := fill(len(w.size), func(i int) int {
 		return (x.value.Shape[i+1]+w.before[i]+w.after[i]-w.size[i])/w.stride[i] + 1
@@ -241,7 +243,7 @@ func (o *operator) equivalentCeilMode(x variable, kind string, fields map[string
 	return false
 }
 
-// pad adds zeros.
+// pad converts a Pad node. Only padding with zeros is supported.
 func (o *operator) pad() {
 	x, pads := o.variable(0), o.list("pads", 1)
 	if mode := o.string("mode", "constant"); mode != "constant" {

@@ -8,7 +8,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 )
 
-// readers maps each operator to the method that turns it into a layer.
+// readers maps each supported ONNX operator to the method that converts it to a layer.
 func readers() map[string]func(*operator) {
 	same := func(kind string) func(*operator) {
 		return func(o *operator) { o.elementwise(kind, nil) }
@@ -43,8 +43,8 @@ func readers() map[string]func(*operator) {
 	}
 }
 
-// elementwise adds a layer that works with any shape and order of axes. It reads the output
-// of the layer before as it is; the next operator still sees the shape of the file.
+// elementwise adds a layer that does not depend on its input's shape or axis order. Any pending reshape or transpose is
+// therefore not applied yet, and carries over to the layer's output.
 func (o *operator) elementwise(kind string, fields map[string]any) {
 	o.elementwiseOf(o.input(0), kind, fields)
 }
@@ -74,7 +74,8 @@ func (o *operator) swish() {
 	o.elementwise("silu", nil)
 }
 
-// castLike converts a constant or a value to the type of another, which must be a float.
+// castLike converts a CastLike node, which casts its first input to the type of its second. Only casts to float are
+// supported.
 func (o *operator) castLike() {
 	if len(o.node.GetInput()) != 2 {
 		o.failf("it needs two inputs")
@@ -98,7 +99,7 @@ func (o *operator) gelu() {
 	o.elementwise("gelu", nil)
 }
 
-// slope adds an activation whose attribute alpha is a field of the layer.
+// slope converts an activation that has an "alpha" attribute, which it stores in the given setting of the layer.
 func (o *operator) slope(kind, field string, fallback float32) {
 	alpha, fields := o.float("alpha", fallback), map[string]any{}
 	if alpha < 0 {
@@ -108,7 +109,7 @@ func (o *operator) slope(kind, field string, fallback float32) {
 	o.elementwise(kind, fields)
 }
 
-// rows returns x as a matrix whose rows are its last axis, or as a vector.
+// rows reshapes each record to a matrix by flattening all axes but the last. Vectors are returned unchanged.
 func (o *operator) rows(x variable) variable {
 	shape := x.value.Shape
 	if len(shape) < 2 {
@@ -141,17 +142,18 @@ func (o *operator) dense(w onnx.Tensor, bias ...onnx.Tensor) {
 	}
 }
 
-// wantLastAxis refuses any attribute axis but the last axis of a record.
+// wantLastAxis records an error unless the node's "axis" attribute selects the last axis, and that is not the batch
+// axis.
 func (o *operator) wantLastAxis(x variable, fallback int) {
 	if axis, last := o.int("axis", fallback), len(x.value.Shape); last == 0 || axis != -1 && axis != last {
 		o.failf("its axis is %d; only the last axis of a record is supported", axis)
 	}
 }
 
-// gemm reads a dense layer for vectors.
+// gemm converts a Gemm node to a dense layer.
 func (o *operator) gemm() {
 	o.want("transA", 0)
-	o.int("broadcast", 1) // of version 6; later ones always broadcast the bias
+	o.int("broadcast", 1) // Accept and ignore this attribute of opset 6. Later opsets always broadcast the bias.
 	if o.float("alpha", 1) != 1 || o.float("beta", 1) != 1 {
 		o.failf("its alpha and beta must be 1")
 	}
@@ -166,7 +168,8 @@ func (o *operator) gemm() {
 	o.dense(w)
 }
 
-// vector returns constant input i, which must have one number for each row of w.
+// vector returns the node's constant input i as a bias vector. It must have one element for each row of the weight
+// matrix w.
 func (o *operator) vector(i int, w onnx.Tensor) onnx.Tensor {
 	b := o.weight(i, "bias")
 	if len(w.Shape) == 0 || shapes.Size(b.Shape) != w.Shape[0] || len(b.Shape) > 1 && b.Shape[0] != 1 {
@@ -185,15 +188,15 @@ func (o *operator) dropout() {
 			rate = t.F32[0]
 		}
 	}
-	o.int("seed", 0) // of a training that is over
+	o.int("seed", 0) // Ignore the seed, which belongs to the original training run.
 	if o.has(2) {
-		o.constant(2) // training_mode: the layer drops elements in training, and only then
+		o.constant(2) // Ignore the training_mode input: lockstep's layer drops elements during training, and only then.
 	}
 	o.elementwise("dropout", map[string]any{"rate": decimal(rate)})
 }
 
-// softmax works on the last axis. Before version 13 it treated all axes from the given one on
-// as one.
+// softmax converts a Softmax or LogSoftmax node, which must operate on the last axis. Before opset 13, the default axis
+// was 1, and the operator flattened all axes from there on.
 func (o *operator) softmax(kind string) {
 	x, fallback := o.variable(0), -1
 	if o.im.m.Opset < 13 {
@@ -203,7 +206,7 @@ func (o *operator) softmax(kind string) {
 	o.emit(kind, nil, nil, x)
 }
 
-// clip becomes relu if it has no upper bound.
+// clip converts a Clip node. A lower bound of 0 without an upper bound becomes a ReLU.
 func (o *operator) clip() {
 	low, high := o.bound("min", 1, float32(math.Inf(-1))), o.bound("max", 2, float32(math.Inf(1)))
 	switch {
@@ -219,7 +222,7 @@ func (o *operator) clip() {
 	}
 }
 
-// bound returns a bound of Clip: an attribute in older versions, an input in newer ones.
+// bound returns one bound of a Clip node. It is an attribute in older opsets, and an input in newer ones.
 func (o *operator) bound(name string, input int, fallback float32) float32 {
 	if !o.has(input) {
 		return o.float(name, fallback)

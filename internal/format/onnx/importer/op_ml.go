@@ -9,12 +9,13 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 )
 
-// mlDomain is the domain of operators for models other than neural networks. Linear
-// models among them become layers.
+// mlDomain is the ONNX domain of the operators for classical machine learning. Of its models, only the linear ones can
+// be imported.
 const mlDomain = "ai.onnx.ml"
 
-// unsupportedModel describes a node that belongs to another kind of model, or returns "". That helps more
-// than the name of the first operator that has no layer.
+// unsupportedModel checks whether a node shows that the file holds an unsupported kind of model, such as decision
+// trees. It returns an explanation, or "" for other nodes. The explanation helps the user more than the name of the
+// first unsupported operator would.
 func unsupportedModel(n *pb.NodeProto) string {
 	has := func(parts ...string) bool {
 		return slices.ContainsFunc(parts, func(part string) bool { return strings.Contains(n.GetOpType(), part) })
@@ -34,7 +35,7 @@ func unsupportedModel(n *pb.NodeProto) string {
 	return ""
 }
 
-// refuseOtherModels reports the first node of another kind of model.
+// refuseOtherModels returns an error if the graph holds an unsupported kind of model, such as decision trees or an SVM.
 func (im *importer) refuseOtherModels() error {
 	for _, n := range im.nodes {
 		if what := unsupportedModel(n); what != "" {
@@ -44,15 +45,15 @@ func (im *importer) refuseOtherModels() error {
 	return nil
 }
 
-// wantVector refuses records that are not vectors.
+// wantVector records an error unless each record of the variable is a vector.
 func (o *operator) wantVector(x variable) {
 	if len(x.value.Shape) != 1 {
 		o.failf("its input is %s; expected a matrix", o.im.formatShape(o.im.batchShape(x)))
 	}
 }
 
-// matrix returns the coefficients of a linear model, with a row for each output, and the
-// intercepts.
+// matrix returns a linear model's coefficients as a weight matrix with one row per output, and its intercepts as a
+// bias.
 func (o *operator) matrix(x variable) (weight, bias onnx.Tensor) {
 	coefficients, intercepts := o.floats("coefficients"), o.floats("intercepts")
 	if o.wantVector(x); o.err != nil {
@@ -77,7 +78,8 @@ func (o *operator) linearRegressor() {
 	o.dense(o.matrix(o.variable(0)))
 }
 
-// linearClassifier sets the second output, the scores. The first one, the class, is not needed.
+// linearClassifier converts a LinearClassifier node to a dense layer and its activation. It defines only the node's
+// second output, the scores. The first output is the predicted class, which is not needed.
 func (o *operator) linearClassifier() {
 	weight, bias := o.matrix(o.variable(0))
 	for _, name := range []string{"classlabels_ints", "classlabels_strings", "multi_class"} {
@@ -109,8 +111,9 @@ func (o *operator) linearClassifier() {
 	}
 }
 
-// scaler computes (x - offset) * scale. Both describe the data, so training leaves them alone.
-// It takes two layers: x*scale - offset*scale would cancel badly if the offset is large.
+// scaler converts a Scaler node, which computes (x - offset) * scale. The offset and scale are statistics of the data,
+// so they are frozen. It uses two layers, because the single layer x*scale - offset*scale would lose precision for a
+// large offset.
 func (o *operator) scaler() {
 	x, offset, factor := o.variable(0), o.floats("offset"), o.floats("scale")
 	if o.wantVector(x); o.err != nil {
@@ -125,7 +128,8 @@ func (o *operator) scaler() {
 	o.setOutput(o.scale(x, false, onnx.Tensor{Shape: shape, F32: factor}))
 }
 
-// selectFeatures selects numbers of a record, by a dense layer with fixed weights of 0 and 1.
+// selectFeatures converts an ArrayFeatureExtractor node, which selects some of the input features. It becomes a frozen
+// dense layer whose weights are 0 and 1.
 func (o *operator) selectFeatures() {
 	x, indices := o.variable(0), o.intsInput(1)
 	if o.err == nil && (len(x.value.Shape) != 1 || len(indices) == 0 || slices.Min(indices) < 0 || slices.Max(indices) >= shapes.Size(x.value.Shape) || len(indices) > maxRecord/shapes.Size(x.value.Shape)) {
@@ -142,7 +146,8 @@ func (o *operator) selectFeatures() {
 	o.emit("dense", map[string]any{"units": int64(len(indices)), "bias": false, "lr_factor": int64(0)}, []onnx.Tensor{weight}, x)
 }
 
-// normalizer accepts a division by the sum after softmax, where the sum is 1.
+// normalizer accepts an L1 Normalizer node directly after a softmax, where it has no effect. It rejects any other
+// Normalizer.
 func (o *operator) normalizer() {
 	x := o.variable(0)
 	if norm := o.string("norm", "MAX"); o.err == nil && (norm != "L1" || x.layer < 0 || o.im.layers[x.layer].Kind != "softmax" || len(x.layerShape) != 1 || len(x.value.Shape) != 1) {
@@ -151,7 +156,8 @@ func (o *operator) normalizer() {
 	o.setOutput(x)
 }
 
-// cast accepts conversions that leave numbers or tokens as they are.
+// cast accepts a Cast node that has no effect for lockstep: to a float type for numbers, or to an integer type for
+// tokens.
 func (o *operator) cast() {
 	x, to := o.input(0), pb.TensorProto_DataType(o.int("to", 0))
 	kept := []pb.TensorProto_DataType{pb.TensorProto_FLOAT, pb.TensorProto_DOUBLE}

@@ -6,7 +6,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
 )
 
-// epsilon returns the field epsilon, as the shortest decimal that gives the file's float32.
+// epsilon returns layer settings that contain the node's epsilon, unless it has the default value. It uses the shortest
+// decimal that rounds to the file's float32.
 func (o *operator) epsilon() map[string]any {
 	fields := map[string]any{}
 	if e := o.float("epsilon", 1e-5); e != float32(1e-5) {
@@ -15,8 +16,9 @@ func (o *operator) epsilon() map[string]any {
 	return fields
 }
 
-// affine returns the weight and the bias of a normalization, inputs 1 and 2, for n channels. If a PyTorch
-// module has neither, it sets the field affine instead. Otherwise a missing one gets its neutral value.
+// affine returns the weight and the bias of a normalization node with n channels. If the original PyTorch module had
+// neither, it sets affine to false in the layer's settings instead. If only one is missing, it is filled with its
+// neutral value.
 func (o *operator) affine(fields map[string]any, n int) []onnx.Tensor {
 	if o.im.module != nil && !o.has(1) && !o.has(2) {
 		fields["affine"] = false
@@ -27,14 +29,15 @@ func (o *operator) affine(fields map[string]any, n int) []onnx.Tensor {
 			return o.weight(i, name)
 		}
 		if o.im.module != nil {
-			o.sources = append(o.sources, onnx.Tensor{}) // each tensor has one
+			// Add a placeholder, because sources must have one entry for each of the layer's tensors.
+			o.sources = append(o.sources, onnx.Tensor{})
 		}
 		return onnx.Tensor{Name: name, Shape: []int{n}, F32: fill(n, func(int) float32 { return neutral })}
 	}
 	return []onnx.Tensor{read(1, "weight", 1), read(2, "bias", 0)}
 }
 
-// layerNorm normalizes over the last axis.
+// layerNorm converts a LayerNormalization node, which must normalize over the last axis.
 func (o *operator) layerNorm() {
 	x, fields := o.variable(0), o.epsilon()
 	o.wantLastAxis(x, -1)
@@ -53,7 +56,7 @@ func (o *operator) layerNorm() {
 	}
 }
 
-// channelInput returns input 0 and the number of its channels.
+// channelInput returns the node's first input, and its number of channels.
 func (o *operator) channelInput() (x variable, n int) {
 	if x = o.variable(0); len(x.value.Shape) > 0 {
 		n = x.value.Shape[0]
@@ -63,10 +66,12 @@ func (o *operator) channelInput() (x variable, n int) {
 
 func (o *operator) batchNorm() {
 	o.want("spatial", 1)
-	o.int("training_mode", 0) // the layer uses the statistics of the batch in training, and only then
-	o.int("is_test", 1)       // of version 6
+	// Ignore this attribute: lockstep's layer uses batch statistics during training, and only then.
+	o.int("training_mode", 0)
+	o.int("is_test", 1) // Accept and ignore this attribute of opset 6.
 	fields := o.epsilon()
-	// ONNX gives the weight of the old statistics, in float32.
+	// ONNX's momentum is the weight of the old statistics, and lockstep's is the weight of the new ones. Rounding
+	// removes the float32 error.
 	if momentum := math.Round(1e7*(1-float64(o.float("momentum", 0.9)))) / 1e7; o.im.module != nil && momentum > 0 && momentum <= 1 {
 		setUnless(fields, "momentum", momentum, 0.1)
 	}
@@ -74,7 +79,7 @@ func (o *operator) batchNorm() {
 	o.emit("batch_norm", fields, append(o.affine(fields, n), o.weight(3, "running_mean"), o.weight(4, "running_var")), x)
 }
 
-// instanceNorm becomes group_norm with one group per channel.
+// instanceNorm converts an InstanceNormalization node to a group normalization with one group per channel.
 func (o *operator) instanceNorm() {
 	x, n := o.channelInput()
 	fields := o.epsilon()

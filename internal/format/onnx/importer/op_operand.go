@@ -7,14 +7,17 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
 )
 
-// A scale layer stores one number for each channel, whatever the shape of its operand. So that a network has
-// the tensors of its PyTorch module and no others, most arithmetic with a constant becomes an operation instead.
+// This file converts arithmetic with a constant, for files that come from a known PyTorch module. A scale layer would
+// store one number per channel, whatever the constant's shape. The imported network should have exactly the module's
+// tensors, so most such arithmetic becomes a plain operation such as "add" instead.
 
-// maxInline is the largest number of elements of a constant that is written into the job.
+// maxInline is the maximum number of elements in a constant that is written inline in a layer's settings, instead of
+// being stored as a tensor.
 const maxInline = 16
 
-// operation adds the operation kind of a value and input known, a constant of a module. It reports false,
-// and adds nothing, if the file describes no module or the constant does not fit.
+// operation adds an arithmetic layer of the given kind, such as "add", that combines a variable with a constant. known
+// is the index of the constant input. It adds nothing and returns false if the file does not describe a PyTorch module,
+// or if the constant is unsuitable.
 func (o *operator) operation(kind string, known int) bool {
 	if o.err != nil || o.im.module == nil || known < 0 {
 		return false
@@ -33,7 +36,7 @@ func (o *operator) operation(kind string, known int) bool {
 	}
 	in := []variable{o.variable(1 - known)}
 	operand := o.operand(t, in[0])
-	if len(t.Shape) > 0 { // without the batch axis
+	if len(t.Shape) > 0 { // Drop the constant's leading axis if it lines up with the batch axis.
 		operand.value.Shape = t.Shape[max(0, len(t.Shape)-rank):]
 	}
 	var fields map[string]any
@@ -48,7 +51,8 @@ func finite(t onnx.Tensor) bool {
 	return !slices.ContainsFunc(t.F32, func(v float32) bool { return !(math.Abs(float64(v)) <= math.MaxFloat32) })
 }
 
-// operand adds a layer that gives the elements of t for each record of x.
+// operand adds a layer that outputs the constant t once for each record of the variable x. An entry of the state_dict
+// becomes a parameter layer, and any other constant is written inline.
 func (o *operator) operand(t onnx.Tensor, x variable) variable {
 	x.value.Shape = x.layerShape
 	if !o.im.module.Stores(t.Name) {
@@ -66,8 +70,9 @@ func (o *operator) operand(t onnx.Tensor, x variable) variable {
 	return o.layer("parameter", fields, []onnx.Tensor{{Name: "weight", Shape: shape, F32: t.F32}}, x)
 }
 
-// isVector reports whether input i may be the weight of a scale or a bias: any constant if the file
-// describes no module, else an entry of one axis that is not repeated along another one.
+// isVector reports whether the constant input i can serve as a per-channel scale or bias. If the file does not describe
+// a PyTorch module, any constant can. Otherwise it must be a one-dimensional entry of the state_dict with one element
+// per channel.
 func (o *operator) isVector(i int) bool {
 	if o.im.module == nil {
 		return true

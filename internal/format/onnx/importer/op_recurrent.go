@@ -9,14 +9,14 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 )
 
-// recurrent reads an LSTM, GRU or RNN of any program:
+// recurrent converts an LSTM, GRU or RNN node from any exporter. The ONNX operator has these shapes:
 //
-//	x       (steps, N, numbers)
-//	output  (steps, directions, N, units), the states after all steps
-//	final   (directions, N, units), the last ones
+//	input   (time, batch, features)
+//	output  (time, directions, batch, units), the states after every step
+//	final   (directions, batch, units), the states after the last step
 //
-// The layers return (steps, directions * units) or (directions * units): the same numbers in
-// the same order.
+// For each record, lockstep's layers return (time, directions * units) or (directions * units). Those are the same
+// numbers in the same order, so no transpose is needed.
 func (o *operator) recurrent() {
 	x := o.orderedInput(0)
 	if o.err == nil && (x.batchAxis != 1 || len(x.value.Shape) != 2) {
@@ -60,7 +60,7 @@ func (o *operator) recurrent() {
 	}
 }
 
-// lastState returns the last of the states x, and tells the layer to return only that one.
+// lastState reconfigures the recurrent layer that computes x to return only its final state, and returns that state.
 func (o *operator) lastState(x variable) variable {
 	o.im.layers[x.layer].Fields["output"] = "last"
 	x.value.Shape = append([]int{1}, x.value.Shape[1:]...)
@@ -68,14 +68,14 @@ func (o *operator) lastState(x variable) variable {
 	return x
 }
 
-// reads reports whether something reads output i.
+// reads reports whether any node, or the graph's output, uses this node's output i.
 func (o *operator) reads(i int) bool {
 	outputs := o.node.GetOutput()
 	return i < len(outputs) && outputs[i] != "" && o.im.uses[outputs[i]] > 0
 }
 
-// cell returns the layer of the operator, with its fields. It checks that the settings are
-// those of the layer.
+// cell returns the kind and the settings of the layer for a recurrent node. It records an error if the node uses a
+// feature that the layer lacks.
 func (o *operator) cell() (kind string, fields map[string]any) {
 	kind = map[string]string{"LSTM": "lstm", "GRU": "gru", "RNN": "rnn"}[o.node.GetOpType()]
 	fields = map[string]any{"units": int64(o.int("hidden_size", 0))}
@@ -96,7 +96,8 @@ func (o *operator) cell() (kind string, fields map[string]any) {
 	if before := o.int("linear_before_reset", 0); kind == "gru" && before != 1 {
 		o.failf("its linear_before_reset is %d; only 1 is supported: reset_after=True in Keras", before)
 	}
-	// Lengths of records and peepholes are other layers; a first state of zeros is ours.
+	// The optional inputs for sequence lengths and peepholes are not supported. Initial states must be all zeros, as in
+	// lockstep's layers.
 	o.allowDynamic = true
 	defer func() { o.allowDynamic = false }()
 	for i := 4; i < len(o.node.GetInput()); i++ {
@@ -107,7 +108,7 @@ func (o *operator) cell() (kind string, fields map[string]any) {
 	return kind, fields
 }
 
-// gateTensors returns the weights with the names and the order of gates of the layer.
+// gateTensors returns a recurrent node's weights, converted to the layer's tensor names and gate order.
 func (o *operator) gateTensors(kind string) []onnx.Tensor {
 	w, r := o.weight(1, "W"), o.weight(2, "R")
 	if o.err == nil && (len(w.Shape) != 3 || len(r.Shape) != 3 || w.F32 == nil || r.F32 == nil || len(w.F32) == 0 || len(r.F32) == 0 ||

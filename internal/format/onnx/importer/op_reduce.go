@@ -6,7 +6,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 )
 
-// globalPool adds a pool over all axes but the channels. The file still sees the pooled axes,
+// globalPool adds a layer that pools over all axes except the channels. As in ONNX, later nodes see the pooled axes
 // with length 1.
 func (o *operator) globalPool(kind string) {
 	x := o.variable(0)
@@ -19,8 +19,8 @@ func (o *operator) globalPool(kind string) {
 	o.setOutputShape(f, shape)
 }
 
-// reduce reads a mean, maximum or sum over the leading or the trailing axes of a record as a
-// global pool. A sum is the mean times the number of its terms.
+// reduce converts ReduceMean, ReduceMax or ReduceSum to global pooling. The reduced axes must be the leading or the
+// trailing axes of a record. A sum is computed as the mean times the number of elements.
 func (o *operator) reduce() {
 	x := o.input(0)
 	from, to := o.reducedAxes(x)
@@ -54,7 +54,7 @@ func (o *operator) reduce() {
 	o.setOutputShape(f, slices.Concat(shape[:from], slices.Repeat([]int{1}, flag(keep != 0)*(to-from)), shape[to:]))
 }
 
-// reducedAxes returns the range of axes of a record that are reduced.
+// reducedAxes returns the half-open range of axes that the node reduces, not counting the batch axis.
 func (o *operator) reducedAxes(x variable) (from, to int) {
 	given := o.list("axes", 1)
 	o.int("noop_with_empty_axes", 0)

@@ -2,8 +2,8 @@ package importer
 
 import "math"
 
-// resize reads an enlargement that repeats pixels. Files have many ways to say that, so the
-// importer checks which pixel each new one is a copy of.
+// resize converts a Resize or Upsample node that enlarges an image by repeating pixels. Many combinations of attributes
+// have that effect, so it checks directly which source pixel each output pixel copies.
 func (o *operator) resize() {
 	x, mode := o.variable(0), o.string("mode", "nearest")
 	rounding, place := o.string("nearest_mode", "round_prefer_floor"), o.string("coordinate_transformation_mode", "half_pixel")
@@ -30,8 +30,8 @@ func (o *operator) resize() {
 	o.emit("upsample", map[string]any{"factor": int64(factor)}, nil, x)
 }
 
-// scales returns the factor for each axis of a batch of images. Files give the factors or the
-// new sizes.
+// scales returns the resize factor for each of the four axes of an image batch. The file specifies either the factors
+// or the output sizes.
 func (o *operator) scales(x variable) []float32 {
 	at := 2
 	if o.node.GetOpType() == "Upsample" || o.im.m.Opset < 11 {
@@ -44,7 +44,7 @@ func (o *operator) scales(x variable) []float32 {
 		if len(sizes) == len(batch) {
 			scales = fill(len(sizes), func(i int) float32 { return float32(sizes[i]) / float32(batch[i]) })
 			if o.im.dynamicBatch && !o.isDynamic(3, 0) {
-				scales[0] = 1 // the batch size is that of the export
+				scales[0] = 1 // The file hard-codes the batch size that was used during export, so ignore it.
 			}
 		}
 	} else {
@@ -56,8 +56,8 @@ func (o *operator) scales(x variable) []float32 {
 	return scales
 }
 
-// source returns which of n pixels is copied to pixel i when they are enlarged by factor, or -1
-// for an unknown rule.
+// source returns the index of the source pixel that nearest-neighbor resizing copies to the output pixel i. The source
+// has n pixels, and is enlarged by the given factor. It returns -1 for an unknown rounding or coordinate mode.
 func source(i, n, factor int, rounding, place string) int {
 	at, scale := float64(i), float64(factor)
 	switch place {

@@ -9,16 +9,17 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 )
 
-// An operator that only changes the shape of a record adds no layer at first: the next one sees
-// its input in the new shape, and importer.reshape adds a layer if that one needs it.
+// Reshapes are lazy. An operator that only changes a record's shape adds no layer, and just records the new shape.
+// importer.reshape adds a layer later if a consumer needs it.
 
-// setOutputShape sets the output to f, whose records now have another shape.
+// setOutputShape defines the node's output as the given variable with a new per-record shape. The reshape is applied
+// lazily.
 func (o *operator) setOutputShape(f variable, shape []int) {
 	f.value.Shape, f.merged, f.batchAxis = shape, nil, 0
 	o.setOutput(f)
 }
 
-// batchShape returns the shape of f in the file, with the batch axis.
+// batchShape returns the variable's shape as the ONNX file sees it, including the batch axis.
 func (im *importer) batchShape(f variable) []int {
 	if f.merged != nil {
 		return f.merged
@@ -26,7 +27,7 @@ func (im *importer) batchShape(f variable) []int {
 	return slices.Insert(slices.Clone(f.value.Shape), f.batchAxis, im.batchSize)
 }
 
-// formatShape returns the shape of a batch for messages, with N for any number of records.
+// formatShape formats a shape for error messages. It shows a dynamic batch size as N.
 func (im *importer) formatShape(shape []int) string {
 	words := fill(len(shape), func(i int) string { return strconv.Itoa(shape[i]) })
 	if len(shape) > 0 && shape[0] == symbolicBatch && im.dynamicBatch {
@@ -35,8 +36,8 @@ func (im *importer) formatShape(shape []int) string {
 	return "(" + strings.Join(words, ", ") + ")"
 }
 
-// setBatchShape sets the output to f in a shape that includes the batch axis. If that axis
-// is no longer the first, a later operator must restore it.
+// setBatchShape defines the node's output as the given variable with a new shape that includes the batch axis. If the
+// new shape does not begin with the batch size, a later operator must restore the batch axis.
 func (o *operator) setBatchShape(f variable, shape []int) {
 	if len(shape) > 0 && shape[0] == o.im.batchSize {
 		o.setOutputShape(f, shape[1:])
@@ -71,7 +72,8 @@ func (o *operator) reshape() {
 	}
 	batch := o.im.batchShape(x)
 	if o.im.dynamicBatch && len(shape) > 0 && shape[0] == 1 && x.batchFirst() && shapes.Size(shape) == shapes.Size(x.value.Shape) {
-		o.setOutputShape(x, o.newShape(append([]int{1}, x.value.Shape...), shape)[1:]) // the file only runs with one record
+		// This shape hard-codes a batch size of 1, so apply it to each record.
+		o.setOutputShape(x, o.newShape(append([]int{1}, x.value.Shape...), shape)[1:])
 		return
 	}
 	out := o.newShape(batch, shape)
@@ -79,9 +81,11 @@ func (o *operator) reshape() {
 	case o.err != nil:
 	case o.im.dynamicBatch && !o.followsBatch(shape, out):
 		o.failf("its shape %v does not fit every batch size of %s", shape, o.im.formatShape(batch))
-	case shapes.Size(x.value.Shape[:x.batchAxis]) == 1: // the records come first, whatever axes of 1 are before them
+	// Only axes of length 1 precede the batch axis, so the data is in batch-first order.
+	case shapes.Size(x.value.Shape[:x.batchAxis]) == 1:
 		o.setBatchShape(x, out)
-	case len(out) > x.batchAxis && slices.Equal(out[:x.batchAxis+1], batch[:x.batchAxis+1]): // the batch axis keeps its place
+	// The reshape affects only the axes after the batch axis.
+	case len(out) > x.batchAxis && slices.Equal(out[:x.batchAxis+1], batch[:x.batchAxis+1]):
 		x.value.Shape = slices.Delete(out, x.batchAxis, x.batchAxis+1)
 		o.setOutput(x)
 	default:
@@ -89,8 +93,9 @@ func (o *operator) reshape() {
 	}
 }
 
-// followsBatch reports whether exactly one axis of out grows with a dynamic batch size, and no
-// other could be mistaken for the batch axis. shape is the input that out was computed from.
+// followsBatch reports whether a Reshape is valid for every batch size. Exactly one output axis must grow with the
+// batch size, and no other axis may be mistaken for the batch axis. shape is the Reshape's requested shape, and out is
+// the resolved result.
 func (o *operator) followsBatch(shape, out []int) bool {
 	x, growing := o.input(0), 0
 	for i, d := range shape {
@@ -108,8 +113,8 @@ func (o *operator) followsBatch(shape, out []int) bool {
 	return growing == 1
 }
 
-// newShape returns the shape that Reshape makes of old: 0 keeps an axis, -1 follows from the
-// others.
+// newShape resolves the requested shape of a Reshape, given the old shape. A length of 0 keeps the old length, and -1
+// is inferred from the other axes.
 func (o *operator) newShape(old, shape []int) []int {
 	out, free, product := slices.Clone(shape), -1, 1
 	if o.int("allowzero", 0) == 1 && slices.Contains(shape, 0) {
@@ -142,7 +147,7 @@ func (o *operator) newShape(old, shape []int) []int {
 }
 
 func (o *operator) squeeze(add bool) {
-	const records = -1 // stands for the batch axis, which is none of 1
+	const records = -1 // This placeholder tracks the position of the batch axis. It is not 1, so it is never squeezed.
 	x, axes := o.orderedInput(0), o.list("axes", 1)
 	if o.err != nil {
 		return
@@ -154,7 +159,7 @@ func (o *operator) squeeze(add bool) {
 		o.setBatchShape(x, o.squeezed(batch, axes, add))
 		return
 	case x.merged != nil:
-		o.variable(0) // which says what is wrong
+		o.variable(0) // This call fails, and records the appropriate error.
 		return
 	case dropsBatch:
 		o.failf("it removes the batch axis of %s", o.im.formatShape(batch))
@@ -169,8 +174,8 @@ func (o *operator) squeeze(add bool) {
 	o.setOutput(x)
 }
 
-// restoreBatchAxis lets an operator that broadcasts from the last axis read a value whose batch
-// axis of length 1 was squeezed or reshaped away: the whole value is then the record.
+// restoreBatchAxis handles a value whose batch axis of length 1 was squeezed or reshaped away. If the node combines
+// that value with a constant and broadcasts from the last axis, the whole value can be treated as one record.
 func (o *operator) restoreBatchAxis() {
 	in := o.node.GetInput()
 	if o.im.batchSize != 1 || len(in) != 2 || o.attributes["axis"] != nil || !slices.Contains([]string{"MatMul", "Add", "Sub", "Mul", "Div"}, o.node.GetOpType()) {
@@ -183,7 +188,8 @@ func (o *operator) restoreBatchAxis() {
 	}
 }
 
-// squeezed adds axes of length 1, or removes them: the given ones, or all if none are given.
+// squeezed returns the shape after an Unsqueeze (if add is true) or a Squeeze of the given axes. A Squeeze without axes
+// removes all axes of length 1.
 func (o *operator) squeezed(shape, axes []int, add bool) []int {
 	if len(axes) == 0 && !add {
 		return slices.DeleteFunc(slices.Clone(shape), func(d int) bool { return d == 1 })
@@ -204,7 +210,7 @@ func (o *operator) squeezed(shape, axes []int, add bool) []int {
 		at[a] = true
 	}
 	var out []int
-	next := 0 // axis of shape
+	next := 0 // next is the index of the next unconsumed axis of the input shape.
 	for i := range rank {
 		switch {
 		case add && at[i]:
@@ -220,7 +226,7 @@ func (o *operator) squeezed(shape, axes []int, add bool) []int {
 	return out
 }
 
-// axis converts an axis of a batch to one of a record.
+// axis converts an ONNX axis, which counts the batch axis and may be negative, to an axis of a record.
 func (o *operator) axis(axis int, x variable) int {
 	rank := len(x.value.Shape) + 1
 	if axis < 0 {
@@ -248,7 +254,7 @@ func (o *operator) concat() {
 	o.emit("concat", fields, nil, in...)
 }
 
-// tile repeats axes by concatenating a value with itself.
+// tile converts a Tile node, by concatenating the input with itself along each repeated axis.
 func (o *operator) tile() {
 	x, times := o.variable(0), o.intsInput(1)
 	if o.err == nil && (len(times) != len(x.value.Shape)+1 || times[0] != 1 || slices.Min(times) < 1 || slices.Max(times) > 64) {
@@ -266,8 +272,8 @@ func (o *operator) tile() {
 	}
 }
 
-// gather reads an embedding, selects a column of the tokens for one, takes one index of an
-// axis, or only changes the shape.
+// gather converts a Gather node. Depending on its inputs, it is an embedding lookup, a selection of one token column
+// for an embedding, a selection of one index along an axis, or just a reshape.
 func (o *operator) gather() {
 	axis := o.int("axis", 0)
 	if !o.has(0) || !o.has(1) {
@@ -299,7 +305,7 @@ func (o *operator) gather() {
 	}
 }
 
-// selectIndex takes one index of an axis and drops the axis.
+// selectIndex selects one index along an axis of a record, and removes that axis.
 func (o *operator) selectIndex(x variable, axis, at int) {
 	n := x.value.Shape[axis]
 	if at < 0 {

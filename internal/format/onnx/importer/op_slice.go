@@ -5,16 +5,16 @@ import (
 	"slices"
 )
 
-// slice cuts one axis after the other. Steps of more than 1 become a pool with windows of one
-// pixel.
+// slice converts a Slice node, with one slice layer per axis. A step greater than 1 is supported only for image axes,
+// and becomes a strided max pool with a 1×1 window.
 func (o *operator) slice() {
 	x := o.orderedInput(0)
 	if x.merged != nil {
-		x = o.variable(0) // which says what is wrong
+		x = o.variable(0) // This call fails, and records the appropriate error.
 	}
 	batch := o.im.batchShape(x)
 	step := []int{1, 1}
-	o.allowDynamic = true // checked for each axis below
+	o.allowDynamic = true // Allow bounds that depend on the batch size for now. The loop below checks them for each axis.
 	starts, ends := o.list("starts", 1), o.list("ends", 2)
 	for i, c := range o.sliceRanges(batch, starts, ends) {
 		whole := c.from == 0 && c.to == batch[c.axis]
@@ -48,7 +48,8 @@ func (o *operator) slice() {
 	}
 }
 
-// sliceAxis takes a part of one axis of a record.
+// sliceAxis selects the range [from, to) of one axis of a record. If that is the last time step of a recurrent layer,
+// it reconfigures that layer instead of adding a slice layer.
 func (o *operator) sliceAxis(x variable, axis, from, to int) variable {
 	if x.states && x.exclusive && !x.channelsLast && axis == 0 && x.value.Shape[0] == x.layerShape[0] && from == x.layerShape[0]-1 {
 		return o.lastState(x)
@@ -71,7 +72,7 @@ type pieces struct {
 	sizes []int
 }
 
-// split takes the parts of an axis that are read.
+// split converts a Split node, with one slice layer for each output that is used.
 func (o *operator) split() {
 	outputs := o.node.GetOutput()
 	o.want("num_outputs", len(outputs))
@@ -83,11 +84,13 @@ func (o *operator) split() {
 	}
 }
 
-// splitToSequence keeps the pieces for the SequenceAt nodes that take them.
+// splitToSequence records how a SplitToSequence node divides its input. The layers are added later, by the SequenceAt
+// nodes that select the parts.
 func (o *operator) splitToSequence() {
 	o.want("keepdims", 1)
 	sizes := o.intsInput(1)
-	if o.err == nil && len(o.constant(1).Shape) == 0 { // all pieces but the last have this size
+	// A scalar gives the size of every part. Only the last part may be smaller.
+	if o.err == nil && len(o.constant(1).Shape) == 0 {
 		x := o.variable(0)
 		axis := o.axis(int(o.attributes["axis"].GetI()), x)
 		if o.err != nil || sizes[0] < 1 {
@@ -111,10 +114,11 @@ func (o *operator) sequenceAt() {
 	}
 }
 
-// pieces splits input 0 into count parts, which are equal if sizes is nil.
+// pieces describes a split of the node's first input into count parts. If sizes is nil, the parts have equal size,
+// except that the last may be smaller.
 func (o *operator) pieces(sizes []int, count int) pieces {
 	x := o.variable(0)
-	x.exclusive = false // every part reads it
+	x.exclusive = false // Several parts use this value, so none of them may modify the layer that computes it.
 	p := pieces{x: x, axis: o.axis(o.int("axis", 0), x), sizes: sizes}
 	if o.err != nil {
 		return p
@@ -133,7 +137,7 @@ func (o *operator) pieces(sizes []int, count int) pieces {
 	return p
 }
 
-// part adds a layer for part i.
+// part adds a slice layer that extracts the i-th part of a split.
 func (o *operator) part(p pieces, i int) variable {
 	from := 0
 	for _, size := range p.sizes[:i] {

@@ -10,17 +10,17 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 )
 
-// operator is a node while it is being read. It keeps the first error; after that its methods
-// return zero values.
+// operator holds the state for converting one ONNX node. It records the first error, after which its methods return
+// zero values.
 type operator struct {
 	im           *importer
 	node         *pb.NodeProto
 	attributes   map[string]*pb.AttributeProto
-	module       string        // the PyTorch name of the layer that the weights belong to
-	sources      []onnx.Tensor // the constants that were read as weights
-	allowDynamic bool          // constants may depend on the batch size
-	overrides    []onnx.Tensor // replace the first constant inputs
-	unbatched    bool          // the input has lost its batch axis of length 1, and so does the output
+	module       string        // module is the name of the PyTorch module that owns the node's weights.
+	sources      []onnx.Tensor // sources holds the constants that have been read as the node's weights.
+	allowDynamic bool          // allowDynamic is true if constant inputs may depend on the batch size.
+	overrides    []onnx.Tensor // overrides holds tensors that are used in place of the node's first constant inputs.
+	unbatched    bool          // unbatched is true if the input's batch axis of length 1 was removed. The output then lacks it too.
 	err          error
 }
 
@@ -40,8 +40,8 @@ func (o *operator) failf(format string, args ...any) {
 	}
 }
 
-// finish returns the first error. An attribute that no method has read is one too, because its
-// effect would be lost.
+// finish returns the first error that occurred during the node's conversion. An attribute that was never read is also
+// an error, because its effect would be silently lost.
 func (o *operator) finish() error {
 	if o.err != nil {
 		return o.err
@@ -52,12 +52,12 @@ func (o *operator) finish() error {
 	return nil
 }
 
-// attribute removes and returns an attribute, which must have the given type; nil if the node
-// does not have it.
+// attribute returns the named attribute and marks it as read. The attribute must have the given type. It returns nil if
+// the node has no such attribute.
 func (o *operator) attribute(name string, kind pb.AttributeProto_AttributeType) *pb.AttributeProto {
 	a := o.attributes[name]
 	delete(o.attributes, name)
-	// Old files do not say the type.
+	// Old files leave the attribute's type undefined.
 	if a != nil && a.GetType() != kind && a.GetType() != pb.AttributeProto_UNDEFINED {
 		o.failf("its attribute %q is of type %v, not %v", name, a.GetType(), kind)
 		return nil
@@ -79,7 +79,7 @@ func (o *operator) float(name string, fallback float32) float32 {
 	return fallback
 }
 
-// floats returns a list of numbers, or nil if the node does not have it.
+// floats returns an attribute that is a list of floats, or nil if the node does not have it.
 func (o *operator) floats(name string) []float32 {
 	if a := o.attribute(name, pb.AttributeProto_FLOATS); a != nil {
 		return a.GetFloats()
@@ -101,7 +101,8 @@ func (o *operator) string(name, fallback string) string {
 	return fallback
 }
 
-// ints returns a list as long as the default, or of any length if that is nil.
+// ints returns an attribute that is a list of integers, or the fallback if it is absent. The list must be as long as
+// the fallback, unless that is nil.
 func (o *operator) ints(name string, fallback []int) []int {
 	a := o.attribute(name, pb.AttributeProto_INTS)
 	if a == nil {
@@ -115,7 +116,8 @@ func (o *operator) ints(name string, fallback []int) []int {
 	return v
 }
 
-// want refuses any value of an attribute but the one that the layer implements.
+// want records an error if an integer attribute is present with a value other than v, the only one that lockstep
+// supports.
 func (o *operator) want(name string, v int) {
 	if got := o.int(name, v); got != v {
 		o.failf("its attribute %q is %d; only %d is supported", name, got, v)
@@ -162,7 +164,7 @@ func (o *operator) intsInput(i int) []int {
 	return fill(len(t.I64), func(i int) int { return int(t.I64[i]) })
 }
 
-// list returns integers that are an attribute in older versions and an input in newer ones.
+// list returns a list of integers that is an attribute in older opsets, and a constant input in newer ones.
 func (o *operator) list(name string, input int) []int {
 	if o.has(input) {
 		return o.intsInput(input)
@@ -170,7 +172,7 @@ func (o *operator) list(name string, input int) []int {
 	return o.ints(name, nil)
 }
 
-// setOutput sets the output of the operator.
+// setOutput defines the node's first output as the given variable.
 func (o *operator) setOutput(f variable) {
 	if o.unbatched {
 		f.merged = append([]int{}, f.value.Shape...)
@@ -178,17 +180,18 @@ func (o *operator) setOutput(f variable) {
 	o.im.define(o.node.GetOutput()[0], f)
 }
 
-// define gives f a name of the graph.
+// define binds a value name in the ONNX graph to a variable.
 func (im *importer) define(name string, f variable) {
 	f.exclusive = f.exclusive && im.uses[name] == 1
 	im.variables[name] = f
 }
 
-// title returns the name for the layer: that of the node if PyTorch or TensorFlow gave it one,
-// else that of the weights if they have one.
+// title returns a name for the node's layer. It prefers the module path that PyTorch or TensorFlow puts in the node's
+// name. Next it tries the module name from the weights, and finally the plain node name.
 func (o *operator) title() string {
 	name := o.node.GetName()
-	if steps := strings.Split(name, "/"); o.im.fromTensorFlow() && len(steps) > 2 { // sequential_1/dense_2/MatMul
+	// A TensorFlow node name such as sequential_1/dense_2/MatMul gives dense_2.
+	if steps := strings.Split(name, "/"); o.im.fromTensorFlow() && len(steps) > 2 {
 		return strings.Join(steps[1:len(steps)-1], ".")
 	}
 	if o.module == "" || strings.HasPrefix(name, "/") {
@@ -209,12 +212,12 @@ func (o *operator) layer(kind string, fields map[string]any, tensors []onnx.Tens
 	return f
 }
 
-// emit adds the layer that the operator corresponds to.
+// emit adds a layer, and makes its result the node's output.
 func (o *operator) emit(kind string, fields map[string]any, tensors []onnx.Tensor, in ...variable) {
 	o.setOutput(o.layer(kind, fields, tensors, in...))
 }
 
-// weight returns constant input i under the name that it has in the layer.
+// weight returns the node's constant input i as a layer tensor with the given name, such as "bias".
 func (o *operator) weight(i int, name string) onnx.Tensor {
 	t := o.constant(i)
 	o.module = cmp.Or(o.module, module(t.Name))
@@ -223,7 +226,7 @@ func (o *operator) weight(i int, name string) onnx.Tensor {
 	return t
 }
 
-// pairField returns the value of a field for height and width: one number if they are equal.
+// pairField returns a height and a width as the value of a layer setting. Equal values are written as a single number.
 func pairField(v []int) any {
 	if v[0] == v[len(v)-1] {
 		return int64(v[0])
@@ -231,14 +234,14 @@ func pairField(v []int) any {
 	return fill(len(v), func(i int) any { return int64(v[i]) })
 }
 
-// setUnless sets a field unless it has its default.
+// setUnless sets a layer setting, unless the value equals the setting's default.
 func setUnless(fields map[string]any, name string, value, fallback any) {
 	if value != fallback {
 		fields[name] = value
 	}
 }
 
-// transposed swaps the axes of t, the weight that was read last.
+// transposed returns the transpose of a weight matrix. The matrix must be the weight that was read most recently.
 func (o *operator) transposed(t onnx.Tensor) onnx.Tensor {
 	source := &o.sources[len(o.sources)-1]
 	source.Name = o.im.transposedName(*source)

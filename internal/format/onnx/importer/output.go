@@ -9,15 +9,15 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 )
 
-// Classifiers often have two outputs, the scores of all classes and the chosen class:
+// Classifiers often have two outputs, the scores of all classes and the predicted class:
 //
 //	scores -> ZipMap -> [{"cat": 0.2, "dog": 0.8}]
 //	scores -> ArgMax -> ArrayFeatureExtractor(names) -> "dog"
 //
-// Predictions choose the likeliest class themselves, so the scores become the output of the
-// network. What follows them only provides the names of the classes.
+// lockstep picks the most likely class itself when it predicts, so the scores become the network's output. The nodes
+// after the scores are used only to find the class names.
 
-// findOutput finds the output and removes the nodes that it does not depend on.
+// findOutput chooses the network's output, and removes the nodes that the output does not depend on.
 func (im *importer) findOutput() error {
 	producers := map[string]*pb.NodeProto{}
 	for _, n := range im.nodes {
@@ -46,8 +46,8 @@ func (im *importer) findOutput() error {
 	return nil
 }
 
-// scores returns the scores behind an output, or the output itself if there are none. chosen
-// reports whether the output is the class with the best score.
+// scores traces a classifier's graph output back to its class scores, and returns their name. It returns any other
+// output unchanged. chosen is true if the graph output is the predicted class, and not the scores.
 func (im *importer) scores(producers map[string]*pb.NodeProto, output string) (name string, chosen bool) {
 	name = output
 	for range lookahead {
@@ -72,7 +72,7 @@ func (im *importer) scores(producers map[string]*pb.NodeProto, output string) (n
 			return output, false
 		case "ArrayFeatureExtractor":
 			if _, known := im.constant[n.GetInput()[0]]; !known {
-				return output, false // it chooses numbers, not a name
+				return output, false // This node selects features from a variable, and does not look up a class name.
 			}
 			im.readClassConstant(n.GetInput()[0])
 			name = n.GetInput()[len(n.GetInput())-1]
@@ -102,7 +102,7 @@ func (im *importer) readClassLabels(n *pb.NodeProto) {
 	}
 }
 
-// readClassConstant reads them from a constant.
+// readClassConstant reads the class names from a constant tensor of strings or integers.
 func (im *importer) readClassConstant(constant string) {
 	var names []string
 	for _, t := range im.m.Graph.GetInitializer() {

@@ -7,11 +7,13 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
 )
 
-// ONNX does not distinguish trained parameters from fixed buffers; only PyTorch's metadata does. Without it, the
-// weights of operators such as Conv and Gemm are taken for parameters. An operand of Add, Sub or Mul is one only
-// if its name says so: training a buffer, such as the mean of the data, can ruin a network.
+// ONNX does not distinguish trainable parameters from fixed buffers, and only PyTorch's metadata does. Without that
+// metadata, the weights of operators such as Conv and Gemm are assumed to be parameters. An operand of Add, Sub or Mul
+// counts as a parameter only if it has a typical parameter name. The reason is that training a buffer, such as the
+// data's mean, can ruin a network.
 
-// isParameter reports whether an operand is a trained parameter.
+// isParameter reports whether the constant operand of an arithmetic node is a trainable parameter. It uses PyTorch's
+// metadata if available, and the constant's name otherwise.
 func (im *importer) isParameter(t onnx.Tensor) bool {
 	if e, _ := im.entry(t); e.Kind != unknownEntry {
 		return e.Kind == parameterEntry
@@ -20,15 +22,15 @@ func (im *importer) isParameter(t onnx.Tensor) bool {
 	return slices.Contains([]string{"weight", "bias", "gamma", "beta", "layer_scale", "pos_embed", "pos_embedding", "positional_embedding"}, name)
 }
 
-// freeze excludes a layer with these fields from training.
+// freeze excludes a layer from training, by setting its learning rate factor to 0.
 func freeze(fields map[string]any) { fields["lr_factor"] = int64(0) }
 
 func (l *importedLayer) frozen() bool { return l.Fields["lr_factor"] == int64(0) }
 
-// tieSharedWeights ties each trained layer to the first one that reads the same constants. If
-// the two cannot be tied, each keeps a copy, and Network.Untied says so.
+// tieSharedWeights ties the weights of each trainable layer to the first layer that uses the same constants. If the two
+// layers cannot be tied, each keeps its own copy, and the pair is reported in Network.Untied.
 func (im *importer) tieSharedWeights(layers []*importedLayer) {
-	owners := map[string]int{} // the first trained layer that reads each constant
+	owners := map[string]int{} // owners maps each constant to the first trainable layer that uses it.
 	for i, l := range layers {
 		if l.frozen() {
 			continue
@@ -55,9 +57,9 @@ func (im *importer) tieSharedWeights(layers []*importedLayer) {
 	}
 }
 
-// canTie reports whether a tie to owner shares exactly what the file shares. A tie covers all
-// parameters of the same name, so the constants of one layer must all be read by the other, in
-// the same layout.
+// canTie reports whether tying this layer to owner would share exactly the tensors that the file shares. A tie covers
+// all parameters with the same name. One layer's constants must therefore be a subset of the other's, with the same
+// layout.
 func (l *importedLayer) canTie(owner *importedLayer) bool {
 	common := 0
 	for _, t := range l.tensors {
@@ -74,7 +76,8 @@ func (l *importedLayer) canTie(owner *importedLayer) bool {
 	return common > 0 && !l.hasBuffers && owner.Fields["tie"] == nil && (within(l.sources, owner.sources) || within(owner.sources, l.sources))
 }
 
-// tie makes the layer use the parameters of owner, which has the given name.
+// tie makes the layer share the parameters of an earlier layer, owner, and drops its own copies. name is the earlier
+// layer's name.
 func (l *importedLayer) tie(owner *importedLayer, name string) {
 	l.set("tie", name)
 	l.tensors = slices.DeleteFunc(l.tensors, func(t onnx.Tensor) bool { _, ok := find(owner.tensors, t.Name); return ok })
@@ -87,8 +90,8 @@ func find(tensors []onnx.Tensor, name string) (t onnx.Tensor, ok bool) {
 	return t, false
 }
 
-// isDefault reports whether a tensor is all zeros or all ones. Exporters merge equal
-// initializers, so layers that have such a tensor in common need not share a parameter.
+// isDefault reports whether a tensor is all zeros or all ones. Exporters deduplicate equal initializers, so two layers
+// can use such a tensor without really sharing a parameter.
 func isDefault(t onnx.Tensor) bool {
 	all := func(want float32) bool { return !slices.ContainsFunc(t.F32, func(v float32) bool { return v != want }) }
 	return all(0) || all(1)

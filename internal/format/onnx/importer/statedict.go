@@ -9,65 +9,69 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 )
 
-// The constants of an ONNX file are not the tensors of the PyTorch module that it was exported from. The
-// exporters store equal tensors once, drop a bias of zeros, write ones and zeros for a missing weight or bias,
-// and compute transposed weights in advance.
-// restoreModule undoes that as far as the file allows:
+// The constants in an ONNX file differ from the tensors of the PyTorch module that it was exported from. PyTorch's
+// exporters deduplicate equal tensors, drop a bias of zeros, write ones and zeros for a missing weight or bias, and
+// precompute transposed weights. restoreModule undoes these changes as far as possible, using what each of the two
+// exporters records:
 //
-//	dynamo=True    the graph lists the state_dict, and each node names the call that it is part of (statedict_dynamo.go)
-//	dynamo=False   constants keep their names unless they were folded, and nodes name their module (statedict_script.go)
+//	dynamo=True    the graph lists the state_dict, and each node records its PyTorch call (statedict_dynamo.go)
+//	dynamo=False   constants keep their names unless folded, and node names include the module (statedict_script.go)
 
-// entryKind says how a module treats a tensor.
+// entryKind is the role of a tensor in a PyTorch module, such as parameter or buffer.
 type entryKind int
 
-// The kinds of tensors. All but constantEntry are in the state_dict.
+// These are the roles that a module's tensor can have. All except constantEntry appear in the state_dict.
 const (
-	unknownEntry entryKind = iota // a parameter or a buffer
+	unknownEntry entryKind = iota // unknownEntry is either a parameter or a buffer, but the file does not show which.
 	parameterEntry
 	bufferEntry
-	constantEntry // a buffer that is not persistent, or a plain attribute
+	constantEntry // constantEntry is a non-persistent buffer, or a plain tensor attribute.
 )
 
-// moduleEntry is a tensor of the module.
+// moduleEntry describes one tensor of a PyTorch module.
 type moduleEntry struct {
 	Kind entryKind
-	// Value has no elements if the file holds the tensor only in another layout, or not at all.
+	// Value holds the tensor's data. It is empty if the file has the tensor only in another layout, or not at all.
 	Value onnx.Tensor
 }
 
-// torchModule holds what a file says of its module.
+// torchModule holds what an ONNX file reveals about the PyTorch module that it was exported from.
 type torchModule struct {
-	// Entries holds the tensors by their names in the module.
+	// Entries holds the module's tensors, indexed by their PyTorch names.
 	Entries map[string]moduleEntry
-	// Cells says which tensors the recurrent nodes read.
+	// Cells maps each recurrent node to the PyTorch module and layer index that its weights belong to.
 	Cells map[*pb.NodeProto]recurrentCell
-	// Training is set if a batch normalization shows that the module was in training mode.
+	// Training is true if a batch normalization node shows that the module was exported in training mode.
 	Training bool
-	// FoldedBatchNorm is set if the exporter merged a batch normalization into the layer before it.
+	// FoldedBatchNorm is true if the exporter merged a batch normalization into the preceding layer.
 	FoldedBatchNorm bool
-	// Guessed is set if constant folding has lost the names of tensors, and with them any tie between them.
+	// Guessed is true if the exporter's constant folding has lost the names of some tensors. Any weight tying between
+	// those tensors is lost too.
 	Guessed bool
 
 	constants map[string]onnx.Tensor
-	fillers   map[*pb.NodeProto][]int // the inputs for which the module has no tensor
+	// fillers lists, for each node, the inputs that the exporter filled in although the module has no such tensor.
+	fillers map[*pb.NodeProto][]int
 }
 
-// recurrentCell is one layer of a recurrent module.
+// recurrentCell identifies one layer of a stacked recurrent PyTorch module.
 type recurrentCell struct {
-	Prefix string // of the module's tensors, such as "encoder.rnn."
+	Prefix string // Prefix is the common prefix of the module's tensor names, such as "encoder.rnn.".
 	Layer  int
 }
 
-// Name returns the name in the module of a tensor of the layer, such as weight_ih_l0_reverse.
+// Name converts a tensor name of a single-layer RNN, such as weight_ih_l0_reverse, to the full state_dict name for this
+// layer.
 func (c recurrentCell) Name(tensor string) string {
 	return c.Prefix + strings.Replace(tensor, "_l0", fmt.Sprintf("_l%d", c.Layer), 1)
 }
 
-// restoreModule replaces the nodes with copies that read the tensors of the module, and adds those to the
-// constants. Such a constant is named after its entry, directly or through transposedName. A weight or bias
-// that the module does not have becomes an omitted input. The nodes compute the same as before.
+// restoreModule reconstructs the PyTorch module behind an ONNX file. It replaces the nodes with copies whose inputs
+// refer to the module's tensors, and adds those tensors to the constants. Each is named after its state_dict entry,
+// with a suffix if it is transposed. A weight or bias that the module does not have becomes an omitted input. The graph
+// still computes the same function.
 //
-// It returns nil, and changes nothing, if the file does not describe a module.
+// It returns nil, and changes nothing, if the file has no information about a module.
 func restoreModule(file *onnx.Model, nodes []*pb.NodeProto, constants map[string]onnx.Tensor) *torchModule {
 	m := &torchModule{Entries: map[string]moduleEntry{}, Cells: map[*pb.NodeProto]recurrentCell{}, constants: constants, fillers: map[*pb.NodeProto][]int{}}
 	var placeholders map[string]string
@@ -94,8 +98,9 @@ func restoreModule(file *onnx.Model, nodes []*pb.NodeProto, constants map[string
 	return m
 }
 
-// OmitFillers removes from n each weight of ones and bias of zeros that the module does not have. It never trusts
-// the metadata alone, so call it again once the inputs that other nodes compute are constants. m may be nil.
+// OmitFillers removes the all-ones weights and all-zeros biases that the exporter added to a node, although the module
+// has no such tensors. It verifies their values instead of trusting the metadata, so call it again after constant
+// folding has computed the node's inputs. The receiver may be nil.
 func (m *torchModule) OmitFillers(n *pb.NodeProto) {
 	if m == nil {
 		return
@@ -111,7 +116,7 @@ func (m *torchModule) OmitFillers(n *pb.NodeProto) {
 	}
 }
 
-// Stores reports whether the state_dict has a tensor. m may be nil.
+// Stores reports whether the module's state_dict contains the named tensor. The receiver may be nil.
 func (m *torchModule) Stores(name string) bool {
 	if m == nil {
 		return false
@@ -122,7 +127,7 @@ func (m *torchModule) Stores(name string) bool {
 
 const transposedSuffix = " (transposed)"
 
-// transposedName returns the name for the transpose of a matrix. It is its own inverse.
+// transposedName returns the name for the transpose of the named matrix. Applying it twice gives the original name.
 func transposedName(name string) string {
 	if original := originalName(name); original != name {
 		return original
@@ -130,17 +135,17 @@ func transposedName(name string) string {
 	return name + transposedSuffix
 }
 
-// originalName returns the name of the entry that a constant holds, transposed or not.
+// originalName removes the suffix that marks a transposed constant, which leaves its state_dict name.
 func originalName(name string) string { return strings.TrimSuffix(name, transposedSuffix) }
 
-// bind makes input i of n read t under the given name.
+// bind replaces a node's input i with a new constant that has the given data and name.
 func (m *torchModule) bind(n *pb.NodeProto, i int, t onnx.Tensor, name string) {
 	key := fmt.Sprintf("%s\x00%d", name, len(m.constants))
 	t.Name = name
 	m.constants[key], n.Input[i] = t, key
 }
 
-// floats returns input i of n if it is a constant of floats.
+// floats returns a node's input i, and reports whether it is a float constant.
 func (m *torchModule) floats(n *pb.NodeProto, i int) (t onnx.Tensor, ok bool) {
 	if i < len(n.GetInput()) {
 		t = m.constants[n.GetInput()[i]]
@@ -148,7 +153,7 @@ func (m *torchModule) floats(n *pb.NodeProto, i int) (t onnx.Tensor, ok bool) {
 	return t, t.F32 != nil
 }
 
-// isNeutral reports whether input i of n is a weight of ones or a bias of zeros.
+// isNeutral reports whether a node's input i has no effect, because it is a weight of all ones or a bias of all zeros.
 func (m *torchModule) isNeutral(n *pb.NodeProto, i int) bool {
 	neutral := float32(0)
 	if i == 1 && n.GetOpType() != "Add" {

@@ -9,19 +9,20 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 )
 
-// With dynamo=True, the metadata of the graph has a line for each tensor of the module, and that of a node
-// has the call of PyTorch's graph that the node is part of:
+// These are the metadata keys that torch.onnx.export writes with dynamo=True. The graph's signature has one line for
+// each tensor of the module. Each node's metadata holds the PyTorch call from which the node was generated:
 //
 //	p_fc_weight: PARAMETER target='fc.weight'
 //	%linear : [num_users=1] = call_function[target=torch.ops.aten.linear.default](args = (%x, %p_fc_weight), kwargs = {})
 //
-// The names of initializers prove nothing: the optimizer gives all equal tensors the name of the first.
+// The names of the initializers are unreliable, because the ONNX optimizer gives all equal tensors the name of the
+// first one.
 const (
 	signatureKey = "pkg.torch.export.ExportedProgram.graph_signature"
 	callKey      = "pkg.torch.onnx.fx_node"
 )
 
-// noneArgument is the argument for a weight or bias that a module does not have.
+// noneArgument is the text that a PyTorch call has in place of a weight or bias that the module lacks.
 const noneArgument = "None"
 
 func property(metadata []*pb.StringStringEntryProto, key string) string {
@@ -33,7 +34,8 @@ func property(metadata []*pb.StringStringEntryProto, key string) string {
 	return ""
 }
 
-// readSignature adds the entries that the graph lists. It returns their names by their placeholders in calls.
+// readSignature adds an entry for each module tensor that the graph's metadata lists. It returns a map from the
+// placeholders that calls use, such as %p_fc_weight, to the tensors' names.
 func (m *torchModule) readSignature(g *pb.GraphProto) map[string]string {
 	names := map[string]string{}
 	line := regexp.MustCompile(`(?m)^(\w+): (PARAMETER|BUFFER|CONSTANT_TENSOR) target='(.+)'( persistent=False)?`)
@@ -49,15 +51,16 @@ func (m *torchModule) readSignature(g *pb.GraphProto) map[string]string {
 	return names
 }
 
-// call is a call of an ATen operator.
+// call is a call of one of PyTorch's ATen operators, parsed from a node's metadata.
 type call struct {
 	result, op string
-	args       []string // the name of an entry, noneArgument, or "" for anything else
-	entries    []string // all that the arguments name, also in lists
+	args       []string // args has one item per argument: the name of a module tensor, noneArgument, or "" for anything else.
+	entries    []string // entries lists all module tensors among the arguments, including those inside list arguments.
 }
 
-// parseCall returns the call that n is part of. It has no op if the node does not say, or if keyword
-// arguments, such as the alpha of add, may change what the others mean.
+// parseCall parses the PyTorch call from which a node was generated. The result's op is empty if the node has no such
+// metadata. It is also empty if the call has keyword arguments, such as add's alpha, which could change the meaning of
+// the other arguments.
 func parseCall(n *pb.NodeProto, placeholders map[string]string) (c call) {
 	result, rest, _ := strings.Cut(property(n.GetMetadataProps(), callKey), " : ")
 	_, rest, _ = strings.Cut(rest, "target=torch.ops.aten.")
@@ -83,13 +86,14 @@ func parseCall(n *pb.NodeProto, placeholders map[string]string) (c call) {
 	return c
 }
 
-// Values of positions that are not the index of an argument.
+// These are special values in the result of call.positions, which otherwise holds argument indices.
 const (
-	notAWeight   = -1      // the input is not a weight
-	absentWeight = 1 << 30 // the module has no such weight
+	notAWeight   = -1      // notAWeight marks a node input that is not a weight.
+	absentWeight = 1 << 30 // absentWeight marks a node input for which the module has no tensor.
 )
 
-// positions returns the argument that each input of a node of the operator op stands for, or nil if that is not known.
+// positions maps the inputs of an ONNX node of type op to the arguments of this PyTorch call. It returns one argument
+// index per input, or nil if the mapping is unknown.
 func (c call) positions(op string) []int {
 	if strings.HasPrefix(c.op, "conv") && is(op, "Conv", "ConvTranspose") {
 		return []int{notAWeight, 1, 2}
@@ -122,7 +126,7 @@ func (c call) positions(op string) []int {
 	return nil
 }
 
-// restoreCalls names the constants of each node after the arguments of its call.
+// restoreCalls recovers the state_dict names of each node's constants, from the arguments of the node's PyTorch call.
 func (m *torchModule) restoreCalls(nodes []*pb.NodeProto, placeholders map[string]string) {
 	calls, claimed, layers := make([]call, len(nodes)), map[string]bool{}, map[string]int{}
 	for i, n := range nodes {
@@ -148,8 +152,9 @@ func (m *torchModule) restoreCalls(nodes []*pb.NodeProto, placeholders map[strin
 	}
 }
 
-// checkNames takes its name from each constant of n that only equals the entry of that name. An entry that
-// no call names, as after a fusion, belongs to its first reader.
+// checkNames corrects misleading names among a node's constants. The optimizer merges equal tensors, so a constant can
+// carry the name of a module tensor that the node's call does not use. Such a constant loses its name. If no call
+// mentions a tensor, as happens after a fusion, the tensor belongs to the first node that reads it.
 func (m *torchModule) checkNames(n *pb.NodeProto, c call, claimed map[string]bool) {
 	for i := range n.GetInput() {
 		t, ok := m.floats(n, i)
@@ -169,7 +174,7 @@ func (m *torchModule) setValue(name string, t onnx.Tensor) {
 	m.Entries[name] = moduleEntry{Kind: m.Entries[name].Kind, Value: t}
 }
 
-// bindArguments makes n read exactly the weights of its call.
+// bindArguments makes a node's weight inputs correspond exactly to the tensor arguments of its PyTorch call.
 func (m *torchModule) bindArguments(n *pb.NodeProto, c call) {
 	op := n.GetOpType()
 	for i, at := range c.positions(op) {
@@ -185,13 +190,14 @@ func (m *torchModule) bindArguments(n *pb.NodeProto, c call) {
 		case name == "":
 		case i >= len(n.GetInput()):
 			m.restoreBias(n, i, name)
-		case name == noneArgument && i == 0: // damaged metadata
+		case name == noneArgument && i == 0: // The first input is never optional, so the metadata must be damaged.
 		case name == noneArgument:
 			m.fillers[n] = append(m.fillers[n], i)
-		case !constant: // other nodes of the call compute it
+		case !constant: // The input is computed by other nodes of the same call, so there is no constant to rename.
 		case c.op == "linear" && i == 1 && op != "Add" && intAttribute(n, "transB", 0) == 0:
 			m.bind(n, i, t, transposedName(name))
-		case strings.HasSuffix(c.op, "group_norm"): // with more axes
+		// The file stores this weight with extra axes, so do not record it as the entry's value.
+		case strings.HasSuffix(c.op, "group_norm"):
 			m.bind(n, i, t, name)
 		default:
 			m.bind(n, i, t, name)
@@ -200,7 +206,8 @@ func (m *torchModule) bindArguments(n *pb.NodeProto, c call) {
 	}
 }
 
-// restoreBias adds input i to a convolution or Gemm. The optimizer drops a bias only if it is all zeros.
+// restoreBias gives a convolution or Gemm node back the bias that the ONNX optimizer removed. The optimizer removes
+// only biases that are all zeros, so the values are known.
 func (m *torchModule) restoreBias(n *pb.NodeProto, i int, name string) {
 	w, _ := m.floats(n, 1)
 	if name == noneArgument || i != 2 || len(w.Shape) < 2 {

@@ -9,13 +9,14 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 )
 
-// With dynamo=False, a tensor of the module is a constant of its name; equal ones are read through Identity.
-// Constant folding replaces some weights with constants such as onnx::MatMul_26. The name of the node that
-// reads one, such as /fc/MatMul, says to which module it belongs.
+// This file reconstructs the PyTorch module for files that were exported with dynamo=False. Each module tensor is then
+// a constant with its state_dict name, and duplicates are read through an Identity node. Constant folding replaces some
+// weights with anonymous constants such as onnx::MatMul_26. Their module is inferred from the name of the node that
+// uses them, such as /fc/MatMul.
 
-// scopeOf returns the PyTorch name of the layer that a node belongs to: layer1.0.conv1 for the
-// node /layer1/layer1.0/conv1/Conv, because PyTorch repeats the name of a list in those of its
-// layers. It returns other names unchanged.
+// scopeOf converts a node name to the name of its PyTorch module. For example, /layer1/layer1.0/conv1/Conv gives
+// layer1.0.conv1. The first part is dropped there because PyTorch repeats a list's name in the names of its elements.
+// Names of any other form are returned unchanged.
 func scopeOf(node string) string {
 	steps := strings.Split(node, "/")
 	if steps[0] != "" || len(steps) < 3 {
@@ -32,7 +33,7 @@ func scopeOf(node string) string {
 	return strings.Join(names, ".")
 }
 
-// tensorPrefix returns what the names of the tensors of a node's module begin with.
+// tensorPrefix returns the state_dict prefix of the module that a node belongs to, such as "fc.".
 func tensorPrefix(n *pb.NodeProto) string {
 	if scope := scopeOf(n.GetName()); scope != n.GetName() {
 		return scope + "."
@@ -40,7 +41,8 @@ func tensorPrefix(n *pb.NodeProto) string {
 	return ""
 }
 
-// restoreScopes takes the named constants for the entries, and names folded weights after their nodes.
+// restoreScopes treats the constants that still have their names as state_dict entries. It guesses the names of folded
+// weights from the names of their nodes.
 func (m *torchModule) restoreScopes(nodes []*pb.NodeProto) {
 	for name, t := range m.constants {
 		if _, err := strconv.Atoi(name); err != nil && t.F32 != nil && !strings.Contains(name, "::") && !strings.HasPrefix(name, "/") {
@@ -55,7 +57,7 @@ func (m *torchModule) restoreScopes(nodes []*pb.NodeProto) {
 			weight, bias := m.guess(n, 1, p+"weight"), m.guess(n, 2, p+"bias")
 			m.FoldedBatchNorm = m.FoldedBatchNorm || weight && bias
 		case "MatMul":
-			if !products[p] { // a module that multiplies twice is not a Linear
+			if !products[p] { // Only a module's first product can be the weight of a Linear.
 				products[p] = m.guess(n, 1, transposedName(m.linearPrefix(nodes[i:])+"weight"))
 			}
 		case "BatchNormalization", "LayerNormalization", "InstanceNormalization":
@@ -73,21 +75,23 @@ func (m *torchModule) restoreScopes(nodes []*pb.NodeProto) {
 	}
 }
 
-// guess names input i of n, and reports true, if it is a folded constant.
+// guess assigns a state_dict name to a node's input i, if that input is an anonymous constant from PyTorch's constant
+// folding. It reports whether it did.
 func (m *torchModule) guess(n *pb.NodeProto, i int, name string) bool {
 	t, _ := m.floats(n, i)
 	if isFolded(t) {
 		m.bind(n, i, t, name)
-		m.setValue(originalName(name), m.Entries[originalName(name)].Value) // adds the entry if it is new
+		// Create the entry if it is new, and keep its value otherwise.
+		m.setValue(originalName(name), m.Entries[originalName(name)].Value)
 	}
 	return isFolded(t)
 }
 
-// isFolded reports whether the exporter has computed a constant of floats in advance.
+// isFolded reports whether a tensor is an anonymous float constant from PyTorch's constant folding.
 func isFolded(t onnx.Tensor) bool { return t.F32 != nil && strings.HasPrefix(t.Name, "onnx::") }
 
-// linearPrefix returns the prefix of the Linear that the nodes begin with. Its bias knows best:
-// the second call of a module fc has the scope fc_1.
+// linearPrefix returns the state_dict prefix of the Linear module whose MatMul is the first of the nodes. It prefers
+// the name of the bias, because node names can mislead: the second call of a module fc has the scope fc_1.
 func (m *torchModule) linearPrefix(nodes []*pb.NodeProto) string {
 	if len(nodes) > 1 && nodes[1].GetOpType() == "Add" && tensorPrefix(nodes[1]) == tensorPrefix(nodes[0]) {
 		if t, _ := m.floats(nodes[1], 0); strings.HasSuffix(t.Name, ".bias") {
@@ -97,7 +101,7 @@ func (m *torchModule) linearPrefix(nodes []*pb.NodeProto) string {
 	return tensorPrefix(nodes[0])
 }
 
-// addCell records a recurrent node, and the entries that it reads.
+// addCell records a recurrent node, and adds the state_dict entries that its weights correspond to.
 func (m *torchModule) addCell(n *pb.NodeProto, c recurrentCell) {
 	m.Cells[n] = c
 	w, folded := m.floats(n, 1)

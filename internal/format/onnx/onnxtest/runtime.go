@@ -1,11 +1,10 @@
-// Package onnxtest runs networks of other programs' format by another program,
-// onnxruntime, for tests that compare its arithmetic with ours. It is installed,
-// in the version that package.json names, by
+// Package onnxtest runs ONNX files in onnxruntime, so that tests can compare its results with ours. This command
+// installs the version of onnxruntime that package.json specifies:
 //
 //	npm install --prefix internal/format/onnx/onnxtest --ignore-scripts --no-package-lock
 //
-// Where it is not, the tests are skipped. A case costs a few milliseconds, the
-// program half a second.
+// If it is not installed, the tests are skipped. Starting onnxruntime takes half a second, and each test case takes a
+// few milliseconds.
 package onnxtest
 
 import (
@@ -21,22 +20,22 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
-// Tolerance is the largest allowed difference between another program's output and ours.
+// Tolerance is the largest allowed absolute difference between onnxruntime's output and ours.
 const Tolerance = 1e-4
 
-// Runtime collects networks with their inputs, and runs them together.
+// Runtime collects ONNX networks with their inputs, and then runs them all in one onnxruntime process.
 type Runtime struct {
 	node, script, dir string
 	cases             []record
 }
 
-// record is one case that run.js reads.
+// record is one test case, in the JSON form that the script run.js reads.
 type record struct {
 	Name   string  `json:"name"`
 	Inputs []Input `json:"inputs"`
 }
 
-// Input is the value of an input of a graph. Without a Name, it is the graph's first input.
+// Input is the value for one input of an ONNX graph. If Name is empty, it is for the graph's first input.
 type Input struct {
 	Name string    `json:"name"`
 	Dims []int     `json:"dims"`
@@ -44,7 +43,7 @@ type Input struct {
 	I64  []int32   `json:"int64"`
 }
 
-// New returns a runtime without networks, or calls [tier.Missing].
+// New returns an empty Runtime. If onnxruntime is not installed, it ends the test through [tier.Missing].
 func New(t *testing.T) *Runtime {
 	t.Helper()
 	root := ".."
@@ -61,19 +60,19 @@ func New(t *testing.T) *Runtime {
 	return &Runtime{node: tier.Program(t, "node", "Debian: nodejs"), script: filepath.Join(home, "run.js"), dir: t.TempDir()}
 }
 
-// Numbers adds a network that reads float32.
+// Numbers adds a test case for a network with a single float32 input.
 func (r *Runtime) Numbers(t *testing.T, name string, file []byte, x []float32, dims ...int) {
 	t.Helper()
 	r.Add(t, name, file, Input{Dims: dims, F32: x})
 }
 
-// Tokens adds a network that reads int64.
+// Tokens adds a test case for a network with a single int64 input, such as token IDs.
 func (r *Runtime) Tokens(t *testing.T, name string, file []byte, x []int32, dims ...int) {
 	t.Helper()
 	r.Add(t, name, file, Input{Dims: dims, I64: x})
 }
 
-// Add adds a network with any inputs.
+// Add adds a test case for a network with any number of inputs.
 func (r *Runtime) Add(t *testing.T, name string, file []byte, inputs ...Input) {
 	t.Helper()
 	r.cases = append(r.cases, record{name, inputs})
@@ -82,7 +81,8 @@ func (r *Runtime) Add(t *testing.T, name string, file []byte, inputs ...Input) {
 	}
 }
 
-// Run gives the outputs of each case, one after the other. What cannot be run is an error of the test.
+// Run runs all test cases, and returns each case's concatenated outputs under its name. A case that cannot be run fails
+// the test.
 func (r *Runtime) Run(t *testing.T) map[string][]float32 {
 	t.Helper()
 	text, err := json.Marshal(r.cases)
@@ -99,7 +99,7 @@ func (r *Runtime) Run(t *testing.T) map[string][]float32 {
 	for _, c := range r.cases {
 		raw, err := os.ReadFile(filepath.Join(r.dir, c.Name+".out"))
 		if err != nil {
-			continue // the program has said why
+			continue // The case has no output, and onnxruntime's error was already reported.
 		}
 		y := make([]float32, len(raw)/4)
 		if err := binary.Read(bytes.NewReader(raw), binary.LittleEndian, y); err != nil {
@@ -110,8 +110,8 @@ func (r *Runtime) Run(t *testing.T) map[string][]float32 {
 	return out
 }
 
-// Difference returns the largest |a-b|; infinite if the lengths differ or one is not
-// a number.
+// Difference returns the largest absolute difference between corresponding elements. It returns +Inf if the lengths
+// differ or any difference is NaN.
 func Difference(a, b []float32) float64 {
 	if len(a) != len(b) {
 		return math.Inf(1)
