@@ -37,9 +37,9 @@ func elementwise(op string, r rule, in ...Value) Value {
 	return in[0].g.add(Step{Op: op, In: in, Shape: shape, rule: r})
 }
 
-// described records an operation's attributes in the step that computes the value, so that converters such as the ONNX
+// withAttributes records an operation's attributes in the step that computes the value, so that converters such as the ONNX
 // exporter can read them. It returns the value unchanged.
-func (a Value) described(ints []int, numbers ...float32) Value {
+func (a Value) withAttributes(ints []int, numbers ...float32) Value {
 	a.g.steps[a.Step].Ints, a.g.steps[a.Step].Numbers = ints, numbers
 	return a
 }
@@ -286,7 +286,7 @@ func (a Value) Pow(exponent float64) Value {
 			c.power(dx, c.x[0], exponent-1)
 			c.Scale(dx, float32(exponent))
 			c.Mul(dx, dx, c.dy)
-		}}, a).described(nil, float32(exponent))
+		}}, a).withAttributes(nil, float32(exponent))
 }
 
 func (c *call) power(y, x []float32, exponent float64) {
@@ -320,7 +320,7 @@ func (a Value) Clip(low, high float32) Value {
 					dx[i] = c.dy[i]
 				}
 			}
-		}}, a).described(nil, low, high)
+		}}, a).withAttributes(nil, low, high)
 }
 
 // Activate applies an activation function. The slope is passed on to [tensor.Engine.ActForwardSlope], for activations
@@ -329,5 +329,5 @@ func (a Value) Activate(act tensor.Act, slope float32) Value {
 	return elementwise(OpActivation, rule{readsX: act.ReadsX(), readsY: !act.ReadsX(),
 		forward:  func(c *call) { c.ActForwardSlope(c.y, c.x[0], act, slope) },
 		backward: func(c *call, _ int, dx []float32) { c.ActBackwardSlope(dx, c.dy, c.x[0], c.y, act, slope) },
-	}, a).described([]int{int(act)}, slope)
+	}, a).withAttributes([]int{int(act)}, slope)
 }

@@ -15,10 +15,10 @@ func GatherShapes(a, index Value) (result, source []int, ok bool) {
 	}
 	rank := max(len(a.Shape), len(index.Shape))
 	own := extend(a.Shape, rank)
-	if result, ok = Broadcast(a.Reshape(with(own, rank-1, 1)...), index); !ok {
+	if result, ok = Broadcast(a.Reshape(withAxisLength(own, rank-1, 1)...), index); !ok {
 		return nil, nil, false
 	}
-	source = with(result, rank-1, own[rank-1])
+	source = withAxisLength(result, rank-1, own[rank-1])
 	// Where several rows of the index read the same source row, that row need not be repeated.
 	for axis := rank - 2; axis >= 0 && own[axis] == 1; axis-- {
 		source[axis] = 1

@@ -144,8 +144,8 @@ func (a Value) Reshape(shape ...int) Value { return Value{a.g, a.Step, shape} }
 // Size returns the number of elements.
 func (a Value) Size() int { return shapes.Size(a.Shape) }
 
-// with returns a copy of the shape in which the given axis has length n.
-func with(shape []int, axis, n int) []int {
+// withAxisLength returns a copy of the shape in which the given axis has length n.
+func withAxisLength(shape []int, axis, n int) []int {
 	shape = slices.Clone(shape)
 	shape[axis] = n
 	return shape

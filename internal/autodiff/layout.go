@@ -21,7 +21,7 @@ func (p *Program) AnyLayout() bool {
 				return false
 			}
 		case "Identity", OpStopGradient, OpActivation, "Add", "Sub", "Mul", "Div", "Max", "Min", "Clip", "Concat":
-			if s.Op == "Concat" && s.Ints[0] != 0 || slices.ContainsFunc(s.In, func(v Value) bool { return !p.follows(s, v) }) {
+			if s.Op == "Concat" && s.Ints[0] != 0 || slices.ContainsFunc(s.In, func(v Value) bool { return !p.keepsChannelAxis(s, v) }) {
 				return false
 			}
 		default:
@@ -31,9 +31,9 @@ func (p *Program) AnyLayout() bool {
 	return slices.Equal(p.Shape, p.Steps[len(p.Steps)-1].Shape)
 }
 
-// follows reports whether an operand keeps its channels on axis 0, like the step that uses it. A reshape could have
+// keepsChannelAxis reports whether an operand keeps its channels on axis 0, like the step that uses it. A reshape could have
 // moved them.
-func (p *Program) follows(s Step, v Value) bool {
+func (p *Program) keepsChannelAxis(s Step, v Value) bool {
 	if from := p.Steps[v.Step].Shape; !slices.Equal(from, v.Shape) && !(OneLayout(from) && OneLayout(v.Shape)) {
 		return false
 	}

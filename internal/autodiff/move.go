@@ -79,8 +79,8 @@ func stridesOf(shape []int) []int {
 	return strides
 }
 
-// repeating returns the view that broadcasts a tensor of the given shape to the larger shape wide.
-func repeating(shape, wide []int) view {
+// broadcastView returns the view that broadcasts a tensor of the given shape to the larger shape wide.
+func broadcastView(shape, wide []int) view {
 	strides := stridesOf(shape)
 	for i, d := range shape {
 		if d == 1 {
@@ -93,7 +93,7 @@ func repeating(shape, wide []int) view {
 // window returns the view that slices n positions from one axis of a tensor, beginning at start.
 func window(shape []int, axis, start, n int) view {
 	strides := stridesOf(shape)
-	return newView(with(shape, axis, n), strides, start*strides[axis], shapes.Size(shape))
+	return newView(withAxisLength(shape, axis, n), strides, start*strides[axis], shapes.Size(shape))
 }
 
 // run is a function that copies or adds the innermost axes of a view. The slice dense holds the elements contiguously,
@@ -210,23 +210,23 @@ func (a Value) broadcast(shape []int) Value {
 		return a.Reshape(shape...)
 	}
 	a = a.Reshape(extend(a.Shape, len(shape))...)
-	return a.gather(OpBroadcast, shape, repeating(a.Shape, shape))
+	return a.gather(OpBroadcast, shape, broadcastView(a.Shape, shape))
 }
 
 // Expand broadcasts the axes of length 1 to the given shape, which must have the same rank.
 func (a Value) Expand(shape ...int) Value {
-	return a.gather("Expand", shape, repeating(a.Shape, shape))
+	return a.gather("Expand", shape, broadcastView(a.Shape, shape))
 }
 
 // Slice selects the half-open range [start, end) of an axis. Step.Ints records the axis, start and end.
 func (a Value) Slice(axis, start, end int) Value {
-	return a.gather("Slice", with(a.Shape, axis, end-start), window(a.Shape, axis, start, end-start)).described([]int{axis, start, end})
+	return a.gather("Slice", withAxisLength(a.Shape, axis, end-start), window(a.Shape, axis, start, end-start)).withAttributes([]int{axis, start, end})
 }
 
 // Pad adds zeros at both ends of an axis. Step.Ints records the axis and the two amounts, before and after.
 func (a Value) Pad(axis, before, after int) Value {
-	shape := with(a.Shape, axis, before+a.Shape[axis]+after)
-	return a.scatter("Pad", shape, window(shape, axis, before, a.Shape[axis])).described([]int{axis, before, after})
+	shape := withAxisLength(a.Shape, axis, before+a.Shape[axis]+after)
+	return a.scatter("Pad", shape, window(shape, axis, before, a.Shape[axis])).withAttributes([]int{axis, before, after})
 }
 
 // Transpose permutes the axes: axis i of the result is axis order[i] of the operand. Step.Ints records the permutation.
@@ -257,7 +257,7 @@ func transposing(shape, order []int) view {
 
 // Concat concatenates values along an axis. Their other axes must match. Step.Ints records the axis.
 func Concat(axis int, in ...Value) Value {
-	shape := with(in[0].Shape, axis, 0)
+	shape := withAxisLength(in[0].Shape, axis, 0)
 	for _, v := range in {
 		shape[axis] += v.Shape[axis]
 	}

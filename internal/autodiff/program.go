@@ -181,9 +181,9 @@ func (f *Frame) next() bool {
 	return f.call.rows > 0
 }
 
-// cut returns the rows of a batch tensor that belong to the current chunk. Each row has the size of step i's value. A
+// chunkRows returns the rows of a batch tensor that belong to the current chunk. Each row has the size of step i's value. A
 // nil tensor gives nil.
-func (f *Frame) cut(all []float32, i int) []float32 {
+func (f *Frame) chunkRows(all []float32, i int) []float32 {
 	if all == nil {
 		return nil
 	}
@@ -198,9 +198,9 @@ func (f *Frame) buffer(offset, size int) []float32 {
 func (f *Frame) value(i int) []float32 {
 	switch s := &f.p.Steps[i]; {
 	case s.Op == OpInput:
-		return f.cut(f.X[s.Ints[0]], i)
+		return f.chunkRows(f.X[s.Ints[0]], i)
 	case i == len(f.p.Steps)-1:
-		return f.cut(f.Y, i)
+		return f.chunkRows(f.Y, i)
 	}
 	return f.buffer(f.p.places[i].value, f.p.places[i].size)
 }
@@ -208,11 +208,11 @@ func (f *Frame) value(i int) []float32 {
 func (f *Frame) gradient(i int) []float32 {
 	switch s := &f.p.Steps[i]; {
 	case s.Op == OpInput:
-		return f.cut(f.DX[s.Ints[0]], i)
+		return f.chunkRows(f.DX[s.Ints[0]], i)
 	case s.Op == OpParameter:
-		return f.cut(f.DW[s.Ints[0]], i)
+		return f.chunkRows(f.DW[s.Ints[0]], i)
 	case i == len(f.p.Steps)-1:
-		return f.cut(f.DY, i)
+		return f.chunkRows(f.DY, i)
 	}
 	return f.buffer(f.p.places[i].gradient, f.p.places[i].size)
 }

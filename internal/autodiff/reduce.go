@@ -12,8 +12,8 @@ import (
 
 // Sum returns the sum along an axis. Step.Ints records the axis.
 func (a Value) Sum(axis int) Value {
-	shape := with(a.Shape, axis, 1)
-	return a.scatter("ReduceSum", shape, repeating(shape, a.Shape)).described([]int{axis})
+	shape := withAxisLength(a.Shape, axis, 1)
+	return a.scatter("ReduceSum", shape, broadcastView(shape, a.Shape)).withAttributes([]int{axis})
 }
 
 // Mean averages along an axis.
@@ -22,12 +22,12 @@ func (a Value) Mean(axis int) Value { return a.Sum(axis).Div(a.Const(float64(a.S
 // reduce adds a reduction to the graph. The reduction's rule works on contiguous rows, so the axis is first transposed
 // to the end.
 func (a Value) reduce(op string, axis int, r rule) Value {
-	shape, last := with(a.Shape, axis, 1), len(a.Shape)-1
+	shape, last := withAxisLength(a.Shape, axis, 1), len(a.Shape)-1
 	if axis < last {
 		a = a.Reshape(shapes.Size(a.Shape[:axis]), a.Shape[axis], shapes.Size(a.Shape[axis+1:])).Transpose(0, 2, 1)
 		last = 2
 	}
-	return a.g.add(Step{Op: op, In: []Value{a}, Shape: with(a.Shape, last, 1), Ints: []int{last}, rule: r}).Reshape(shape...)
+	return a.g.add(Step{Op: op, In: []Value{a}, Shape: withAxisLength(a.Shape, last, 1), Ints: []int{last}, rule: r}).Reshape(shape...)
 }
 
 // ReduceMax returns the largest element along an axis. Tied elements share the gradient equally. The reduced axis is
@@ -112,7 +112,7 @@ func (a Value) OneHot(n int) Value {
 func (a Value) MatMul(b Value) Value {
 	last := len(a.Shape) - 1
 	m, k, n := a.Shape[last-1], a.Shape[last], b.Shape[last]
-	shape := with(a.Shape, last, n)
+	shape := withAxisLength(a.Shape, last, n)
 	product := func(c *call, y, a, b []float32, g tensor.Gemm) {
 		c.GemmBatch(y, a, b, g, len(y)/(g.M*g.N), g.M*g.N, g.M*g.K, g.K*g.N)
 	}

@@ -76,13 +76,13 @@ func (d *DateOrder) See(field, expected string) bool {
 	if _, _, number := plain(field); !number {
 		_, _ = t.Read(field) // Ignore the error: a field that is not a date is no evidence for either order.
 	}
-	return !(t.ofDay && (t.ofMonth || expected == DayFirst) || t.ofMonth && expected == MonthFirst)
+	return !(t.needsDayFirst && (t.needsMonthFirst || expected == DayFirst) || t.needsMonthFirst && expected == MonthFirst)
 }
 
 // Settle returns the order of day and month that the column's dates imply. If they imply neither order or both, it
 // returns the expected order, which may be "".
 func (d *DateOrder) Settle(expected string) string {
-	if t := &d.times; !(t.ofDay && t.ofMonth) && t.Settle(expected, "") == nil && t.order != "" {
+	if t := &d.times; !(t.needsDayFirst && t.needsMonthFirst) && t.Settle(expected, "") == nil && t.order != "" {
 		return t.order
 	}
 	return expected

@@ -87,14 +87,14 @@ func withoutNoCents(field string) (string, bool) {
 	return field, false
 }
 
-// betweenThousands lists the thousands separators other than the point and the comma.
-const betweenThousands = "'’ \u00a0\u2009\u202f"
+// thousandsSeparators lists the thousands separators other than the point and the comma.
+const thousandsSeparators = "'’ \u00a0\u2009\u202f"
 
 // parse parses a number with the given decimal separator, which is a point or a comma. Thousands may be separated by
 // the other of these two characters, by spaces or by apostrophes.
 func parse(s string, decimal byte) (float64, error) {
 	whole, decimals, broken := strings.Cut(s, string(decimal))
-	if i := strings.IndexAny(whole, ".,"+betweenThousands); i >= 0 {
+	if i := strings.IndexAny(whole, ".,"+thousandsSeparators); i >= 0 {
 		separator, _ := utf8.DecodeRuneInString(whole[i:])
 		digits := strings.TrimLeft(whole, "+-")
 		groups := strings.Split(digits, string(separator))

@@ -65,7 +65,7 @@ type Times struct {
 
 	dates, numbers bool
 	digits         int     // digits is the length of the column's first number. Dates such as 20240131 must all have this length.
-	odd            bool    // odd is true if some number is not a compact date such as 20240131.
+	notCompact     bool    // notCompact is true if some number is not a compact date such as 20240131.
 	low, high      float64 // low and high are the smallest and the largest number in the column.
 	uneven         bool    // uneven is true if some number is not round. A column of only round numbers probably holds amounts.
 	// compacts is the count of numbers that are compact dates such as 20240131, minus the count of other numbers.
@@ -77,10 +77,10 @@ type Times struct {
 	// such as 01/02/2024.
 	first, second uint16
 	years         [2]int // years holds the earliest and the latest year among the ambiguous dates.
-	// ofDay is true if some date is valid only with the day first, and ofMonth if some date is valid only with the
+	// needsDayFirst is true if some date is valid only with the day first, and needsMonthFirst if some date is valid only with the
 	// month first.
-	ofDay, ofMonth bool
-	short          [2]int // short holds the earliest and the latest year that was written with two digits.
+	needsDayFirst, needsMonthFirst bool
+	short                          [2]int // short holds the earliest and the latest year that was written with two digits.
 }
 
 // Read parses one field of the column. The field must have no surrounding white space.
@@ -119,7 +119,7 @@ func (t *Times) Read(field string) (Time, error) {
 		return Time{}, ErrNotTime
 	case t.short[1]-t.short[0] > 50:
 		return Time{}, ErrCentury
-	case t.numbers && !t.Counts(), t.ofDay && t.ofMonth:
+	case t.numbers && !t.Counts(), t.needsDayFirst && t.needsMonthFirst:
 		return Time{}, ErrMixedTimes
 	}
 	return Time{byDay, byMonth, s.zone}, nil
@@ -147,7 +147,7 @@ func (t *Times) readNumber(field string, v float64) (Time, error) {
 	// Prefer a Unix time to a compact date: 1801011200 is in 2027 rather than in 1801.
 	unix := len(field) == 10 && v < 19e8 && t.perDay(v, v) > 0
 	if _, ok := compact(v, len(field)); !ok || len(field) != t.digits || t.NoCompactClock && t.digits > 8 || unix {
-		t.odd, t.compacts = true, t.compacts-1
+		t.notCompact, t.compacts = true, t.compacts-1
 	} else {
 		t.compacts++
 	}
@@ -186,7 +186,7 @@ func (t *Times) perDay(low, high float64) float64 {
 }
 
 // Counts reports whether the column has numbers that are read as serial dates or Unix times.
-func (t *Times) Counts() bool { return t.odd && t.compacts <= 0 && t.perDay(t.low, t.high) > 0 }
+func (t *Times) Counts() bool { return t.notCompact && t.compacts <= 0 && t.perDay(t.low, t.high) > 0 }
 
 // IsUnix reports whether the column's numbers are read as Unix times.
 func (t *Times) IsUnix() bool { return t.Counts() && t.low >= endSerial }
@@ -198,8 +198,8 @@ func (t *Times) MayBeCodes() bool { return t.named&1 == 0 && bits.OnesCount16(t.
 // see records evidence about the order of day and month from a date such as 01/02/2024. The flags day and month are
 // true if the date is valid with the day first and with the month first, respectively.
 func (t *Times) see(s *stamp, day, month bool) {
-	t.ofDay = t.ofDay || day && !month
-	t.ofMonth = t.ofMonth || month && !day
+	t.needsDayFirst = t.needsDayFirst || day && !month
+	t.needsMonthFirst = t.needsMonthFirst || month && !day
 	if !day || !month {
 		return
 	}
@@ -219,9 +219,9 @@ func (t *Times) Settle(order, expected string) error {
 	const one = 1 << 1
 	several := t.years[0] != t.years[1]
 	switch {
-	case t.ofDay:
+	case t.needsDayFirst:
 		t.order = DayFirst
-	case t.ofMonth:
+	case t.needsMonthFirst:
 		t.order = MonthFirst
 	case t.first == 0:
 	case order != "":
@@ -243,7 +243,7 @@ func (t *Times) Settle(order, expected string) error {
 func (t *Times) Order() string { return t.order }
 
 // Dates reports whether the column's times are read as dates, and not as plain numbers.
-func (t *Times) Dates() bool { return t.dates || t.numbers && !t.odd || t.Counts() }
+func (t *Times) Dates() bool { return t.dates || t.numbers && !t.notCompact || t.Counts() }
 
 // Value returns a parsed time in Unix seconds. If the column holds plain numbers and not dates, it returns the number
 // itself.
@@ -252,7 +252,7 @@ func (t *Times) Value(v Time) float64 {
 	case !number && t.order == MonthFirst:
 		return v.byMonth
 	case !number:
-	case !t.odd:
+	case !t.notCompact:
 		seconds, _ := compact(v.byDay, t.digits)
 		return seconds
 	case t.IsUnix():

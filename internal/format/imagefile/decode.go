@@ -83,11 +83,11 @@ func Decode(data []byte, rules Rules) (p *Image, err error) {
 	if !img.Bounds().In(image.Rect(0, 0, size.Width, size.Height)) {
 		return nil, fmt.Errorf("is a damaged %s file: a part lies outside of the image; copy it again", k.name)
 	}
-	s := newSheet(size.Width, size.Height, rules.Background)
+	s := newCanvas(size.Width, size.Height, rules.Background)
 	img, s.used = reduceDepth(img, rules)
 	s.draw(img, k.name == "WebP")
 	p = s.toImage(k.name)
-	p.turn(orientation(k.name, data))
+	p.makeUpright(orientation(k.name, data))
 	return p, nil
 }
 
@@ -128,7 +128,7 @@ func Memory(data []byte) int64 {
 // Of converts an already decoded image.Image to an Image.
 func Of(img image.Image, rules Rules) *Image {
 	b := img.Bounds()
-	s := newSheet(b.Dx(), b.Dy(), rules.Background)
+	s := newCanvas(b.Dx(), b.Dy(), rules.Background)
 	s.origin = b.Min
 	img, s.used = reduceDepth(img, rules)
 	if rules.Stored {
@@ -139,7 +139,7 @@ func Of(img image.Image, rules Rules) *Image {
 	return s.toImage("")
 }
 
-func (s *sheet) toImage(kind string) *Image {
+func (s *canvas) toImage(kind string) *Image {
 	return &Image{Kind: kind, Width: s.w, Height: s.h, RGB: s.rgb, Transparent: s.transparent, Bits: s.used.bits, Low: s.used.low, High: s.used.high}
 }
 
@@ -151,7 +151,7 @@ func (k kind) check(size image.Config, bytes int) error {
 		return fmt.Errorf("is a %s file without pixels; replace or remove it", k.name)
 	case w > maxPixels/h:
 		return fmt.Errorf("has %d x %d pixels, more than %d in all; make it smaller", w, h, maxPixels)
-	case w*h/k.dense > bytes:
+	case w*h/k.maxPixelsPerByte > bytes:
 		return fmt.Errorf("is damaged: its header asks for %d x %d pixels, which %d bytes cannot hold; copy it again", w, h, bytes)
 	}
 	return nil

@@ -21,8 +21,8 @@ type kind struct {
 	// nil if the format is not supported.
 	decode func(io.Reader) (image.Image, error)
 	config func(io.Reader) (image.Config, error)
-	// dense is the maximum number of pixels that one byte of a file can encode.
-	dense int
+	// maxPixelsPerByte is the maximum number of pixels that one byte of a file can encode.
+	maxPixelsPerByte int
 }
 
 // kinds returns the supported image formats.

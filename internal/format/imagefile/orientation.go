@@ -14,8 +14,8 @@ const (
 	lastOrientation = 8
 )
 
-// turn rotates or mirrors the image to make it upright, given its EXIF orientation.
-func (p *Image) turn(orientation int) {
+// makeUpright rotates or mirrors the image to make it upright, given its EXIF orientation.
+func (p *Image) makeUpright(orientation int) {
 	if p.Turned = orientation != upright; !p.Turned {
 		return
 	}

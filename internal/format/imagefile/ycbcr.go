@@ -7,7 +7,7 @@ import (
 
 // rowsYCbCr draws a YCbCr image onto the canvas. alpha is nil if the image is opaque. Subsampled chroma is interpolated
 // in the same way as in libjpeg and libwebp.
-func (s *sheet) rowsYCbCr(src *image.YCbCr, alpha *image.NYCbCrA, webp bool) {
+func (s *canvas) rowsYCbCr(src *image.YCbCr, alpha *image.NYCbCrA, webp bool) {
 	w, h := src.Rect.Dx(), src.Rect.Dy()
 	cb, cr := newChroma(src.Cb, src, w, h), newChroma(src.Cr, src, w, h)
 	toRGB := color.YCbCrToRGB

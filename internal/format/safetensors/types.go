@@ -159,7 +159,7 @@ func (in info) append(t *Tensor, data []byte) {
 		}
 	case F8E4M3:
 		for _, b := range data {
-			t.F32 = append(t.F32, quarter(b))
+			t.F32 = append(t.F32, decodeE4M3(b))
 		}
 	}
 }
@@ -197,9 +197,9 @@ func Half(h uint16) float32 {
 	return math.Float32frombits(sign | (exponent+112)<<23 | fraction<<13)
 }
 
-// quarter converts an 8-bit float in the E4M3 format to float32. That format has 4 exponent bits, 3 fraction bits and
+// decodeE4M3 converts an 8-bit float in the E4M3 format to float32. That format has 4 exponent bits, 3 fraction bits and
 // no infinity.
-func quarter(b byte) float32 {
+func decodeE4M3(b byte) float32 {
 	if b&0x7f == 0x7f {
 		return float32(math.NaN())
 	}

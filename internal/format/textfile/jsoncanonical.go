@@ -22,7 +22,7 @@ func Canonical(field string) string {
 	if d.UseNumber(); d.Decode(&value) != nil {
 		return field
 	}
-	return string(respell(marshal(canonical(value))))
+	return string(reformatJSON(marshal(canonical(value))))
 }
 
 func canonical(value any) any {

@@ -45,7 +45,7 @@ func (s *JSONRows) setFields(object, prefix []byte) {
 	for name, value := range members(object) {
 		if at, known := s.columns[string(append(prefix, name...))]; known {
 			if s.parents != nil && listsObjects(value) {
-				value = respell(value)
+				value = reformatJSON(value)
 			}
 			s.fields[at] = s.text(value)
 		}
@@ -57,9 +57,9 @@ func listsObjects(value []byte) bool {
 	return len(value) > 0 && value[0] == '[' && isObject(bytes.TrimSpace(value[1:]))
 }
 
-// respell reformats valid JSON in the style of the Parquet reader, so that both formats give the same text. That style
+// reformatJSON reformats valid JSON in the style of the Parquet reader, so that both formats give the same text. That style
 // has a space only after commas and colons, and no unnecessary escapes.
-func respell(value []byte) []byte {
+func reformatJSON(value []byte) []byte {
 	out := make([]byte, 0, len(value))
 	for i := 0; i < len(value); i++ {
 		switch c := value[i]; {
@@ -133,9 +133,9 @@ func flatten(flat map[string]any, prefix string, object map[string]any, text []b
 			flatten(flat, path+".", inner, text)
 		}
 		if text == nil {
-			text = respell(marshal(value))
+			text = reformatJSON(marshal(value))
 		} else if listsObjects(text) {
-			text = respell(text)
+			text = reformatJSON(text)
 		}
 		if len(text) > 0 {
 			flat[path] = Nested{text}

@@ -20,7 +20,7 @@ func OwnEncoding(r *bufio.Reader, name string) (string, error) {
 	canonical, _ := htmlindex.Name(e) // Ignore the error: every encoding that htmlindex returns has a name.
 	head, _ := r.Peek(1 << 10)        // Ignore the error: the file may be shorter than the requested prefix.
 	switch {
-	case canonical == UTF8, zeros(head, 0) != zeros(head, 1):
+	case canonical == UTF8, mostlyZero(head, 0) != mostlyZero(head, 1):
 		return "", nil
 	case strings.HasPrefix(canonical, UTF16) && !strings.Contains(string(head), "\x00"):
 		return "", nil

@@ -111,9 +111,9 @@ func (t *Text) begin(name string) error {
 		} else {
 			t.decoded = t.raw
 		}
-	case zeros(head, 1) && !zeros(head, 0):
+	case mostlyZero(head, 1) && !mostlyZero(head, 0):
 		t.decode(UTF16, encodings.UTF16(encodings.LittleEndian, encodings.IgnoreBOM))
-	case zeros(head, 0) && !zeros(head, 1):
+	case mostlyZero(head, 0) && !mostlyZero(head, 1):
 		t.decode(UTF16, encodings.UTF16(encodings.BigEndian, encodings.IgnoreBOM))
 	default:
 		t.encoding = UTF8 // Assume UTF-8 for now. The first non-ASCII byte will decide.
@@ -125,9 +125,9 @@ func (t *Text) decode(name string, e encoding.Encoding) {
 	t.encoding, t.decoded = name, e.NewDecoder().Reader(t.raw)
 }
 
-// zeros reports whether most bytes at even offsets (odd = 0) or at odd offsets (odd = 1) are zero, which is typical of
+// mostlyZero reports whether most bytes at even offsets (odd = 0) or at odd offsets (odd = 1) are zero, which is typical of
 // UTF-16.
-func zeros(head []byte, odd int) bool {
+func mostlyZero(head []byte, odd int) bool {
 	n := 0
 	for i := odd; i < len(head); i += 2 {
 		if head[i] == 0 {

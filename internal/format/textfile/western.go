@@ -23,7 +23,7 @@ type survey struct {
 	valid, invalid int
 	// letters and plain count the non-ASCII letters and the ASCII letters, in the words that have any non-ASCII letter.
 	letters, plain int
-	odd            bool // odd is true if the file contains something that Western European text would not.
+	implausible    bool // implausible is true if the file contains something that Western European text would not.
 
 	word  struct{ letters, plain int }
 	last  rune // last is the previous character.
@@ -67,14 +67,14 @@ func (s *survey) see(c rune) {
 	case plain || letter:
 		// A non-ASCII capital after a lowercase letter is implausible.
 		capital := letter && c != small && unicode15.IsLower(s.last)
-		s.odd = s.odd || s.ended || capital
+		s.implausible = s.implausible || s.ended || capital
 	case unicode15.IsLetter(c) || c >= utf8.RuneSelf && unicode.IsControl(c):
-		s.odd = true
+		s.implausible = true
 	case within && c >= utf8.RuneSelf && !strings.ContainsRune("’´·–—\u00a0"+endSigns, c):
-		s.odd = true
+		s.implausible = true
 	}
 	// In Portuguese, õ occurs only before e. Anywhere else it is probably a misread Hungarian ő.
-	s.odd = s.odd || s.last == 'õ' && small != 'e'
+	s.implausible = s.implausible || s.last == 'õ' && small != 'e'
 	s.ended = within && strings.ContainsRune(endSigns, c)
 	s.last = c
 	switch {
@@ -95,4 +95,4 @@ func (s *survey) see(c rune) {
 const endSigns = "”“»«…°²³®™€"
 
 // western reports whether the file is clearly Western European text in windows-1252.
-func (s *survey) western() bool { return !s.odd && s.letters <= s.plain }
+func (s *survey) western() bool { return !s.implausible && s.letters <= s.plain }

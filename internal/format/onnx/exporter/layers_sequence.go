@@ -23,7 +23,7 @@ func (l *layer) attention() {
 	scores := l.step("MatMul", "scores", []string{q, l.step("Transpose", "kT", []string{k}, onnx.AttrInts("perm", 0, 1, 3, 2))})
 	scores = l.step("Mul", "scaled", []string{scores, l.number("scale", float32(1/math.Sqrt(float64(width))))})
 	if l.sequence != nil {
-		scores = l.hide(scores, 0, 1)
+		scores = l.maskScores(scores, 0, 1)
 	} else if l.Bool("causal") {
 		scores = l.mask("later", scores, l.bools("is later", []int{steps, steps}, pairs(steps, func(i, j int) bool { return j > i })))
 	}

@@ -124,7 +124,7 @@ func (l *layer) dotProductAttention() {
 	if len(x) > 3 {
 		scores = l.addBias(scores, x[3], heads)
 	}
-	weights := l.attentionWeights(l.hide(scores, l.Int("window"), 1, 2), kvHeads)
+	weights := l.attentionWeights(l.maskScores(scores, l.Int("window"), 1, 2), kvHeads)
 	y := l.step("Transpose", "joined", []string{l.step("MatMul", "mixed", []string{weights, v})}, onnx.AttrInts("perm", 0, 3, 1, 2, 4))
 	l.reshapePositions(y, l.out, l.shape)
 }

@@ -54,7 +54,7 @@ func WriteRaw(w io.Writer, plan *nn.Plan, tensors []onnx.Tensor, metadata map[st
 		return err
 	}
 	network := file.Graph
-	hideNames(network)
+	prefixNames(network)
 
 	g := &rawGraph{GraphProto: &pb.GraphProto{Name: network.Name, Initializer: network.Initializer}, missing: raw.Missing}
 	for i, f := range plan.Input().AllFeatures() {
@@ -77,8 +77,8 @@ func WriteRaw(w io.Writer, plan *nn.Plan, tensors []onnx.Tensor, metadata map[st
 	return writeFile(w, file, metadata)
 }
 
-// hideNames adds a prefix to all value names in the network's graph, so that they cannot collide with column names.
-func hideNames(g *pb.GraphProto) {
+// prefixNames adds a prefix to all value names in the network's graph, so that they cannot collide with column names.
+func prefixNames(g *pb.GraphProto) {
 	hidden := func(names []string) []string {
 		names = slices.Clone(names) // Copy the slice first, because several nodes may share it.
 		for i, name := range names {

@@ -102,24 +102,24 @@ func (l *layer) reshapePositions(x, out string, record []int) string {
 	return l.op("Reshape", out, []string{x, l.shapeOf(append([]int{0, 0}, record[1:]...))})
 }
 
-// hide masks attention scores of shape (batch, heads…, queries, keys) before the softmax. It masks padding, future
+// maskScores masks attention scores of shape (batch, heads…, queries, keys) before the softmax. It masks padding, future
 // positions if the layer is causal, and positions outside the sliding window if window is nonzero.
 //
 // Masked scores get the lowest finite float, because a row of only -inf would give NaN. If the layer has a mask input,
 // which may itself contain that lowest float, they get -inf instead. attentionWeights then handles the fully masked
 // rows.
-func (l *layer) hide(scores string, window int, headAxes ...int) string {
+func (l *layer) maskScores(scores string, window int, headAxes ...int) string {
 	queries := len(headAxes) + 1
 	spread := func(name, x string, axis int) string { return l.unsqueeze(name, x, append(headAxes, axis)...) }
 	lowest := float32(-math.MaxFloat32)
 	if l.Bool("mask") {
 		lowest = float32(math.Inf(-1))
 	}
-	hide := func(name, where string) {
+	maskScores := func(name, where string) {
 		scores = l.step("Where", name, []string{where, l.number("lowest", lowest), scores})
 	}
 	if l.sequence != nil {
-		hide("real", spread("key is padding", l.isPadding(l.lengths(0), 0, l.shape[:1]), queries))
+		maskScores("real", spread("key is padding", l.isPadding(l.lengths(0), 0, l.shape[:1]), queries))
 	}
 	if !l.Bool("causal") && window == 0 {
 		return scores
@@ -127,11 +127,11 @@ func (l *layer) hide(scores string, window int, headAxes ...int) string {
 	at := l.positionNumbers()
 	pair := []string{spread("key positions", at, queries), spread("query positions", at, queries+1)}
 	if l.Bool("causal") {
-		hide("earlier", l.step("Greater", "is later", pair))
+		maskScores("earlier", l.step("Greater", "is later", pair))
 	}
 	if window > 0 {
 		distance := l.step("Abs", "distance", []string{l.step("Sub", "offset", pair)})
-		hide("near", l.step("Greater", "is far", []string{distance, l.scalar("reach", window-1)}))
+		maskScores("near", l.step("Greater", "is far", []string{distance, l.scalar("reach", window-1)}))
 	}
 	return scores
 }

@@ -45,9 +45,9 @@ func (im *importer) countUses() {
 	im.uses[im.output]++
 }
 
-// closed reports whether a group of nodes can be fused. That requires that no node outside the group uses an
+// canFuse reports whether a group of nodes can be fused. That requires that no node outside the group uses an
 // intermediate result, that is, the output of any member but the last.
-func (im *importer) closed(members []int) bool {
+func (im *importer) canFuse(members []int) bool {
 	inside := map[string]int{"": im.uses[""]}
 	for _, j := range members {
 		for _, name := range im.nodes[j].GetInput() {

@@ -30,7 +30,7 @@ func (im *importer) matchLayerNorm(i int) (fused *pb.NodeProto, members []int) {
 	weight, bias := otherInput(n[7], out(6)), otherInput(n[8], out(7))
 	members = fill(steps, func(at int) int { return i + at })
 	if !slices.Equal(in(1), []string{x, out(0)}) || in(2)[0] != d || power != 2 || in(3)[0] != out(2) || !isScalar || in(5)[0] != out(4) ||
-		!slices.Equal(in(6), []string{d, out(5)}) || im.static(weight).F32 == nil || im.static(bias).F32 == nil || !im.closed(members) {
+		!slices.Equal(in(6), []string{d, out(5)}) || im.static(weight).F32 == nil || im.static(bias).F32 == nil || !im.canFuse(members) {
 		return nil, nil
 	}
 	return &pb.NodeProto{OpType: "LayerNormalization", Name: n[8].GetName(), Input: []string{x, weight, bias}, Output: n[8].GetOutput(),

@@ -42,11 +42,11 @@ func (im *importer) matchTemplate(i int) (int, error) {
 			continue
 		}
 		t := &template{Template: exporter.NewTemplate(g.node.Kind, args, fitted, values), kind: g.node.Kind, bound: map[string]string{}}
-		if !t.matches(im, im.nodes[i:], g.in) || !im.closed(fill(len(t.Nodes), func(at int) int { return i + at })) {
+		if !t.matches(im, im.nodes[i:], g.in) || !im.canFuse(fill(len(t.Nodes), func(at int) int { return i + at })) {
 			continue
 		}
 		for j := range variables {
-			if variables[j], err = im.ordered(variables[j]); err != nil {
+			if variables[j], err = im.inFileOrder(variables[j]); err != nil {
 				return 0, im.fail(im.nodes[i], "%v", err)
 			}
 		}

@@ -42,14 +42,14 @@ func (im *importer) outputOf(f variable) (variable, error) {
 	shape := f.value.Shape
 	switch {
 	case !im.isImage(shape):
-		f, err = im.ordered(f)
+		f, err = im.inFileOrder(f)
 	case f.channelsLast:
 		f = f.channelsFirst()
 	default:
 		pixels, channels := shape[0]*shape[1], shape[2]
 		// The layer really outputs (pixels, channels), so pretend that a transpose is pending and apply it.
 		f.value.Shape, f.channelsLast = []int{channels, pixels}, true
-		f, err = im.ordered(f)
+		f, err = im.inFileOrder(f)
 		f.value.Shape = []int{channels, shape[0], shape[1]}
 	}
 	if err != nil {
@@ -58,9 +58,9 @@ func (im *importer) outputOf(f variable) (variable, error) {
 	return im.reshape(f)
 }
 
-// ordered returns the variable with its data in the file's axis order. It adds a transpose layer if the variable is
+// inFileOrder returns the variable with its data in the file's axis order. It adds a transpose layer if the variable is
 // channels-last in the file.
-func (im *importer) ordered(f variable) (variable, error) {
+func (im *importer) inFileOrder(f variable) (variable, error) {
 	if !f.channelsLast {
 		return f, nil
 	}
@@ -110,7 +110,7 @@ func (o *operator) orderedInput(i int) variable {
 	if o.err != nil {
 		return f
 	}
-	f, err := o.im.ordered(f)
+	f, err := o.im.inFileOrder(f)
 	if err != nil {
 		o.failf("%v", err)
 	}

@@ -6,8 +6,8 @@ import (
 	"image/draw"
 )
 
-// sheet is an RGB canvas onto which a decoded image is drawn, before any rotation.
-type sheet struct {
+// canvas is an RGB canvas onto which a decoded image is drawn, before any rotation.
+type canvas struct {
 	w, h        int
 	origin      image.Point // origin is the point of the source image that maps to the canvas's top left pixel.
 	rgb         [3][]byte   // rgb holds one row-major plane for each color.
@@ -16,8 +16,8 @@ type sheet struct {
 	used        usedRange
 }
 
-func newSheet(w, h int, background uint8) *sheet {
-	s := &sheet{w: w, h: h, background: background}
+func newCanvas(w, h int, background uint8) *canvas {
+	s := &canvas{w: w, h: h, background: background}
 	for c := range s.rgb {
 		s.rgb[c] = make([]byte, w*h)
 	}
@@ -25,10 +25,10 @@ func newSheet(w, h int, background uint8) *sheet {
 }
 
 // at returns the index of the pixel (x, y) in each color plane.
-func (s *sheet) at(x, y int) int { return (y-s.origin.Y)*s.w + x - s.origin.X }
+func (s *canvas) at(x, y int) int { return (y-s.origin.Y)*s.w + x - s.origin.X }
 
 // draw draws an image onto the canvas. Any area that the image does not cover counts as transparent.
-func (s *sheet) draw(img image.Image, webp bool) {
+func (s *canvas) draw(img image.Image, webp bool) {
 	b := img.Bounds()
 	if b.Dx()*b.Dy() < s.w*s.h {
 		s.clear()
@@ -62,7 +62,7 @@ func (s *sheet) draw(img image.Image, webp bool) {
 }
 
 // rows draws a rectangle of pixels onto the canvas, calling at for the color of each pixel.
-func (s *sheet) rows(b image.Rectangle, at func(x, y int) color.NRGBA) {
+func (s *canvas) rows(b image.Rectangle, at func(x, y int) color.NRGBA) {
 	for y := b.Min.Y; y < b.Max.Y; y++ {
 		i := s.at(b.Min.X, y)
 		for x := b.Min.X; x < b.Max.X; x++ {
@@ -73,7 +73,7 @@ func (s *sheet) rows(b image.Rectangle, at func(x, y int) color.NRGBA) {
 }
 
 // put sets the pixel at index i, blending a transparent color with the background.
-func (s *sheet) put(i int, c color.NRGBA) {
+func (s *canvas) put(i int, c color.NRGBA) {
 	if c.A != 255 {
 		s.transparent = true
 		c.R, c.G, c.B = s.blend(c.R, c.A), s.blend(c.G, c.A), s.blend(c.B, c.A)
@@ -82,12 +82,12 @@ func (s *sheet) put(i int, c color.NRGBA) {
 }
 
 // blend alpha-blends one color value over the background, and rounds to the nearest integer.
-func (s *sheet) blend(v, opacity uint8) uint8 {
+func (s *canvas) blend(v, opacity uint8) uint8 {
 	a := uint32(opacity)
 	return uint8((uint32(v)*a + uint32(s.background)*(255-a) + 127) / 255)
 }
 
-func (s *sheet) clear() {
+func (s *canvas) clear() {
 	s.transparent = true
 	for _, plane := range s.rgb {
 		for i := range plane {
@@ -114,7 +114,7 @@ func fromCMYK(c color.CMYK) color.NRGBA {
 }
 
 // drawStored draws an image with its colors premultiplied by alpha, as the legacy option Rules.Stored requires.
-func (s *sheet) drawStored(img image.Image) {
+func (s *canvas) drawStored(img image.Image) {
 	switch img.(type) {
 	case *image.Gray, *image.YCbCr:
 		s.draw(img, false)
