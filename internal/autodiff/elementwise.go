@@ -84,7 +84,8 @@ func (a Value) Sub(b Value) Value {
 	return elementwise("Sub", rule{
 		forward: func(c *call) { c.Sub(c.y, c.x[0], c.x[1]) },
 		backward: func(c *call, i int, dx []float32) {
-			if c.Copy(dx, c.dy); i == 1 {
+			c.Copy(dx, c.dy)
+			if i == 1 {
 				c.Scale(dx, -1)
 			}
 		}}, a, b)
@@ -178,7 +179,8 @@ func (a Value) Div(b Value) Value {
 	return elementwise("Div", rule{readsX: true, readsY: true,
 		forward: func(c *call) { c.Div(c.y, c.x[0], c.x[1]) },
 		backward: func(c *call, i int, dx []float32) {
-			if c.Div(dx, c.dy, c.x[1]); i == 1 {
+			c.Div(dx, c.dy, c.x[1])
+			if i == 1 {
 				c.Mul(dx, dx, c.y)
 				c.Scale(dx, -1)
 			}
@@ -316,7 +318,8 @@ func (a Value) Clip(low, high float32) Value {
 		},
 		backward: func(c *call, _ int, dx []float32) {
 			for i, y := range c.y {
-				if dx[i] = 0; y > low && y < high {
+				dx[i] = 0
+				if y > low && y < high {
 					dx[i] = c.dy[i]
 				}
 			}

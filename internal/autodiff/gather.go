@@ -53,7 +53,8 @@ func (a Value) Gather(index Value) Value {
 // repeated broadcasts a value to a shape with an explicit Expand step, so that converters such as the ONNX exporter see
 // the broadcast.
 func (a Value) repeated(shape []int) Value {
-	if a = a.Reshape(extend(a.Shape, len(shape))...); slices.Equal(a.Shape, shape) {
+	a = a.Reshape(extend(a.Shape, len(shape))...)
+	if slices.Equal(a.Shape, shape) {
 		return a
 	}
 	return a.Expand(shape...)

@@ -184,7 +184,8 @@ func (v *view) read(c *call, dense, x []float32) {
 
 // sum clears y, and then adds the contiguous elements of dense to the positions that the view selects in y.
 func (v *view) sum(c *call, y, dense []float32) {
-	if clear(y); slices.Contains(v.strides, 0) {
+	clear(y)
+	if slices.Contains(v.strides, 0) {
 		v.each(c, dense, y, (*view).addRun)
 	} else {
 		v.each(c, dense, y, (*view).writeRun)

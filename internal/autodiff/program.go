@@ -42,7 +42,9 @@ func (a Value) Compile() *Program {
 	// Go through the steps in reverse, because a value that the backward pass recomputes also needs its own inputs.
 	for i, s := range slices.Backward(p.Steps) {
 		at, isLast := &p.places[i], i == a.Step
-		if at.size, temp = shapes.Size(s.Shape), max(temp, s.temp); !isLast && s.Op != OpInput {
+		at.size = shapes.Size(s.Shape)
+		temp = max(temp, s.temp)
+		if !isLast && s.Op != OpInput {
 			at.value, at.gradient, p.work = p.work, p.work+at.size, p.work+2*at.size
 		}
 		at.read = at.read || s.readsY
@@ -149,7 +151,8 @@ func (p *Program) Backward(f *Frame) {
 		f.states = f.states[:0]
 		// Find the gradients that are needed, and recompute the intermediate values that their derivatives read.
 		for i := range p.Steps {
-			if f.states = append(f.states, f.wants(i)); p.places[i].read && i < last {
+			f.states = append(f.states, f.wants(i))
+			if p.places[i].read && i < last {
 				f.forward(i)
 			}
 		}
@@ -175,7 +178,8 @@ func (f *Frame) start(p *Program) {
 // next advances to the next chunk of records, and reports whether there is one.
 func (f *Frame) next() bool {
 	f.first += f.call.rows
-	if f.call.rows = f.Rows - f.first; f.p.work > 0 {
+	f.call.rows = f.Rows - f.first
+	if f.p.work > 0 {
 		f.call.rows = min(f.call.rows, f.p.Work()/f.p.work)
 	}
 	return f.call.rows > 0

@@ -34,7 +34,8 @@ func duration(field string) (seconds float64, ok bool) {
 	nanos, _ := strconv.ParseInt((m[5] + "000000000")[:9], 10, 64)
 	sign := ""
 	if whole < 0 { // The fraction is positive even in a negative duration, so it reduces the magnitude.
-		if sign, whole = "-", -whole; nanos > 0 {
+		sign, whole = "-", -whole
+		if nanos > 0 {
 			whole, nanos = whole-1, 1e9-nanos
 		}
 	}

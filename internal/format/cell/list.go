@@ -11,7 +11,8 @@ import (
 // their surrounding white space.
 func TextList(field string) (texts []string, isList bool) {
 	list := strings.TrimSpace(field)
-	if isList = bracketed(list) && json.Unmarshal([]byte(list), &texts) == nil; !isList {
+	isList = bracketed(list) && json.Unmarshal([]byte(list), &texts) == nil
+	if !isList {
 		texts = []string{field}
 	}
 	return slices.DeleteFunc(texts, func(text string) bool { return strings.TrimSpace(text) == "" }), isList

@@ -35,7 +35,8 @@ func indexMonths() map[string]int {
 			names[name] = i + 1
 			for letters := []rune(name); len(letters) >= 3; letters = letters[:len(letters)-1] {
 				month, known := index[string(letters)]
-				if index[string(letters)] = i + 1; known && month != i+1 {
+				index[string(letters)] = i + 1
+				if known && month != i+1 {
 					index[string(letters)] = 0
 				}
 			}
@@ -78,7 +79,8 @@ func moneyOf(field string) (q quantity, ok bool) {
 	field, _ = withoutNoCents(strings.ReplaceAll(field, "−", "-"))
 	s, sign := cutSign(field)
 	rest := strings.TrimLeftFunc(s, inUnit)
-	if q.unit = s[:len(s)-len(rest)]; q.unit == "" {
+	q.unit = s[:len(s)-len(rest)]
+	if q.unit == "" {
 		s = strings.TrimSuffix(s, ".")
 		rest = strings.TrimRightFunc(s, inUnit)
 		q.unit = s[len(rest):]

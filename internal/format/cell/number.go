@@ -80,7 +80,8 @@ func (n *Numbers) read(field string) (float64, error) {
 	case other:
 		n.Comma = !n.Comma
 	}
-	if n.seen |= m.form; m.unit != "" {
+	n.seen |= m.form
+	if m.unit != "" {
 		n.Unit = m.unit
 	}
 	if n.Comma {
@@ -91,7 +92,8 @@ func (n *Numbers) read(field string) (float64, error) {
 
 // Expect sets the unit that the same column has in another file, so that Read rejects conflicting units.
 func (n *Numbers) Expect(unit string) {
-	if n.Unit = unit; unit == "" {
+	n.Unit = unit
+	if unit == "" {
 		n.seen |= sawBare
 	}
 }
@@ -104,7 +106,8 @@ func (n *Numbers) See(field string) {
 	if !p.ok {
 		// Ignore the error: a field that is not a number has no notation to record.
 		m, _ := (&Numbers{Rules: n.Rules}).meanings(field)
-		if f = m.form; f&sawLarge != 0 && math.Abs(m.point) < 1000 && n.Rules.LocalSpellings() {
+		f = m.form
+		if f&sawLarge != 0 && math.Abs(m.point) < 1000 && n.Rules.LocalSpellings() {
 			f ^= sawLarge | sawSmall // An amount such as $812 is no evidence for how to read $1,250.
 		}
 	}
@@ -135,7 +138,8 @@ func (n *Numbers) meanings(field string) (m meanings, err error) {
 	if q, ok := n.quantity(field); ok {
 		return q.in(n.Unit)
 	}
-	if m, err = meaningsOf(field); m.local && !n.Rules.LocalSpellings() || !n.Rules.DurationsInSeconds() && IsDuration(field) {
+	m, err = meaningsOf(field)
+	if m.local && !n.Rules.LocalSpellings() || !n.Rules.DurationsInSeconds() && IsDuration(field) {
 		return meanings{}, ErrNotNumber
 	}
 	return m, err

@@ -50,7 +50,8 @@ func EqualParts(part string) int {
 // and numbers out of range continue into the neighboring years. If n divides 12, the periods consist of whole months.
 func PartStart(year, part, n int) time.Time {
 	years := int(math.Floor(float64(part) / float64(n)))
-	if year, part = year+years, part-years*n; 12%n == 0 {
+	year, part = year+years, part-years*n
+	if 12%n == 0 {
 		return time.Date(year, time.Month(1+part*12/n), 1, 0, 0, 0, 0, time.UTC)
 	}
 	return time.Date(year, time.January, 1+part*365/n, 0, 0, 0, 0, time.UTC)
@@ -67,7 +68,8 @@ var (
 // period's number. at is 0 if the period comes first, and 1 if it comes second.
 func yearAndPart(field string) (year string, part, at int, ok bool) {
 	year, other, _ := strings.Cut(field, " ")
-	if year, other, at = Canonical(year), Canonical(other), 1; len(other) == 4 {
+	year, other, at = Canonical(year), Canonical(other), 1
+	if len(other) == 4 {
 		year, other, at = other, year, 0
 	}
 	if len(year) != 4 || len(other) > 2 || strings.Trim(year+other, "0123456789") != "" {

@@ -87,7 +87,8 @@ func plain(s string) (v float64, f forms, ok bool) {
 	if !ok {
 		return 0, 0, false
 	}
-	if v = float64(int64(n)); at >= 0 {
+	v = float64(int64(n))
+	if at >= 0 {
 		v /= powers[len(digits)-1-at]
 	}
 	return math.Float64frombits(math.Float64bits(v) | minus<<63), formOf(digits, at, n), true

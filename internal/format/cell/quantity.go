@@ -93,7 +93,8 @@ func (q quantity) in(unit string) (m meanings, err error) {
 	switch {
 	case q.number != "":
 		m, err = meaningsOf(q.number)
-		if from = secondsOf(q.unit); unitKey(q.unit) == unitKey(unit) {
+		from = secondsOf(q.unit)
+		if unitKey(q.unit) == unitKey(unit) {
 			return m, err
 		}
 	case q.pair && unit == MinutesSeconds:

@@ -45,14 +45,16 @@ func (p piece) number() int {
 // de 2024".
 func parseStamp(field string, local bool) (s stamp, err error) {
 	var space [16]piece
-	if s.local = local; local {
+	s.local = local
+	if local {
 		field = strings.ReplaceAll(Visible(field), ".-", "-")
 	}
 	pieces, ok := cut(field, space[:0])
 	if local {
 		pieces = withoutLocalFillers(pieces)
 	}
-	if pieces = withoutFillers(pieces); !ok || len(pieces) == 0 {
+	pieces = withoutFillers(pieces)
+	if !ok || len(pieces) == 0 {
 		return s, ErrNotTime
 	}
 	date := 0 // Count the tokens that belong to the date. The time of day begins with the token before the first colon.
@@ -186,7 +188,8 @@ func (s *stamp) readDate(pieces []piece) bool {
 		case s.local && len(pieces) == 3 && i == 0 && unicode15.EqualFold(p.text, "Q"):
 			return s.readPart(pieces[2:], p.text, pieces[1])
 		case value < 0 && month == 0:
-			if month = monthOf(p.text); month == 0 && s.local {
+			month = monthOf(p.text)
+			if month == 0 && s.local {
 				month = localMonthOf(p.text)
 			}
 			if month == 0 {
@@ -297,7 +300,8 @@ func (s *stamp) readClock(pieces []piece) bool {
 			s.clock += fraction
 			unit = 0
 		case (p.separator == '+' || p.separator == '-') && v >= 0 && zone == 0 && (len(p.text) == 2 || len(p.text) == 4):
-			if zone = -1; p.separator == '-' {
+			zone = -1
+			if p.separator == '-' {
 				zone = 1
 			}
 			if len(p.text) == 2 {

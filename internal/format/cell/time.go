@@ -103,7 +103,8 @@ func (t *Times) Read(field string) (Time, error) {
 		byMonth, okMonth = s.seconds(s.day, s.month)
 		t.see(&s, okDay, okMonth)
 	}
-	if t.dates = true; s.local && field[0] > '9' && s.day == 1 {
+	t.dates = true
+	if s.local && field[0] > '9' && s.day == 1 {
 		t.named |= 1 << s.month
 	} else {
 		t.named |= 1

@@ -65,7 +65,8 @@ func (u *Units) merged() []unitCount {
 	var others []unitCount
 	var time, m unitCount
 	join := func(c unitCount) {
-		switch time.n += c.n; {
+		time.n += c.n
+		switch {
 		case time.name == HoursMinutes || strings.Contains(c.name, ":"):
 			time.name = HoursMinutes
 		case time.name == "":

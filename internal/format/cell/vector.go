@@ -14,7 +14,8 @@ func AppendVector(dst []float64, field string) (_ []float64, ok bool) {
 		return dst, false
 	}
 	for item := range strings.SplitSeq(field[1:len(field)-1], ",") {
-		if item = strings.TrimSpace(item); item == "null" || item == "None" {
+		item = strings.TrimSpace(item)
+		if item == "null" || item == "None" {
 			item = "NaN"
 		}
 		v, err := strconv.ParseFloat(item, 64)
@@ -54,12 +55,14 @@ func (v *Vectors) See(field string) {
 		return
 	}
 	numbers, ok := AppendVector(v.scratch[:0], field)
-	if v.scratch = numbers; !ok || v.Length != 0 && v.Length != len(numbers) {
+	v.scratch = numbers
+	if !ok || v.Length != 0 && v.Length != len(numbers) {
 		v.Length = -1
 		return
 	}
 	v.Length = len(numbers)
-	if v.Fractions = v.Fractions || slices.ContainsFunc(numbers, func(x float64) bool { return math.Abs(x-math.Trunc(x)) > 0 }); !v.Fractions && !v.repeats {
+	v.Fractions = v.Fractions || slices.ContainsFunc(numbers, func(x float64) bool { return math.Abs(x-math.Trunc(x)) > 0 })
+	if !v.Fractions && !v.repeats {
 		slices.Sort(numbers)
 		v.repeats = len(slices.Compact(numbers)) < v.Length
 	}

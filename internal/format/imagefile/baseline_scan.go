@@ -100,7 +100,8 @@ func decodeScan(data []byte, components []component, across, down, interval int)
 		if first+interval >= all {
 			marker = eoi
 		}
-		if data = r.load(data, marker); data == nil {
+		data = r.load(data, marker)
+		if data == nil {
 			return false
 		}
 

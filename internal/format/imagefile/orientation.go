@@ -16,7 +16,8 @@ const (
 
 // makeUpright rotates or mirrors the image to make it upright, given its EXIF orientation.
 func (p *Image) makeUpright(orientation int) {
-	if p.Turned = orientation != upright; !p.Turned {
+	p.Turned = orientation != upright
+	if !p.Turned {
 		return
 	}
 	w, h := p.Width, p.Height

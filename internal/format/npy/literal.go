@@ -64,7 +64,8 @@ func (p *literal) list(end string, depth int) []any {
 // items calls item for each element up to the closing bracket.
 func (p *literal) items(end string, item func()) {
 	for !p.failed && !p.skip(end) {
-		if item(); !p.skip(",") {
+		item()
+		if !p.skip(",") {
 			p.failed = p.failed || !p.skip(end)
 			return
 		}

@@ -185,7 +185,8 @@ func (r *Reader) addOne(name string, descr any) error {
 		return err
 	}
 	if t.kind != 'V' && t.size > 0 { // Padding takes up bytes in the row, but is not a column.
-		if r.columns = append(r.columns, column{t, r.rowSize}); r.names != nil {
+		r.columns = append(r.columns, column{t, r.rowSize})
+		if r.names != nil {
 			r.names = append(r.names, name)
 		}
 	}

@@ -66,7 +66,8 @@ func locate(t *pb.TensorProto) (location, error) {
 		case "offset":
 			p.begin, err = strconv.ParseInt(e.GetValue(), 10, 64)
 		case "length":
-			if length, err = strconv.ParseInt(e.GetValue(), 10, 64); length < 0 {
+			length, err = strconv.ParseInt(e.GetValue(), 10, 64)
+			if length < 0 {
 				err = strconv.ErrRange
 			}
 		}

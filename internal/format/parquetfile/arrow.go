@@ -46,7 +46,8 @@ func durationUnits(encoded string) (map[string][]time.Duration, error) {
 			field := stack[len(stack)-1]
 			children := f.tables(field, fieldChildren)
 			slices.Reverse(children)
-			if stack = append(stack[:len(stack)-1], children...); len(children) == 0 {
+			stack = append(stack[:len(stack)-1], children...)
+			if len(children) == 0 {
 				units[name] = append(units[name], f.unitOf(field))
 			}
 		}
@@ -118,7 +119,8 @@ func (f *flatBuffer) vector(table, slot, size int) (first, length int) {
 		return 0, 0
 	}
 	length = f.uint(at, 4)
-	if f.budget -= length; f.damaged || length < 0 || f.budget < 0 || length > (len(f.bytes)-at-4)/size {
+	f.budget -= length
+	if f.damaged || length < 0 || f.budget < 0 || length > (len(f.bytes)-at-4)/size {
 		f.damaged = true
 		return 0, 0
 	}

@@ -82,7 +82,8 @@ func classNames(value any) (names []string, err error) {
 	seen := map[string]bool{}
 	for i, element := range list {
 		name, _ := element.(string)
-		if name = strings.TrimSpace(name); name == "" || seen[name] {
+		name = strings.TrimSpace(name)
+		if name == "" || seen[name] {
 			return nil, fmt.Errorf("class %d has no name of its own", i)
 		}
 		names, seen[name] = append(names, name), true

@@ -59,7 +59,8 @@ func (l *leaf) more() bool {
 		} else {
 			var n int
 			n, err = l.values.ReadValues(l.buffer)
-			if l.ahead = l.buffer[:n]; err == io.EOF || n == 0 {
+			l.ahead = l.buffer[:n]
+			if err == io.EOF || n == 0 {
 				l.values = nil
 			}
 		}
@@ -103,7 +104,8 @@ func newLeaf(c *parquet.Column, element *format.SchemaElement, err *error) *leaf
 			l.append = appendUnsigned
 		}
 	case *format.DecimalType:
-		if l.isText = false; t.Scale < 0 || t.Scale > maxScale {
+		l.isText = false
+		if t.Scale < 0 || t.Scale > maxScale {
 			*err = fmt.Errorf("column %q has %d decimals", l.name, t.Scale)
 		}
 		l.append = func(dst []byte, v parquet.Value) []byte { return appendDecimal(dst, v, int(t.Scale)) }
@@ -126,7 +128,8 @@ func newLeaf(c *parquet.Column, element *format.SchemaElement, err *error) *leaf
 		l.append = func(dst []byte, v parquet.Value) []byte { return cell.AppendClock(dst, time.Duration(signed(v))*unit) }
 	case *format.TimestampType:
 		unit, write := t.Unit.Value.Duration(), cell.AppendTime
-		if l.isText, l.isTime = true, true; t.IsAdjustedToUTC {
+		l.isText, l.isTime = true, true
+		if t.IsAdjustedToUTC {
 			write = cell.AppendInstant
 		}
 		l.append = func(dst []byte, v parquet.Value) []byte { return write(dst, cell.Ticks(v.Int64(), unit)) }
@@ -181,18 +184,24 @@ func appendDecimal(dst []byte, v parquet.Value, scale int) []byte {
 	n := new(big.Int)
 	if v.Kind() == parquet.Int32 || v.Kind() == parquet.Int64 {
 		n.SetInt64(signed(v))
-	} else if b := v.ByteArray(); len(b) > maxScale {
-		return append(dst, "inf"...)
-	} else if n.SetBytes(b); len(b) > 0 && b[0] >= 0x80 {
+	} else {
+		b := v.ByteArray()
+		if len(b) > maxScale {
+			return append(dst, "inf"...)
+		}
+		n.SetBytes(b)
 		// The bytes are in two's complement, so a set top bit means a negative number.
-		n.Sub(n, new(big.Int).Lsh(big.NewInt(1), uint(8*len(b))))
+		if len(b) > 0 && b[0] >= 0x80 {
+			n.Sub(n, new(big.Int).Lsh(big.NewInt(1), uint(8*len(b))))
+		}
 	}
 	if n.Sign() < 0 {
 		dst = append(dst, '-')
 	}
 	digits := n.Abs(n).String()
 	digits = strings.Repeat("0", max(scale+1-len(digits), 0)) + digits
-	if dst = append(dst, digits[:len(digits)-scale]...); scale > 0 {
+	dst = append(dst, digits[:len(digits)-scale]...)
+	if scale > 0 {
 		dst = append(append(dst, '.'), digits[len(digits)-scale:]...)
 	}
 	return dst

@@ -82,7 +82,8 @@ func checkFooter(file io.ReaderAt, size int64) error {
 	for _, group := range meta.RowGroups {
 		for i := range group.Columns {
 			values := max(group.NumRows, group.Columns[i].MetaData.NumValues)
-			if budget -= values; budget < 0 || group.NumRows < 0 {
+			budget -= values
+			if budget < 0 || group.NumRows < 0 {
 				return fmt.Errorf("it declares more values than %d bytes can hold", size)
 			}
 		}

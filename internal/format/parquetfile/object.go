@@ -27,7 +27,8 @@ func (r *Reader) AppendObject(dst []byte) (_ []byte, err error) {
 	if r.err == nil {
 		dst = r.appendMembers(dst, r.roots)
 	}
-	if r.left--; r.err != nil {
+	r.left--
+	if r.err != nil {
 		return nil, corrupt(r.err)
 	}
 	return dst, nil
@@ -76,7 +77,8 @@ func (r *Reader) appendSparse(dst []byte, n *node) []byte {
 	}
 	dst = r.appendSparseValue(append(dst, brackets[0]), n)
 	for r.err == nil && first.more() && first.peek().RepetitionLevel() == n.MaxRepetitionLevel() {
-		if dst = r.appendSparseValue(append(dst, ", "...), n); len(dst) > maxRow {
+		dst = r.appendSparseValue(append(dst, ", "...), n)
+		if len(dst) > maxRow {
 			r.err = fmt.Errorf("a list in column %q is larger than %d MiB", first.name, maxRow>>20)
 		}
 	}

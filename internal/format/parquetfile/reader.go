@@ -159,7 +159,8 @@ func (r *Reader) addColumns(prefix string, n *node) {
 		return
 	}
 	if strings.HasPrefix(name, "__index_level_") || name == "__null_dask_index__" {
-		if name = ""; n.Leaf() && n.leaves[0].isTime && r.file.Root().Column("index") == nil {
+		name = ""
+		if n.Leaf() && n.leaves[0].isTime && r.file.Root().Column("index") == nil {
 			name = "index"
 		}
 	}
@@ -252,7 +253,8 @@ func (r *Reader) Next() (fields []string, err error) {
 		}
 		r.row.End()
 	}
-	if r.left--; r.err != nil {
+	r.left--
+	if r.err != nil {
 		return nil, corrupt(r.err)
 	}
 	return r.row.Fields(), nil
@@ -272,7 +274,8 @@ func (r *Reader) beginRow() error {
 func (r *Reader) nextGroup() error {
 	group, meta := r.file.RowGroups()[r.group], &r.file.Metadata().RowGroups[r.group]
 	r.group++
-	if r.left = group.NumRows(); r.left == 0 {
+	r.left = group.NumRows()
+	if r.left == 0 {
 		return nil
 	}
 	for i, l := range r.leaves {
@@ -311,7 +314,8 @@ func (r *Reader) appendField(dst []byte, n *node) []byte {
 	}
 	dst = r.appendValue(append(dst, '['), n)
 	for r.err == nil && first.more() && first.peek().RepetitionLevel() == n.MaxRepetitionLevel() {
-		if dst = r.appendValue(append(dst, ", "...), n); len(dst) > maxRow {
+		dst = r.appendValue(append(dst, ", "...), n)
+		if len(dst) > maxRow {
 			r.err = fmt.Errorf("a list in column %q is larger than %d MiB", first.name, maxRow>>20)
 		}
 	}

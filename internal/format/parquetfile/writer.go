@@ -80,7 +80,8 @@ func TypeOf(fields []string) (t Type) {
 
 func (t Type) widen(field string) Type {
 	for field != "" && !t.holds(field) {
-		if t++; t == Float {
+		t++
+		if t == Float {
 			t = Text
 		}
 	}
@@ -161,7 +162,8 @@ func (w *Writer) Close() (err error) {
 			return err
 		}
 		for i, field := range fields {
-			if rows[0][i] = parquet.NullValue().Level(0, 0, i); field != "" {
+			rows[0][i] = parquet.NullValue().Level(0, 0, i)
+			if field != "" {
 				rows[0][i] = w.columns[i].Type.value(field).Level(0, 1, i)
 			}
 		}

@@ -52,7 +52,8 @@ func ReadOutline(r io.Reader, keep ...string) ([]Tensor, map[string]string, erro
 func ReadShapes(r io.Reader, size int64) ([]Tensor, map[string]string, error) {
 	rest := &io.LimitedReader{R: r, N: size}
 	return readEach(rest, nil, func(in info) (Tensor, error) {
-		if rest.N -= in.end - in.begin; rest.N < 0 {
+		rest.N -= in.end - in.begin
+		if rest.N < 0 {
 			return Tensor{}, malformed("it ends inside tensor %q, %d bytes early", in.name, -rest.N)
 		}
 		return in.empty(0, true), nil

@@ -42,7 +42,8 @@ func ReadRows(r io.Reader, name string, each func(row []float32) bool) error {
 			break
 		}
 		row.F32 = row.F32[:0]
-		if in.append(&row, data); !each(row.F32) {
+		in.append(&row, data)
+		if !each(row.F32) {
 			break
 		}
 	}

@@ -61,7 +61,8 @@ type JSONOptions struct {
 // IsJSON reports whether a file that begins with the given bytes is JSON, as opposed to a table whose first character
 // happens to be a bracket.
 func IsJSON(head []byte) bool {
-	if head = bytes.TrimSpace(head); len(head) < 2 || head[0] != '{' && head[0] != '[' {
+	head = bytes.TrimSpace(head)
+	if len(head) < 2 || head[0] != '{' && head[0] != '[' {
 		return false
 	}
 

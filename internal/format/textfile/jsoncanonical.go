@@ -19,7 +19,8 @@ func Canonical(field string) string {
 	}
 	var value any
 	d := json.NewDecoder(strings.NewReader(field))
-	if d.UseNumber(); d.Decode(&value) != nil {
+	d.UseNumber()
+	if d.Decode(&value) != nil {
 		return field
 	}
 	return string(reformatJSON(marshal(canonical(value))))
@@ -40,7 +41,8 @@ func canonical(value any) any {
 			v[i] = canonical(v[i])
 		}
 	case map[string]any:
-		if maps.DeleteFunc(v, func(_ string, member any) bool { return member == nil }); len(v) == 0 {
+		maps.DeleteFunc(v, func(_ string, member any) bool { return member == nil })
+		if len(v) == 0 {
 			return []any{} // An empty Parquet map is read as [], so an empty object must give the same text.
 		}
 		for key := range v {
@@ -58,7 +60,8 @@ func objectOfEntries(list []any) map[string]any {
 		entry, _ := item.(map[string]any)
 		key, hasKey := entry["key"].(string)
 		value, hasValue := entry["value"]
-		if object[key] = value; !hasKey || !hasValue || len(entry) != 2 || len(object) != i+1 {
+		object[key] = value
+		if !hasKey || !hasValue || len(entry) != 2 || len(object) != i+1 {
 			return nil
 		}
 	}

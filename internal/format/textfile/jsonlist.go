@@ -119,7 +119,8 @@ func (l *jsonList) scan(add func(byte)) error {
 		case c == '{', c == '[':
 			depth++
 		case c == '}', c == ']':
-			if depth--; depth <= 0 {
+			depth--
+			if depth <= 0 {
 				return nil
 			}
 		}

@@ -65,7 +65,8 @@ func reformatJSON(value []byte) []byte {
 		switch c := value[i]; {
 		case c == '"':
 			text := value[i:stringEnd(value, i)]
-			if i += len(text) - 1; bytes.IndexByte(text, '\\') >= 0 {
+			i += len(text) - 1
+			if bytes.IndexByte(text, '\\') >= 0 {
 				text = marshal(string(unquote(text)))
 			}
 			out = append(out, text...)
@@ -126,7 +127,8 @@ func flatten(flat map[string]any, prefix string, object map[string]any, text []b
 	// In sorted order, a literal key "a.b" comes after "a", so it overwrites the nested member with the same path.
 	for _, name := range slices.Sorted(maps.Keys(object)) {
 		path, value, text := prefix+name, object[name], texts[name]
-		if flat[path] = value; !isNested(value) {
+		flat[path] = value
+		if !isNested(value) {
 			continue
 		}
 		if inner, ok := value.(map[string]any); ok && len(path) <= maxPath {

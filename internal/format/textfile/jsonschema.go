@@ -109,12 +109,14 @@ func (k *Key) learn(object []byte, top, valid bool) bool {
 	var values int64
 	for name, value := range members(object) {
 		m := k.byName[string(name)]
-		if values++; m == nil && (!valid || k.isFull()) {
+		values++
+		if m == nil && (!valid || k.isFull()) {
 			return false
 		} else if m == nil {
 			m = k.add(string(name), top)
 		}
-		switch m.seeDecimalSign(value); {
+		m.seeDecimalSign(value)
+		switch {
 		case m.Map:
 		case isObject(value) && len(m.Path) <= maxPath:
 			if !m.learn(value, false, valid) {

@@ -23,7 +23,8 @@ func (l *lines) Read(p []byte) (int, error) {
 		out := p[:0]
 		for _, c := range p[:n] {
 			again := l.cr && c == '\n'
-			if l.cr = c == '\r'; l.cr {
+			l.cr = c == '\r'
+			if l.cr {
 				c = '\n'
 			}
 			if !again {

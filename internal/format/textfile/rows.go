@@ -96,7 +96,8 @@ func (s *Rows) Next() ([]string, error) {
 			continue
 		}
 		s.line = s.lines
-		if s.fields = s.fields[:0]; text == "" {
+		s.fields = s.fields[:0]
+		if text == "" {
 			return s.fields, nil
 		}
 		if !s.format.Quotes || strings.IndexByte(text, '"') < 0 {
@@ -105,7 +106,8 @@ func (s *Rows) Next() ([]string, error) {
 			return s.fields, nil
 		}
 		s.joined = append(s.joined[:0], text)
-		if err = s.quoted(text); len(s.joined) > 1 {
+		err = s.quoted(text)
+		if len(s.joined) > 1 {
 			s.stray.see(s.joined, s.line, s.format.Separator)
 		} else if err == nil {
 			s.stray.width = len(s.fields)
@@ -128,7 +130,8 @@ func (s *Rows) readLine() (string, error) {
 	}
 	line := s.block[:end]
 	s.block, s.lines = s.block[end+1:], s.lines+1
-	if s.size += end + 1; s.size > MaxRow {
+	s.size += end + 1
+	if s.size > MaxRow {
 		return "", &RowError{s.lines, ErrLongRow}
 	}
 	return strings.TrimSuffix(line, "\r"), nil

@@ -27,7 +27,8 @@ func endsInCR(head []byte) bool {
 		case c == '\r' && strings.IndexByte("\r\n,;\t|", head[i+1]) < 0:
 			lead++
 		case c == '\n':
-			if lead--; lead < 0 {
+			lead--
+			if lead < 0 {
 				return false
 			}
 		}
@@ -73,7 +74,11 @@ func (q *strayQuotes) see(lines []string, first int, separator rune) {
 	}
 	if q.width == 0 || !complete(lines[0]) || 2*rows < len(lines) {
 		q.others++
-	} else if q.alike++; q.alike == 1 {
+		return
+	}
+
+	q.alike++
+	if q.alike == 1 {
 		q.first = Span{first, first + len(lines) - 1}
 	}
 }

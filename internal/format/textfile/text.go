@@ -106,7 +106,8 @@ func (t *Text) begin(name string) error {
 		if err != nil {
 			return CheckEncoding(name)
 		}
-		if t.encoding, err = htmlindex.Name(e); err != nil || t.encoding != UTF8 {
+		t.encoding, err = htmlindex.Name(e)
+		if err != nil || t.encoding != UTF8 {
 			t.decode(name, e)
 		} else {
 			t.decoded = t.raw

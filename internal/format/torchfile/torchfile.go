@@ -68,7 +68,8 @@ func OpenEntry(r io.ReaderAt, size int64, key string) (*io.SectionReader, error)
 	}
 	read := readZip
 	if !strings.HasPrefix(string(start), zipMagic) {
-		if read = readLegacy; !strings.Contains(string(start), legacyMagic) {
+		read = readLegacy
+		if !strings.Contains(string(start), legacyMagic) {
 			return nil, malformed("it begins with %q, unlike the files of torch.save; download or copy it again", strings.TrimRight(string(start[:16]), "\x00"))
 		}
 	}
@@ -147,7 +148,8 @@ func readLegacy(file *io.SectionReader) (root any, stored map[string]extent, err
 		if _, err := file.ReadAt(count[:], at); err != nil && !errors.Is(err, io.EOF) {
 			return nil, nil, err
 		}
-		if at += 8; !known || binary.LittleEndian.Uint64(count[:]) != uint64(s.count) || s.count*s.size > file.Size()-at {
+		at += 8
+		if !known || binary.LittleEndian.Uint64(count[:]) != uint64(s.count) || s.count*s.size > file.Size()-at {
 			return nil, nil, damaged(fmt.Sprintf("the storage %q is not as its pickle says", name))
 		}
 		stored[name] = extent{at, s.count * s.size}

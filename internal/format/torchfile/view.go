@@ -54,7 +54,8 @@ func newView(file io.ReaderAt, size int64, root any, stored map[string]extent) (
 		if !ok || name == "" || name == "__metadata__" || !utf8.ValidString(name) {
 			return nil, damaged(fmt.Sprintf("the tensor %q does not fit its storage, or has an invalid name", name))
 		}
-		if budget -= max(e.end-e.begin, e.from.size) + 64; budget < 0 {
+		budget -= max(e.end-e.begin, e.from.size) + 64
+		if budget < 0 {
 			return nil, malformed("its tensors repeat the data of the file more than %d times; %s", maxGrowth, resave)
 		}
 		header[name] = map[string]any{"dtype": t.dtype, "shape": t.shape, "data_offsets": [2]int64{e.begin, e.end}}

@@ -37,7 +37,8 @@ func newScanner(r io.Reader) *scanner { return &scanner{r: bufio.NewReaderSize(r
 func (s *scanner) until(dst []byte, delimiter byte) []byte {
 	for s.err == nil {
 		b, err := s.r.ReadSlice(delimiter)
-		switch dst = append(dst, b...); {
+		dst = append(dst, b...)
+		switch {
 		case len(dst) > maxToken:
 			s.err = errLongToken
 		case err == nil:
@@ -106,11 +107,13 @@ func (s *scanner) ends(name string) bool { return (s.closing || s.empty) && stri
 func (s *scanner) attribute(name string) []byte {
 	for rest := s.attributes; ; {
 		key, after, _ := bytes.Cut(rest, []byte("="))
-		if after = bytes.TrimSpace(after); len(after) == 0 {
+		after = bytes.TrimSpace(after)
+		if len(after) == 0 {
 			return nil
 		}
 		var value []byte
-		if value, rest, _ = bytes.Cut(after[1:], after[:1]); string(bytes.TrimSpace(key)) == name {
+		value, rest, _ = bytes.Cut(after[1:], after[:1])
+		if string(bytes.TrimSpace(key)) == name {
 			return value
 		}
 	}
@@ -125,7 +128,8 @@ func (s *scanner) richText(element string) string {
 		case string(s.name) == "rPh":
 			phonetic = !s.ends("rPh")
 		case s.closing && string(s.name) == "t" && !phonetic:
-			if text = append(text, s.text...); len(text) > maxToken {
+			text = append(text, s.text...)
+			if len(text) > maxToken {
 				s.err = errLongToken
 			}
 		}

@@ -110,7 +110,8 @@ func (w *Workbook) merges(sheet Sheet) (all []merge, err error) {
 // missing or out of range.
 func position(ref []byte) (column, row int) {
 	for ; len(ref) > 0 && 'A' <= ref[0] && ref[0] <= 'Z'; ref = ref[1:] {
-		if column = 26*column + int(ref[0]-'A') + 1; column > maxColumns {
+		column = 26*column + int(ref[0]-'A') + 1
+		if column > maxColumns {
 			return -1, 0
 		}
 	}
@@ -161,10 +162,12 @@ func (r *Rows) Next() ([]string, error) {
 		}
 		r.held = len(r.ahead) > 0
 	}
-	if r.line++; r.line == 1 {
+	r.line++
+	if r.line == 1 {
 		r.line = r.aheadLine
 	}
-	if r.fields, r.texts = r.fields[:0], r.texts[:0]; r.line == r.aheadLine {
+	r.fields, r.texts = r.fields[:0], r.texts[:0]
+	if r.line == r.aheadLine {
 		r.fields, r.ahead, r.held = r.ahead, r.fields, false
 		r.texts, r.aheadTexts = r.aheadTexts, r.texts
 	}
@@ -175,7 +178,8 @@ func (r *Rows) Next() ([]string, error) {
 func (r *Rows) fillMerged() {
 	r.active = slices.DeleteFunc(r.active, func(m merge) bool { return m.bottom < r.line })
 	for _, m := range r.active {
-		if r.fields = set(r.fields, m.column, m.value); m.text {
+		r.fields = set(r.fields, m.column, m.value)
+		if m.text {
 			r.texts = append(r.texts, m.column)
 		}
 	}
@@ -204,7 +208,8 @@ func (r *Rows) readRow() error {
 	s := r.s
 	r.ahead, r.aheadTexts = r.ahead[:0], r.aheadTexts[:0]
 	for s.next() && !s.opens("row") {
-		if r.done = s.ends("sheetData") || s.ends("worksheet"); r.done {
+		r.done = s.ends("sheetData") || s.ends("worksheet")
+		if r.done {
 			return nil
 		}
 	}
@@ -220,7 +225,8 @@ func (r *Rows) readRow() error {
 		if !s.opens("c") {
 			continue
 		}
-		if column++; s.attribute("r") != nil {
+		column++
+		if s.attribute("r") != nil {
 			column, _ = position(s.attribute("r"))
 		}
 		kind := s.attribute("t")
@@ -232,7 +238,8 @@ func (r *Rows) readRow() error {
 		if err != nil {
 			return fmt.Errorf("row %d: %w", line, err)
 		}
-		if r.ahead = set(r.ahead, column, value); text && value != "" {
+		r.ahead = set(r.ahead, column, value)
+		if text && value != "" {
 			r.aheadTexts = append(r.aheadTexts, column)
 		}
 	}

@@ -205,7 +205,8 @@ func (w *Workbook) readStyles(part string) error {
 	err := w.decode(part, &styles)
 	custom := map[int]numberKind{}
 	for _, f := range styles.Formats {
-		if custom[f.ID] = kindOfCode(f.Code); !w.rules.DatesMayHaveZeros() && custom[f.ID] != duration && hasDigitPlaces(f.Code) {
+		custom[f.ID] = kindOfCode(f.Code)
+		if !w.rules.DatesMayHaveZeros() && custom[f.ID] != duration && hasDigitPlaces(f.Code) {
 			custom[f.ID] = plainNumber
 		}
 	}

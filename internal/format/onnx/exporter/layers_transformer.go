@@ -140,7 +140,8 @@ func (l *layer) attentionWeights(scores string, kvHeads int) string {
 	groups := min(shape[0], kvHeads)
 	mask := l.reshape(l.in[last], l.inner("mask"), []int{groups, shape[0] / groups, shape[1], shape[2]})
 	if l.sequence != nil {
-		if mask = l.atPositions("mask keys", mask, 0, 4, 2, 3, 1); shape[1] > 1 {
+		mask = l.atPositions("mask keys", mask, 0, 4, 2, 3, 1)
+		if shape[1] > 1 {
 			mask = l.atPositions("mask queries", mask, 0, 3, 2, 1, 4)
 		}
 	}

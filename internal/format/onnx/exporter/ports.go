@@ -76,7 +76,8 @@ func declare(g *pb.GraphProto, plan *nn.Plan) error {
 		if taken[p.Name] {
 			return fmt.Errorf("onnx: two inputs or outputs of the graph would be named %q; rename one in the job", p.Name)
 		}
-		if taken[p.Name] = true; i < len(inputs) {
+		taken[p.Name] = true
+		if i < len(inputs) {
 			g.Input = append(g.Input, p.info())
 		} else {
 			g.Output = append(g.Output, p.info())

@@ -105,7 +105,8 @@ func (o *operator) foldConstant() onnx.Tensor {
 func (o *operator) foldFilled() onnx.Tensor {
 	one := onnx.Tensor{F32: []float32{0}}
 	if a := o.attribute("value", pb.AttributeProto_TENSOR); a != nil {
-		if one, o.err = onnx.Decode(a.GetT()); o.err == nil && (shapes.Size(one.Shape) != 1 || one.Other != "") {
+		one, o.err = onnx.Decode(a.GetT())
+		if o.err == nil && (shapes.Size(one.Shape) != 1 || one.Other != "") {
 			o.failf("its value is not one number")
 		}
 	}

@@ -144,7 +144,8 @@ func (im *importer) readNode(n *pb.NodeProto) error {
 	}
 	im.module.OmitFillers(n)
 	o := &operator{im: im, node: n}
-	if o.readAttributes(); o.err != nil {
+	o.readAttributes()
+	if o.err != nil {
 		return o.err
 	}
 	if o.isConstant() {

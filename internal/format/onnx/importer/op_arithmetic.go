@@ -149,7 +149,8 @@ func (o *operator) addBias(x variable, t onnx.Tensor) bool {
 		before.Fields["bias"] = true
 	}
 	// The module name in the bias makes a better layer name than the name of the MatMul node.
-	if o.module = module(t.Name); o.module != "" && o.title() == o.module {
+	o.module = module(t.Name)
+	if o.module != "" && o.title() == o.module {
 		delete(o.im.named, before.Name)
 		before.Name = o.im.uniqueName(o.module)
 	}

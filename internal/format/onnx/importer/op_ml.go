@@ -56,7 +56,8 @@ func (o *operator) wantVector(x variable) {
 // bias.
 func (o *operator) matrix(x variable) (weight, bias onnx.Tensor) {
 	coefficients, intercepts := o.floats("coefficients"), o.floats("intercepts")
-	if o.wantVector(x); o.err != nil {
+	o.wantVector(x)
+	if o.err != nil {
 		return weight, bias
 	}
 	features := shapes.Size(x.value.Shape)
@@ -116,7 +117,8 @@ func (o *operator) linearClassifier() {
 // large offset.
 func (o *operator) scaler() {
 	x, offset, factor := o.variable(0), o.floats("offset"), o.floats("scale")
-	if o.wantVector(x); o.err != nil {
+	o.wantVector(x)
+	if o.err != nil {
 		return
 	}
 	if len(offset) != len(factor) || len(offset) == 0 {

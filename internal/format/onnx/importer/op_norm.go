@@ -58,7 +58,8 @@ func (o *operator) layerNorm() {
 
 // channelInput returns the node's first input, and its number of channels.
 func (o *operator) channelInput() (x variable, n int) {
-	if x = o.variable(0); len(x.value.Shape) > 0 {
+	x = o.variable(0)
+	if len(x.value.Shape) > 0 {
 		n = x.value.Shape[0]
 	}
 	return x, n

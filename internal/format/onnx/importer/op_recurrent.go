@@ -133,7 +133,8 @@ func (o *operator) gateTensors(kind string) []onnx.Tensor {
 		cell, known := m.Cells[o.node]
 		o.module, o.sources = strings.TrimSuffix(cell.Prefix, "."), nil
 		for _, t := range tensors {
-			if t.Name = cell.Name(t.Name); known {
+			t.Name = cell.Name(t.Name)
+			if known {
 				o.sources = append(o.sources, t)
 			}
 		}

@@ -64,7 +64,8 @@ func source(i, n, factor int, rounding, place string) int {
 	case "half_pixel", "half_pixel_symmetric":
 		at = (at+0.5)/scale - 0.5
 	case "pytorch_half_pixel":
-		if at = (at+0.5)/scale - 0.5; n*factor == 1 {
+		at = (at+0.5)/scale - 0.5
+		if n*factor == 1 {
 			at = 0
 		}
 	case "tf_half_pixel_for_nn":

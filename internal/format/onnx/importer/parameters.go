@@ -48,7 +48,8 @@ func (im *importer) tieSharedWeights(layers []*importedLayer) {
 			if handled {
 				continue
 			}
-			if handled = true; l.canTie(layers[owner]) {
+			handled = true
+			if l.canTie(layers[owner]) {
 				l.tie(layers[owner], im.nameOf(layers, owner))
 			} else {
 				im.net.Untied = append(im.net.Untied, Untied{Tensor: t.Name, Layers: [2]string{im.nameOf(layers, owner), im.nameOf(layers, i)}})

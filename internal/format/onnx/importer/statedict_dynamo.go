@@ -66,7 +66,8 @@ func parseCall(n *pb.NodeProto, placeholders map[string]string) (c call) {
 	_, rest, _ = strings.Cut(rest, "target=torch.ops.aten.")
 	target, rest, _ := strings.Cut(rest, "](args = (")
 	args, plain := strings.CutSuffix(rest, "), kwargs = {})")
-	if c.result = result; plain {
+	c.result = result
+	if plain {
 		c.op, _, _ = strings.Cut(target, ".")
 	}
 	depth := 0
@@ -220,7 +221,8 @@ func (m *torchModule) restoreBias(n *pb.NodeProto, i int, name string) {
 	case "ConvTranspose":
 		units = w.Shape[1] * intAttribute(n, "group", 1)
 	case "Gemm":
-		if units = w.Shape[0]; intAttribute(n, "transB", 0) == 0 {
+		units = w.Shape[0]
+		if intAttribute(n, "transB", 0) == 0 {
 			units = w.Shape[1]
 		}
 	}
