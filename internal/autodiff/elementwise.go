@@ -37,8 +37,8 @@ func elementwise(op string, r rule, in ...Value) Value {
 	return in[0].g.add(Step{Op: op, In: in, Shape: shape, rule: r})
 }
 
-// withAttributes records an operation's attributes in the step that computes the value, so that converters such as the ONNX
-// exporter can read them. It returns the value unchanged.
+// withAttributes records an operation's attributes in the step that computes the value, so that converters such as the
+// ONNX exporter can read them. It returns the value unchanged.
 func (a Value) withAttributes(ints []int, numbers ...float32) Value {
 	a.g.steps[a.Step].Ints, a.g.steps[a.Step].Numbers = ints, numbers
 	return a

@@ -31,8 +31,8 @@ func (p *Program) AnyLayout() bool {
 	return slices.Equal(p.Shape, p.Steps[len(p.Steps)-1].Shape)
 }
 
-// keepsChannelAxis reports whether an operand keeps its channels on axis 0, like the step that uses it. A reshape could have
-// moved them.
+// keepsChannelAxis reports whether an operand keeps its channels on axis 0, like the step that uses it. A reshape could
+// have moved them.
 func (p *Program) keepsChannelAxis(s Step, v Value) bool {
 	if from := p.Steps[v.Step].Shape; !slices.Equal(from, v.Shape) && !(OneLayout(from) && OneLayout(v.Shape)) {
 		return false

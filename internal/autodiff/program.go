@@ -185,8 +185,8 @@ func (f *Frame) next() bool {
 	return f.call.rows > 0
 }
 
-// chunkRows returns the rows of a batch tensor that belong to the current chunk. Each row has the size of step i's value. A
-// nil tensor gives nil.
+// chunkRows returns the rows of a batch tensor that belong to the current chunk. Each row has the size of step i's
+// value. A nil tensor gives nil.
 func (f *Frame) chunkRows(all []float32, i int) []float32 {
 	if all == nil {
 		return nil

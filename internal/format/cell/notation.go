@@ -87,7 +87,7 @@ func withoutNoCents(field string) (string, bool) {
 	return field, false
 }
 
-// thousandsSeparators lists the thousands separators other than the point and the comma.
+// thousandsSeparators lists the characters that may group digits, besides the point and the comma.
 const thousandsSeparators = "'’ \u00a0\u2009\u202f"
 
 // parse parses a number with the given decimal separator, which is a point or a comma. Thousands may be separated by

@@ -77,8 +77,8 @@ type Times struct {
 	// such as 01/02/2024.
 	first, second uint16
 	years         [2]int // years holds the earliest and the latest year among the ambiguous dates.
-	// needsDayFirst is true if some date is valid only with the day first, and needsMonthFirst if some date is valid only with the
-	// month first.
+	// needsDayFirst is true if some date is valid only with the day first, and needsMonthFirst if some date is valid
+	// only with the month first.
 	needsDayFirst, needsMonthFirst bool
 	short                          [2]int // short holds the earliest and the latest year that was written with two digits.
 }

@@ -6,7 +6,7 @@ import (
 	"image/draw"
 )
 
-// canvas is an RGB canvas onto which a decoded image is drawn, before any rotation.
+// canvas is an RGB buffer onto which a decoded image is drawn, before any rotation.
 type canvas struct {
 	w, h        int
 	origin      image.Point // origin is the point of the source image that maps to the canvas's top left pixel.

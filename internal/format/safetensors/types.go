@@ -197,8 +197,8 @@ func Half(h uint16) float32 {
 	return math.Float32frombits(sign | (exponent+112)<<23 | fraction<<13)
 }
 
-// decodeE4M3 converts an 8-bit float in the E4M3 format to float32. That format has 4 exponent bits, 3 fraction bits and
-// no infinity.
+// decodeE4M3 converts an 8-bit float in the E4M3 format to float32. That format has 4 exponent bits, 3 fraction bits
+// and no infinity.
 func decodeE4M3(b byte) float32 {
 	if b&0x7f == 0x7f {
 		return float32(math.NaN())

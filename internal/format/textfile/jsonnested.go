@@ -57,8 +57,8 @@ func listsObjects(value []byte) bool {
 	return len(value) > 0 && value[0] == '[' && isObject(bytes.TrimSpace(value[1:]))
 }
 
-// reformatJSON reformats valid JSON in the style of the Parquet reader, so that both formats give the same text. That style
-// has a space only after commas and colons, and no unnecessary escapes.
+// reformatJSON reformats valid JSON in the style of the Parquet reader, so that both formats give the same text. That
+// style has a space only after commas and colons, and no unnecessary escapes.
 func reformatJSON(value []byte) []byte {
 	out := make([]byte, 0, len(value))
 	for i := 0; i < len(value); i++ {

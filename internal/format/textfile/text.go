@@ -126,8 +126,8 @@ func (t *Text) decode(name string, e encoding.Encoding) {
 	t.encoding, t.decoded = name, e.NewDecoder().Reader(t.raw)
 }
 
-// mostlyZero reports whether most bytes at even offsets (odd = 0) or at odd offsets (odd = 1) are zero, which is typical of
-// UTF-16.
+// mostlyZero reports whether most bytes at even offsets (odd = 0) or at odd offsets (odd = 1) are zero, which is
+// typical of UTF-16.
 func mostlyZero(head []byte, odd int) bool {
 	n := 0
 	for i := odd; i < len(head); i += 2 {

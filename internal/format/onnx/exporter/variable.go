@@ -102,8 +102,8 @@ func (l *layer) reshapePositions(x, out string, record []int) string {
 	return l.op("Reshape", out, []string{x, l.shapeOf(append([]int{0, 0}, record[1:]...))})
 }
 
-// maskScores masks attention scores of shape (batch, heads…, queries, keys) before the softmax. It masks padding, future
-// positions if the layer is causal, and positions outside the sliding window if window is nonzero.
+// maskScores masks attention scores of shape (batch, heads…, queries, keys) before the softmax. It masks padding,
+// future positions if the layer is causal, and positions outside the sliding window if window is nonzero.
 //
 // Masked scores get the lowest finite float, because a row of only -inf would give NaN. If the layer has a mask input,
 // which may itself contain that lowest float, they get -inf instead. attentionWeights then handles the fully masked
