@@ -1,5 +1,6 @@
-// Package address completes the addresses that users give to coordinators and workers: a missing port, and the
-// address to advertise for a listener on all interfaces. It reads the routing table, and sends nothing.
+// Package address completes the network addresses that users give to coordinators and workers. It adds a missing port,
+// and finds the IP address that a node should advertise when it listens on all interfaces. It only reads the routing
+// table, and sends no packets.
 package address
 
 import (
@@ -11,7 +12,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/join"
 )
 
-// WithPort adds a port to a host that has none. It returns anything else as it is, for the caller to check.
+// WithPort appends the port to an address that consists only of a host name or an IP address. Any other address is
+// returned unchanged, and the caller must validate it.
 func WithPort(address, port string) string {
 	host := address
 	if strings.HasPrefix(host, "[") && strings.HasSuffix(host, "]") {
@@ -24,16 +26,19 @@ func WithPort(address, port string) string {
 	return address
 }
 
-// route is a default route.
+// route is a default route from the operating system's routing table.
 type route struct {
-	ipv6            bool
-	metric          uint32
-	device          int    // the index of its interface
-	source, gateway net.IP // nil if it names none
+	ipv6   bool
+	metric uint32
+	device int // index of the route's network interface
+	// source and gateway are the route's preferred source address and its next hop. Each is nil if the route does not
+	// specify it.
+	source, gateway net.IP
 }
 
-// Own returns the address of this machine on its default route, IPv4 before IPv6. Without such a route it returns
-// the address of the first network, or else loopback, and a warning that says so.
+// Own returns the IP address that this machine uses on its default route. It prefers IPv4 to IPv6, and then the lowest
+// route metric. If there is no default route, Own falls back to the address of the first network interface or to
+// loopback, and also returns a warning for the user.
 func Own() (ip net.IP, warning string) {
 	var best route
 	for _, r := range defaultRoutes() {
@@ -48,7 +53,7 @@ func Own() (ip net.IP, warning string) {
 	return ip, fmt.Sprintf("this machine has no default route, so it advertises %s; --advertise names another address", ip)
 }
 
-// address returns the address from which the route sends, or nil.
+// address returns the source address of packets that take this route, or nil if there is none.
 func (r route) address() (found net.IP) {
 	if r.source.IsGlobalUnicast() {
 		return r.source
@@ -57,7 +62,7 @@ func (r route) address() (found net.IP) {
 	if err != nil {
 		return nil
 	}
-	all, _ := device.Addrs() // it may just have gone
+	all, _ := device.Addrs() // Ignore the error: the interface may just have been removed.
 	for _, a := range all {
 		network, ok := a.(*net.IPNet)
 		switch {

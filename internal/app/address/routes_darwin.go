@@ -8,7 +8,8 @@ import (
 
 // defaultRoutes returns the default routes that are not scoped to an interface.
 func defaultRoutes() (all []route) {
-	table, _ := rib.FetchRIB(syscall.AF_UNSPEC, rib.RIBTypeRoute, 0) // a sandbox may forbid it
+	// Ignore the errors: a sandbox may forbid reading the routing table, and the result is then empty.
+	table, _ := rib.FetchRIB(syscall.AF_UNSPEC, rib.RIBTypeRoute, 0)
 	messages, _ := rib.ParseRIB(rib.RIBTypeRoute, table)
 	for _, message := range messages {
 		m, ok := message.(*rib.RouteMessage)

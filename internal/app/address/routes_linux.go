@@ -5,9 +5,10 @@ import (
 	"syscall"
 )
 
-// defaultRoutes returns the default routes of the main table.
+// defaultRoutes returns the default routes in the kernel's main routing table.
 func defaultRoutes() (all []route) {
-	table, _ := syscall.NetlinkRIB(syscall.RTM_GETROUTE, syscall.AF_UNSPEC) // a sandbox may forbid it
+	// Ignore the errors: a sandbox may forbid reading the routing table, and the result is then empty.
+	table, _ := syscall.NetlinkRIB(syscall.RTM_GETROUTE, syscall.AF_UNSPEC)
 	messages, _ := syscall.ParseNetlinkMessage(table)
 	for _, m := range messages {
 		var head syscall.RtMsg
@@ -16,14 +17,15 @@ func defaultRoutes() (all []route) {
 			continue
 		}
 		r := route{ipv6: head.Family == syscall.AF_INET6}
-		attributes, _ := syscall.ParseNetlinkRouteAttr(&m) // without them the route has no address
+		// Ignore the error: a route without attributes has no source address, so Own skips it.
+		attributes, _ := syscall.ParseNetlinkRouteAttr(&m)
 		for _, a := range attributes {
 			switch a.Attr.Type {
 			case syscall.RTA_PRIORITY:
 				r.metric = binary.NativeEndian.Uint32(a.Value)
 			case syscall.RTA_OIF:
 				r.device = int(binary.NativeEndian.Uint32(a.Value))
-			case syscall.RTA_MULTIPATH: // the interface of the first hop
+			case syscall.RTA_MULTIPATH: // For a multipath route, use the interface of the first next hop.
 				r.device = int(binary.NativeEndian.Uint32(a.Value[4:]))
 			case syscall.RTA_PREFSRC:
 				r.source = a.Value

@@ -6,7 +6,8 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// defaultRoutes returns the default routes. Their metric includes that of the interface.
+// defaultRoutes returns the default routes. The metric of each result is the sum of the route's metric and its
+// interface's metric.
 func defaultRoutes() (all []route) {
 	var table *windows.MibIpForwardTable2
 	if windows.GetIpForwardTable2(windows.AF_UNSPEC, &table) != nil {
