@@ -15,18 +15,19 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 )
 
-// previous is the file that a backup replaces.
+// previous is the existing file that a new backup is about to replace.
 type previous struct {
 	path  string
-	files *zip.ReadCloser // nil unless it is an archive
+	files *zip.ReadCloser // files holds the entries of the old backup. It is nil if the file is not a ZIP archive.
 	index backupfile.Index
-	// unreadable means that it has content, which is a damaged backup or something else.
+	// unreadable is true if the file is not empty but cannot be read as a backup. It is either damaged or some other
+	// kind of file.
 	unreadable bool
 }
 
 func openPrevious(path string) *previous {
 	p := &previous{}
-	p.path, _ = filepath.EvalSymlinks(path) // Stat fails then
+	p.path, _ = filepath.EvalSymlinks(path) // Ignore the error: the path is then empty, so the Stat below fails too.
 	if info, err := os.Stat(p.path); err != nil || !info.Mode().IsRegular() || info.Size() == 0 {
 		return p
 	}
@@ -46,7 +47,8 @@ func openPrevious(path string) *previous {
 
 const zipMagic, gzipMagic = "PK", "\x1f\x8b"
 
-// mayBeginWith reports whether a file begins with some bytes, or cannot be read.
+// mayBeginWith reports whether the file starts with the given magic bytes. It also returns true if the file cannot be
+// read.
 func mayBeginWith(path, want string) bool {
 	f, err := os.Open(path)
 	if err != nil {
@@ -59,11 +61,11 @@ func mayBeginWith(path, want string) bool {
 
 func (p *previous) close() {
 	if p.files != nil {
-		_ = p.files.Close() // read only: nothing can be lost
+		_ = p.files.Close() // Ignore the error: the file was only read, so no data can be lost.
 	}
 }
 
-// size returns the size of an entry, or 0 if there is none.
+// size returns the size in bytes of an entry in the old archive, or 0 if there is no such entry.
 func (p *previous) size(name string) int64 {
 	if p.files != nil {
 		if info, err := fs.Stat(p.files, name); err == nil {
@@ -73,7 +75,8 @@ func (p *previous) size(name string) int64 {
 	return 0
 }
 
-// copy writes an entry if it is there and has a hex SHA-256, and otherwise nothing.
+// copy writes the content of an entry in the old archive to the writer. It first verifies the entry against the
+// expected hex SHA-256. If the entry is missing or does not match, copy writes nothing and returns nil.
 func (p *previous) copy(to io.Writer, name, sum string) error {
 	want := blobstore.File{SHA256: sum, Size: p.size(name)}
 	read := func(to io.Writer) error {
@@ -91,8 +94,11 @@ func (p *previous) copy(to io.Writer, name, sum string) error {
 	return read(to)
 }
 
-// exceeds reports whether the file has a part of a model that its successor lacks, unless the job was deleted.
-// The absence of a job does not prove that: the cluster may have been restored from an older backup.
+// exceeds reports whether the old backup contains model data that the new backup lacks. Models of jobs that the cluster
+// recorded as deleted do not count.
+//
+// A job that is merely absent from the new backup still counts, because the cluster may have been restored from an even
+// older backup.
 func (p *previous) exceeds(next *archive) bool {
 	models := map[string]string{}
 	for _, j := range next.index.Jobs {
@@ -110,7 +116,8 @@ func (p *previous) exceeds(next *archive) bool {
 	})
 }
 
-// giveWay closes the file, and renames it if replacing it could lose a model, the record of a cluster, or other content.
+// giveWay closes the old file before the new backup replaces it. If replacing it could lose a model, cluster state or
+// unrelated content, giveWay preserves the file by renaming it to PATH.kept-N.
 func (p *previous) giveWay(next *archive, out io.Writer) error {
 	keep := p.unreadable || !next.index.Continues(p.index) || p.exceeds(next)
 	if p.close(); !keep {

@@ -17,10 +17,12 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// memoJobs is the number of names of each kind that a worker remembers; see cluster.State.Memo.
+// memoJobs is how many recent jobs, searches and dataset versions a worker remembers, of each kind. After a restore,
+// the cluster uses these lists to find out what it has lost. See cluster.State.Memo.
 const memoJobs = 100
 
-// Report writes what came back after the cluster went back in time, what was found since, and what is lost.
+// Report prints the outcome of a rollback of the cluster's state, such as a restore from a backup. It lists what was
+// restored, what the cluster has recovered since then, and what is lost.
 func Report(ctx context.Context, c *client.Client, out io.Writer) error {
 	r, err := c.Report(ctx)
 	if err != nil {
@@ -77,7 +79,8 @@ func findings(all []*pb.Finding) (lines []string) {
 	return lines
 }
 
-// losses shortens no list, because the operator must act on each item.
+// losses returns the report's lines about everything that is lost. It never abbreviates a list, because the operator
+// must act on each item.
 func losses(r *pb.ReportResponse) (lines []string) {
 	for _, j := range r.Lost {
 		what := strings.TrimSuffix(j.Id+" of "+j.Owner, " of ")

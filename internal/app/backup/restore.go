@@ -23,7 +23,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Restore gives a cluster what it lacks of a backup, and then writes the Report.
+// Restore uploads the jobs and models from a backup file that the cluster does not already have. It then prints the
+// [Report] on what was restored and what is lost.
 func Restore(ctx context.Context, c *client.Client, out io.Writer, path string) error {
 	var state []byte
 	var models []*zip.File
@@ -60,18 +61,21 @@ func Restore(ctx context.Context, c *client.Client, out io.Writer, path string) 
 	if len(models) > 0 {
 		err = restoreModels(ctx, c, out, files, saved, ids, models)
 	}
-	if Report(ctx, c, out) != nil { // as with the coordinators of release 0.6
+	if Report(ctx, c, out) != nil {
+		// Coordinators of release 0.6, for example, cannot produce a report. Print at least the note about datasets.
 		noteDatasets(ctx, c, out, "add their files again with `lockstep data add NAME PATH`")
 	}
 	return errors.Join(err, leftOut(path, skipped))
 }
 
-// jobOf returns the id of the job of a model in an archive.
+// jobOf returns the id of the job that a model entry in the archive belongs to.
 func jobOf(model *zip.File) string {
 	return strings.TrimSuffix(strings.TrimPrefix(model.Name, modelsDir), outfile.ModelSuffix)
 }
 
-// restoreState returns the ids that the jobs of a backup then have in the cluster, by those in the backup.
+// restoreState sends the saved cluster state to the coordinators. A restore may change a job's id, so the result maps
+// each job id in the backup to the job's id in the cluster. Jobs that the cluster does not have afterwards are left
+// out.
 func restoreState(ctx context.Context, c *client.Client, state []byte, saved backupfile.Index, hasModels bool) (ids map[string]string, err error) {
 	_, refused := c.Restore(ctx, state)
 	if refused != nil && !(hasModels && refusedWith(refused, codes.FailedPrecondition)) {
@@ -90,7 +94,8 @@ func restoreState(ctx context.Context, c *client.Client, state []byte, saved bac
 			ids[j.ID] = id
 		}
 	}
-	// The coordinators of release 0.6 refuse even their own backup, but take its models.
+	// Coordinators of release 0.6 reject the state even from their own backup, but they accept its models. So tolerate
+	// the rejection, unless the cluster lacks revocations from the backup or has none of its jobs.
 	if lacking := now.LacksRevocations(saved); refused != nil && len(lacking) > 0 {
 		return nil, errors.Join(fmt.Errorf("%w; the backup revokes %s, which this cluster does not", refused, strings.Join(lacking, ", ")), err)
 	} else if len(ids) == 0 {
@@ -107,7 +112,8 @@ func byID(index backupfile.Index) map[string]backupfile.Job {
 	return jobs
 }
 
-// leftOut says how to get the models of a backup whose jobs the cluster lacks. It returns nil if there are none.
+// leftOut returns an error about jobs in the backup that were not restored, with a hint on how to extract their models.
+// It returns nil if the list of job ids is empty.
 func leftOut(path string, ids []string) error {
 	if len(ids) == 0 {
 		return nil
@@ -116,7 +122,8 @@ func leftOut(path string, ids []string) error {
 		fmt.Sprintf("`unzip %s %s` gives a model; to get the jobs back too, restore into a new cluster", path, modelName(backupfile.Job{ID: ids[0]})))
 }
 
-// restoreModel sends a model of the archive, and what the cluster lacks of its base.
+// restoreModel uploads one model from the archive. If the model is stored as a delta against base weights, restoreModel
+// also uploads the base files that the cluster lacks.
 func restoreModel(ctx context.Context, c *client.Client, files fs.FS, id string, j backupfile.Job, model *zip.File) error {
 	if len(j.Base()) == 0 || model.UncompressedSize64 != uint64(j.Parts[0].Size) {
 		return c.RestoreModel(ctx, id, model.Open)
@@ -134,7 +141,7 @@ func restoreModel(ctx context.Context, c *client.Client, files fs.FS, id string,
 	})
 }
 
-// restoreOptimizer sends the optimizer's last state, if the archive has it and the cluster still wants it.
+// restoreOptimizer uploads a job's final optimizer state, if the archive contains it and the cluster still accepts it.
 func restoreOptimizer(ctx context.Context, c *client.Client, files fs.FS, id string, j backupfile.Job) error {
 	if _, err := fs.Stat(files, optimizerName(j)); err != nil || j.Optimizer.Size == 0 {
 		return nil
@@ -142,7 +149,9 @@ func restoreOptimizer(ctx context.Context, c *client.Client, files fs.FS, id str
 
 	request := &pb.CommitRequest{File: j.Optimizer.Part(), Optimizer: true}
 	err := c.RestoreParts(ctx, id, request, func(string) (io.ReadCloser, error) { return files.Open(optimizerName(j)) })
-	if err == nil || refusedWith(err, codes.FailedPrecondition) { // the job was collected or archived since
+	if err == nil || refusedWith(err, codes.FailedPrecondition) {
+		// A rejection is not an error: the job has been collected or archived since the backup, so the cluster no longer
+		// keeps its optimizer state.
 		return nil
 	}
 	return fmt.Errorf("its optimizer's state: %w", err)
@@ -167,7 +176,7 @@ func restoreModels(ctx context.Context, c *client.Client, out io.Writer, files f
 	return errors.Join(errs...)
 }
 
-// refusedWith reports whether a coordinator has answered with one of the codes.
+// refusedWith reports whether err is a response from a coordinator with one of the given gRPC status codes.
 func refusedWith(err error, wanted ...codes.Code) bool {
 	answer, ok := errors.AsType[*client.Error](err)
 	return ok && slices.Contains(wanted, answer.Code)

@@ -1,11 +1,16 @@
 // Package backup saves the jobs and models of a cluster to a file, and restores them.
 //
-// A backup is the state of the coordinators (package backupfile) or, with models, a ZIP archive that has it. Models that
-// are stored without their base are so in the archive too.
+// A backup without models is just the coordinators' replicated state, in the format of package backupfile. A backup
+// with models is a ZIP archive that contains that state and the model files. The cluster may store a fine-tuned model
+// as a delta: only the tensors that differ from its base, the weights from which training started. The archive stores
+// such a model in the same way, with the base files as separate entries.
 //
-// An archive holds every part of a model that can be read, from the cluster or else from the archive that it replaces.
-// Replacing a backup loses only the jobs that were deleted: if the old file has other jobs, models or revocations that the
-// new one lacks, is of another cluster, or cannot be read as a backup, it is kept under another name.
+// Each model file is downloaded from the cluster. If the cluster has lost a file, it is copied from the old archive
+// that is being replaced.
+//
+// Overwriting a backup loses only the jobs that were deleted from the cluster. The old file is kept under another name
+// if it has other jobs, models or certificate revocations that the new backup lacks, if it belongs to another cluster,
+// or if it cannot be read as a backup.
 package backup
 
 import (
@@ -31,8 +36,8 @@ import (
 const (
 	stateName     = "state.json.gz"
 	modelsDir     = "models/"
-	basesDir      = "bases/"      // followed by the hex SHA-256 of a file
-	optimizersDir = "optimizers/" // likewise
+	basesDir      = "bases/" // Files in basesDir and optimizersDir are named after their hex SHA-256.
+	optimizersDir = "optimizers/"
 )
 
 func modelName(j backupfile.Job) string { return modelsDir + j.ID + outfile.ModelSuffix }
@@ -47,7 +52,8 @@ func indexOf(state []byte) (backupfile.Index, error) {
 	return saved.Index()
 }
 
-// Save writes a backup. If the cluster has lost models, it writes the file and then returns an error that names them.
+// Save writes a backup of the cluster to path. If the cluster has lost some models, Save still writes the file, and
+// then returns an error that lists them.
 func Save(ctx context.Context, c *client.Client, out io.Writer, path string, models bool) error {
 	if err := outfile.Check(path); err != nil {
 		return err
@@ -90,9 +96,10 @@ func Save(ctx context.Context, c *client.Client, out io.Writer, path string, mod
 	return errors.Join(append(a.problems, err)...)
 }
 
-// noteDatasets names the datasets of the cluster, whose files no backup has.
+// noteDatasets prints the names of the cluster's datasets, to remind the user that a backup does not contain their
+// files.
 func noteDatasets(ctx context.Context, c *client.Client, out io.Writer, remedy string) {
-	versions, _ := c.DataSets(ctx) // the command has succeeded anyway
+	versions, _ := c.DataSets(ctx) // Ignore the error: this note is optional, and the command has already done its work.
 	var names []string
 	for _, v := range versions {
 		names = append(names, v.Name)
@@ -102,20 +109,21 @@ func noteDatasets(ctx context.Context, c *client.Client, out io.Writer, remedy s
 	}
 }
 
-// archive writes a backup with models. One that is lost does not cost the others their backup.
+// archive writes a ZIP backup that includes models. If the cluster has lost a model, the problem is recorded and the
+// other models are still saved.
 type archive struct {
 	client *client.Client
 	index  backupfile.Index
 	old    *previous
 	files  *zip.Writer
 
-	sizes    map[string]int64 // of the entries so far, by name
-	complete map[string]bool  // the hashes of the models of which it has all parts
+	sizes    map[string]int64 // bytes written so far, by entry name
+	complete map[string]bool  // complete is the set of models, by weights hash, that the archive contains in full.
 	models   int
 	problems []error
-	failed   error // the archive is unusable
+	failed   error // failed is the first error that makes the whole archive unusable.
 
-	withoutOptimizer []string // the jobs whose optimizer's state is lost
+	withoutOptimizer []string // withoutOptimizer lists the ids of the jobs whose optimizer state is lost.
 }
 
 func (a *archive) write(ctx context.Context, w io.Writer, state []byte) error {
@@ -130,9 +138,11 @@ func (a *archive) write(ctx context.Context, w io.Writer, state []byte) error {
 	return cmp.Or(a.failed, a.files.Close())
 }
 
-// addModel writes the model of a job as the coordinators store it. Without its base it prefers a self-contained copy.
+// addModel writes a job's model to the archive in the form in which the coordinators store it, which may be a delta
+// plus base files. If a base file is unavailable, addModel tries to save a self-contained copy of the model, and saves
+// the bare delta only as a last resort.
 func (a *archive) addModel(ctx context.Context, j backupfile.Job) {
-	var lost error // why the cluster has not sent a part
+	var lost error // lost is the first error from the cluster about a file that it no longer has.
 	add := func(name, sum string, download func(io.Writer) error) bool {
 		if a.sizes[name] > 0 || a.failed != nil {
 			return true
@@ -164,7 +174,7 @@ func (a *archive) addModel(ctx context.Context, j backupfile.Job) {
 	}
 }
 
-// addOptimizer writes the optimizer's last state, if the job has one.
+// addOptimizer writes the job's final optimizer state to the archive, if the job has one.
 func (a *archive) addOptimizer(ctx context.Context, j backupfile.Job) {
 	name := optimizerName(j)
 	if j.Optimizer.Size == 0 || a.sizes[name] > 0 || a.failed != nil {
@@ -181,7 +191,8 @@ func (a *archive) addOptimizer(ctx context.Context, j backupfile.Job) {
 	}
 }
 
-// entry is a file in an archive that begins with its first byte.
+// entry is a writer for one file in the archive. The ZIP entry is created lazily on the first write, so a download that
+// fails before its first byte leaves no empty entry.
 type entry struct {
 	*archive
 	name string
