@@ -15,23 +15,24 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/join"
 )
 
-// JoinedCluster stands for the addresses of the cluster that the user has joined. It is for commands
-// that work on this machine unless they get addresses.
+// JoinedCluster is a placeholder address that selects the cluster which the user has joined with `lockstep join`. It is
+// needed for commands that run on the local machine unless they are given coordinator addresses.
 const JoinedCluster = "joined"
 
-// renewGrace is how long a command that is done waits for the renewal of the user's certificate.
+// renewGrace is how long a finished command waits for the background renewal of the user's certificate.
 const renewGrace = 2 * time.Second
 
 // Joined lets a Session use the cluster that the user has joined with `lockstep join` or `up --listen`.
 type Joined struct {
-	// Addressed reports whether the user has named coordinators.
+	// Addressed reports whether the user has specified coordinator addresses explicitly.
 	Addressed func() bool
 
 	renewed atomic.Bool
 }
 
-// Resolve returns the session with the addresses and the certificate of the cluster that the user has joined.
-// It changes nothing if the user has named a certificate, or only other addresses.
+// Resolve returns a copy of the session that uses the coordinator addresses and the certificate saved by `lockstep
+// join`. It returns the session unchanged if the user has specified their own certificate, or only addresses of a
+// different cluster.
 func (s Session) Resolve() (Session, error) {
 	named := slices.Equal(s.Coordinators, []string{JoinedCluster})
 	if s.Joined == nil || s.Security.Enabled() && !named {
@@ -41,7 +42,9 @@ func (s Session) Resolve() (Session, error) {
 	var id *join.Identity
 	dir, err := join.Home("user")
 	if err == nil {
-		_, err = os.Stat(dir) // services and containers often have a home directory that they may not enter
+		// Treat any error as not having joined. Services and containers often have a home directory that they may not
+		// access.
+		_, err = os.Stat(dir)
 	}
 	if err == nil {
 		if id, err = join.Load(dir); err != nil && !addressed {
@@ -65,19 +68,19 @@ func (s Session) Resolve() (Session, error) {
 	return s, id.Check(time.Now())
 }
 
-// names reports whether one of the session's addresses belongs to the cluster of id.
+// names reports whether any of the session's coordinator addresses belongs to the cluster that issued the identity.
 func (s Session) names(id *join.Identity) bool {
 	return slices.ContainsFunc(s.Coordinators, func(a string) bool { return a == JoinedCluster || slices.Contains(id.Record().Coordinators, a) })
 }
 
-// workerHint says how to become a user of the cluster that this machine has joined as a worker. It
-// returns "" if there is none, or the user means another.
+// workerHint returns advice on how to join as a user, for a machine that has joined its cluster only as a worker. It
+// returns "" if the machine has not joined as a worker, or if the session is for a different cluster.
 func (s Session) workerHint() string {
 	h, err := home.Open()
 	if err != nil || s.Joined == nil || s.Security.Enabled() {
 		return ""
 	}
-	id, _ := join.Load(join.NodeDir(h.Joined())) // the worker reports a damaged one
+	id, _ := join.Load(join.NodeDir(h.Joined())) // Ignore the error: the worker itself reports a damaged identity.
 	if id == nil || s.Joined.Addressed() && !s.names(id) {
 		return ""
 	}
@@ -85,8 +88,11 @@ func (s Session) workerHint() string {
 		"(`lockstep token create --user NAME`), and run `lockstep join " + strings.Join(id.Record().Coordinators, ",") + " --token …`"
 }
 
-// renew renews the certificate and learns the coordinators while the command works, once in a process.
-// The result waits for that, unless the command's error says that it is in vain.
+// renew renews the user's certificate and refreshes the saved coordinator addresses in the background, while the
+// command runs. It does so at most once per process.
+//
+// The returned function waits up to renewGrace for the renewal to finish. If its argument is true, because the cluster
+// is unreachable, it cancels the renewal immediately.
 func (s Session) renew(ctx context.Context) (finish func(vain bool)) {
 	if s.identity == nil || s.Joined.renewed.Swap(true) {
 		return func(bool) {}
@@ -95,7 +101,8 @@ func (s Session) renew(ctx context.Context) (finish func(vain bool)) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		_, _ = s.identity.Renew(ctx, s.Security) // the next command tries again, and warns in the last month
+		// Ignore the error: the next command tries again, and warns the user in the certificate's last month.
+		_, _ = s.identity.Renew(ctx, s.Security)
 	}()
 	return func(vain bool) {
 		if !vain {

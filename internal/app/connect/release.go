@@ -13,7 +13,9 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// HintOlderLeader names the release of an older leader that finds mistakes in a job which this program has accepted.
+// HintOlderLeader adds a hint to upgrade the coordinators if the leader rejected a job as invalid and runs an older
+// release. This program has already accepted the job, so the job may use a feature that the leader lacks. Other errors
+// are returned unchanged.
 func HintOlderLeader(ctx context.Context, list func(context.Context) (*pb.NodesResponse, error), err error) error {
 	refusal, ok := errors.AsType[*client.Error](err)
 	if !ok || refusal.Code != codes.InvalidArgument || refusal.DataMissing {
@@ -27,12 +29,12 @@ func HintOlderLeader(ctx context.Context, list func(context.Context) (*pb.NodesR
 	return err
 }
 
-// OlderLeader returns the leader if it is of an earlier release than this program, and otherwise nil.
+// OlderLeader returns the cluster's leader if it runs an earlier release than this program. Otherwise it returns nil.
 func OlderLeader(ctx context.Context, list func(context.Context) (*pb.NodesResponse, error)) *pb.Coordinator {
 	ctx, cancel := context.WithTimeout(ctx, AnswerTimeout)
 	defer cancel()
 
-	nodes, _ := list(ctx) // without an answer, none is known
+	nodes, _ := list(ctx) // Ignore the error: without a response, the loop finds no older leader.
 	for _, c := range nodes.GetCoordinators() {
 		if c.GetLeader() && buildinfo.CompareReleases(c.GetVersion(), buildinfo.Number) < 0 {
 			return c

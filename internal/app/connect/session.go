@@ -1,5 +1,5 @@
-// Package connect reaches a running cluster. It gives calls their deadlines, and adds to the errors of
-// the cluster what the user can do about them.
+// Package connect connects commands to a running cluster. It chooses the timeouts of their RPCs, and adds hints to the
+// cluster's errors that explain what the user can do about them.
 package connect
 
 import (
@@ -25,41 +25,47 @@ import (
 const BasePort = 7400
 
 const (
-	// AnswerTimeout bounds commands that make a single request.
+	// AnswerTimeout is the timeout for commands that make a single request.
 	AnswerTimeout = 15 * time.Second
-	// AnswerPatience is how long a command looks for a coordinator that answers. The coordinator
-	// itself waits for an election. Commands that follow a job are more patient once
-	// they are connected (see client.Config).
+	// AnswerPatience is how long a command with a single request keeps trying to find a coordinator that responds. It
+	// need not cover a leader election, because the coordinator itself holds the request during one. Commands that
+	// follow a job wait longer once they are connected (see client.Config).
 	AnswerPatience = 3 * time.Second
-	// talkPatience is that time for commands that make many requests.
+	// talkPatience is how long a command that makes many requests keeps trying to find a coordinator that responds.
 	talkPatience = 10 * time.Second
 )
 
-// Session says how to reach a running cluster.
+// Session holds the settings for connecting to a running cluster.
 type Session struct {
 	Coordinators []string
 	Security     secure.Config
 	Patience     time.Duration // how long to look for a coordinator; 0 selects the defaults
 	Log          io.Writer     // for warnings; nil means standard error
-	Joined       *Joined       // nil ignores the cluster that the user has joined
-	warned       bool          // that the user's certificate ends
+	// Joined lets the session use the cluster saved by `lockstep join`. If it is nil, that cluster is ignored.
+	Joined *Joined
+	warned bool // warned is true once the user has been warned that their certificate expires soon.
 
-	// ReconnectTimeout is client.Config.ReconnectTimeout for Follow. OnOutage, if not nil, replaces the lines in Log.
+	// ReconnectTimeout is how long Follow waits for the cluster during an outage; see client.Config.ReconnectTimeout.
+	// OnOutage, if not nil, is called when an outage begins and ends, instead of printing a message to Log.
 	ReconnectTimeout time.Duration
 	OnOutage         func(error)
 
-	identity *join.Identity // set by Resolve if Security is the user's in that cluster
+	// identity is the user's saved identity in the joined cluster. Resolve sets it only if the session uses that
+	// identity's certificate.
+	identity *join.Identity
 }
 
-// Ask runs do, which makes a single request, with a client and a deadline.
+// Ask connects to the cluster and calls the given function with a short deadline. Use it for commands that make a
+// single request.
 func (s *Session) Ask(ctx context.Context, do func(ctx context.Context, c *client.Client) error) error {
 	ctx, cancel := context.WithTimeout(ctx, AnswerTimeout+s.Patience)
 	defer cancel()
 	return s.With(ctx, cmp.Or(s.Patience, AnswerPatience), do)
 }
 
-// Follow runs do, which may take as long as a job. It first checks that a coordinator answers.
-// Calls that follow a job then wait for the cluster through an outage.
+// Follow connects to the cluster and calls the given function, which may run for as long as a job does. It fails
+// quickly if no coordinator responds at the start. After that, RPCs that watch a job wait for the cluster to come back
+// from an outage.
 func (s *Session) Follow(ctx context.Context, do func(ctx context.Context, c *client.Client) error) error {
 	err := s.Ask(ctx, func(ctx context.Context, c *client.Client) error {
 		_, err := c.Nodes(ctx)
@@ -76,20 +82,22 @@ func (s *Session) Follow(ctx context.Context, do func(ctx context.Context, c *cl
 	return s.withConfig(ctx, conf, do)
 }
 
-// Talk runs do with a patient client and no deadline except that of ctx.
+// Talk connects to the cluster and calls the given function, without adding a deadline to ctx. Use it for commands that
+// make many requests.
 func (s *Session) Talk(ctx context.Context, do func(ctx context.Context, c *client.Client) error) error {
 	return s.With(ctx, s.Patience, do)
 }
 
-// With runs do with a client. Calls fail if no coordinator answers for the time patience; 0 selects
-// talkPatience.
+// With connects to the cluster and calls the given function. The patience argument is how long each RPC is retried
+// while no coordinator responds; 0 selects talkPatience.
 func (s *Session) With(ctx context.Context, patience time.Duration, do func(ctx context.Context, c *client.Client) error) error {
 	return s.withConfig(ctx, client.Config{Patience: cmp.Or(patience, talkPatience)}, do)
 }
 
 func (s *Session) log() io.Writer { return cmp.Or[io.Writer](s.Log, os.Stderr) }
 
-// withConfig runs do with a client that has conf, and the addresses and certificates of s.
+// withConfig creates a client from conf and the session's addresses and certificates, and calls the given function with
+// it. It adds a hint for the user to the resulting error.
 func (s *Session) withConfig(ctx context.Context, conf client.Config, do func(ctx context.Context, c *client.Client) error) error {
 	to, err := s.Resolve()
 	if err != nil {
@@ -124,7 +132,7 @@ func (s *Session) withConfig(ctx context.Context, conf client.Config, do func(ct
 	return explain(err)
 }
 
-// explain adds a hint for the user to an error of the cluster.
+// explain adds a hint for the user to an error that was returned by the cluster.
 func explain(err error) error {
 	if err == nil || errors.Is(err, context.Canceled) {
 		return err
@@ -152,8 +160,8 @@ func explain(err error) error {
 	return err
 }
 
-// reachHint says what to do when no coordinator answers. If only one side uses TLS, only the
-// text of gRPC's error reveals that.
+// reachHint returns advice for the user when no coordinator responds. It has to match on the error text, because gRPC
+// reveals in no other way that only one side uses TLS.
 func reachHint(err error) string {
 	switch text := err.Error(); {
 	case leaderless(err):
@@ -172,16 +180,17 @@ func reachHint(err error) string {
 	return "is a cluster running there? `lockstep up` starts one on this machine, --coordinators names another"
 }
 
-// LacksRoom reports whether the cluster has refused an upload because a store is full.
+// LacksRoom reports whether the cluster rejected an upload because its storage is full.
 func LacksRoom(err error) bool {
 	refusal, ok := errors.AsType[*client.Error](err)
 	return ok && refusal.Code == codes.ResourceExhausted
 }
 
-// leaderless reports whether a coordinator has answered that it has no leader.
+// leaderless reports whether err means that a coordinator responded, but its group has no leader.
 func leaderless(err error) bool { return errors.As(err, new(interface{ Leaderless() })) }
 
-// joinedHint is reachHint for the cluster that the user has joined.
+// joinedHint returns advice for the user when no coordinator of the cluster that they joined with `lockstep join`
+// responds.
 func joinedHint(err error) string {
 	switch text := err.Error(); {
 	case leaderless(err), strings.Contains(text, secure.NotYetValid):

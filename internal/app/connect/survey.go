@@ -15,17 +15,19 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// surveyTimeout is enough for a new leader to find its workers, and for a probe.
+// surveyTimeout limits the request for a description of the workers. It is long enough for the workers to reconnect to
+// a new leader, and for a measurement of their network links.
 const surveyTimeout = 2 * time.Minute
 
 var errNoSurvey = errors.New("a coordinator runs release 0.8 or older, which cannot describe its workers: upgrade all coordinators")
 
-// Survey asks the running cluster for the workers that a job may use. Only "machines: all" has their links probed.
+// Survey asks the running cluster to describe the workers that a job may use. The network links between them are
+// measured only if the job sets "machines: all".
 func (s *Session) Survey(ctx context.Context, spec *job.Spec) (*survey.Cluster, error) {
 	return s.survey(ctx, spec, spec.AllMachines())
 }
 
-// Probe is Survey with a probe of the links, for any job.
+// Probe is like [Session.Survey], but always measures the network links between the workers.
 func (s *Session) Probe(ctx context.Context, spec *job.Spec) (*survey.Cluster, error) {
 	return s.survey(ctx, spec, true)
 }
