@@ -32,13 +32,15 @@ type CrossValidation struct {
 	Count  int    // of folds
 	Models string // folder for the model of each fold (see Fold.File); "" if they are not needed
 
-	// The following may be nil. Check sees each fold with its data before any is trained, and Finished afterwards.
+	// The following callbacks may be nil. Check is called for each fold, with its prepared data, before any fold is
+	// trained. Observe receives the training progress. Finished is called after each fold has been trained.
 	Check    func(context.Context, *prepare.Job) error
 	Observe  runner.Observer
 	Finished func(*Fold)
 }
 
-// Read loads the job, and returns it with its data root.
+// Read loads the job. It also returns the data root, the directory against which the job's relative data paths are
+// resolved.
 func (v *CrossValidation) Read(ctx context.Context) (*job.Spec, string, error) {
 	if v.Count < 2 {
 		return nil, "", usererr.Usage(fmt.Errorf("--folds %d: expected at least 2", v.Count))
@@ -48,7 +50,8 @@ func (v *CrossValidation) Read(ctx context.Context) (*job.Spec, string, error) {
 	return spec, request.GetDataRoot(), err
 }
 
-// Plan returns the folds. It checks their data, unless only the cluster has it.
+// Plan returns the folds, each with its own job. It also reads and checks each fold's data, unless the data files exist
+// only on the cluster.
 func (v *CrossValidation) Plan(ctx context.Context, spec *job.Spec, root string) ([]*Fold, error) {
 	split, err := foldFields(spec.Data, v.Count)
 	if err != nil {
@@ -86,7 +89,8 @@ func (v *CrossValidation) Plan(ctx context.Context, spec *job.Spec, root string)
 	return folds, nil
 }
 
-// jobOf returns the job of a fold. An automatic job chooses its columns anew, without the fold's test rows.
+// jobOf returns the job that trains one fold. If the job was derived automatically from a table, the column types are
+// inferred again without the fold's test rows.
 func (v *CrossValidation) jobOf(ctx context.Context, f *Fold, spec *job.Spec, root string) (*job.Spec, error) {
 	if v.File.Table == nil || !spec.Has("data.target") {
 		return v.File.Reader.Decode(v.File.Path, resolve.Text(spec), f.settings(spec))
@@ -106,13 +110,14 @@ func (v *CrossValidation) jobOf(ctx context.Context, f *Fold, spec *job.Spec, ro
 	return own, nil
 }
 
-// foldFields returns the field data.test of all folds, without the number of the fold.
+// foldFields returns the settings for the job's data.test section that all folds share. The caller adds the fold
+// number.
 func foldFields(data dataset.Spec, folds int) (map[string]any, error) {
 	classes := true
 	switch o := data.Options.(type) {
 	case *dataset.Images:
 	case *dataset.Arrays:
-		classes = false // they may be those of positions
+		classes = false // Do not stratify by default: the labels may be per position instead of per record.
 	case *dataset.CSV:
 		classes = o.Columns[o.Target] == "category"
 	default:
@@ -143,7 +148,9 @@ func (v *CrossValidation) Run(ctx context.Context, folds []*Fold, root string) (
 			}
 		}
 
-		for _, f := range folds { // only now, so that an interrupted call trains no fold twice
+		// Mark the results as delivered only after the last fold. If the command is interrupted and run again, it then
+		// reuses the finished folds instead of retraining them.
+		for _, f := range folds {
 			c.Delivered(ctx, f.Result.Job)
 		}
 		return nil
@@ -151,14 +158,15 @@ func (v *CrossValidation) Run(ctx context.Context, folds []*Fold, root string) (
 	return summarize(folds), err
 }
 
-// train runs a fold as a job, records it as a run, and downloads its model if that is needed.
+// train runs one fold as a job and records it in the local run history. It downloads the fold's model if the user asked
+// for models.
 func (v *CrossValidation) train(ctx context.Context, c *runner.Conn, f *Fold, root string) error {
 	began := time.Now()
 	answer, err := c.Queue(ctx, f.Spec, &pb.SubmitRequest{JobYaml: resolve.Text(f.Spec), FileName: v.File.Path, DataRoot: root})
 	if err != nil {
 		return err
 	}
-	if f.Number == 1 { // the other folds would repeat them
+	if f.Number == 1 { // Print the cluster's notes only for the first fold, because the other folds would repeat them.
 		for _, note := range answer.GetNotes() {
 			display.Warn(v.On.Log, display.OneLine(display.SpellOut(ctx, note)))
 		}

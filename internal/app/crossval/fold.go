@@ -25,21 +25,23 @@ type Fold struct {
 	Spec *job.Spec `json:"-"`
 }
 
-// settings returns the --set that turn a job into that of the fold.
+// settings returns the overrides, in the syntax of --set, that turn the user's job into the job for this fold.
 func (f *Fold) settings(spec *job.Spec) []string {
-	text, _ := json.Marshal(f.Test) // of texts, integers and booleans; YAML reads JSON
-	if spec.Has("data.refit") {     // the model of a fold must not see its test records
+	// Marshal cannot fail on strings, integers and booleans. An override is parsed as YAML, which accepts JSON.
+	text, _ := json.Marshal(f.Test)
+	if spec.Has("data.refit") {
+		// Turn off refitting on all the data, because a fold's model must not train on its test records.
 		return []string{"data.test=" + string(text), "data.refit=false"}
 	}
 	return []string{"data.test=" + string(text)}
 }
 
-// File returns the path of one of the fold's files in a folder.
+// File returns the path of the fold's output file, such as FOLDER/3.safetensors for fold 3.
 func (f *Fold) File(folder, extension string) string {
 	return filepath.Join(folder, strconv.Itoa(f.Number)+extension)
 }
 
-// Spread is the mean and the sample standard deviation of a result over the folds.
+// Spread is the mean and the sample standard deviation of a metric over the folds.
 type Spread struct {
 	Mean jobjson.Number `json:"mean"`
 	Std  jobjson.Number `json:"std"`
@@ -62,7 +64,7 @@ func (s Spread) String() string {
 	return display.Number(float64(s.Mean)) + " ± " + display.Number(float64(s.Std))
 }
 
-// Summary is the output of cv --json.
+// Summary is the result of a cross-validation, as printed by `lockstep cv --json`.
 type Summary struct {
 	Folds     []*Fold           `json:"folds"`
 	Loss      Spread            `json:"loss"`
@@ -70,7 +72,7 @@ type Summary struct {
 	Baselines []baselineSpread  `json:"baselines,omitempty"`
 }
 
-// baselineSpread is a dataset.Baseline over the folds.
+// baselineSpread is the mean and standard deviation of a baseline's score ([dataset.Baseline]) over the folds.
 type baselineSpread struct {
 	Metric string `json:"metric"`
 	Target string `json:"target,omitempty"`
