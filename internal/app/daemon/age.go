@@ -14,7 +14,8 @@ const (
 	maxAge = 100 * 365 * day
 )
 
-// age is a flag for a long time: a number of days, such as 30d, or what time.ParseDuration accepts.
+// age is a flag value for a long duration. It accepts a number of days, such as 30d, or anything that
+// time.ParseDuration accepts.
 type age time.Duration
 
 func (a *age) String() string {
@@ -43,8 +44,8 @@ func (a *age) Set(text string) error {
 	return nil
 }
 
-// Type names the value in the help.
+// Type implements pflag.Value. It returns the placeholder that the help text shows for the value.
 func (*age) Type() string { return "time" }
 
-// Age returns the flag that sets d to a number of days, such as 30d, or to a duration.
+// Age returns a flag value that parses a number of days, such as 30d, or a Go duration, and stores the result in d.
 func Age(d *time.Duration) pflag.Value { return (*age)(d) }

@@ -38,7 +38,8 @@ commands look for it, and keeps its data below ~/.lockstep/nodes.`,
 			"    --data-dir /var/lib/lockstep --tls-ca ca.pem --tls-cert c1.pem --tls-key c1-key.pem",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			// A member of a group gets no default: if the flag was forgotten, it would vote with an empty log.
+			// Only a standalone coordinator gets a default data directory. If a member of a Raft group were restarted
+			// without --data-dir by mistake, it would vote with an empty log.
 			if !cmd.Flags().Changed("data-dir") && len(conf.Peers) == 0 && !conf.Join && !forgetOthers {
 				dir, err := namedDir("coordinator", conf.ID)
 				if err != nil {
@@ -103,7 +104,8 @@ func addAuthorityFlags(f *pflag.FlagSet, conf *coordinator.Config, c *common) {
 	f.StringVar(&conf.Authority, "authority", "", "directory with ca.pem and ca-key.pem, to admit workers and users with tokens; without --tls-cert the coordinator issues its own certificate")
 	f.StringVar(&conf.Token, "token", "", "token from 'lockstep token create --authority' that admits workers while it is set, or a file that has it")
 	c.before = func(context.Context, *zap.Logger) error {
-		// Files that the coordinator issues itself may be named too, and are missing at its first start.
+		// With --authority, the coordinator issues its own certificate. The TLS flags may point to those very files,
+		// which do not exist yet on the first start, so clear the flags in that case.
 		if s := &conf.Security; conf.Authority != "" && s.Cert == join.Files(join.NodeDir(conf.DataDir), *s).Cert {
 			s.CA, s.Cert, s.Key = "", "", ""
 		}

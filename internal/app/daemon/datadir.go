@@ -15,16 +15,17 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/filelock"
 )
 
-// A node without --data-dir keeps its data in ~/.lockstep/nodes/MACHINE:
+// A node that is started without --data-dir keeps its data in ~/.lockstep/nodes/MACHINE:
 //
 //	coordinator-ID/   a coordinator, by its --id
 //	worker-ID/        a worker with --id
 //	workerN/          a worker without --id, which takes the lowest number that no running worker has
 //	workerN.lock      locked by that worker; the operating system releases it, also after a kill
 //
-// The other defaults of a worker change only together with this one, so a command that names --data-dir is unaffected.
+// A worker gets a numbered id and a free port only when it also uses a default directory. A command line with
+// --data-dir keeps the fixed defaults for --id and --listen.
 
-// nodesDir creates and returns the folder that has the default data directories of this machine.
+// nodesDir creates and returns the parent directory of this machine's default data directories.
 func nodesDir() (string, error) {
 	h, err := home.Open()
 	if err != nil {
@@ -38,7 +39,7 @@ func nodesDir() (string, error) {
 	return dir, nil
 }
 
-// namedDir returns the default data directory of a node that has an id. kind is coordinator or worker.
+// namedDir returns the default data directory for a node with an explicit id. The kind is "coordinator" or "worker".
 func namedDir(kind, id string) (string, error) {
 	parent, err := nodesDir()
 	if err != nil {
@@ -47,7 +48,8 @@ func namedDir(kind, id string) (string, error) {
 	return filepath.Join(parent, kind+"-"+url.QueryEscape(id)), nil
 }
 
-// numberedDir reserves the first free numbered directory for a worker, until the lock is closed.
+// numberedDir reserves the first directory worker1, worker2, … that no running worker uses. The reservation lasts until
+// the returned lock is closed.
 func numberedDir() (dir string, number int, lock io.Closer, err error) {
 	parent, err := nodesDir()
 	if err != nil {
@@ -64,19 +66,22 @@ func numberedDir() (dir string, number int, lock io.Closer, err error) {
 			return "", 0, nil, fmt.Errorf("--data-dir is missing, and its default cannot be locked: %w; give a directory, or set LOCKSTEP_HOME", err)
 		}
 
-		// A worker may have been given this directory with --data-dir.
+		// A worker that was given this directory with --data-dir does not hold the reservation lock. So also check the
+		// lock inside the directory.
 		inner := filepath.Join(dir, "lock")
 		if _, err := os.Stat(inner); err != nil || !filelock.Held(inner) {
 			return dir, number, lock, nil
 		}
-		_ = lock.Close() // nothing was written
+		_ = lock.Close() // Ignore the error: nothing was written to the lock file.
 	}
 }
 
-// useDefaultDir gives a worker without --data-dir a directory, an id and a port that no other worker of this machine
-// has, except where flags name them. The caller must call release after the worker has stopped.
+// useDefaultDir chooses a data directory, an id and a port for a worker that was started without --data-dir, so that
+// several workers can run on one machine. Explicit flags take precedence. The caller must call release after the worker
+// has stopped.
 //
-// A worker with a token gets no default: its directory would make a later worker without flags join that cluster.
+// A worker with a join token gets no default directory. It would store its certificate there, and a worker that is
+// later started without flags would then join that cluster unexpectedly.
 func (w *workerNode) useDefaultDir(flags *pflag.FlagSet) (release func(), err error) {
 	conf, release := &w.conf, func() {}
 	if flags.Changed("data-dir") || w.token != "" {
@@ -94,7 +99,7 @@ func (w *workerNode) useDefaultDir(flags *pflag.FlagSet) (release func(), err er
 		}
 		conf.DataDir = dir
 		conf.ID = fmt.Sprintf("%s-w%d", cmp.Or(conf.ID, "worker"), number)
-		release = func() { _ = lock.Close() } // nothing was written
+		release = func() { _ = lock.Close() } // Ignore the error from Close: nothing was written to the lock file.
 	}
 
 	if !flags.Changed("listen") && conf.Advertise == "" {

@@ -7,8 +7,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 )
 
-// gibibytes is a flag for a limit in GiB. The bytes are as the settings of nodes have them: 0
-// means the default, and a negative number means none.
+// gibibytes is a flag value that parses a size limit in GiB and stores it in bytes. It follows the convention of the
+// node configurations, where 0 selects the default limit. A flag value of 0 is therefore stored as -1.
 type gibibytes struct{ bytes *int64 }
 
 func (g gibibytes) String() string {
@@ -33,5 +33,5 @@ func (g gibibytes) Set(text string) error {
 	return nil
 }
 
-// Type names the value in the help.
+// Type implements pflag.Value. It returns the placeholder that the help text shows for the value.
 func (gibibytes) Type() string { return "GiB" }

@@ -23,16 +23,17 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
-// How a worker gets its certificate with a token, and keeps it.
+// This file implements how a worker obtains its TLS certificate with a join token, and how it renews the certificate.
 
 const (
-	// renewEvery is the interval in which a worker asks whether its certificate is due.
+	// renewEvery is how often a worker checks with the cluster whether its certificate needs to be renewed.
 	renewEvery = time.Hour
-	// greetTimeout bounds that question at the start; the worker also starts without an answer.
+	// greetTimeout limits the certificate check with the cluster at startup. If the check times out, the worker starts
+	// anyway.
 	greetTimeout = 3 * time.Second
-	// tellAgain is the interval in which a worker logs that it cannot join yet.
+	// tellAgain is how often a worker repeats the log message that it cannot join the cluster yet.
 	tellAgain = 30 * time.Second
-	// workerPort is the port of a worker that finds its own address, if it is free.
+	// workerPort is the port that a worker tries first when it chooses its own listen address.
 	workerPort = "7500"
 )
 
@@ -44,10 +45,11 @@ func readToken(value string) (join.Token, error) {
 	return token, err
 }
 
-// tokenFiles returns the files that may have the token of a node. A job that read one could let its owner join as a worker.
+// tokenFiles returns the file that may contain the node's join token: the token file itself, or else the configuration
+// file. Jobs must not read this file, because the token would let a job's owner join the cluster as a worker.
 func tokenFiles(flags *pflag.FlagSet) []string {
 	token, _ := flags.GetString("token")
-	file, _ := flags.GetString("config") // a command of another program may lack the flag
+	file, _ := flags.GetString("config") // Ignore the error: another program may embed this command without a --config flag.
 	if _, err := os.Stat(token); err == nil {
 		file = token
 	}
@@ -57,7 +59,7 @@ func tokenFiles(flags *pflag.FlagSet) []string {
 	return []string{file}
 }
 
-// otherKind returns the error for a token that is used as one of the other kind.
+// otherKind returns the error for using a worker's token to join as a user, or the other way around.
 func otherKind(t join.Token) error {
 	command := "lockstep token create"
 	if t.Worker {
@@ -66,10 +68,13 @@ func otherKind(t join.Token) error {
 	return usererr.Usage(fmt.Errorf("%v is for a %s, not for a %s: ask an administrator for another (`%s`)", t, join.Kind(t.Worker), join.Kind(!t.Worker), command))
 }
 
-// enter completes the settings of a worker that has a token, or has joined before.
+// enter sets up a worker that has a join token or has joined before. It obtains or loads the worker's certificate,
+// fills in the worker's name and the coordinator addresses, and opens the worker's port. It does not join if TLS is
+// configured by flags.
 func (w *workerNode) enter(ctx context.Context, flags *pflag.FlagSet, log *zap.Logger) (err error) {
 	conf := &w.conf
-	if conf.ID = strings.ToValidUTF8(conf.ID, "-"); conf.ID == "" && !flags.Changed("id") { // a host name may be any bytes, or none
+	// The default id is the host name, which may be empty or not valid UTF-8.
+	if conf.ID = strings.ToValidUTF8(conf.ID, "-"); conf.ID == "" && !flags.Changed("id") {
 		conf.ID = "worker"
 	}
 	switch own := conf.Secure.Enabled() || conf.Secure.Insecure; {
@@ -82,8 +87,9 @@ func (w *workerNode) enter(ctx context.Context, flags *pflag.FlagSet, log *zap.L
 			return usererr.Usage(err)
 		}
 	case conf.DataDir == "":
-		return nil // worker.Run says so
+		return nil // worker.Run reports the missing data directory.
 	}
+	// A worker with neither a token nor a saved identity does not join.
 	if w.identity, err = join.Load(join.NodeDir(conf.DataDir)); w.token == "" && (w.identity == nil || err != nil) {
 		return err
 	}
@@ -109,13 +115,14 @@ func (w *workerNode) enter(ctx context.Context, flags *pflag.FlagSet, log *zap.L
 	return w.listen(ctx, flags.Changed("listen"))
 }
 
-// unknown returns the addresses that r does not have.
+// unknown returns the addresses that are not among the coordinators in the saved record.
 func unknown(r join.Record, addresses []string) []string {
 	return slices.DeleteFunc(slices.Clone(addresses), func(a string) bool { return slices.Contains(r.Coordinators, a) })
 }
 
-// identify makes w.identity one that works. It uses the token only if the present one does not, or
-// the token is a new one of another cluster.
+// identify makes sure that the worker has an identity (a name and a certificate) that the cluster accepts. It keeps the
+// saved identity if possible. It joins with the token only if there is no working identity, or if the token is new and
+// belongs to a different cluster.
 func (w *workerNode) identify(ctx context.Context, given []string, log *zap.Logger) error {
 	lock, err := LockWorker(w.conf.DataDir)
 	if err != nil {
@@ -129,10 +136,13 @@ func (w *workerNode) identify(ctx context.Context, given []string, log *zap.Logg
 			return otherKind(r.Token)
 		}
 	}
+	// Try the saved identity first, unless the token is a new one for a different cluster.
 	if id := w.identity; id != nil && (noToken != nil || r.Token.ID == id.Record().TokenID || id.Security(r.Way).Trusts(r.Token.Authority)) {
 		id.SetSpareToken(r.Token.ID)
 		err := id.Check(time.Now())
-		if r.KeepKey = err != nil; err == nil { // the key keeps the name, unless it was revoked
+		// If the certificate is merely out of date, join again with the same key, so that the worker keeps its name. A
+		// worker that the cluster has revoked needs a new key.
+		if r.KeepKey = err != nil; err == nil {
 			err = greet(ctx, id, r.Way, given)
 		}
 		switch {
@@ -161,7 +171,7 @@ func (w *workerNode) identify(ctx context.Context, given []string, log *zap.Logg
 	return secure.ForgetRevocations(w.conf.DataDir)
 }
 
-// LockWorker keeps workers out of a data directory until the result is closed.
+// LockWorker locks a data directory, so that no worker can start in it until the returned lock is closed.
 func LockWorker(dataDir string) (io.Closer, error) {
 	if err := os.MkdirAll(dataDir, 0o700); err != nil {
 		return nil, fmt.Errorf("--data-dir: %w", err)
@@ -177,8 +187,9 @@ func LockWorker(dataDir string) (io.Closer, error) {
 	return lock, nil
 }
 
-// greet checks that the cluster accepts an identity, at the addresses given if they are new. It returns
-// join.ErrUnreachable for all that may pass.
+// greet checks that the cluster still accepts an identity. If the given addresses include any that the identity has not
+// saved, greet contacts the cluster at the given addresses. Every error that may be temporary is reported as
+// join.ErrUnreachable.
 func greet(ctx context.Context, id *join.Identity, way secure.Config, given []string) error {
 	ctx, cancel := context.WithTimeout(ctx, greetTimeout)
 	defer cancel()
@@ -192,8 +203,8 @@ func greet(ctx context.Context, id *join.Identity, way secure.Config, given []st
 	return fmt.Errorf("%w: %w", join.ErrUnreachable, err)
 }
 
-// retrying returns a join.Request.Retry that gives up after patience, unless that is 0. Meanwhile it
-// calls tell now and then.
+// retrying returns a retry policy for join.Request.Retry that gives up after the duration patience. If patience is 0,
+// the policy retries forever, and periodically passes the current error to the callback.
 func retrying(patience time.Duration, tell func(error)) func(error) bool {
 	began, told := time.Now(), time.Time{}
 	return func(err error) bool {
@@ -208,7 +219,8 @@ func retrying(patience time.Duration, tell func(error)) func(error) bool {
 	}
 }
 
-// listen opens the worker's port, and fills in the addresses that were not given.
+// listen opens the worker's listening socket, and chooses the listen and advertise addresses if the user has not set
+// them. The given argument is true if the user set --listen.
 func (w *workerNode) listen(ctx context.Context, given bool) (err error) {
 	conf, own := &w.conf, join.OwnAddress(ctx, w.conf.Coordinators)
 	choices := []string{net.JoinHostPort(own.String(), workerPort), net.JoinHostPort(own.String(), "0")}
@@ -217,7 +229,9 @@ func (w *workerNode) listen(ctx context.Context, given bool) (err error) {
 		choices = []string{conf.Listen}
 	case noPort == nil:
 		choices = []string{":" + port}
-	case own.IsLoopback(): // the port is for the workers of lockstep up
+	case own.IsLoopback():
+		// The cluster is on this machine, where the workers of `lockstep up` need the default port. Pick a free port
+		// instead.
 		choices = choices[1:]
 	}
 	for _, conf.Listen = range choices {
@@ -235,10 +249,11 @@ func (w *workerNode) listen(ctx context.Context, given bool) (err error) {
 	return nil
 }
 
-// keepRenewed renews the certificate of a worker that has joined, until ctx ends. Open connections go on.
+// keepRenewed periodically renews the certificate of a worker that joined with a token, until ctx is done. A renewal
+// does not interrupt open connections.
 func (w *workerNode) keepRenewed(ctx context.Context) {
 	for w.identity != nil && ctxtime.Sleep(ctx, cmp.Or(w.interval, renewEvery)) == nil {
-		if token, err := join.ReadToken(w.token); err == nil { // its file may have changed
+		if token, err := join.ReadToken(w.token); err == nil { // Read the token again, because its file may have changed.
 			w.identity.SetSpareToken(token.ID)
 		}
 		renewed, err := w.identity.Renew(ctx, w.conf.Secure)

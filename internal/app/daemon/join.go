@@ -19,7 +19,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/worker"
 )
 
-// joinPatience limits how long the command join looks for a coordinator. The coordinator itself waits for an election.
+// joinPatience is how long `lockstep join` keeps trying to reach a coordinator. It need not cover a leader election,
+// because the coordinator itself holds the request during one.
 const joinPatience = 3 * time.Second
 
 // Join returns the command with which a machine or a user joins a cluster.
@@ -71,7 +72,9 @@ The files are in ~/.lockstep, or in LOCKSTEP_HOME. Certificates renew themselves
 			f.AddFlag(other)
 		}
 	})
-	f.Lookup("coordinators").Hidden = true // for the environment and files
+	// On the command line the address is an argument. The hidden flag lets the environment or a configuration file set
+	// it.
+	f.Lookup("coordinators").Hidden = true
 	f.Lookup("listen").DefValue = ""
 	f.Lookup("listen").Usage = "address to listen on, host:port, for other workers (default: this machine's, port 7500 if it is free)"
 	f.Lookup("id").Usage = "name of this worker; it gets a number if another has it"
@@ -79,10 +82,11 @@ The files are in ~/.lockstep, or in LOCKSTEP_HOME. Certificates renew themselves
 	return CompleteAddresses(cmd)
 }
 
-// securityFlags lists the flags of the command worker that join refuses.
+// securityFlags lists the TLS flags that `lockstep worker` accepts but `lockstep join` rejects.
 func securityFlags() []string { return []string{"tls-ca", "tls-cert", "tls-key", "insecure"} }
 
-// join runs the command join.
+// join implements `lockstep join`. It installs a service, runs a worker, or stores a user's identity, depending on the
+// flags and the token.
 func (w *workerNode) join(cmd *cobra.Command, as string) error {
 	for _, name := range securityFlags() {
 		if err := config.Refuse(cmd.Flag(name), "join gets its certificate from the cluster; `lockstep worker` takes others", cmd.ErrOrStderr()); err != nil {
@@ -92,7 +96,8 @@ func (w *workerNode) join(cmd *cobra.Command, as string) error {
 	if service.Wanted(cmd) {
 		return w.install(cmd, as)
 	}
-	w.conf.Private = tokenFiles(cmd.Flags()) // before chooseKind reads the token
+	// This must precede chooseKind, which replaces the path of a token file with the token itself.
+	w.conf.Private = tokenFiles(cmd.Flags())
 	asWorker, err := w.chooseKind(cmd, as)
 	if err != nil {
 		return usererr.Usage(err)
@@ -108,7 +113,8 @@ func (w *workerNode) join(cmd *cobra.Command, as string) error {
 	return w.joinAsUser(cmd)
 }
 
-// joinArgs accepts at most an address. Its error quotes no argument, which may be a token.
+// joinArgs checks that the only argument, if any, is an address. The error does not quote the arguments, because one of
+// them may be a secret token.
 func joinArgs(_ *cobra.Command, args []string) error {
 	if len(args) > 1 || len(args) == 1 && join.Redact(args[0]) != args[0] {
 		return errors.New("the only argument is the address, and a token needs its flag: lockstep join HOST:PORT --token TOKEN")
@@ -116,7 +122,8 @@ func joinArgs(_ *cobra.Command, args []string) error {
 	return nil
 }
 
-// chooseKind reports whether to join as a worker, and then sets its data directory.
+// chooseKind reports whether this machine should join as a worker, as opposed to a user. For a worker without
+// --data-dir, it also chooses the data directory.
 func (w *workerNode) chooseKind(cmd *cobra.Command, as string) (asWorker bool, err error) {
 	if as != "" && as != join.Kind(true) && as != join.Kind(false) {
 		return false, fmt.Errorf("--as %q: expected worker or user", as)
@@ -134,7 +141,9 @@ func (w *workerNode) chooseKind(cmd *cobra.Command, as string) (asWorker bool, e
 	if cmd.Flags().Changed("id") {
 		h.WorkerName = w.conf.ID
 	}
-	found := h.Find(home.Worker) // another machine may claim it meanwhile
+	// Find does not reserve the directory, so another machine that shares this home directory may take it before the
+	// Claim below.
+	found := h.Find(home.Worker)
 	if w.conf.DataDir = found; w.token == "" {
 		w.conf.DataDir = h.Joined()
 	}
@@ -148,7 +157,8 @@ func (w *workerNode) chooseKind(cmd *cobra.Command, as string) (asWorker bool, e
 	return asWorker, err
 }
 
-// isWorker reports whether the token is a worker's or, without one, whether the data directory has joined.
+// isWorker reports whether this machine should join as a worker. If there is a token, its kind decides. Otherwise the
+// --as flag decides, or whether the data directory already holds a worker's identity.
 func (w *workerNode) isWorker(as string, addressed bool) (bool, error) {
 	known, err := join.Load(join.NodeDir(w.conf.DataDir))
 	if w.token == "" {
@@ -169,11 +179,12 @@ func (w *workerNode) isWorker(as string, addressed bool) (bool, error) {
 	case !addressed && (known == nil || !token.Worker):
 		return false, errors.New("give the address of a coordinator: lockstep join HOST:PORT --token …")
 	}
-	w.token = token.Text() // a pipe can be read only once
+	w.token = token.Text() // Keep the token's text, because it may have come from a pipe, which can be read only once.
 	return token.Worker, nil
 }
 
-// joinAsUser stores the user's identity. Without a new token it refreshes the one that they have.
+// joinAsUser joins the cluster as a user, and stores the user's certificate. Without a new token, it refreshes the
+// identity that is already stored.
 func (w *workerNode) joinAsUser(cmd *cobra.Command) error {
 	dir, err := join.Home("user")
 	if err != nil {
@@ -183,7 +194,8 @@ func (w *workerNode) joinAsUser(cmd *cobra.Command) error {
 	if cmd.Flags().Changed("coordinators") {
 		given = w.conf.Coordinators
 	}
-	token, noToken := join.ParseToken(w.token) // chooseKind has read it
+	// chooseKind has already replaced the path of a token file with the token itself.
+	token, noToken := join.ParseToken(w.token)
 	id, err := join.Load(dir)
 	switch {
 	case id != nil && (noToken != nil || token.ID == id.Record().TokenID):

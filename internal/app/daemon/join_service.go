@@ -12,7 +12,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/join"
 )
 
-// install is `join --service`. The worker joins here, so that its service needs no token.
+// install implements `lockstep join --service`. It joins the cluster before it starts the systemd service, so that the
+// token need not be stored in the service's settings.
 func (w *workerNode) install(cmd *cobra.Command, as string) error {
 	if as != "" && as != join.Kind(true) {
 		return usererr.Usage(errors.New("--service runs a worker: leave out --as"))

@@ -12,18 +12,19 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/join"
 )
 
-// CompleteAddresses makes the command of a node add the usual port to --listen and --advertise, and advertise the
-// address of the default route if it listens on all addresses. It returns cmd.
+// CompleteAddresses adds a hook to a coordinator or worker command that fills in incomplete addresses, and returns the
+// command. The hook appends the default port to --listen and --advertise. If the node listens on all interfaces, the
+// hook makes it advertise the machine's address on the default route.
 func CompleteAddresses(cmd *cobra.Command) *cobra.Command {
 	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
 		listen, advertise, port := cmd.Flag("listen").Value, cmd.Flag("advertise").Value, workerPort
 		if cmd.Name() == "coordinator" {
 			port = strconv.Itoa(connect.BasePort)
 		}
-		_ = listen.Set(address.WithPort(listen.String(), port)) // strings take any value
+		_ = listen.Set(address.WithPort(listen.String(), port)) // Set cannot fail for a string flag.
 		host, port, err := net.SplitHostPort(listen.String())
 		switch {
-		case err != nil || port == "0": // the node says what it lacks
+		case err != nil || port == "0": // Leave the addresses alone. The node validates them and reports what is missing.
 		case advertise.String() != "":
 			return advertise.Set(address.WithPort(advertise.String(), port))
 		case join.Unspecified(host) && !knowsItsAddress(cmd):
@@ -38,13 +39,14 @@ func CompleteAddresses(cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
-// knowsItsAddress reports whether a node has a better address than that of the default route. A coordinator has
-// the one in --peers, and a worker that joins the one from which it calls the coordinators.
+// knowsItsAddress reports whether a node has a better address to advertise than the machine's address on the default
+// route. A coordinator uses its own entry in --peers. A worker that joins with a token uses the local address of its
+// connection to the coordinators.
 func knowsItsAddress(cmd *cobra.Command) bool {
 	if cmd.Name() == "coordinator" {
 		return cmd.Flag("peers").Changed
 	}
 	dir := cmd.Flag("data-dir").Value.String()
-	id, _ := join.Load(join.NodeDir(dir)) // the worker reports a damaged one
+	id, _ := join.Load(join.NodeDir(dir)) // Ignore the error: the worker itself reports a damaged identity.
 	return dir != "" && id != nil || cmd.Flag("token").Value.String() != "" || cmd.Name() == "join"
 }

@@ -17,8 +17,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// Main runs cmd as a program with the built-in kinds, and returns its exit code. Flags may also be set in the
-// environment and in a file.
+// Main runs cmd as a standalone program without custom layers, and returns the exit code. Flags may also be set through
+// environment variables and a configuration file.
 func Main(cmd *cobra.Command) int {
 	machine.LimitThreads()
 	cmd.SilenceErrors, cmd.SilenceUsage = true, true

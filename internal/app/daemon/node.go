@@ -1,10 +1,10 @@
-// Package daemon provides the commands that run a coordinator or a worker. They are the
-// programs cmd/coordinator and cmd/worker, and subcommands of cmd/lockstep, so
-// that one binary can start a whole cluster.
+// Package daemon provides the commands that run a node, which is a coordinator or a worker. They serve both as the
+// programs cmd/coordinator and cmd/worker and as subcommands of cmd/lockstep, so that one binary can start a whole
+// cluster.
 //
-// A node runs until it gets SIGINT or SIGTERM, or, with --until-eof, until its
-// standard input ends (see internal/app/localcluster). It logs to standard error, as JSON
-// for machines or as text for people, and never waits for that (see QueueOutput).
+// A node runs until it gets SIGINT or SIGTERM. With --until-eof it also stops when its standard input is closed (see
+// internal/app/localcluster). It logs to standard error, as JSON for machines or as text for people. Logging never
+// blocks the node (see [QueueOutput]).
 package daemon
 
 import (
@@ -38,9 +38,9 @@ type common struct {
 	logLevel  string
 	logFormat string
 	untilEOF  bool
-	// defaultDir is the node's data directory if no flag has named it.
+	// defaultDir is the data directory that was chosen automatically. It is empty if the user set --data-dir.
 	defaultDir string
-	// before, if not nil, runs before the node and may change its certificate.
+	// before, if not nil, is called before the node starts. It may change the node's TLS settings.
 	before func(context.Context, *zap.Logger) error
 }
 
@@ -78,8 +78,9 @@ func (c *common) logger(out io.Writer) (*zap.Logger, error) {
 	return zap.New(core), nil
 }
 
-// run runs a node with a logger until the command's context ends or, with
-// --until-eof, the standard input. Meanwhile it limits the heap, and announces the end of the node's certificate.
+// run creates the logger and runs a node until the command's context is done or, with --until-eof, until standard input
+// is closed. While the node runs, background goroutines limit the Go heap and warn when the node's certificate is about
+// to expire.
 func (c *common) run(cmd *cobra.Command, security *secure.Config, node func(context.Context, *zap.Logger) error) error {
 	log, err := c.logger(display.Raw(cmd.ErrOrStderr()))
 	if err != nil {
@@ -111,14 +112,15 @@ func (c *common) run(cmd *cobra.Command, security *secure.Config, node func(cont
 	return unlessStopped(ctx, node(ctx, log))
 }
 
-// warnIfExposed says who can reach a node without TLS.
+// warnIfExposed logs a warning about who can connect to the node, if it listens without TLS.
 func warnIfExposed(log *zap.Logger, security secure.Config, listen string) {
 	if warning := secure.Exposure(security, listen); warning != "" {
 		log.Warn(warning)
 	}
 }
 
-// unlessStopped returns err, or nil if it only says that the node has stopped as requested.
+// unlessStopped returns nil if err only reports the cancellation of ctx, which is a requested shutdown. Otherwise it
+// returns err.
 func unlessStopped(ctx context.Context, err error) error {
 	if ctx.Err() != nil && errors.Is(err, context.Canceled) {
 		return nil

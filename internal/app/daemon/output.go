@@ -16,20 +16,23 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/logqueue"
 )
 
-// QueueOutput keeps this process from waiting for its standard output and error, and from dying when nobody reads them.
-// Call it before the command runs, and flush before the process exits.
+// QueueOutput routes the command's standard output and standard error through queues. A slow reader then cannot block
+// the process, and a closed pipe cannot kill it with SIGPIPE. Call QueueOutput before the command runs, and call flush
+// before the process exits.
 func QueueOutput(root *cobra.Command) (flush func()) {
-	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // children would inherit signal.Ignore
+	// Catch SIGPIPE instead of using signal.Ignore, which child processes would inherit.
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 
 	stdout, stderr := logqueue.New(os.Stdout), logqueue.New(os.Stderr)
 	root.SetErr(stderr)
 	if sameFile(os.Stdout, os.Stderr) {
-		root.SetOut(stderr) // one queue keeps the lines in order
+		root.SetOut(stderr) // Both streams go to the same file, so share one queue to keep their lines in order.
 	} else {
 		root.SetOut(stdout)
 	}
 
-	// net/http and gRPC log by themselves. Whoever debugs gRPC keeps its own logger.
+	// net/http and gRPC write their own logs, so redirect those to the queue too. Leave the gRPC logger alone if the
+	// user has configured it for debugging.
 	log.SetOutput(stderr)
 	if os.Getenv("GRPC_GO_LOG_SEVERITY_LEVEL") == "" {
 		grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, stderr))
@@ -50,7 +53,8 @@ func sameFile(a, b *os.File) bool {
 	return err == nil && os.SameFile(first, second)
 }
 
-// queuedCore is a core that writes to a queue, and tells metrics.DroppedLines what that has dropped.
+// queuedCore is a zap core that writes to a log queue. It exposes the number of lines that the queue has dropped, for
+// metrics.DroppedLines.
 type queuedCore struct {
 	zapcore.Core
 	queue *logqueue.Writer
@@ -64,7 +68,8 @@ func (c queuedCore) With(fields []zap.Field) zapcore.Core {
 // Dropped returns the number of lines that were lost.
 func (c queuedCore) Dropped() int64 { return c.queue.Dropped() }
 
-// dropNotice formats the notice about dropped lines like the other entries of a log.
+// dropNotice returns a function that formats the warning about dropped log lines. It uses the log's own encoder, so
+// that the warning looks like any other entry.
 func dropNotice(encoder zapcore.Encoder) func(lines int64) []byte {
 	return func(lines int64) []byte {
 		entry := zapcore.Entry{Level: zap.WarnLevel, Time: time.Now(), Message: "lines were dropped, because this log was blocked"}

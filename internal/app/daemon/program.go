@@ -12,8 +12,10 @@ import (
 
 type programKey struct{}
 
-// Begin comes first in a program that has the commands of this package. In a child process of a node
-// it runs the child's task and exits. Otherwise it returns the context in which nodes start such children.
+// Begin must be called first in a program that includes the commands of this package.
+//
+// Nodes run some tasks, such as preparing a job's data, in child processes of the same executable. In such a child,
+// Begin runs the task and exits. Otherwise it returns a context that allows nodes to start these child processes.
 func Begin(kinds nn.Kinds) context.Context {
 	if child.Is() {
 		os.Exit(child.Serve(append(intake.Tasks(kinds), offload.Handler())...))
@@ -21,7 +23,8 @@ func Begin(kinds nn.Kinds) context.Context {
 	return context.WithValue(context.Background(), programKey{}, true)
 }
 
-// childProgram returns the program of a node's children; "" if it did not call Begin, as in tests.
+// childProgram returns the executable that a node runs for its child processes. It returns "" if ctx does not come from
+// [Begin], as in tests.
 func childProgram(ctx context.Context) (string, error) {
 	if ctx.Value(programKey{}) == nil {
 		return "", nil

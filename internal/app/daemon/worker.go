@@ -67,20 +67,20 @@ names one.`,
 type workerNode struct {
 	common
 	conf     worker.Config
-	token    string // or the path of its file
+	token    string // token is the join token, or the path of a file that contains it.
 	priority priority.Level
-	// patience is how long to look for a coordinator that takes the token; 0 means for ever.
+	// patience is how long to keep trying to reach a coordinator when joining with the token. Zero means forever.
 	patience time.Duration
 	interval time.Duration  // replaces renewEvery in tests
 	identity *join.Identity // nil unless the worker has joined with a token
 }
 
-// guardAudit refuses to append the audit to an input.
+// guardAudit returns an error if the --audit log would be appended to one of the command's input files.
 func (w *workerNode) guardAudit(cmd *cobra.Command) error {
 	return outfile.Guard(outfile.WithFlags(cmd.Context(), cmd.Flags()), outfile.Named("--audit", w.conf.Audit))
 }
 
-// run runs the worker, after it has joined its cluster if need be.
+// run joins the cluster if necessary, and then runs the worker.
 func (w *workerNode) run(cmd *cobra.Command) error {
 	w.before = func(ctx context.Context, log *zap.Logger) error { return w.enter(ctx, cmd.Flags(), log) }
 	return w.common.run(cmd, &w.conf.Secure, func(ctx context.Context, log *zap.Logger) (err error) {
@@ -92,9 +92,12 @@ func (w *workerNode) run(cmd *cobra.Command) error {
 		if yields {
 			ctx = session.WithLowPriority(ctx)
 		}
-		guest := w.conf.Children.Program == "" // without a program of its own, the worker does not own this process
+		// Without a child program, the worker is embedded in another program, such as a test. It must then leave
+		// process-wide settings alone.
+		guest := w.conf.Children.Program == ""
 		if !guest {
-			// 0 stays 0: the worker has one default for arithmetic, and another for decoding data.
+			// Keep a thread count of 0 unchanged, because the worker then applies separate defaults for computation and
+			// for decoding data.
 			w.conf.Threads = min(w.conf.Threads, machine.ServeNetwork(w.conf.Threads))
 		}
 		if yields && !guest {
@@ -114,7 +117,7 @@ func (w *workerNode) run(cmd *cobra.Command) error {
 
 func (w *workerNode) addFlags(f *pflag.FlagSet) {
 	conf := &w.conf
-	host, _ := os.Hostname() // if it is empty, --id is required
+	host, _ := os.Hostname() // Ignore the error: without a host name, --id has no default.
 	f.StringVar(&w.token, "token", "", "token with which to join the cluster, or a file that has it; needed only the first time")
 	f.StringVar(&conf.ID, "id", host, "name of this worker in the cluster; keep it across restarts")
 	f.StringSliceVar(&conf.Labels, "label", nil, "labels of this machine, which jobs and named datasets can require: LABEL,LABEL,…")

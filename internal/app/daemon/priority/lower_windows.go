@@ -2,7 +2,8 @@ package priority
 
 import "golang.org/x/sys/windows"
 
-// Lower lowers the priority of all threads of this process, and of the children that it starts. It never raises it.
+// Lower lowers the CPU priority of all threads of this process. Child processes inherit the new priority. If the
+// priority is already lower, it stays as it is.
 func Lower() error {
 	self := windows.CurrentProcess()
 	if class, err := windows.GetPriorityClass(self); err != nil || class == windows.IDLE_PRIORITY_CLASS {

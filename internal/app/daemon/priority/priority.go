@@ -1,5 +1,7 @@
-// Package priority lets a process yield the CPU to the other programs of its machine. It avoids the idle
-// classes of the schedulers, in which a busy machine would hold back heartbeats and a whole ring without limit.
+// Package priority lowers the CPU priority of a process, so that it yields to the other programs on its machine.
+//
+// It deliberately avoids the operating systems' idle scheduling classes. In those, a busy machine could starve a worker
+// indefinitely, which would delay its heartbeats and stall all workers that train the same job.
 package priority
 
 import (
@@ -13,7 +15,7 @@ const Flag = "cpu-priority"
 // Level is a CPU priority, or "" if the user has chosen none. It implements pflag.Value.
 type Level string
 
-// The levels.
+// These are the values that the --cpu-priority flag accepts.
 const (
 	Low    Level = "low"
 	Normal Level = "normal"
@@ -33,5 +35,6 @@ func (l *Level) String() string { return string(*l) }
 // Type implements pflag.Value.
 func (*Level) Type() string { return "string" }
 
-// Yields reports whether a worker yields the CPU. By default it does if it has joined with a token.
+// Yields reports whether a worker should run at low CPU priority. If the user has not chosen a level, low priority is
+// the default for workers that joined with a token.
 func (l Level) Yields(joined bool) bool { return l == Low || l == "" && joined }

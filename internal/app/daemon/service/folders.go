@@ -17,7 +17,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/filelock"
 )
 
-// chooseDir sets the flag of the data directory to an absolute path.
+// chooseDir chooses and creates the service's data directory, and stores its absolute path in the corresponding flag.
 func (s *Service) chooseDir(ctx context.Context) (err error) {
 	folder, flag := s.kind.folder()
 	dir, usual := s.dir(), s.path("var/lib/lockstep/"+folder)
@@ -28,7 +28,9 @@ func (s *Service) chooseDir(ctx context.Context) (err error) {
 		err = usererr.Usage(fmt.Errorf("--%s %s has other files, and would belong to the user %s: give an empty directory", flag, dir, account))
 	case dir == "" && s.kind == Worker && s.value("token") == "":
 		dir = s.home.Joined()
-	case !s.system: // the claim also reserves the name of the service
+	case !s.system:
+		// Claim the default directory even if the user chose another, because the claim also reserves the service's name
+		// among machines that share this home directory.
 		if note := s.home.Foreign(folder); note != "" && dir == "" && s.kind == Up {
 			fmt.Fprintln(s.out, note)
 		}
@@ -49,8 +51,11 @@ func (s *Service) chooseDir(ctx context.Context) (err error) {
 	return errors.Join(os.MkdirAll(dir, 0o700), s.flags.Set(flag, dir))
 }
 
-// inspectDir notes the owner of the data of root's service. That user may have replaced a file that root is about
-// to write with a link to any other.
+// inspectDir checks the data directory of a system service before root writes to it, and records the directory's owner
+// for a rollback.
+//
+// It rejects symbolic links in place of the files that root is about to write. The directory's owner could otherwise
+// use such a link to make root overwrite any file.
 func (s *Service) inspectDir(ctx context.Context) (err error) {
 	if !s.system {
 		return nil
@@ -70,11 +75,11 @@ func (s *Service) inspectDir(ctx context.Context) (err error) {
 }
 
 func isEmpty(dir string) bool {
-	entries, _ := os.ReadDir(dir) // it may not exist
+	entries, _ := os.ReadDir(dir) // Ignore the error: a missing directory counts as empty.
 	return len(entries) == 0
 }
 
-// hasData reports whether a directory is that of a cluster or of a worker that has joined.
+// hasData reports whether a directory holds the state of a cluster, or the identity of a worker that has joined one.
 func hasData(dir string) bool {
 	return slices.ContainsFunc([]string{"member.json", "c1", "identity/cluster.json"}, func(name string) bool { return exists(filepath.Join(dir, name)) })
 }
@@ -84,8 +89,9 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// adopt moves to dir what root, or the user of sudo, has run without a service. Their folder becomes a link, so
-// that their commands find the data, and start no second cluster.
+// adopt moves existing data into the data directory of a system service. It looks for a cluster or worker that root, or
+// the user who ran sudo, has run before without a service. The old directory is replaced by a symbolic link, so that
+// the user's commands still find the data and do not start a second cluster.
 func (s *Service) adopt(ctx context.Context, dir string) error {
 	if s.kind == Up && !hasData(dir) && s.is(ctx, "enabled", "lockstep-coordinator") {
 		return usererr.Usage(fmt.Errorf("this machine has a cluster already, the service lockstep-coordinator, whose settings are in %s; "+
@@ -101,12 +107,15 @@ func (s *Service) adopt(ctx context.Context, dir string) error {
 	folder, flag := s.kind.folder()
 	for _, h := range homes {
 		old := h.Find(folder)
-		if s.kind == Worker && s.value("token") == "" { // with a token, that folder may be another machine's
+		// Fall back to a worker directory of release 0.4 only if there is no token. When joining with a token, that
+		// directory may belong to another machine.
+		if s.kind == Worker && s.value("token") == "" {
 			old = h.Joined()
 		}
-		target, _ := os.Readlink(old) // usually it is not a link
+		target, _ := os.Readlink(old) // Ignore the error: the directory is usually not a symbolic link.
 		switch _, err := os.Lstat(old); {
-		case errors.Is(err, fs.ErrPermission) && !hasData(dir): // as in a home on NFS
+		case errors.Is(err, fs.ErrPermission) && !hasData(dir):
+			// Root may be unable to read a home directory, for example on NFS.
 			fmt.Fprintf(s.out, "root may not read %s, so the service takes over nothing from there\n", h.Dir)
 		case target == dir || !hasData(old):
 		case hasData(dir):
@@ -120,25 +129,28 @@ func (s *Service) adopt(ctx context.Context, dir string) error {
 		}
 	}
 	if link := s.home.Find(folder); !exists(link) && os.MkdirAll(s.home.Dir, 0o700) == nil {
-		_ = os.Symlink(dir, link) // the service does not need it
+		_ = os.Symlink(dir, link) // Ignore the error: the service works without the link.
 	}
 	return nil
 }
 
-// move moves a data directory, also to another file system, and leaves a link.
+// move moves a data directory and leaves a symbolic link in its place. If the destination is on another file system, it
+// copies the directory.
 func (s *Service) move(ctx context.Context, from, to string) error {
 	lock, err := lockData(from)
 	if err != nil {
 		return err
 	}
-	if err := lock.Close(); err != nil { // a lease would move with the directory
+	// Release the lock before the rename. On file systems without locks it is a lease file, which would move with the
+	// directory.
+	if err := lock.Close(); err != nil {
 		return err
 	}
-	if exists(to) { // with caches at most, or what an attempt has left
+	if exists(to) { // The destination holds at most caches or the remains of an earlier attempt, so move it aside.
 		if err := atomicfile.Rename(to, to+".old"); err != nil {
 			return err
 		}
-		_ = os.Remove(to + ".old") // if it is empty
+		_ = os.Remove(to + ".old") // This succeeds only if the directory is empty.
 	}
 	fmt.Fprintf(s.out, "moving %s to %s\n", from, to)
 	if atomicfile.Rename(from, to) == nil {
@@ -147,7 +159,8 @@ func (s *Service) move(ctx context.Context, from, to string) error {
 	if lock, err = lockData(from); err != nil {
 		return err
 	}
-	original := from + ".moved" // it is deleted only after the link stands, because member.json has paths below from
+	// Delete the original only after the link is in place, because member.json contains paths below the old directory.
+	original := from + ".moved"
 	if err = s.copyDir(ctx, from, to); err == nil {
 		err = atomicfile.Rename(from, original)
 	}
@@ -160,7 +173,7 @@ func (s *Service) move(ctx context.Context, from, to string) error {
 	return os.RemoveAll(original)
 }
 
-// lockData keeps lockstep out of a data directory until the result is closed.
+// lockData locks a data directory, so that no lockstep process can use it until the returned lock is closed.
 func lockData(dir string) (io.Closer, error) {
 	lock, err := filelock.TryLock(filepath.Join(dir, "lock"))
 	if errors.Is(err, filelock.ErrLocked) {
@@ -169,10 +182,12 @@ func lockData(dir string) (io.Closer, error) {
 	return lock, err
 }
 
-// copyDir copies a directory. The copy gets its name once it is complete and synced.
+// copyDir copies a directory under a temporary name, and renames the copy once it is complete and synced to disk.
 func (s *Service) copyDir(ctx context.Context, from, to string) error {
 	partial := to + atomicfile.TempSuffix
-	if err := os.RemoveAll(partial); err != nil { // it may have files that were deleted since
+	// Remove a partial copy from an earlier attempt, which may contain files that have since been deleted from the
+	// source.
+	if err := os.RemoveAll(partial); err != nil {
 		return err
 	}
 	for _, args := range [][]string{{"cp", "-aT", from, partial}, {"sync", "-f", partial}} {
@@ -186,7 +201,8 @@ func (s *Service) copyDir(ctx context.Context, from, to string) error {
 	return atomicfile.SyncDir(filepath.Dir(to))
 }
 
-// mkdirPublic creates a directory that the service's user can enter, whatever root's umask is.
+// mkdirPublic creates a directory and its parents with mode 0755 regardless of root's umask, so that the service's user
+// can access it.
 func mkdirPublic(dir string) error {
 	if exists(dir) {
 		return nil
@@ -194,7 +210,7 @@ func mkdirPublic(dir string) error {
 	return errors.Join(mkdirPublic(filepath.Dir(dir)), os.Mkdir(dir, 0o755), os.Chmod(dir, 0o755))
 }
 
-// own gives a directory to the user of root's services.
+// own makes the lockstep system account the owner of a directory tree. It does nothing for a user service.
 func (s *Service) own(ctx context.Context, dir string) error {
 	if !s.system {
 		return nil
@@ -203,20 +219,20 @@ func (s *Service) own(ctx context.Context, dir string) error {
 	return err
 }
 
-// Reaches reports whether a path is in a place that is meant for the service. For root's services those are their
-// data and settings.
+// Reaches reports whether the service can be expected to have access to a path. A user service can access any path. A
+// system service is limited to its data directory and to existing files in its settings directory.
 func (s *Service) Reaches(path string) bool {
 	return !s.system || below(path, s.dir()) || below(path, filepath.Dir(s.settings)) && exists(path)
 }
 
 func below(path, dir string) bool { return strings.HasPrefix(path, dir+string(filepath.Separator)) }
 
-// sudoUser returns the name and the home of the user who has become root with sudo.
+// sudoUser returns the name and the ~/.lockstep directory of the user who ran this command through sudo.
 func (s *Service) sudoUser(ctx context.Context) (name string, h home.Home, ok bool) {
 	if name = os.Getenv("SUDO_USER"); !s.system || name == "" || name == "root" {
 		return "", h, false
 	}
-	entry, _ := s.run(ctx, "getent", "passwd", name) // unlike os/user it knows LDAP
+	entry, _ := s.run(ctx, "getent", "passwd", name) // Use getent, because os/user cannot look up LDAP accounts.
 	fields := strings.Split(entry, ":")
 	if len(fields) < 7 {
 		return "", h, false
@@ -226,7 +242,8 @@ func (s *Service) sudoUser(ctx context.Context) (name string, h home.Home, ok bo
 	return name, h, true
 }
 
-// ForSudoUser has issue write an identity into the home of the user who has become root with sudo, if there is one.
+// ForSudoUser sets up cluster access for the user who ran this command through sudo, if there is one. It calls the
+// given function to write an identity into that user's ~/.lockstep, and then makes the user the owner of the files.
 func (s *Service) ForSudoUser(ctx context.Context, issue func(home.Home) error) {
 	name, h, ok := s.sudoUser(ctx)
 	if !ok {
@@ -239,7 +256,7 @@ func (s *Service) ForSudoUser(ctx context.Context, issue func(home.Home) error) 
 	if err == nil {
 		_, err = s.run(ctx, "chown", "-hR", name+":", filepath.Join(h.Dir, home.User))
 	}
-	if err != nil { // as in a home on NFS, where root may not write
+	if err != nil { // Root may be unable to write to a home directory, for example on NFS.
 		fmt.Fprintf(s.out, "the commands of %s are not set up for this cluster (%v); `sudo lockstep token create --user %[1]s --role admin` lets them join\n", name, err)
 	}
 }

@@ -1,13 +1,14 @@
-// Package service installs `lockstep up` or a worker as a systemd service.
+// Package service installs `lockstep up` or a worker as a systemd service. Root installs a system service, and any
+// other user installs a user service:
 //
-//	           root                        a user
+//	           system service              user service
 //	unit       /etc/systemd/system         ~/.config/systemd/user
 //	settings   /etc/lockstep               ~/.config/lockstep
 //	data       /var/lib/lockstep           ~/.lockstep, as without the service
 //	runs as    the user lockstep           that user, with lingering
 //
-// Root's worker is the service lockstep-worker of the Debian package. The flags of the command that installs a
-// service go into its settings, so installing it again changes them.
+// The system service for a worker is the same lockstep-worker service that the Debian package provides. The flags of
+// the installing command are saved in the service's settings file, so installing a service again changes its settings.
 package service
 
 import (
@@ -30,16 +31,16 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 )
 
-// Kind names the command that a service runs.
+// Kind is the lockstep subcommand that a service runs.
 type Kind string
 
-// The kinds are named after their commands.
+// A service runs either `lockstep up` or `lockstep worker`.
 const (
 	Up     Kind = "up"
 	Worker Kind = "worker"
 )
 
-// folder returns the name of the kind's data directory, and the flag that names another.
+// folder returns the default name of the data directory for this kind of service, and the flag that overrides it.
 func (k Kind) folder() (name, flag string) {
 	if k == Up {
 		return home.Cluster, "dir"
@@ -47,7 +48,7 @@ func (k Kind) folder() (name, flag string) {
 	return home.Worker, "data-dir"
 }
 
-// account is the user of root's services.
+// account is the Unix user that system services run as.
 const account = "lockstep"
 
 // flagName is the flag that installs a service.
@@ -56,14 +57,18 @@ const flagName = "service"
 // AddFlag adds --service to a command.
 func AddFlag(flags *pflag.FlagSet) {
 	flags.Bool(flagName, false, "install and start a systemd service with these settings, which survives a reboot; only on the command line")
-	config.Rename(flags.Lookup(flagName), "install-service") // for health it is a name
+	// Use a different name for this setting in the environment and in configuration files, because the health command
+	// has a --service flag that takes a name.
+	config.Rename(flags.Lookup(flagName), "install-service")
 }
 
-// Wanted reports whether the command line has --service. Elsewhere it would make the service install itself.
+// Wanted reports whether --service was given on the command line. The setting is ignored in the environment and in
+// configuration files, where it would make the service reinstall itself.
 func Wanted(cmd *cobra.Command) bool {
 	f := cmd.Flag(flagName)
 	if o := config.OriginOf(f); o.Source != config.CommandLine && !o.Borrowed {
-		_ = config.Refuse(f, "give --service on the command line", cmd.ErrOrStderr()) // only a warning
+		// Refuse only prints a warning here, so there is no error to handle.
+		_ = config.Refuse(f, "give --service on the command line", cmd.ErrOrStderr())
 	}
 	return config.OnCommandLine(cmd.Flags(), flagName) && f.Value.String() == "true"
 }
@@ -71,26 +76,27 @@ func Wanted(cmd *cobra.Command) bool {
 // host is the machine on which a service is installed.
 type host struct {
 	root   string // "/" except in tests
-	system bool   // the user is root
+	system bool   // system is true if root runs the command, and so installs a system service.
 	home   home.Home
 	// run runs a program, and returns its standard output.
 	run func(ctx context.Context, args ...string) (string, error)
 }
 
-// Service is a service that may not be installed yet.
+// Service is a systemd service for lockstep, which may not be installed yet.
 type Service struct {
 	host
 	kind           Kind
-	name           string // without .service
-	unit, settings string // paths
-	formerOwner    string // of the data of root's service, as UID:GID
+	name           string // name is the unit's name without the suffix ".service".
+	unit, settings string // unit and settings are the paths of the unit file and the settings file.
+	formerOwner    string // formerOwner is the UID:GID that owned a system service's data directory before the installation.
 
 	flags  *pflag.FlagSet
-	loaded map[string][]string // the values of the flags that the settings have set
+	loaded map[string][]string // loaded holds the flag values that were read from the settings file, by flag name.
 	out    io.Writer
 }
 
-// Open returns the service of a command, and sets the flags that are still unset from the service's settings.
+// Open returns the service of the given kind. It also loads the service's existing settings file into the command's
+// flags, except for flags that are already set.
 func Open(cmd *cobra.Command, kind Kind) (*Service, error) {
 	if _, err := os.Stat("/run/systemd/system"); err != nil {
 		return nil, usererr.Usage(noSystemd(runtime.GOOS, kind))
@@ -102,7 +108,7 @@ func Open(cmd *cobra.Command, kind Kind) (*Service, error) {
 	return open(cmd, kind, host{root: "/", system: os.Geteuid() == 0, home: h, run: run})
 }
 
-// noSystemd says how to do without.
+// noSystemd returns the error for a machine without systemd, with advice on other ways to start lockstep at boot.
 func noSystemd(system string, kind Kind) error {
 	manager := map[string]string{"darwin": "launchd", "windows": "the Task Scheduler"}[system]
 	if manager == "" {
@@ -127,7 +133,8 @@ func open(cmd *cobra.Command, kind Kind, h host) (*Service, error) {
 			return nil, err
 		}
 		units, settings = filepath.Join(dir, "systemd", "user"), filepath.Join(dir, "lockstep")
-		if folder, _ := kind.folder(); filepath.Base(s.home.Find(folder)) != folder { // machines share this home
+		if folder, _ := kind.folder(); filepath.Base(s.home.Find(folder)) != folder {
+			// Several machines share this home directory, so add the machine's name to the service's name.
 			base += "-" + s.home.Suffix()
 		}
 	}
@@ -164,20 +171,24 @@ func (s *Service) dir() string {
 	return s.value(flag)
 }
 
-// Install stops the service, sets the flag of its data directory and calls prepare, which may set further flags. It
-// then saves the flags, starts the service and calls ready. If the service fails first, it gets its former settings,
-// and its data their former owner.
+// Install installs the service and starts it.
+//
+// It stops the service if it is running, chooses the data directory and calls prepare, which may set further flags. It
+// then saves the flags to the settings file, starts the service and waits until ready returns. If any step fails,
+// Install restores the previous settings and the previous owner of the data directory.
 func (s *Service) Install(ctx context.Context, prepare func() error, ready func(context.Context) error) (err error) {
 	if err := s.enroll(ctx); err != nil {
 		return err
 	}
 	restore, started := s.snapshot(context.WithoutCancel(ctx)), false
 	defer func() {
-		if err != nil && (!started || ctx.Err() == nil) { // then Ctrl-C only ends the wait
+		// Roll back on failure. Once the service is being started, however, Ctrl-C only stops the waiting and leaves
+		// the service installed.
+		if err != nil && (!started || ctx.Err() == nil) {
 			err = errors.Join(err, restore())
 		}
 	}()
-	_, _ = s.systemctl(ctx, "stop", s.name) // it may not exist
+	_, _ = s.systemctl(ctx, "stop", s.name) // Ignore the error: the service may not exist yet.
 	if err := s.chooseDir(ctx); err != nil {
 		return err
 	}
@@ -198,7 +209,7 @@ func (s *Service) Install(ctx context.Context, prepare func() error, ready func(
 	return nil
 }
 
-// describe says how to operate the service.
+// describe prints where the service's data and logs are, and how to reconfigure or remove it.
 func (s *Service) describe() {
 	control, logs := strings.Join(s.command("systemctl"), " "), strings.Join(s.journal(), " ")
 	if s.kind == Up {

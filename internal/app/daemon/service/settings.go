@@ -16,7 +16,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/join"
 )
 
-// given returns the value of a flag that does not come from the service's settings, or "".
+// given returns the value that the user gave a flag in this invocation. It returns "" if the flag is unset or was
+// loaded from the service's settings file.
 func (s *Service) given(name string) string {
 	if s.loaded[name] != nil {
 		return ""
@@ -24,14 +25,16 @@ func (s *Service) given(name string) string {
 	return s.value(name)
 }
 
-// placeFiles makes the paths in the flags absolute, and puts their files where the service can use them.
+// placeFiles makes the paths in the flags absolute, and puts the files that they refer to where the service can access
+// them.
 func (s *Service) placeFiles(ctx context.Context) error {
 	err := errors.Join(s.placeFile("page-token"), s.placeFile("audit"), s.placeToken())
 	if s.given("data-cache") == "" || err != nil {
 		return err
 	}
 	cache, err := filepath.Abs(s.given("data-cache"))
-	if err == nil && isEmpty(cache) { // other users may share one that is in use
+	// Take ownership of the cache only if it is empty, because other users may share a cache that is in use.
+	if err == nil && isEmpty(cache) {
 		if err = mkdirPublic(cache); err == nil {
 			err = s.own(ctx, cache)
 		}
@@ -39,7 +42,8 @@ func (s *Service) placeFiles(ctx context.Context) error {
 	return errors.Join(err, s.flags.Set("data-cache", cache))
 }
 
-// placeFile places a file that the service reads or creates.
+// placeFile makes the file in the given flag accessible to the service. If the service cannot access the path,
+// placeFile copies the file into the data directory and points the flag there. The file need not exist yet.
 func (s *Service) placeFile(flag string) error {
 	if s.given(flag) == "" {
 		return nil
@@ -59,7 +63,8 @@ func (s *Service) placeFile(flag string) error {
 	return errors.Join(err, s.flags.Set(flag, own))
 }
 
-// placeToken keeps the coordinator's token out of the settings, which everybody may read.
+// placeToken writes the coordinator's join token to a private file, and points --token to that file. This keeps the
+// token out of the settings file, which is world-readable.
 func (s *Service) placeToken() error {
 	if s.kind != Up || s.given("token") == "" {
 		return nil
@@ -72,13 +77,15 @@ func (s *Service) placeToken() error {
 	return errors.Join(atomicfile.WritePrivate(path, []byte(token.Text()+"\n")), s.flags.Set("token", path))
 }
 
-// writeSettings adds the flags that are set to the settings.
+// writeSettings merges the flags that are set into the service's settings file.
 func (s *Service) writeSettings() error {
 	settings := map[string][]string{}
 	s.flags.VisitAll(func(f *pflag.Flag) {
 		switch {
 		case !f.Changed || config.AliasOf(f) != "" || slices.Contains([]string{flagName, "config", "as", "unattended", "until-eof"}, f.Name):
-		case s.kind == Worker && f.Name == "token": // the worker has used it; an older one might lead to another cluster
+		case s.kind == Worker && f.Name == "token":
+			// Do not save a worker's token, because the worker has already used it. Also remove an older token from the
+			// file, which might belong to another cluster.
 			if s.loaded[f.Name] == nil {
 				settings[f.Name] = nil
 			}
@@ -98,7 +105,7 @@ func (s *Service) writeSettings() error {
 	return write(s.settings, text)
 }
 
-// write replaces a file, and keeps its owner and mode. Everybody may read a new one.
+// write writes a file. An existing file keeps its owner and mode, and a new file is world-readable.
 func write(path string, text []byte) error {
 	if exists(path) {
 		return os.WriteFile(path, text, 0o644)

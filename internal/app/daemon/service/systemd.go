@@ -16,9 +16,9 @@ import (
 const (
 	// settleTime is how long a service must run to count as started.
 	settleTime = 3 * time.Second
-	// pollEvery is the interval in which systemd is asked for a state.
+	// pollEvery is the interval between two queries of systemd's state.
 	pollEvery = 250 * time.Millisecond
-	// managerPatience is how long a user's systemd may take to start.
+	// managerPatience is how long to wait for the user's systemd instance to start.
 	managerPatience = 15 * time.Second
 )
 
@@ -26,7 +26,7 @@ func run(ctx context.Context, args ...string) (string, error) {
 	var problem strings.Builder
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	cmd.Stderr = &problem
-	if os.Getenv("XDG_RUNTIME_DIR") == "" { // as after su
+	if os.Getenv("XDG_RUNTIME_DIR") == "" { // `systemctl --user` needs this variable, which is unset after su, for example.
 		cmd.Env = append(os.Environ(), "XDG_RUNTIME_DIR=/run/user/"+strconv.Itoa(os.Geteuid()))
 	}
 	out, err := cmd.Output()
@@ -36,7 +36,7 @@ func run(ctx context.Context, args ...string) (string, error) {
 	return strings.TrimSpace(string(out)), err
 }
 
-// command returns a command of systemd, for the system or the user.
+// command returns the command line for a systemd tool, with --user added for a user service.
 func (h host) command(program string, args ...string) []string {
 	if h.system {
 		return append([]string{program}, args...)
@@ -48,9 +48,10 @@ func (h host) systemctl(ctx context.Context, args ...string) (string, error) {
 	return h.run(ctx, h.command("systemctl", args...)...)
 }
 
-// is reports whether a unit is "active" or "enabled".
+// is reports whether a unit is in the given state, which is "active" or "enabled".
 func (h host) is(ctx context.Context, state, name string) bool {
-	got, _ := h.systemctl(ctx, "is-"+state, name) // it fails for other states
+	// Ignore the error: systemctl exits with a failure status if the unit is in another state.
+	got, _ := h.systemctl(ctx, "is-"+state, name)
 	return got == state || got == "activating"
 }
 
@@ -62,14 +63,17 @@ func (s *Service) journal() []string {
 	return []string{"journalctl", "--user-unit", s.name}
 }
 
-// enroll creates the user of root's services, or lets the services of a user run while they are logged out.
+// enroll prepares the account that the service runs as. For a system service, it creates the lockstep user. For a user
+// service, it enables lingering, so that the service keeps running after logout, and waits for the user's systemd
+// instance.
 func (s *Service) enroll(ctx context.Context) error {
 	if s.system {
 		_, err := s.run(ctx, "systemd-sysusers", "--inline", "u "+account+` - "lockstep coordinators and workers" /var/lib/lockstep`)
 		return err
 	}
 	uid := strconv.Itoa(os.Geteuid())
-	if lingers, _ := s.run(ctx, "loginctl", "show-user", uid, "--value", "--property=Linger"); lingers != "yes" { // it fails without a session
+	// Ignore the error from show-user, which fails if the user has no session.
+	if lingers, _ := s.run(ctx, "loginctl", "show-user", uid, "--value", "--property=Linger"); lingers != "yes" {
 		if _, err := s.run(ctx, "loginctl", "enable-linger", uid); err != nil {
 			return fmt.Errorf("%w\n  without lingering the service would stop when you log out: have root run `loginctl enable-linger %s`, and try again", err, uid)
 		}
@@ -82,15 +86,16 @@ func (s *Service) enroll(ctx context.Context) error {
 	}
 }
 
-// snapshot returns a function that gives the service its present files and state again.
+// snapshot records the service's current unit file, settings and state. The returned function restores them after a
+// failed installation.
 func (s *Service) snapshot(ctx context.Context) (restore func() error) {
 	active, enabled := s.is(ctx, "active", s.name), s.is(ctx, "enabled", s.name)
 	files := map[string][]byte{}
 	for _, path := range []string{s.unit, s.settings} {
-		files[path], _ = os.ReadFile(path) // nil if there is none
+		files[path], _ = os.ReadFile(path) // Ignore the error: a nil entry records that the file did not exist.
 	}
 	return func() (err error) {
-		_, _ = s.systemctl(ctx, "stop", s.name) // it may not exist
+		_, _ = s.systemctl(ctx, "stop", s.name) // Ignore the error: the service may not exist.
 		if !enabled {
 			_, _ = s.systemctl(ctx, "disable", s.name)
 		}
@@ -99,12 +104,13 @@ func (s *Service) snapshot(ctx context.Context) (restore func() error) {
 		}
 		for path, text := range files {
 			if text == nil {
-				_ = os.Remove(path) // it may not have been written
+				_ = os.Remove(path) // Ignore the error: the installation may have failed before it wrote the file.
 			} else {
 				err = errors.Join(err, write(path, text))
 			}
 		}
-		_, _ = s.systemctl(ctx, "daemon-reload") // start reports a systemd that fails
+		// Ignore the error: if systemd is not working, starting the service reports that.
+		_, _ = s.systemctl(ctx, "daemon-reload")
 		if active && err == nil {
 			if _, err = s.systemctl(ctx, "start", s.name); err == nil {
 				fmt.Fprintf(s.out, "%s runs with its former settings\n", s.name)
@@ -114,7 +120,8 @@ func (s *Service) snapshot(ctx context.Context) (restore func() error) {
 	}
 }
 
-// start enables and starts the service, and runs ready. It gives up with the service's log if that stops meanwhile.
+// start enables and starts the service, and waits until ready returns. If the service stops in the meantime, start
+// returns an error that includes the end of the service's log.
 func (s *Service) start(ctx context.Context, ready func(context.Context) error) error {
 	began := time.Now()
 	for _, args := range [][]string{{"daemon-reload"}, {"enable", s.name}, {"start", s.name}} {
@@ -135,16 +142,19 @@ func (s *Service) start(ctx context.Context, ready func(context.Context) error) 
 	}
 	cancel()
 	<-done
-	_ = ctxtime.Sleep(ctx, pollEvery)                                                                                               // for the journal to get the last lines
-	log, _ := s.run(ctx, append(s.journal(), "--quiet", "--output=cat", "--lines=12", fmt.Sprintf("--since=@%d", began.Unix()))...) // the user may not read it
+	_ = ctxtime.Sleep(ctx, pollEvery) // Give the journal time to receive the service's last lines.
+	// Ignore the error: the user may not be allowed to read the journal.
+	log, _ := s.run(ctx, append(s.journal(), "--quiet", "--output=cat", "--lines=12", fmt.Sprintf("--since=@%d", began.Unix()))...)
 	return fmt.Errorf("%s does not start; from `%s`:\n  %s", s.name, strings.Join(s.journal(), " "), strings.ReplaceAll(log, "\n", "\n  "))
 }
 
-// running reports whether the service runs, and has not been restarted.
+// running reports whether the service is running and has not been restarted by systemd.
 func (s *Service) running(ctx context.Context) bool {
-	state, _ := s.systemctl(ctx, "show", "--property=SubState,NRestarts", s.name) // without an answer it does not
+	// Ignore the error: if systemd does not respond, the service counts as not running.
+	state, _ := s.systemctl(ctx, "show", "--property=SubState,NRestarts", s.name)
 	return strings.Contains(state, "SubState=running") && (strings.Contains(state, "NRestarts=0") || !strings.Contains(state, "NRestarts="))
 }
 
-// Settle waits for as long as a service with wrong settings takes to fail.
+// Settle sleeps long enough for a misconfigured service to fail. It is the readiness check for a service that has no
+// better one.
 func (*Service) Settle(ctx context.Context) error { return ctxtime.Sleep(ctx, settleTime) }

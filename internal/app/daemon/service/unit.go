@@ -23,17 +23,19 @@ import (
 //go:embed unit.tmpl
 var unitTemplate string
 
-// HandOver is the time that a worker may take to stop, besides its --stop-timeout.
+// HandOver is how long a stopping worker may take to hand its state to the coordinators. It comes on top of
+// --stop-timeout, the time for finishing the current step.
 const HandOver = 2 * time.Minute
 
-// unit has the fields of unit.tmpl.
+// unit holds the values for the systemd unit template, unit.tmpl.
 type unit struct {
 	System, Up        bool
 	NormalPriority    bool
 	Program, Settings string
-	// Writable lists the directories of root's service outside its usual ones.
+	// Writable lists the directories outside the default locations to which a system service needs write access.
 	Writable []string
-	// Host is the only machine on which a user's service starts, and Home its LOCKSTEP_HOME.
+	// Host restricts a user service to one machine, because machines may share a home directory. Home is the service's
+	// LOCKSTEP_HOME.
 	Host, Home  string
 	StopSeconds int
 }
@@ -47,7 +49,7 @@ func (u unit) text() ([]byte, error) {
 	return text.Bytes(), err
 }
 
-// word quotes text for a unit file.
+// word escapes and quotes text, so that it is a single word in a systemd unit file.
 func word(text string) string {
 	text = strings.ReplaceAll(text, "%", "%%")
 	if strings.ContainsAny(text, " \t\n\"'\\;") {
@@ -56,18 +58,19 @@ func word(text string) string {
 	return text
 }
 
-// writeUnit writes the unit, unless the Debian package has the same.
+// writeUnit writes the systemd unit file, unless the Debian package already provides an identical one.
 func (s *Service) writeUnit() error {
 	program, err := s.placeProgram()
 	if err != nil {
 		return err
 	}
-	step, _ := time.ParseDuration(s.value("stop-timeout")) // it may not be set
+	// Ignore the error: the flag may be unset, and the duration is then 0.
+	step, _ := time.ParseDuration(s.value("stop-timeout"))
 	u := unit{System: s.system, Up: s.kind == Up, Program: program, Settings: strings.ReplaceAll(s.settings, "$", "$$"),
 		Host: hostCondition(s.home), Home: s.home.Dir, StopSeconds: int((HandOver + step).Seconds())}
 	u.NormalPriority = priority.Level(s.value(priority.Flag)) == priority.Normal
 	if u.Up {
-		u.StopSeconds += 30 // the coordinator stops after the workers
+		u.StopSeconds += 30 // Allow extra time for the coordinator, which stops after the workers.
 	}
 	folder, _ := s.kind.folder()
 	for _, dir := range []string{s.dir(), s.value("data-cache")} {
@@ -85,10 +88,11 @@ func (s *Service) writeUnit() error {
 	return write(s.unit, text)
 }
 
-// hostCondition returns the pattern by which systemd knows this machine among those that share a home.
+// hostCondition returns the value for systemd's ConditionHost setting. It selects this machine among those that share a
+// home directory.
 func hostCondition(h home.Home) string {
 	if name, _ := os.Hostname(); home.Anonymous(name) {
-		id, _ := os.ReadFile("/etc/machine-id") // systemd has written it
+		id, _ := os.ReadFile("/etc/machine-id") // Ignore the error: the file always exists where systemd runs.
 		return strings.TrimSpace(string(id))
 	} else if h.Machine == "container" {
 		return "*"
@@ -96,8 +100,8 @@ func hostCondition(h home.Home) string {
 	return regexp.MustCompile(`[^\w.-]+`).ReplaceAllString(h.Machine, "*")
 }
 
-// placeProgram returns the path of this program for the service. That is a copy if the service's user may not
-// run the program where it is, or a reboot may remove it.
+// placeProgram returns the path of the executable that the service should run. It installs a copy of the current
+// executable if the service's user might be unable to run the original, or if a reboot might delete it.
 func (s *Service) placeProgram() (string, error) {
 	program, err := os.Executable()
 	if err != nil {
