@@ -1,13 +1,14 @@
 // Package estimate predicts how long a job takes on this machine, and on clusters of machines like it.
 //
-// It starts from the job's counted operations (package cost). If a step of one lane is short and the
-// network fits into little memory, it times a few real steps on one thread, and corrects the counts.
-// Larger networks spend their time in matrix products, for which counting is accurate. Their weights
-// are not read. bench/results/duration.md compares predictions with real jobs.
+// The prediction starts from the job's operation counts (package cost). For a small job it then times a few real
+// training steps on one thread, and corrects the counts with the measurements. A job is small if the network needs
+// little memory and one lane (one fixed slice of a batch) is quick to compute. Larger networks spend their time in
+// matrix products, for which the counts are accurate, so their weights are never loaded. bench/results/duration.md
+// compares predictions with real jobs.
 //
 // # Cost
 //
-// Up to about three seconds of one core, and maxTimedBytes of memory.
+// An estimate takes up to about three seconds on one core, and up to maxTimedBytes of memory.
 package estimate
 
 import (
@@ -23,43 +24,49 @@ import (
 
 // Report holds the predictions for a job.
 type Report struct {
-	// Timed means that real steps were timed. Otherwise operations were only counted.
+	// Timed is true if the predictions are based on timing real steps, and false if they are based only on operation
+	// counts.
 	Timed bool `json:"timed"`
-	// AtMost means that early stopping may end the job sooner.
+	// AtMost is true if the durations are upper bounds, because early stopping may end the job sooner.
 	AtMost bool `json:"at_most"`
-	// Estimates begins with this machine, and includes the machines and links of the field scale.
+	// Estimates holds one prediction per cluster size and network speed. The first is for this machine alone. The list
+	// includes the cluster that the job's scale section describes, if it has one.
 	Estimates []Estimate `json:"estimates"`
-	// Int8 or Mixed says why the job should set that precision, if it should.
+	// Int8 and Mixed hold the advice to switch the job to int8 or mixed precision, with the reason. At most one of them
+	// is set.
 	Int8  string `json:"int8,omitempty"`
 	Mixed string `json:"mixed,omitempty"`
 }
 
-// Estimate is the prediction for a number of machines.
+// Estimate is the predicted duration of a job on a given number of machines.
 type Estimate struct {
 	Machines int `json:"machines"`
-	// LinkGbit is the rate of the links between them, in Gbit/s; 0 for one machine.
+	// LinkGbit is the network bandwidth between the machines, in Gbit/s. It is 0 for a single machine.
 	LinkGbit float64 `json:"link_gbit"`
-	// Latency is their one-way delay, such as 25ms, in the estimate that the field scale adds.
+	// Latency is the one-way network delay, such as "25ms". It is set only in the additional estimate for the cluster
+	// that the job's scale section describes.
 	Latency string `json:"latency,omitempty"`
-	// Workers is the number that train: on a cluster, one on each machine that the scheduler gives the job in the end.
-	// It is 0 if the job does not fit into the memory of the machines.
+	// Workers is the number of workers that train the job. On a cluster, that is one worker on each machine that the
+	// scheduler eventually assigns to the job. It is 0 if the job does not fit into the machines' memory.
 	Workers int `json:"workers"`
-	// Seconds is the time from the start to the delivered model, without reading the data.
+	// Seconds is the time from the start of the job until its model is delivered. It excludes the initial reading of
+	// the data.
 	Seconds     float64 `json:"seconds"`
 	StepSeconds float64 `json:"step_seconds"`
-	// Limit is the setting that keeps the job from using the machines well, if there is one. Advice
-	// says what to do about it.
+	// Limit is the name of the job setting that prevents efficient use of the machines, or "" if there is none. Advice
+	// explains how to change that setting.
 	Limit  string `json:"limit,omitempty"`
 	Advice string `json:"advice,omitempty"`
 }
 
-// Links returns the networks that predictions are made for.
+// Links returns the two reference networks for which cluster predictions are made: 1 Gbit/s and 10 Gbit/s.
 func Links() []cost.Link {
 	return []cost.Link{{BitsPerSecond: 1e9, Latency: 200 * time.Microsecond}, {BitsPerSecond: 10e9, Latency: 50 * time.Microsecond}}
 }
 
-// Duration predicts the duration of a job, which may be an outline. On this machine it has a number
-// of workers, which share the cores.
+// Duration predicts how long a job takes on this machine and on several reference clusters. For this machine it assumes
+// the given number of workers, which share the cores. The job's weights need not be loaded, so it may come from
+// prepare.Outline.
 func Duration(ctx context.Context, j *prepare.Job, workers int) (*Report, error) {
 	m, err := ThisMachine()
 	if err != nil {
@@ -95,40 +102,51 @@ func Duration(ctx context.Context, j *prepare.Job, workers int) (*Report, error)
 	return r, ctx.Err()
 }
 
-// Cost returns the cost of a job on this machine, and whether timed steps have corrected its counts.
+// Cost returns the job's operation counts for this machine. It also reports whether it was able to correct them by
+// timing real steps.
 func (m Machine) Cost(ctx context.Context, j *prepare.Job) (c cost.Job, timed bool) {
 	f, err := timeSteps(ctx, j, m)
-	if err != nil { // the counts stand; training reports what is wrong
+	if err != nil { // Fall back to the uncorrected counts. If something is wrong with the job, training will report it.
 		return j.Cost(), false
 	}
 	return f.correct(j.Cost()), true
 }
 
-// ExtraSeconds returns what a job takes besides its steps and evaluations.
+// ExtraSeconds estimates a job's overhead, in seconds: startup, checkpoints, verification, and loading and transferring
+// the weights. It excludes the regular training steps and evaluations.
 func ExtraSeconds(j *prepare.Job, c cost.Job, e Estimate) float64 {
 	const (
-		// An epoch ends with a report to the coordinator, and often with a checkpoint.
+		// These are fixed overheads per job and per epoch. An epoch ends with a report to the coordinator, and often
+		// with a checkpoint.
 		startSeconds, epochSeconds = 0.3, 0.008
-		// Bytes per second of reading and hashing the weights and delivering the model, and of the last checkpoint.
+		// These rates are in bytes per second. modelRate covers reading and hashing the weights and delivering the
+		// model. stateRate covers writing the final checkpoint.
 		modelRate, stateRate = 50e6, 250e6
-		// The probes of the first steps and the checks for underflow, in steps.
+		// probeSteps is the extra work for finding the gradient scales in the first steps and for checking for
+		// underflow, as a fraction of one training step.
 		probeSteps = 0.5
 	)
 	steps := probeSteps + float64(float64(c.Steps)*j.Spec.Workers.Verify)
 	if e.Workers > 1 && j.Spec.Workers.Verify > 0 {
-		steps += 2 // the first and the last step are verified
+		steps += 2 // The first and the last step are always verified.
 	}
 	_, epochs := j.Length()
-	weights := max(j.Plan.Memory(0, 0)-c.StateBytes, 0) // the gradient stands for the trained ones; frozen ones may have 16 bits
-	weights += float64(j.Plan.Int8Weights())            // and have them in the files
+	// Estimate the size of the weights in bytes. The gradient is as large as the trainable weights, so it counts in
+	// their place. Frozen weights may have only 16 bits.
+	weights := max(j.Plan.Memory(0, 0)-c.StateBytes, 0)
+	// Weights that are quantized to int8 in memory have 16 bits in their files, so add one byte for each.
+	weights += float64(j.Plan.Int8Weights())
 	seconds := startSeconds + float64(float64(epochs)*epochSeconds) + float64(steps*e.StepSeconds) + weights/modelRate + c.StateBytes/stateRate
-	if e.LinkGbit > 0 { // once for any number of workers, which pass the weights on
+	// Count one transfer of the weights regardless of the number of workers, because the workers forward them to each
+	// other.
+	if e.LinkGbit > 0 {
 		seconds += 8 * (weights + c.StateBytes) / (1e9 * e.LinkGbit)
 	}
 	return seconds
 }
 
-// local returns the estimate for workers that share the machine.
+// local returns the estimate for running the job on this machine alone, with the given number of workers sharing its
+// cores.
 func (m Machine) local(c cost.Job, workers int) Estimate {
 	if !m.holds(c) {
 		return Estimate{Machines: 1}
@@ -137,7 +155,8 @@ func (m Machine) local(c cost.Job, workers int) Estimate {
 	return Estimate{Machines: 1, Workers: workers, Seconds: c.Seconds(all, cost.Link{}), StepSeconds: c.Step(all, cost.Link{}).Seconds()}
 }
 
-// cluster returns the estimate of steps and evaluations on those of a number of machines like m that the scheduler gives the job.
+// cluster estimates the time of the job's steps and evaluations on a cluster of machines like this one. The scheduler
+// may assign the job only some of those machines, and the estimate takes that into account.
 func (m Machine) cluster(spec *job.Spec, c cost.Job, machines int, link cost.Link) Estimate {
 	all := slices.Repeat([]cost.Worker{m.Worker(1)}, min(machines, spec.Workers.Max))
 	j := placement.Job{Cost: c, Prefer: spec.Workers.Prefer, Link: link,

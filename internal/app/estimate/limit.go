@@ -13,11 +13,12 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
-// tolerable is the factor by which a cause may slow a job down before it is named.
+// tolerable is the largest slowdown factor that is not reported as a bottleneck.
 const tolerable = 1.3
 
-// limit returns the setting that costs a job the most time on a number of machines, and what to do about it.
-// workers are those of the machines that the job may use. Both results are empty if it uses the machines well.
+// limit returns the job setting that wastes the most time on a cluster of the given size, and advice on how to change
+// it. The workers argument lists the machines that the job is allowed to use. Both results are empty if the job uses
+// the cluster efficiently.
 func limit(spec *job.Spec, c cost.Job, machines int, workers []cost.Worker, link cost.Link) (setting, advice string) {
 	setting, advice = unplannedLimit(spec, c, machines, workers, link)
 	if s := spec.Scale; s != nil && slices.Contains([]string{"lanes", "global_batch", "gradients", "local_steps"}, setting) {
@@ -26,7 +27,8 @@ func limit(spec *job.Spec, c cost.Job, machines int, workers []cost.Worker, link
 	return setting, advice
 }
 
-// unplannedLimit is limit for a job whose settings no plan has chosen.
+// unplannedLimit is like limit, but always advises changing the setting directly. It ignores whether the job's scale
+// section has chosen that setting automatically.
 func unplannedLimit(spec *job.Spec, c cost.Job, machines int, workers []cost.Worker, link cost.Link) (setting, advice string) {
 	s := c.Step(workers, link)
 	busiest := (c.Lanes + len(workers) - 1) / len(workers)
@@ -37,7 +39,8 @@ func unplannedLimit(spec *job.Spec, c cost.Job, machines int, workers []cost.Wor
 	switch {
 	case max(idle, overhead) <= tolerable:
 		return "", ""
-	case overhead > tolerable && (overhead > idle || overhead > 2): // more workers would only wait longer
+	case overhead > tolerable && (overhead > idle || overhead > 2):
+		// Communication and the update dominate the step, so more workers would only wait longer.
 		return overheadLimit(spec, c, workers, link)
 	case len(workers) < min(machines, c.Lanes):
 		return "workers.max", fmt.Sprintf("the job allows only %d workers; raise workers.max", spec.Workers.Max)
@@ -49,12 +52,13 @@ func unplannedLimit(spec *job.Spec, c cost.Job, machines int, workers []cost.Wor
 	return "lanes", fmt.Sprintf("the job has %d lanes, and each worker takes whole ones; raise lanes to a multiple of the machines", c.Lanes)
 }
 
-// overheadLimit is limit for a job that spends its time in the all-reduce or the update.
+// overheadLimit returns the setting to change, with advice, for a job that spends most of its time in the all-reduce or
+// the optimizer update.
 func overheadLimit(spec *job.Spec, c cost.Job, workers []cost.Worker, link cost.Link) (setting, advice string) {
 	s := c.Step(workers, link)
 	bits, narrow := cmp.Or(spec.Net.GradientBits, 32), 8
 	elements := 8 * c.Bytes / cost.Bits(bits, c.Lanes)
-	// sending returns the step if each element is packed into the given number of bits.
+	// sending returns the cost of a step if each gradient element were quantized to the given number of bits.
 	sending := func(bits float64) cost.Step {
 		fewer := c
 		if fewer.Bytes, fewer.Packed = elements*bits/8, 0; bits > 0 {
@@ -73,9 +77,11 @@ func overheadLimit(spec *job.Spec, c cost.Job, workers []cost.Worker, link cost.
 		return "mode", size + ", and every worker updates all parameters; " + remedy.Set("model.mode", "lora") + " trains far fewer"
 	case s.Update >= s.Wait:
 		return "global_batch", "every worker repeats the update of all parameters; raise global_batch"
-	case draft.BatchDefinesLoss(spec): // which cannot take local steps
+	case draft.BatchDefinesLoss(spec): // A job whose loss depends on the whole batch cannot use local steps.
 		return "global_batch", size + "; a larger global_batch needs fewer of them"
-	case len(spec.Pretrained) > 0 && c.LocalSteps == 0: // the quality of local steps is measured only from scratch
+	case len(spec.Pretrained) > 0 && c.LocalSteps == 0:
+		// Do not suggest local steps for fine-tuning: their effect on quality has only been measured when training from
+		// scratch.
 		return "global_batch", size + "; a larger global_batch needs fewer of them, and --machines with --adjust chooses one"
 	case c.LocalSteps > 0:
 		return "local_steps", size + "; raise local_steps"

@@ -12,20 +12,21 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// Machine describes a machine while nothing else runs on it.
+// Machine describes the performance of an otherwise idle machine.
 type Machine struct {
-	// Speed is the operations per second of one thread alone.
+	// Speed is the throughput of a single thread while the others are idle, in operations per second.
 	Speed   float64
 	Threads int
-	// Cores is how many times as fast all threads are together: fewer than Threads if they share cores.
+	// Cores is the speedup of all threads together over a single thread. It is less than Threads if threads share
+	// physical cores.
 	Cores float64
 	// Memory is in bytes; 0 if it is unknown.
 	Memory int64
-	// The speedups are as in cost.Worker.
+	// These are the speedups of the lower-precision matrix products over float32. See cost.Worker.
 	Int8Speedup, Int8MixedSpeedup, MixedSpeedup float64
 }
 
-// ThisMachine measures this machine, in about 0.1 s, and longer on Windows.
+// ThisMachine benchmarks this machine. That takes about 0.1 s, and longer on Windows.
 func ThisMachine() (Machine, error) {
 	m := Machine{Threads: machine.Threads(), Memory: machine.Memory()}
 	engines := make([]*tensor.Engine, m.Threads)
@@ -38,18 +39,19 @@ func ThisMachine() (Machine, error) {
 	}
 	w := speed.Measure(engines[0])
 	m.Speed, m.Int8Speedup, m.Int8MixedSpeedup, m.MixedSpeedup = w.Speed, w.Int8Speedup, w.Int8MixedSpeedup, w.MixedSpeedup
-	if m.Speed == 0 { // the clock stands still
+	if m.Speed == 0 { // The clock did not advance during the measurement, so assume a typical speed.
 		m.Speed = cost.TypicalSpeed
 	}
 	m.Cores = float64(m.Threads) * efficiency(engines, m.Speed)
 	return m, nil
 }
 
-// efficiency returns the speed of a thread while all engines compute, over its speed alone. It compares
-// CPU times, which hyper-threading lengthens, and waiting for a core does not.
+// efficiency returns the speed of one thread while all threads are busy, as a fraction of its speed when it runs alone.
+// It compares CPU times instead of wall-clock times, so the result reflects hyper-threading but not competition from
+// other programs.
 func efficiency(engines []*tensor.Engine, speed float64) float64 {
 	const n, seconds, rounds = 128, 0.008, 3
-	if len(engines) == 1 || runtime.GOOS == "windows" { // which has no CPU time here
+	if len(engines) == 1 || runtime.GOOS == "windows" { // CPU time is not available on Windows.
 		return 1
 	}
 	products, matrices := int(seconds*speed/(2*n*n*n))+1, make([]float32, len(engines)*2*n*n)
@@ -77,10 +79,10 @@ func efficiency(engines []*tensor.Engine, speed float64) float64 {
 	return max(alone.Seconds()/together.Seconds(), 0.5)
 }
 
-// Worker returns one of a number of workers that share the machine.
+// Worker returns the performance of one worker when the given number of workers share the machine equally.
 func (m Machine) Worker(workers int) cost.Worker {
 	cores := m.Cores / float64(workers)
-	if m.Threads >= workers { // threads that are left over stay idle
+	if m.Threads >= workers { // Each worker gets a whole number of threads, and the remaining threads stay idle.
 		cores = min(cores, float64(m.Threads/workers))
 	}
 	threads := math.Ceil(cores)

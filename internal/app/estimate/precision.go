@@ -11,14 +11,17 @@ import (
 )
 
 const (
-	// A precision is suggested for its speed if it makes a job of at least minSeconds minSpeedup times as fast.
+	// A lower precision is suggested for speed only if the job takes at least minSeconds and would become at least
+	// minSpeedup times as fast.
 	minSpeedup, minSeconds = 1.25, 60
-	// int8 is more exact. If it gains enough, mixed must be minMixedSpeedup times as fast to be preferred.
+	// minMixedSpeedup is how many times as fast as int8 mixed precision must be to be suggested instead. When both
+	// would help enough, int8 is otherwise preferred because it is more accurate.
 	minMixedSpeedup = 1.1
 )
 
-// Precision says which precision a job should set for a number of workers on this machine, and why. It returns "" if
-// the job's own is fine, or the job is short. Otherwise it measures the machine.
+// Precision returns advice to lower the job's precision, for training with the given number of workers on this machine.
+// It returns "" if the current precision is fine. It benchmarks the machine, unless the job is too short for the advice
+// to matter.
 func Precision(j *prepare.Job, workers int) string {
 	c := j.Cost()
 	if c.Seconds([]cost.Worker{{}}, cost.Link{}) < minSeconds/2 {
@@ -33,11 +36,13 @@ func Precision(j *prepare.Job, workers int) string {
 	return advice
 }
 
-// suggest returns the precision that a job should set and why, or nothing. The job has a number of workers on
-// this machine, where it takes some seconds in all.
+// suggest returns the name of a lower precision that the job should use, and advice for the user. Both are empty if
+// there is nothing to gain. The seconds argument is the job's total predicted duration on this machine with the given
+// number of workers.
 func (m Machine) suggest(j *prepare.Job, workers int, seconds float64) (name, advice string) {
 	now := j.Cost()
-	// What the counts leave out does not get faster: loading the weights, and what timed steps took besides.
+	// A lower precision speeds up only the counted operations. The rest of the time stays the same: loading the
+	// weights, and any overhead that the timed steps revealed.
 	counted := m.local(now, workers).Seconds
 	rest := max(seconds-counted, 0)
 	speedup := func(c cost.Job) float64 { return (counted + rest) / (m.local(c, workers).Seconds + rest) }
@@ -54,8 +59,9 @@ func (m Machine) suggest(j *prepare.Job, workers int, seconds float64) (name, ad
 	return "", ""
 }
 
-// lowerPrecision returns the best lower precision for a job on this machine, and the job's cost with it. The name
-// is "" if none would change the job. int8 is preferred only if it gains enough.
+// lowerPrecision returns the best lower precision for a job on this machine, "int8" or "mixed", and the job's cost at
+// that precision. The name is "" if neither would change the job. If both apply, int8 is preferred only if the enough
+// callback accepts its cost.
 func (m Machine) lowerPrecision(j *prepare.Job, workers int, enough func(cost.Job) bool) (name string, c cost.Job) {
 	with := func(plan *nn.Plan) cost.Job {
 		changed := *j

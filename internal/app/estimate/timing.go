@@ -19,15 +19,20 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// Bounds of the timing.
+// These constants limit the time and memory spent on timing real steps.
 const (
-	maxTimedBytes  = 1 << 30
-	batchSeconds   = 0.4 // a timed batch has as many lanes as take this long, by their count
+	maxTimedBytes = 1 << 30
+	// batchSeconds is the target duration of a timed batch. It determines how many lanes (slices of the job's batch)
+	// are timed together.
+	batchSeconds   = 0.4
 	maxLaneSeconds = 0.7
-	minSteps       = 2 // the first finds the exponents and maps the memory
-	maxSteps       = 40
-	budget         = 500 * time.Millisecond // of CPU time, for further steps
-	// Data of up to maxWholeBytes are opened whole. Of larger ones, the first records are read.
+	// minSteps includes the first step, which is not measured because it chooses the gradient scales and faults in the
+	// memory.
+	minSteps = 2
+	maxSteps = 40
+	budget   = 500 * time.Millisecond // budget is the CPU time after which no further step is timed, once minSteps have run.
+	// Datasets of up to maxWholeBytes are opened completely. For larger datasets, only the first sampleRecords records
+	// are read.
 	maxWholeBytes = 4 << 20
 	sampleRecords = 2048
 	takeGrowth    = 32
@@ -36,21 +41,24 @@ const (
 
 var errTooLarge = errors.New("the job is too large to time")
 
-// factors are measured times over counted ones, for the parts of a job.
+// factors holds a correction factor for each part of a job's work. A factor is the measured time divided by the time
+// that the operation count predicts.
 type factors struct{ gradient, cached, update, evaluation float64 }
 
-// correct returns the cost of a job with its counts corrected.
+// correct returns the job's cost with each operation count multiplied by its correction factor.
 func (f factors) correct(c cost.Job) cost.Job {
 	cached, cachedEvaluation := float64(c.Cached*f.cached), float64(c.CachedEvaluation*f.cached)
 	c.Forward = float64((c.Forward-c.Cached)*f.gradient) + cached
 	c.Evaluation = float64((c.Evaluation-c.CachedEvaluation)*f.evaluation) + cachedEvaluation
 	c.Backward, c.Update, c.Cached, c.CachedEvaluation = c.Backward*f.gradient, c.Update*f.update, cached, cachedEvaluation
 	c.Divided, c.Indivisible = c.Divided*f.update, c.Indivisible*f.update
-	c.Int8, c.Int8Mixed, c.Mixed = 0, 0, 0 // the times include their gain
+	// The measured times already include the speedup from lower precision, so it must not be applied again.
+	c.Int8, c.Int8Mixed, c.Mixed = 0, 0, 0
 	return c
 }
 
-// timeSteps times real steps of some lanes of a job on one thread, in CPU time.
+// timeSteps runs a few real training steps on part of the job's batch, on one thread, and returns correction factors
+// based on their CPU time.
 func timeSteps(ctx context.Context, j *prepare.Job, m Machine) (_ factors, err error) {
 	defer panics.Catch(&err)
 	t := timer{plan: j.Plan, speed: m.Speed, lanes: timedLanes(j, m)}
@@ -78,22 +86,26 @@ func timeSteps(ctx context.Context, j *prepare.Job, m Machine) (_ factors, err e
 	}
 	t.trainer.Init()
 	t.batches = set.BatchReader(sampler)
-	return t.run(ctx, max(sampler.StepsPerEpoch()-1, 1)) // the last step of an epoch is short
+	// Skip the last step of the epoch, because its batch may be incomplete.
+	return t.run(ctx, max(sampler.StepsPerEpoch()-1, 1))
 }
 
-// timedLanes returns the lanes whose steps are timed; none if even one needs too much time or memory.
+// timedLanes returns the lanes (fixed slices of the batch) to compute in a timed step. It returns none if even a single
+// lane would take too much time or memory.
 func timedLanes(j *prepare.Job, m Machine) (lanes []int) {
 	c, room := j.Cost(), float64(maxTimedBytes)
 	if m.Memory > 0 {
 		room = min(room, float64(m.Memory)/4)
 	}
 	work := c.Forward + c.Backward
-	if c.Cached > 0 { // the timed records are not cached yet
+	if c.Cached > 0 {
+		// The job caches the output of its frozen layers, but the timed steps start with an empty cache. Add the work of
+		// filling it.
 		_, epochs := j.Length()
 		work += min(float64(c.Cached*float64(epochs)), float64(j.Plan.Cost(nil).Cached*float64(j.Spec.GlobalBatch)))
 	}
 	seconds, most := work/float64(c.Lanes)/m.Speed, c.Lanes
-	if c.LocalSteps > 0 { // every lane takes its steps alone
+	if c.LocalSteps > 0 { // With local steps, each lane trains on its own between all-reduces, so time a single lane.
 		most = 1
 	}
 	n := int(min(max(batchSeconds/seconds, 1), float64(most)))
@@ -106,7 +118,8 @@ func timedLanes(j *prepare.Job, m Machine) (lanes []int) {
 	return lanes
 }
 
-// OpenSample opens the training records, or the first ones if reading all would take long.
+// OpenSample opens the job's training set and creates a sampler for it. If reading the whole set would take long, it
+// opens only the first records.
 func OpenSample(ctx context.Context, j *prepare.Job) (set *dataset.Set, sampler *shard.Sampler, err error) {
 	m, data, take := j.Train.Manifest, j.Spec.Data, max(sampleRecords, 2*int64(j.Spec.GlobalBatch))
 	cache := datacache.Dir(data.Decoding.Cache)
@@ -129,8 +142,11 @@ func OpenSample(ctx context.Context, j *prepare.Job) (set *dataset.Set, sampler 
 	return set, sampler, nil
 }
 
-// openFirst opens the first training records, at least a batch. In a running text take counts characters, so it
-// grows while it gives fewer records, or an error, which may be that there is no whole one.
+// openFirst opens a prefix of the training set that has at least one batch of records.
+//
+// The take argument is the initial length of the prefix. For plain text it counts characters instead of records, so the
+// prefix may give too few records, or an error because it has no complete record. openFirst then retries with a longer
+// prefix.
 func openFirst(ctx context.Context, j *prepare.Job, take int64) (*dataset.Set, error) {
 	m, data := j.Train.Manifest, j.Spec.Data
 	for ; ; take *= takeGrowth {
@@ -139,7 +155,7 @@ func openFirst(ctx context.Context, j *prepare.Job, take int64) (*dataset.Set, e
 			return set, err
 		}
 		if err == nil {
-			_ = set.Close() // read only: nothing can be lost
+			_ = set.Close() // Ignore the error: the dataset was only read, so no data can be lost.
 		}
 		if ctx.Err() != nil {
 			return nil, context.Cause(ctx)
@@ -147,7 +163,8 @@ func openFirst(ctx context.Context, j *prepare.Job, take int64) (*dataset.Set, e
 	}
 }
 
-// firstRecords returns the first records of some files, with paths that do not depend on the root.
+// firstRecords returns a copy of a split's file settings that is limited to the first records. Relative paths are
+// resolved against the data root.
 func firstRecords(f dataset.Files, root string, take int64) dataset.Files {
 	for _, path := range []*string{&f.Path, &f.Images, &f.Labels} {
 		if *path != "" && !filepath.IsAbs(*path) {
@@ -165,30 +182,32 @@ type timer struct {
 	batches *dataset.BatchReader
 	lanes   []int
 	speed   float64
-	err     error // the first
+	err     error // err is the first error that occurred.
 
 	gradient, cached, update, evaluation ratio
 }
 
-// run times steps until the budget is used up. The data have a number of whole steps.
+// run times training steps until the CPU budget is used up, and returns the correction factors. The whole argument is
+// the number of complete batches in the data, which run cycles through.
 func (t *timer) run(ctx context.Context, whole int) (factors, error) {
 	begin := machine.CPUTime()
 	for i := 0; i < maxSteps && t.err == nil && (i < minSteps || machine.CPUTime()-begin < budget); i++ {
 		if t.err = ctx.Err(); t.err == nil {
 			t.step(i % whole)
 		}
-		if i == 0 { // it has mapped the memory
+		if i == 0 { // Discard the measurements of the first step, which is slow because it faults in the memory.
 			t.gradient, t.cached, t.update, t.evaluation = ratio{}, ratio{}, ratio{}, ratio{}
 		}
 	}
 	return factors{t.gradient.value(), t.cached.value(), t.update.value(), t.evaluation.value()}, t.err
 }
 
-// step times one step, and an evaluation of its batch.
+// step times one training step, and then an evaluation of the same batch.
 func (t *timer) step(step int) {
 	var b *nn.Batch
 	read := func() (err error) { b, err = t.batches.Read(t.lanes, 0, step); return err }
-	t.operations(read) // verifies checksums, which later epochs do not
+	// Read the batch twice and measure only the second read. The first one verifies checksums, which later epochs skip.
+	t.operations(read)
 	reading := t.operations(read)
 	if t.err != nil {
 		return
@@ -203,10 +222,14 @@ func (t *timer) step(step int) {
 	t.evaluation.add(reading+evaluation, rows*count.Forward)
 }
 
-// train returns the operations of a pass over b, and those of the update. If frozen features count as any
-// operations, a first pass computes them. With local steps the passes are the two steps of a round.
+// train runs one training step on the batch. It returns the measured cost of the forward and backward pass and of the
+// optimizer update, in operations.
+//
+// The cached argument is the operation count of the frozen layers whose output is cached. If it is positive, an extra
+// first pass fills that cache. With local steps, train runs a round of two steps and measures the second.
 func (t *timer) train(b *nn.Batch, cached float64) (pass, update float64) {
-	var laps []time.Duration // when the passes and the update of the last attempt began
+	// laps holds the CPU time at the start of each pass and of the update. It is reset if the step is retried.
+	var laps []time.Duration
 	lap := func() { laps = append(laps, machine.CPUTime()) }
 	loop := trainloop.Of(t.trainer, trainloop.Source{Lanes: t.lanes})
 	loop.Read = func(_ []int, step int) (*nn.Batch, error) {
@@ -218,7 +241,8 @@ func (t *timer) train(b *nn.Batch, cached float64) (pass, update float64) {
 		return b, nil
 	}
 	loop.Measure(func(l trainloop.Learner, b *nn.Batch) (err error) {
-		if t.plan.LocalSteps() > 0 { // the outer gradient is part of the update
+		if t.plan.LocalSteps() > 0 {
+			// With local steps, this call computes the outer gradient, which counts as part of the update.
 			lap()
 			return l.Gradient(b, nil)
 		}
@@ -240,8 +264,9 @@ func (t *timer) train(b *nn.Batch, cached float64) (pass, update float64) {
 	return of(len(laps) - 3), of(len(laps) - 2)
 }
 
-// withCache returns the operations of a pass whose frozen features are cached. If those count as any
-// operations, a first pass computes them, and is timed too.
+// withCache returns the measured cost of a pass, in operations, once the output of the frozen layers is cached. The
+// counted argument is the operation count of those layers. If it is not zero, withCache first runs an extra pass to
+// fill the cache, and records how much longer that pass took.
 func (t *timer) withCache(pass func() error, counted float64) float64 {
 	first := t.operations(pass)
 	if counted == 0 {
@@ -252,7 +277,8 @@ func (t *timer) withCache(pass func() error, counted float64) float64 {
 	return second
 }
 
-// operations calls f, unless there was an error, and returns its CPU time in operations.
+// operations calls f and returns its CPU time, converted to operations at the machine's speed. It skips f if an earlier
+// call has failed.
 func (t *timer) operations(f func() error) float64 {
 	begin := machine.CPUTime()
 	if t.err == nil {
@@ -261,7 +287,7 @@ func (t *timer) operations(f func() error) float64 {
 	return float64((machine.CPUTime() - begin).Seconds() * t.speed)
 }
 
-// meanLengths returns the mean number of positions of a batch's inputs of variable length.
+// meanLengths returns the mean sequence length in the batch for each variable-length input, by input name.
 func meanLengths(p *nn.Plan, b *nn.Batch) map[string]float64 {
 	lengths := map[string]float64{}
 	for i, f := range p.Input().Features {
@@ -272,14 +298,14 @@ func meanLengths(p *nn.Plan, b *nn.Batch) map[string]float64 {
 	return lengths
 }
 
-// ratio compares measured operations with counted ones.
+// ratio accumulates the measured cost of some work and its predicted operation count, both in operations.
 type ratio struct{ measured, counted float64 }
 
 func (r *ratio) add(measured, counted float64) {
 	r.measured, r.counted = r.measured+float64(measured), r.counted+float64(counted)
 }
 
-// value returns measured over counted operations, or 1 if nothing was measured.
+// value returns the measured cost divided by the predicted cost, or 1 if nothing was measured.
 func (r ratio) value() float64 {
 	if r.measured <= 0 || r.counted <= 0 {
 		return 1
