@@ -19,11 +19,14 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/torchfile"
 )
 
-// maxUnpacked bounds the bytes in an archive.
+// maxUnpacked is the maximum total size of an archive's contents, in bytes.
 const maxUnpacked = 256 << 20
 
-// repack returns a conversion from GitHub's archive of a repository to a tar file with some of its folders. GitHub does not
-// promise the same bytes each time; the result depends only on the names and contents of the files. Nothing is unpacked to disk.
+// repack returns a converter that turns GitHub's tar.gz archive of a repository into a tar file with only the given
+// folders. Nothing is unpacked to disk.
+//
+// GitHub does not guarantee that an archive has the same bytes on every download. The repacked file depends only on the
+// names and contents of the files, so it has a stable checksum.
 func repack(folders ...string) func([][]byte) ([]byte, error) {
 	return func(downloads [][]byte) ([]byte, error) {
 		unzipped, err := gzip.NewReader(bytes.NewReader(downloads[0]))
@@ -38,10 +41,12 @@ func repack(folders ...string) func([][]byte) ([]byte, error) {
 			} else if err != nil {
 				return nil, err
 			}
-			if room -= h.Size; room < 0 { // sparse files are larger than they are stored
+			// Limit the unpacked sizes too, because a sparse file can be much larger than the space it takes in the
+			// archive.
+			if room -= h.Size; room < 0 {
 				return nil, errors.New("the archive is too large")
 			}
-			_, name, _ := strings.Cut(h.Name, "/") // after REPOSITORY-COMMIT
+			_, name, _ := strings.Cut(h.Name, "/") // Strip the top-level directory, which GitHub names REPOSITORY-COMMIT.
 			if folder, _, _ := strings.Cut(name, "/"); h.Typeflag == tar.TypeReg && fs.ValidPath(name) && slices.Contains(folders, folder) {
 				if files[name], err = io.ReadAll(r); err != nil {
 					return nil, err
@@ -66,7 +71,8 @@ func pack(files map[string][]byte) ([]byte, error) {
 	return out.Bytes(), err
 }
 
-// checkpointWeights converts a PyTorch checkpoint of a DataParallel module to safetensors, with the names of the module itself.
+// checkpointWeights converts a PyTorch checkpoint to safetensors. It strips the "module." prefix that DataParallel adds
+// to the tensor names.
 func checkpointWeights(downloads [][]byte) ([]byte, error) {
 	r, err := torchfile.OpenEntry(bytes.NewReader(downloads[0]), int64(len(downloads[0])), "state_dict")
 	if err != nil {
@@ -84,12 +90,12 @@ func checkpointWeights(downloads [][]byte) ([]byte, error) {
 	return out.Bytes(), err
 }
 
-// withCRLF restores the line ends that git has changed.
+// withCRLF restores the original CRLF line endings of a file that git has converted to LF.
 func withCRLF(downloads [][]byte) ([]byte, error) {
 	return bytes.ReplaceAll(downloads[0], []byte("\n"), []byte("\r\n")), nil
 }
 
-// shuffle sorts rows by the SHA-256 of their first field: an order that looks random, and never changes.
+// shuffle puts rows into a pseudo-random but reproducible order, by sorting them by the SHA-256 of their first field.
 func shuffle(rows [][]string) {
 	slices.SortStableFunc(rows, func(a, b []string) int {
 		x, y := sha256.Sum256([]byte(a[0])), sha256.Sum256([]byte(b[0]))
@@ -97,8 +103,8 @@ func shuffle(rows [][]string) {
 	})
 }
 
-// questionPairs returns a conversion from a table of questions and intents to pairs of questions with the same intent.
-// No row is used twice.
+// questionPairs returns a converter that turns a CSV table of questions and intents into pairs of questions with the
+// same intent. It makes at most perIntent pairs for each intent, and uses no row twice.
 func questionPairs(perIntent int) func([][]byte) ([]byte, error) {
 	return func(downloads [][]byte) ([]byte, error) {
 		r := csv.NewReader(bytes.NewReader(downloads[0]))
@@ -124,12 +130,14 @@ func questionPairs(perIntent int) func([][]byte) ([]byte, error) {
 	}
 }
 
-// maxCommand is the length in bytes of the longest command or description that commandQueries takes.
+// maxCommand is the maximum length, in bytes, of the shell commands and descriptions that commandQueries keeps.
 const maxCommand = 64
 
-// commandQueries returns a conversion from the lines of descriptions and of their shell commands to JSON lines: the short ones of
-// ranks from to to-1, in shuffled order. No description or command has two ranks. With negatives, a row also has the next of these
-// commands that runs the same program, if there is one.
+// commandQueries returns a converter that builds a retrieval dataset, in JSON Lines, from a file of descriptions and a
+// file of the matching shell commands.
+//
+// The converter drops long and duplicate entries, shuffles the remaining rows, and keeps rows[from:to]. If negatives is
+// true, each row also gets a hard negative: the next kept command that runs the same program, if there is one.
 func commandQueries(from, to int, negatives bool) func([][]byte) ([]byte, error) {
 	return func(downloads [][]byte) ([]byte, error) {
 		queries, commands := strings.Split(string(downloads[0]), "\n"), strings.Split(string(downloads[1]), "\n")

@@ -1,9 +1,11 @@
-// Package exampledata downloads the public data of the examples.
+// Package exampledata downloads the public datasets that the examples use.
 //
-// Each file comes from URLs that name a commit, and has a checksum. Some files are converted from
-// their downloads; their checksum is that of the result. Downloads go to the cache of package remote,
-// which retries them and gives up when they stall. Examples that share a dataset download it once.
-// A file is held in memory, and appears in the example's folder only when it is complete and verified.
+// Each file is downloaded from URLs that are pinned to a commit, and is verified against a checksum. Some files are
+// converted after the download, and their checksum applies to the converted file.
+//
+// Downloads go through the cache of package remote, which retries them and gives up when they stall. Examples that
+// share a dataset therefore download it only once. A file is assembled in memory, and appears in the example's folder
+// only when it is complete and verified.
 package exampledata
 
 import (
@@ -29,22 +31,23 @@ var ErrUnavailable = errors.New("cannot download")
 
 // Dataset is a set of public files with one origin and license.
 type Dataset struct {
-	// Title names the dataset and its authors.
+	// Title gives the dataset's name and its authors. License describes its terms of use.
 	Title, License string
-	// Size is about the number of bytes to download.
+	// Size is the approximate download size in bytes.
 	Size  int64
 	Files []File
 }
 
-// File is a file in the folder of an example.
+// File describes one data file that is downloaded into an example's folder.
 type File struct {
 	Name, SHA256 string
 	URLs         []string
-	// convert makes the file of its downloads, which are not yet verified. Without it, the file is the one download.
+	// convert builds the file's content from the downloads of its URLs, which have not been verified yet. If convert is
+	// nil, the file is the single download, unchanged.
 	convert func(downloads [][]byte) ([]byte, error)
 }
 
-// URLs returns what is downloaded for some datasets.
+// URLs returns the sorted list of distinct URLs that fetching the datasets would download.
 func URLs(datasets []Dataset) (all []string) {
 	for _, d := range datasets {
 		for _, file := range d.Files {
@@ -59,13 +62,15 @@ func URLs(datasets []Dataset) (all []string) {
 type Fetcher struct {
 	// Cache is the folder for downloads.
 	Cache string
-	// Mirror is empty, or a URL that has the file https://HOST/PATH at Mirror/HOST/PATH.
+	// Mirror is an optional base URL to download from instead. The file https://HOST/PATH is then fetched from
+	// Mirror/HOST/PATH.
 	Mirror string
-	// Log gets the license, the progress and warnings.
+	// Log receives each dataset's license, the download progress and warnings.
 	Log io.Writer
 }
 
-// Fetch adds the files of a dataset to a folder. Files that exist are kept, with a warning if they differ.
+// Fetch downloads the files of a dataset into a folder. It never overwrites an existing file, and prints a warning if
+// that file differs from the published one.
 func (f Fetcher) Fetch(ctx context.Context, d Dataset, folder string) error {
 	fmt.Fprintf(f.Log, "data: %s\nlicense: %s\n", d.Title, d.License)
 	for _, file := range d.Files {
@@ -79,7 +84,7 @@ func (f Fetcher) Fetch(ctx context.Context, d Dataset, folder string) error {
 		if err != nil {
 			return err
 		}
-		kept, err := f.keep(file, to) // the download may have taken long
+		kept, err := f.keep(file, to) // Check again, because the file may have been created during the download.
 		if err == nil && !kept {
 			err = atomicfile.Write(to, atomicfile.Bytes(content))
 		}
@@ -90,7 +95,8 @@ func (f Fetcher) Fetch(ctx context.Context, d Dataset, folder string) error {
 	return nil
 }
 
-// keep reports whether something exists at path, and warns unless that is the file.
+// keep reports whether something already exists at path. It prints a warning if that is not the expected file,
+// according to its checksum.
 func (f Fetcher) keep(file File, path string) (bool, error) {
 	if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
 		return false, nil
@@ -137,7 +143,9 @@ func (f Fetcher) content(ctx context.Context, file File, size int64) ([]byte, er
 		return content, nil
 	}
 	for i, url := range urls {
-		_ = os.Remove(copies[i]) // remote would keep a damaged copy that has the size and time of its source
+		// Delete the cached copy first. Package remote would otherwise reuse a damaged copy whose size and modification
+		// time match the server's.
+		_ = os.Remove(copies[i])
 		if err := f.download(ctx, url, file.Name, size); ctx.Err() != nil {
 			return nil, ctx.Err()
 		} else if err != nil {
@@ -151,7 +159,7 @@ func (f Fetcher) content(ctx context.Context, file File, size int64) ([]byte, er
 	return content, nil
 }
 
-// download copies a URL to the cache. It stops a server that sends much more than size bytes.
+// download downloads a URL into the cache. It aborts if the server sends more than four times the expected size.
 func (f Fetcher) download(ctx context.Context, url, name string, size int64) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
@@ -169,7 +177,7 @@ func (f Fetcher) download(ctx context.Context, url, name string, size int64) err
 	return err
 }
 
-// read makes the file of the copies of its URLs, and verifies it.
+// read builds the file's content from the cached downloads of its URLs, and verifies the checksum.
 func (file File) read(copies []string) (content []byte, err error) {
 	downloads := make([][]byte, len(copies))
 	for i, path := range copies {
