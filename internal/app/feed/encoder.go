@@ -6,18 +6,20 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/batchfile"
 )
 
-// Hashing limits one core to a few hundred megabytes per second, so several batches are encoded at once: up to
-// maxEncodings, as far as their files fit into encodingBytes. Files below minParallelBytes are encoded in turn.
+// Hashing limits one core to a few hundred megabytes per second, so up to maxEncodings batches are encoded
+// concurrently. Their input files may total at most encodingBytes. Files smaller than minParallelBytes are encoded one
+// at a time.
 const (
 	maxEncodings     = 4
 	encodingBytes    = 1 << 30
 	minParallelBytes = 1 << 20
 )
 
-// encoder encodes the files of a loader, and delivers the batches in order. Only one goroutine may call its methods.
+// encoder converts the data loader's safetensors files to batches concurrently, and delivers the batches in their
+// original order. Only one goroutine may call its methods.
 type encoder struct {
 	running []encoding // oldest first
-	spare   []byte     // a file that is no longer read
+	spare   []byte     // spare is the buffer of a file that has been encoded, and may be reused.
 }
 
 type encoding struct {
@@ -25,7 +27,8 @@ type encoding struct {
 	delivered chan struct{}
 }
 
-// start begins to encode a file, and returns once there is room for another.
+// start encodes a file in the background, and passes the result to deliver. It blocks until the concurrency limit
+// allows another file to start.
 func (e *encoder) start(file []byte, deliver func(batchfile.Batch, error)) {
 	earlier, delivered := e.running, make(chan struct{})
 	e.running = append(e.running, encoding{file, delivered})
@@ -45,11 +48,12 @@ func (e *encoder) start(file []byte, deliver func(batchfile.Batch, error)) {
 	e.await(files - 1)
 }
 
-// await returns once at most some encodings are left.
+// await blocks until at most the given number of encodings are still running.
 func (e *encoder) await(left int) {
 	for len(e.running) > left {
 		<-e.running[0].delivered
 		e.spare = e.running[0].file
-		e.running = append([]encoding(nil), e.running[1:]...) // a copy, because the others read the old slice
+		// Copy the slice, because running goroutines still read the old one.
+		e.running = append([]encoding(nil), e.running[1:]...)
 	}
 }

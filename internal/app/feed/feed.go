@@ -1,11 +1,19 @@
-// Package feed passes the batches of a loader to a job with the field feed, while the job trains.
+// Package feed streams batches from the user's data loader to a job on a cluster, while the job trains. It serves jobs
+// that set the field feed, which are submitted with only a sample of their training data.
 //
 //	loader --Put--> encoder --> queue --uploads--> the coordinators' window --> workers
 //	   ^-------- Request --------'  ^-- PollFeed -------'
 //
-// The loader sends only what a Request allows, so Put never waits for the cluster. The queue includes the shards in flight,
-// and holds two batches, or queueBytes of batches like the largest so far. The cluster knows where the job is: a loader that starts again is told where to continue. The batches
-// that it repeats on the way are compared with the job's (replay.go). Steps count from 0, across epochs.
+// The [Feeder] encodes and queues the batches, and uploads them in shards (runs of consecutive batches), several at
+// once. The coordinators keep a bounded window of shards, from which the workers read.
+//
+// The loader sends only the batches that a [Request] asks for, so Put never waits for the cluster. The queue includes
+// the shards that are being uploaded. It has space for queueBytes, estimated from the largest record so far, but for at
+// least two batches.
+//
+// The cluster tracks the job's position, so a restarted loader is told where to continue. Batches that such a loader
+// repeats are compared with those that the job has trained on (replay.go). Steps are numbered from 0, and continue
+// across epochs.
 package feed
 
 import (
@@ -26,20 +34,22 @@ import (
 )
 
 const (
-	// A shard is sent once it has shardBytes, or its first batch has waited for linger.
+	// A shard is uploaded as soon as it reaches shardBytes, or its first batch has waited for the linger time.
 	shardBytes = 16 << 20
 	linger     = 100 * time.Millisecond
 	queueBytes = 2 * maxUploads * shardBytes
-	// pollEvery is the time between two polls while the loader sends nothing, and between two failed uploads.
+	// pollEvery is the interval between polls of the cluster while the loader is idle. It is also the pause after a
+	// failed upload.
 	pollEvery = time.Second
 )
 
-// Request tells the loader to send the batches before the step Until, in order.
+// Request asks the data loader to send its batches in order, up to but not including the step Until.
 type Request struct {
-	// From, unless it is nil, is the step at which to continue. It may be an earlier one.
+	// From, if not nil, is the step that the loader must seek to. It may be earlier than the loader's current step.
 	From  *int64 `json:"from,omitempty"`
 	Until int64  `json:"until"`
-	// Replay asks also for the batches before From, from step 0 on, if the loader must produce them anyway.
+	// Replay asks the loader to also send the batches from step 0 up to From, if it has to produce them anyway in order
+	// to seek. They are compared with the batches that the job has already trained on.
 	Replay bool `json:"replay,omitempty"`
 }
 
@@ -49,40 +59,45 @@ type Cluster interface {
 	AppendFeed(ctx context.Context, id string, shard batchfile.Shard, packed bool, sent func()) error
 }
 
-// Feeder feeds one job.
+// Feeder uploads the batches of a data loader to one job.
 type Feeder struct {
-	// Callbacks names the steps after which the loader may wait, besides the ends of epochs. It may be nil.
+	// Callbacks lists the step intervals at which the loader may pause to wait for a callback. Queued batches are
+	// uploaded without delay at those steps, as at the end of an epoch. It may be nil.
 	Callbacks *pb.StepCallbacks
 
 	ask     func(Request)
 	warn    io.Writer
-	arrived chan struct{} // has room for one
-	encoder encoder       // belongs to the caller of Buffer, Put and End
+	arrived chan struct{} // arrived wakes Run when a batch or an error arrives. Its capacity is 1.
+	encoder encoder       // encoder is used only by the goroutine that calls Buffer, Put and End.
 
-	mu       sync.Mutex        // guards what follows
-	queue    []batchfile.Batch // of the steps before expected
+	mu       sync.Mutex        // mu guards the fields below.
+	queue    []batchfile.Batch // queue holds consecutive batches, which end just before the step in expected.
 	expected int64             // the step that the loader sends next
-	until    int64             // of the last request; 0 before the first
-	seeking  bool              // batches from before the last From may still arrive
-	repeated string            // the digest of the expected batch, if the job has had that already
+	until    int64             // until is the Until of the last Request, or 0 before the first.
+	seeking  bool              // seeking is true after the loader was asked to seek, while batches from its old position may still arrive.
+	// repeated is set if the job has already received the expected step. It is then the digest of the job's batch for
+	// that step.
+	repeated string
 	replay   replay
-	largest  int // the most bytes of a record so far
+	largest  int // largest is the largest average record size of any batch so far, in bytes.
 	err      error
 }
 
-// New returns a feeder that calls ask for more batches, and writes warnings to warn.
+// New returns a Feeder. It calls ask whenever it needs more batches from the loader, and writes warnings to warn.
 func New(ask func(Request), warn io.Writer) *Feeder {
 	return &Feeder{ask: ask, warn: warn, arrived: make(chan struct{}, 1)}
 }
 
-// Buffer returns an empty slice for the next file of Put, with the memory of an earlier one if that is free.
+// Buffer returns an empty slice into which the caller can read the next file for Put. It reuses the memory of an
+// earlier file if one is free.
 func (f *Feeder) Buffer() []byte {
 	spare := f.encoder.spare
 	f.encoder.spare = nil
 	return spare[:0]
 }
 
-// Put takes the batch of a step, as a safetensors file that the caller must not change afterwards. Run reports a bad one.
+// Put hands the feeder the batch for one step, as a safetensors file. The caller must not modify the file afterwards.
+// If the batch is invalid, Run returns the error.
 func (f *Feeder) Put(step int64, file []byte) {
 	f.encoder.start(file, func(batch batchfile.Batch, err error) {
 		if err == nil {
@@ -95,7 +110,7 @@ func (f *Feeder) Put(step int64, file []byte) {
 	})
 }
 
-// End ends the job before a step. The job succeeds, with the weights that it has by then.
+// End stops the job early, just before the given step. The job succeeds with the weights that it has at that point.
 func (f *Feeder) End(step int64) {
 	f.encoder.await(0)
 	if err := f.enqueue(step, batchfile.End()); err != nil {
@@ -104,7 +119,8 @@ func (f *Feeder) End(step int64) {
 	f.wake()
 }
 
-// Finish is called once the job has succeeded. It warns if the job had all of its batches from an earlier call.
+// Finish must be called after the job has succeeded. It prints a warning if the job was trained entirely on batches
+// from an earlier run of the client, which could not be compared with this loader's.
 func (f *Feeder) Finish() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -149,27 +165,30 @@ func (f *Feeder) enqueue(step int64, batch batchfile.Batch) error {
 	return nil
 }
 
-// Run feeds a job. It returns only after an error or when ctx ends, so run it beside client.Client.Watch.
+// Run uploads batches to the job. It returns only after an error or when ctx is done, so run it concurrently with
+// client.Client.Watch.
 func (f *Feeder) Run(ctx context.Context, c Cluster, id string, spec *job.Spec) error {
 	flying := &uploads{ended: make(chan struct{}, 1)}
 	defer flying.cancel()
 
 	failed := failures{warn: f.warn, job: id}
 	for ctx.Err() == nil {
-		if err := f.failure(); err != nil { // also while the job wants no batches
+		// Check for loader errors in every iteration, even while the job accepts no batches.
+		if err := f.failure(); err != nil {
 			return err
 		}
 		if ended, err := flying.collect(); err != nil {
 			if err := failed.add(err); err != nil {
 				return err
 			}
-			_ = ctxtime.Sleep(ctx, pollEvery) // the loop notices the end
+			_ = ctxtime.Sleep(ctx, pollEvery) // Ignore the error: the loop condition checks ctx.
 		} else if ended > 0 {
 			failed.count, failed.full = 0, false
 		}
 
 		wanted, err := c.PollFeed(ctx, id)
-		if errors.Is(err, client.ErrUnreachable) { // Watch gives up if that lasts
+		if errors.Is(err, client.ErrUnreachable) {
+			// Keep retrying. The concurrent Watch call gives up if the outage lasts too long.
 			continue
 		}
 		if err != nil {
@@ -179,6 +198,8 @@ func (f *Feeder) Run(ctx context.Context, c Cluster, id string, spec *job.Spec) 
 			continue
 		}
 
+		// Drop the batches that the job has accepted, and ask the loader for more. If the loader must seek, the uploads
+		// in flight are obsolete.
 		if r := f.follow(wanted, spec); r != nil {
 			if r.From != nil {
 				flying.cancel()
@@ -206,7 +227,8 @@ func (f *Feeder) Run(ctx context.Context, c Cluster, id string, spec *job.Spec) 
 	return ctx.Err()
 }
 
-// chain returns the hash chain of the batches before a step in the queue. Its All is zero if the job does not know its own.
+// chain returns the hash chain over all batches before the step end, by extending the job's chain with the queued
+// batches. The result's All digest is zero if the cluster does not know the job's chain.
 func (f *Feeder) chain(wanted *pb.PollFeedResponse, end int64) (c batchfile.Chain) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -221,12 +243,13 @@ func (f *Feeder) chain(wanted *pb.PollFeedResponse, end int64) (c batchfile.Chai
 	return c
 }
 
-// follow makes the queue begin at the step that the job wants, and returns the next request to the loader, if any.
+// follow aligns the queue with the next step that the job needs. It returns the next request for the loader, or nil if
+// there is nothing new to ask for.
 func (f *Feeder) follow(wanted *pb.PollFeedResponse, spec *job.Spec) *Request {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
-	room := 2 // batches
+	room := 2 // The queue holds at least two batches.
 	if f.largest > 0 {
 		room = max(room, queueBytes/f.largest/spec.GlobalBatch)
 	}
@@ -241,6 +264,8 @@ func (f *Feeder) follow(wanted *pb.PollFeedResponse, spec *job.Spec) *Request {
 	if f.repeated != "" {
 		first++
 	}
+	// Normally the job has just accepted some batches from the head of the queue. Otherwise the loader must seek. It
+	// then goes back one step further, so that its batch can be compared with the last one that the job received.
 	if taken := wanted.Next - first; f.until > 0 && taken >= 0 && taken <= int64(len(f.queue)) {
 		f.queue = slices.Delete(f.queue, 0, int(taken))
 	} else {
@@ -259,8 +284,8 @@ func (f *Feeder) follow(wanted *pb.PollFeedResponse, spec *job.Spec) *Request {
 	return r
 }
 
-// awaitShard returns the batches to send now, after skip that are in flight. It returns none if the loader has sent
-// nothing for pollEvery, or before an upload ends.
+// awaitShard waits for the next batches to upload, and returns them. It skips the given number of queued batches, which
+// are already being uploaded. It returns no batches if none arrives within pollEvery, or if an upload finishes first.
 func (f *Feeder) awaitShard(ctx context.Context, skip int, stepsPerEpoch int64, ended <-chan struct{}) ([]batchfile.Batch, error) {
 	timer := time.NewTimer(pollEvery)
 	defer timer.Stop()
@@ -287,7 +312,8 @@ func (f *Feeder) awaitShard(ctx context.Context, skip int, stepsPerEpoch int64, 
 	}
 }
 
-// peek returns the next batches of the queue after skip, and whether it is pointless to wait for more.
+// peek returns the queued batches for the next shard, after skipping the given number. It also reports whether the
+// shard should be sent now, because it is full or because the loader is about to pause.
 func (f *Feeder) peek(skip int, stepsPerEpoch int64) (shard []batchfile.Batch, complete bool, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -300,7 +326,8 @@ func (f *Feeder) peek(skip int, stepsPerEpoch int64) (shard []batchfile.Batch, c
 			return shard, true, f.err
 		}
 	}
-	pauses := f.expected >= f.until || f.expected%stepsPerEpoch == 0 // a loader may wait for the callback of its epoch
+	// The loader pauses when it has sent all requested batches. It may also wait for a callback at the end of an epoch.
+	pauses := f.expected >= f.until || f.expected%stepsPerEpoch == 0
 	for _, every := range f.Callbacks.GetEvery() {
 		pauses = pauses || every > 0 && (f.expected+f.Callbacks.Offset)%every == 0
 	}

@@ -9,7 +9,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/batchfile"
 )
 
-// parse encodes the batch in a safetensors file. Workers check its shapes and values against the job.
+// parse converts a safetensors file with the arrays of one batch to the batchfile format. It does not check shapes and
+// values against the job, because the workers do that.
 func parse(file []byte) (batchfile.Batch, error) {
 	entries, _, err := safetensors.ReadLayout(bytes.NewReader(file), int64(len(file)))
 	if err != nil {

@@ -8,28 +8,33 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// startOver is the remedy for a job that has trained on other data. Only Python feeds jobs.
+// startOver is the advice for a user whose job was trained on different data. It uses Python syntax, because only the
+// Python client feeds jobs.
 const startOver = "if the data have changed, start over with fresh=True"
 
-// replay compares the batches of a loader with those that a job has had from an earlier call.
+// replay detects whether the data has changed when a restarted client continues a job. It compares the loader's batches
+// with those that the job received from the earlier client.
 //
-// The job is identified by the loader's first batches, so those are equal. The loader repeats the job's last batch.
-// The batches in between can only be compared together, by their hash chain, if the loader repeats them all.
+// The first batches are known to be equal, because they identify the job. The loader always repeats the job's last
+// batch, which is compared directly. The batches in between can only be compared as a whole, through their hash chain,
+// and only if the loader repeats all of them.
 type replay struct {
-	done  bool   // there were no earlier batches, or they have been compared as far as possible
-	want  string // the job's hash chain; empty if the cluster does not know it
+	done  bool   // done is true if the job had no earlier batches, or if they have been compared as far as possible.
+	want  string // want is the hash chain of the job's batches. It is empty if the cluster does not know it.
 	chain batchfile.Chain
-	steps int64 // in chain
+	steps int64 // number of batches in chain
 }
 
-// seek notes where the job continues, and reports whether the earlier batches are of use.
+// seek records the job's hash chain when the loader has to seek. It reports whether the loader should replay the
+// earlier batches for comparison.
 func (r *replay) seek(wanted *pb.PollFeedResponse) bool {
 	r.done = r.done || wanted.Next == 0
 	r.want = wanted.BatchesSha256
 	return !r.done && r.want != ""
 }
 
-// add takes any batch that the loader sends.
+// add is called for every batch that the loader sends. It extends the hash chain as long as the batches are consecutive
+// from step 0.
 func (r *replay) add(step int64, batch batchfile.Batch) {
 	if step == 0 {
 		r.chain, r.steps = batchfile.Chain{}, 0
@@ -40,8 +45,11 @@ func (r *replay) add(step int64, batch batchfile.Batch) {
 	}
 }
 
-// compare is called once the loader has repeated the last of the job's steps. It is silent if all batches are known
-// to be equal. Release 0.8 of the Python package passes the warnings on by their first words.
+// compare is called once the loader has repeated the last batch that the job received. It prints a message unless all
+// earlier batches are known to be equal.
+//
+// Do not change the first words of the warnings: release 0.8 of the Python package uses them to decide which lines to
+// show.
 func (r *replay) compare(out io.Writer, steps int64, sameLast bool) {
 	switch {
 	case !sameLast:
@@ -57,7 +65,7 @@ func (r *replay) compare(out io.Writer, steps int64, sameLast bool) {
 	r.done = true
 }
 
-// finish warns if the job has succeeded before any comparison.
+// finish prints a warning if the job succeeded before the loader's batches could be compared with the earlier ones.
 func (r *replay) finish(out io.Writer) {
 	if !r.done {
 		pipe.Notify(out, "warning: the model was trained on the batches of an earlier call. The first ones are equal; the others were not compared, so %s", startOver)

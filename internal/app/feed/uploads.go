@@ -12,25 +12,28 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// maxUploads is the number of shards in flight. The link stays busy while the leader syncs, replicates and commits one.
+// maxUploads is the maximum number of shards in flight. Overlapping uploads keep the network busy while the leader
+// syncs, replicates and commits a shard.
 const maxUploads = 3
 
-// uploads are the consecutive shards in flight. Each is sent after the one before, which the job needs sooner,
-// but without waiting for its answer. The leader commits them in order.
+// uploads pipelines the uploads of consecutive shards. Each upload starts sending once the previous one has sent its
+// last byte, because the job needs the earlier shard first. It does not wait for the previous response. The leader
+// commits the shards in order.
 type uploads struct {
 	running []*upload     // oldest first
-	ended   chan struct{} // has room for one
+	ended   chan struct{} // ended is signaled when an upload finishes. Its capacity is 1.
 }
 
 type upload struct {
 	shard  batchfile.Shard
 	cancel context.CancelFunc
-	sent   chan struct{} // closed once the next may use the link
+	sent   chan struct{} // sent is closed after the last byte, so that the next upload can start sending.
 	done   chan struct{}
-	err    error // valid after done
+	err    error // err is valid once done is closed.
 }
 
-// start begins an upload. send calls sent after the last byte.
+// start uploads a shard in the background, using the send function. That function must call its callback after it has
+// sent the last byte.
 func (u *uploads) start(ctx context.Context, shard batchfile.Shard, send func(ctx context.Context, sent func()) error) {
 	var earlier <-chan struct{}
 	if n := len(u.running); n > 0 {
@@ -54,7 +57,8 @@ func (u *uploads) start(ctx context.Context, shard batchfile.Shard, send func(ct
 	}()
 }
 
-// collect removes the oldest uploads as far as they have ended, and counts them. After an error it cancels the rest.
+// collect removes finished uploads from the front of the list, and returns their number. If one of them failed, collect
+// cancels all remaining uploads and returns the error.
 func (u *uploads) collect() (ended int, err error) {
 	for len(u.running) > 0 {
 		oldest := u.running[0]
@@ -74,7 +78,7 @@ func (u *uploads) collect() (ended int, err error) {
 	return ended, nil
 }
 
-// cancel ends all uploads, and waits for that.
+// cancel cancels all uploads and waits for them to finish.
 func (u *uploads) cancel() {
 	for _, up := range u.running {
 		up.cancel()
@@ -85,8 +89,8 @@ func (u *uploads) cancel() {
 	u.running = nil
 }
 
-// next returns the first step of a further shard, and whether the job has room for that. It cancels
-// the uploads if the job lacks the batches before them.
+// next returns the first step of the next shard to upload, and whether another upload may start now. If the job needs
+// batches that come before the shards in flight, next cancels those uploads.
 func (u *uploads) next(wanted *pb.PollFeedResponse) (first int64, ok bool) {
 	if len(u.running) > 0 && u.running[0].shard.First > wanted.Next {
 		u.cancel()
@@ -110,7 +114,8 @@ func (u *uploads) await(ctx context.Context) {
 	}
 }
 
-// maxFailures is the number of uploads in a row that may fail although the leader answers polls. A full store does not count.
+// maxFailures is how many consecutive uploads may fail while the leader still responds to polls. Failures because the
+// cluster's storage is full do not count.
 const maxFailures = 30
 
 // failures tracks the uploads of a job that have failed in a row.
@@ -119,13 +124,14 @@ type failures struct {
 	job  string
 
 	count int
-	full  bool // the user knows that the store is full
+	full  bool // full is true once the user has been told that the cluster's storage is full.
 }
 
-// add notes the error of an upload, and returns it if the feeder should give up.
+// add records a failed upload. It returns the error if the feeder should give up, and nil if it should retry.
 func (f *failures) add(err error) error {
 	switch {
-	case connect.LacksRoom(err): // from a leader of release 0.8; others put it into the job's reason
+	case connect.LacksRoom(err):
+		// Only a leader of release 0.8 returns this error. Later releases report full storage in the job's status instead.
 		if !f.full {
 			pipe.Notify(f.warn, "waiting for the cluster to have room for the batches of %s: %v", f.job, err)
 		}
@@ -138,7 +144,7 @@ func (f *failures) add(err error) error {
 	return nil
 }
 
-// signal fills a channel that has room for one.
+// signal sends on a channel without blocking.
 func signal(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:
