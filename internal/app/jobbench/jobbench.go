@@ -1,7 +1,8 @@
-// Package jobbench measures a job on a running cluster, for `lockstep bench job`.
+// Package jobbench benchmarks a job on a running cluster, for `lockstep bench job`.
 //
-// A trial is an ordinary job with a pb.Benchmark: the first steps of the user's job, on an exact number of workers.
-// Trials run one after the other. The timelines of a trial's workers give its time and its limit; then it is deleted.
+// A trial runs the first steps of the user's job on an exact number of workers. It is submitted as an ordinary job with
+// a pb.Benchmark. Trials run one after the other. The step time and the bottleneck of a trial are computed from its
+// workers' timelines, which record how long each phase of a step took. The trial's job is then deleted.
 package jobbench
 
 import (
@@ -20,31 +21,35 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Benchmark measures a job on 1, 2, 4 … workers, and on all that it may use.
+// Benchmark measures a job's step time on 1, 2, 4, … workers, and on the largest number of workers that the job may
+// use.
 type Benchmark struct {
 	On runner.Target
-	// Steps is the length of a trial. The later half is timed.
+	// Steps is the number of training steps in a trial. Only the second half of them is timed.
 	Steps int
 	// Wait is how long a trial may wait for its workers.
 	Wait time.Duration
 }
 
-// Report is the output of bench job --json.
+// Report is the result of a benchmark, as printed by `lockstep bench job --json`.
 type Report struct {
 	Trials []Trial `json:"trials"`
-	// HashesAgree says that all trials gave one model, as they must if the job's arithmetic is Exact.
+	// HashesAgree is true if all trials produced the same model. They must do so if Exact is true, which means that the
+	// job uses deterministic arithmetic.
 	HashesAgree bool `json:"hashes_agree"`
 	Exact       bool `json:"exact"`
-	// Busy says that other jobs had workers when a trial began.
+	// Busy is true if other jobs were running on the cluster when a trial began.
 	Busy bool `json:"busy"`
 }
 
-// Trial is the result on one number of workers. Speedups are over the first trial.
+// Trial is the benchmark result for one number of workers. Speedups are relative to the first trial, which has the
+// fewest workers.
 type Trial struct {
 	Workers   int      `json:"workers"`
 	WorkerIDs []string `json:"worker_ids"`
 	Timing
-	// Speedup is 0 if the limit of either trial is Unknown: its time then includes the slow first steps.
+	// Speedup is the measured speedup over the first trial. It is 0 if either trial has the limit Unknown, because that
+	// trial's time then includes the slow first steps.
 	Speedup              float64 `json:"speedup,omitempty"`
 	EstimatedStepSeconds float64 `json:"estimated_step_seconds"`
 	EstimatedSpeedup     float64 `json:"estimated_speedup"`
@@ -65,7 +70,7 @@ func (r *Report) add(t Trial) {
 	r.HashesAgree = !slices.ContainsFunc(r.Trials, func(t Trial) bool { return t.WeightsSHA256 != first.WeightsSHA256 })
 }
 
-// Err returns an error if hashes differ that must agree.
+// Err returns an error if the trials produced different models although the job uses deterministic arithmetic.
 func (r *Report) Err() error {
 	if r.HashesAgree || !r.Exact {
 		return nil
@@ -73,7 +78,7 @@ func (r *Report) Err() error {
 	return fmt.Errorf("the hashes differ, so a worker computes wrongly or the data have changed; to find such a worker, submit the job with %s", remedy.Set("workers.verify", 1))
 }
 
-// Run measures the job of f. After an error the report has the trials that have finished.
+// Run benchmarks the job in the given file. If it returns an error, the report still contains the trials that finished.
 func (b *Benchmark) Run(ctx context.Context, f *jobfile.File) (r Report, err error) {
 	spec, request, err := b.On.ReadToTrain(ctx, f)
 	if err != nil {
@@ -81,7 +86,7 @@ func (b *Benchmark) Run(ctx context.Context, f *jobfile.File) (r Report, err err
 	}
 	r.Exact = spec.Exact
 
-	if f.Workers == nil { // otherwise "machines: all" has probed and described them
+	if f.Workers == nil { // Measure and describe the workers, unless loading a job with "machines: all" has already done so.
 		workers, err := b.On.Session.Probe(ctx, spec)
 		if err != nil {
 			return r, err
@@ -139,7 +144,8 @@ func (b *Benchmark) measure(ctx context.Context, t *trials, r *Report) error {
 	return nil
 }
 
-// workerCounts returns the least and the largest number of workers that have an estimate, and the powers of two in between.
+// workerCounts returns the worker counts to benchmark: the smallest feasible count, the largest, and the powers of two
+// in between. estimates[i] is the predicted step time on i+1 workers, or 0 if the job cannot run on that many.
 func workerCounts(estimates []float64) (counts []int) {
 	for i, seconds := range estimates {
 		if n := i + 1; seconds > 0 && (counts == nil || n&(n-1) == 0 || n == len(estimates)) {

@@ -10,10 +10,10 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Limit names the bottleneck of a step.
+// Limit identifies the bottleneck of a training step.
 type Limit string
 
-// The limits. Unknown means that a worker had no timeline of a whole step.
+// These are the possible bottlenecks. Unknown means that some worker's timeline did not cover a complete step.
 const (
 	Computing Limit = "computing"
 	Link      Limit = "link"
@@ -22,21 +22,25 @@ const (
 	Unknown   Limit = "unknown"
 )
 
-// minLimitFraction of a step must be lost to the link, the data or a straggler for that to be the limit.
+// minLimitFraction is the fraction of a step that must be lost to the network, to data loading or to a straggler before
+// that cause is reported as the bottleneck.
 const minLimitFraction = 0.25
 
-// minStragglerFraction of a step is what a slow worker must take longer than the median one would, to be named. Short computations are noisy.
+// minStragglerFraction is how much longer than the median worker a slow worker must take to be reported as a straggler,
+// as a fraction of the step time. The threshold is needed because timings of short computations are noisy.
 const minStragglerFraction = 0.1
 
 // Timing describes the mean step of a trial.
 type Timing struct {
 	StepSeconds float64 `json:"step_seconds"`
 	Limit       Limit   `json:"limit"`
-	// Straggler is the worker that computes slowest, if it is far below the median. It need not be the limit.
+	// Straggler is the id of the slowest worker, if that worker is much slower than the median. A straggler is not
+	// necessarily the bottleneck.
 	Straggler string `json:"straggler,omitempty"`
-	// LinkSeconds is the shortest wait of any worker for the all-reduce of a step: the others also wait for that worker.
+	// LinkSeconds is the time per step that is spent waiting for the network. It is the shortest all-reduce wait among
+	// the workers, because the longer waits include waiting for the slowest worker.
 	LinkSeconds float64 `json:"link_seconds"`
-	// DataSeconds is the longest wait of any worker for its records.
+	// DataSeconds is the time per step that is spent waiting for training data, on the worker that waits longest.
 	DataSeconds float64 `json:"data_seconds"`
 	// StragglerSeconds is what the step would save if all workers computed as fast as the median one.
 	StragglerSeconds float64 `json:"straggler_seconds"`
@@ -47,15 +51,16 @@ type workerTimeline struct {
 	spans []*pb.Span
 }
 
-// phases holds the seconds of a worker's mean step.
+// phases holds the average time, in seconds, that a worker spends in each phase of a step.
 type phases struct {
 	data, passes, waiting, update float64
 
-	work  float64   // in records of mean length; 0 for a worker of release 0.8
-	waits []float64 // what each step adds to waiting
+	work  float64   // work is the worker's load per step, in records of average length. Workers of release 0.8 report 0.
+	waits []float64 // waits holds each step's contribution to the average in waiting.
 }
 
-// timingOf times the later half of a job that has succeeded. It had an all-reduce every round steps.
+// timingOf computes the step time and the bottleneck over the second half of a job that has succeeded. The round
+// argument is the number of steps between two all-reduces.
 func timingOf(j *pb.Job, round int64, workers []workerTimeline) (Timing, error) {
 	var steps int64
 	var seconds float64
@@ -63,13 +68,16 @@ func timingOf(j *pb.Job, round int64, workers []workerTimeline) (Timing, error) 
 		steps, seconds = epoch.GlobalStep, seconds+epoch.Seconds
 	}
 
-	// start returns the first step of a step's round. Rounds begin anew with each epoch.
+	// start returns the first step of the round that contains the given step. Each epoch starts a new round.
 	start := func(step int64) int64 { return step - (step-1)%j.StepsPerEpoch%round }
 	from := start(steps/2 + 1)
 	for _, w := range workers {
-		// Spans before the first forward pass may have the last step of another job.
+		// Ignore the spans before the first forward pass, which may belong to the last step of the worker's previous
+		// job.
 		oldest := slices.IndexFunc(w.spans, func(s *pb.Span) bool { return s.Phase == timeline.Forward.String() })
-		for from <= steps && (from != start(from) || oldest < 0 || from <= w.spans[oldest].Step) { // the oldest round may be incomplete
+		// Advance to the start of a round that is complete in the worker's timeline. The oldest round in the timeline
+		// may be cut off.
+		for from <= steps && (from != start(from) || oldest < 0 || from <= w.spans[oldest].Step) {
 			from++
 		}
 	}
@@ -87,7 +95,7 @@ func timingOf(j *pb.Job, round int64, workers []workerTimeline) (Timing, error) 
 	return diagnose(workers, means), nil
 }
 
-// meanStep averages the steps from first to last.
+// meanStep averages the phase durations in a worker's timeline over the steps from first to last, inclusive.
 func meanStep(spans []*pb.Span, first, last int64) (p phases) {
 	sums := map[string]*float64{
 		timeline.Data.String(): &p.data, timeline.Forward.String(): &p.passes, timeline.Backward.String(): &p.passes,
@@ -101,7 +109,8 @@ func meanStep(spans []*pb.Span, first, last int64) (p phases) {
 		sum := sums[s.Phase]
 		begun = begun || s.Phase == timeline.Forward.String()
 
-		// An update counts if the span before it does. Its own step may be the next, and after a checkpoint it is the end of the job.
+		// The step number of an update span is unreliable: it may be the next step or, after a checkpoint, the job's
+		// last step. So count an update whenever the span before it was counted.
 		if sum != &p.update {
 			counts = begun && sum != nil && s.Step >= first && s.Step <= last
 		}
@@ -119,14 +128,17 @@ func meanStep(spans []*pb.Span, first, last int64) (p phases) {
 	return p
 }
 
-// diagnose finds the limit from the mean step of each worker.
+// diagnose determines the step time and the bottleneck from each worker's average phase durations.
 func diagnose(workers []workerTimeline, means []phases) Timing {
 	t := Timing{Limit: Computing}
 	for _, p := range means {
-		t.StepSeconds = max(t.StepSeconds, p.data+p.passes+p.waiting+p.update, 1e-9) // a coarse clock may see nothing
+		// Use a positive minimum, because a coarse clock may measure zero.
+		t.StepSeconds = max(t.StepSeconds, p.data+p.passes+p.waiting+p.update, 1e-9)
 		t.DataSeconds = max(t.DataSeconds, p.data)
 	}
-	for step := range means[0].waits { // with texts of unequal length, another worker is last in each
+	// Take the shortest wait of each step separately. With texts of unequal length, a different worker finishes last in
+	// each step.
+	for step := range means[0].waits {
 		shortest := math.Inf(1)
 		for _, p := range means {
 			shortest = min(shortest, p.waits[step])
@@ -147,7 +159,9 @@ func diagnose(workers []workerTimeline, means []phases) Timing {
 	return t
 }
 
-// findStraggler returns Timing.Straggler and Timing.StragglerSeconds for a step of some seconds.
+// findStraggler returns the id of a worker that is much slower than the median, and the seconds per step that are lost
+// because of uneven worker speeds. It returns "" and 0 if there is no straggler. The step argument is the step time in
+// seconds.
 func findStraggler(workers []workerTimeline, means []phases, step float64) (id string, lost float64) {
 	lanes, all := computedLanes(workers, means)
 	speeds, passes := map[string]float64{}, map[string]float64{}
@@ -172,8 +186,11 @@ func findStraggler(workers []workerTimeline, means []phases, step float64) (id s
 	return slowest.ID, max(longest-float64(even*median(perLane))-median(updates), 0)
 }
 
-// computedLanes returns the work of each worker, and of all, in lanes of mean size. Texts of unequal length are
-// divided anew in every step, so the assigned lanes count only if a worker does not report its work.
+// computedLanes returns each worker's load and the total load, measured in lanes (fixed slices of the batch) of average
+// size.
+//
+// Texts of unequal length are redistributed among the workers in every step, so the load is taken from the work that
+// the workers report. The number of assigned lanes is used only if some worker reports no work.
 func computedLanes(workers []workerTimeline, means []phases) (lanes []float64, all float64) {
 	var work float64
 	for i, w := range workers {

@@ -17,9 +17,10 @@ import (
 )
 
 const (
-	// cleanupTimeout is enough to elect a leader.
+	// cleanupTimeout limits the deletion of the benchmark's jobs. It is long enough to outlast a leader election.
 	cleanupTimeout = 30 * time.Second
-	// commitDelay is the time in which the leader may still commit a submission whose caller has gone.
+	// commitDelay is how long to wait after a failed submission before cleaning up, because the leader may still commit
+	// the job after the caller has disconnected.
 	commitDelay = time.Second
 )
 
@@ -31,12 +32,12 @@ type trials struct {
 	log     io.Writer
 	spec    *job.Spec
 	request *pb.SubmitRequest
-	name    string // of these jobs, and of no others
+	name    string // name is the unique job name that all trials of this benchmark share.
 	steps   int
 	wait    time.Duration
 }
 
-// submit queues a trial. Without workers it only checks the job.
+// submit queues a trial on the given number of workers. If that number is 0, it only validates the job.
 func (t *trials) submit(ctx context.Context, workers int) (*pb.SubmitResponse, error) {
 	r := proto.CloneOf(t.request)
 	r.Benchmark, r.ValidateOnly = &pb.Benchmark{Steps: int32(t.steps), Workers: int32(workers)}, workers == 0
@@ -47,7 +48,7 @@ func (t *trials) submit(ctx context.Context, workers int) (*pb.SubmitResponse, e
 	return answer, err
 }
 
-// run measures one trial, and deletes it whatever happens.
+// run runs and measures one trial. It always deletes the trial's job afterwards, even after an error.
 func (t *trials) run(ctx context.Context, workers int) (Trial, error) {
 	defer func() {
 		if err := t.deleteAll(ctx); err != nil {
@@ -82,7 +83,8 @@ func (t *trials) run(ctx context.Context, workers int) (Trial, error) {
 	return trial, err
 }
 
-// await follows a job until it has succeeded. It gives up if the job has no workers for t.wait.
+// await watches a job until it ends, and returns an error unless it succeeded. It gives up if the job waits for workers
+// for longer than the benchmark's wait time.
 func (t *trials) await(ctx context.Context, id string) (*pb.Job, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -114,7 +116,8 @@ func (t *trials) deleteAll(ctx context.Context) error {
 	jobs, _, err := t.conn.JobSummaries(ctx, false)
 	for _, j := range jobs {
 		if j.Name == t.name {
-			_, _ = t.conn.Cancel(ctx, j.Id) // most have ended; Delete reports the others
+			// Ignore the error: most jobs have already ended, and Delete fails for any that is still running.
+			_, _ = t.conn.Cancel(ctx, j.Id)
 			err = errors.Join(err, t.conn.Delete(ctx, j.Id))
 		}
 	}
