@@ -26,21 +26,24 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
-// Auto holds the flags of the one-line command.
+// Auto holds the flags, such as --target, with which a command derives a job directly from data, without a job file.
 type Auto = autojob.Flags
 
-// IsData reports whether FILE is data and not a job file.
+// IsData reports whether f.Path refers to training data instead of a job file.
 func (f *File) IsData() bool {
 	if f.Auto == nil || f.Content != nil || filekind.Is(f.Path, filekind.Job) {
 		return false
 	}
-	if _, err := os.Stat(f.Path); err != nil { // a pattern, a URL, or below --data-root
+	if _, err := os.Stat(f.Path); err != nil {
+		// The path is not a local file. It may be a glob pattern, a URL, or a path relative to --data-root.
 		return f.Auto.Target+f.Auto.User+f.Auto.Model != "" || f.Auto.Anomalies || inventory.NamesArchives(f.localPath()) || f.DataRoot != "" && (filekind.Is(f.Path, filekind.CSV) || f.isFolder())
 	}
-	return f.isFolder() || IsTable(f.Path) || f.Auto.Model != "" && !filekind.Is(f.Path, filekind.JSON) // a text may have lines like those of a job
+	// With --model, treat any file except JSON as data, because a plain text may have lines that look like job fields.
+	return f.isFolder() || IsTable(f.Path) || f.Auto.Model != "" && !filekind.Is(f.Path, filekind.JSON)
 }
 
-// Text returns the job file, or the automatic job that the flags describe.
+// Text returns the content of the job file. If f.Path refers to data, it returns a job file that is generated from the
+// command's flags.
 func (f *File) Text() ([]byte, error) {
 	if f.Content != nil {
 		return f.Content, nil
@@ -54,7 +57,8 @@ func (f *File) Text() ([]byte, error) {
 	}
 	if !f.IsData() {
 		text, err := os.ReadFile(f.Path)
-		if err != nil && filekind.Is(f.Path, filekind.Job) { // another name may be that of a table
+		// Call it a job file only if its extension says so. With another extension, the user may have meant a table.
+		if err != nil && filekind.Is(f.Path, filekind.Job) {
 			err = fmt.Errorf("job file: %w", err)
 		}
 		return text, err
@@ -69,18 +73,21 @@ func (f *File) Text() ([]byte, error) {
 	return text, withHint(err)
 }
 
-// isUnusedPattern reports whether FILE is a pattern, but the flags do not say how to read its files.
+// isUnusedPattern reports whether f.Path is a glob pattern, but no flag such as --target specifies how to train on the
+// matching files.
 func (f *File) isUnusedPattern() bool {
 	_, pattern := (*pathscope.Scope)(nil).Glob("", f.Path)
 	return pattern != "" && f.Auto != nil && f.Content == nil && !f.IsData() && !filekind.Is(f.Path, filekind.Job) && !remote.Is(f.Path)
 }
 
-// command returns the one-line command for FILE. Auto must not be nil.
+// command returns the description from which package autojob generates a job for the data at f.Path. f.Auto must not be
+// nil.
 func (f *File) command() *autojob.Command {
 	return &autojob.Command{Flags: *f.Auto, Path: f.Path, Name: f.jobName(), Overrides: f.Overrides, IsFolder: f.isFolder(), Contents: &f.folder.Contents}
 }
 
-// withHint gives the hint of an autojob.Error a line of its own.
+// withHint converts an autojob.Error so that its hint is printed on a separate line. Other errors are returned
+// unchanged.
 func withHint(err error) error {
 	if e, ok := errors.AsType[autojob.Error](err); ok {
 		return usererr.Hint(errors.New(e.Message), e.Hint)
@@ -88,7 +95,8 @@ func withHint(err error) error {
 	return err
 }
 
-// checkArchive refuses an archive that cannot be read, before the user is asked for a target. With one, the reader goes by the content.
+// checkArchive rejects an unsupported archive format early, so that the user is not first asked for a target column. If
+// a target is already given, the check is skipped, because the reader then detects the format from the file's content.
 func (f *File) checkArchive() error {
 	if filekind.Is(f.Path, filekind.Zip|filekind.Archive) && !f.command().HasLabels() {
 		return fmt.Errorf("%s: only .tar, .tar.gz and .tgz archives of images can be read; unpack it, and name the folder", f.Path)
@@ -96,15 +104,16 @@ func (f *File) checkArchive() error {
 	return nil
 }
 
-// warnUnused tells the user of flags that a job file ignores. That is not an error, as the
-// environment may set them for another command.
+// warnUnused prints a warning if flags such as --target are set although the command got a job file, which ignores
+// them. This is not an error, because environment variables may set these flags for another command.
 func (f *File) warnUnused() {
 	if f.Auto != nil && !f.IsData() && !f.isUnusedPattern() && (f.Auto.NamesModel() || !f.Auto.HasOnly(Auto{})) {
 		display.Warn(f.Warnings(), "lockstep: warning: --target, --test, --model and the other flags for tables are ignored for a job file; set its fields instead, as in "+remedy.Set("data.target", remedy.Verbatim("NAME")))
 	}
 }
 
-// complete fills in an automatic job. One for a cluster stays as it is if the data is not on this machine.
+// complete fills in the settings of a job with "model: auto" by inspecting its data. If the job is for a cluster and
+// its data is not on this machine, the job is returned unchanged.
 func (f *File) complete(ctx context.Context, spec *job.Spec, root string) (_ *job.Spec, err error) {
 	if spec.Auto == nil {
 		return spec, nil
@@ -130,10 +139,11 @@ func (f *File) complete(ctx context.Context, spec *job.Spec, root string) (_ *jo
 	return spec, nil
 }
 
-// WithoutPlaces removes from the problems of a one-line command their places in a job file that
-// the user has not seen.
+// WithoutPlaces removes line numbers and source excerpts from a validation error if the job was generated from flags.
+// They would refer to a job file that the user has never seen.
 func (f *File) WithoutPlaces(err error) error {
-	if refusal, ok := errors.AsType[*client.Error](err); ok && f.IsData() { // a coordinator sends its problems as text
+	// A coordinator returns validation problems as plain text, so remove the positions with a regular expression.
+	if refusal, ok := errors.AsType[*client.Error](err); ok && f.IsData() {
 		places := regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(f.Path) + `:\d+:\d+: |\n *\d+ \| .*\n +\| [ \t]*\^`)
 		plain := *refusal
 		if plain.Message = places.ReplaceAllString(refusal.Message, ""); plain != *refusal {
@@ -153,7 +163,8 @@ func (f *File) WithoutPlaces(err error) error {
 	return usererr.Usage(errors.New(strings.Join(lines, "\n")))
 }
 
-// IsTable reports whether a file is a table and not a job file, by its name or else by its content.
+// IsTable reports whether a file holds data instead of a job. It decides by the file's extension if possible, and
+// otherwise by its content.
 func IsTable(path string) bool {
 	if kind := filekind.Of(path); kind.Is(filekind.Job | filekind.Delimited | filekind.JSONLines) {
 		return !kind.Is(filekind.Job)
@@ -161,7 +172,8 @@ func IsTable(path string) bool {
 	if _, pattern := (*pathscope.Scope)(nil).Glob("", path); pattern != "" {
 		return true
 	}
-	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() { // a pipe can be read only once
+	// Do not inspect the content of anything but a regular file, because a pipe can be read only once.
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
 		return err == nil && info.IsDir()
 	}
 	file, err := os.Open(path)

@@ -15,26 +15,27 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/weights"
 )
 
-// Checked is a job file that fits its data.
+// Checked is a job that has been validated against its data, together with what the validation found out.
 type Checked struct {
-	Job          *prepare.Job
-	Spec         *job.Spec
-	Given        *job.Spec // as a coordinator would get it
-	Root         string
-	Train        *shard.Manifest
-	Test, Valid  *shard.Manifest // nil if there is none
+	Job   *prepare.Job
+	Spec  *job.Spec
+	Given *job.Spec // Given is the job before it was fitted to the data, as it would be submitted to a coordinator.
+	Root  string
+	Train *shard.Manifest
+	// Test and Valid describe the test and validation sets. Each is nil if the job has no such set.
+	Test, Valid  *shard.Manifest
 	Plan         *nn.Plan
-	Start        *weights.Report // nil if the job has no start section
-	Steps        int             // per epoch
+	Start        *weights.Report // Start describes the initial weights. It is nil if the job has no start section.
+	Steps        int             // steps per epoch
 	Warnings     []dataset.Warning
 	Automatic    bool
-	Table        *profile.Table   // of an automatic job; may be nil
-	Duration     *estimate.Report // may be nil
-	ClusterNotes []string         // compare the job with a running cluster
+	Table        *profile.Table   // Table is the column profile of a job that was derived automatically from a table. It may be nil.
+	Duration     *estimate.Report // Duration is the predicted training time. It may be nil.
+	ClusterNotes []string         // ClusterNotes are remarks on how the job would fit a running cluster.
 }
 
-// Check reads the data of a job and fits the network to them, as a coordinator does
-// when the job is submitted.
+// Check loads a job, reads its data, and plans the network for the data's shapes. A coordinator does the same when the
+// job is submitted.
 func Check(ctx context.Context, f *File) (*Checked, error) {
 	spec, request, err := f.Read(ctx)
 	if err != nil {
@@ -47,7 +48,7 @@ func Check(ctx context.Context, f *File) (*Checked, error) {
 	return c, err
 }
 
-// CheckData reads the data of a job below root, and fits the network to it.
+// CheckData is like [Check] for a job that is already loaded. Relative data paths are resolved against root.
 func CheckData(ctx context.Context, spec *job.Spec, root string) (*Checked, error) {
 	j, err := prepare.Outline(ctx, spec, root)
 	if err != nil {

@@ -12,7 +12,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// explainDataFields gives the full path for overrides that lack "data.".
+// explainDataFields improves the error for an override of a data field that lacks the "data." prefix, by suggesting the
+// full path.
 func explainDataFields(err error) error {
 	problems, _ := errors.AsType[job.Problems](err)
 	for i, p := range problems {

@@ -1,5 +1,6 @@
-// Package jobfile turns what a user names into a job that can be submitted. It decodes a job file or
-// derives the job from a table, applies overrides, fetches remote files and pins pretrained models.
+// Package jobfile turns a command's file argument into a job that can be submitted. It decodes a job file, or derives
+// an automatic job from data such as a table. It then applies overrides, downloads remote files, and pins pretrained
+// models to exact revisions.
 package jobfile
 
 import (
@@ -26,7 +27,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// File is a job file with the settings that change it.
+// File is a job file, or the data from which a job is derived, together with the overrides and options for loading it.
 type File struct {
 	Reader    job.Reader
 	Path      string
@@ -34,37 +35,44 @@ type File struct {
 	Overrides []string
 	DataRoot  string
 	Log       io.Writer // for warnings and transfers; nil means standard error
-	// copies are settings that name the copies of remote files; Fetched says that there are some.
+	// copies holds overrides that replace the job's URLs with the paths of their local copies. Fetched is true if the
+	// job uses any remote file.
 	copies  []string
 	Fetched bool
-	// Permit asks the cluster that the job is for whether it would take it, before the data are fetched,
-	// hashed or prepared. It is nil if the job is for this machine, which has no named datasets.
+	// Permit asks the target cluster whether it would accept the job. It is called before the expensive work of
+	// fetching, hashing or preparing the data. It is nil if the job runs on this machine, where the named datasets of a
+	// cluster are not available.
 	Permit func(context.Context, *pb.SubmitRequest) error
-	// Survey asks that cluster for the workers that a job may use; nil if there is none. Workers is its
-	// answer, once Load has replaced "machines: all".
+	// Survey asks the target cluster to describe the workers that a job may use. It is nil if there is no cluster. Load
+	// calls it to expand "machines: all", and stores the response in Workers.
 	Survey  func(context.Context, *job.Spec) (*survey.Cluster, error)
 	Workers *survey.Cluster
-	// EarlierScale, if not nil, returns the job that a call with an Expansion.Digest has left on that cluster, and its
-	// Expansion.Override; both are empty if there is none. Otherwise Load uses that override, and Workers stays nil.
+	// EarlierScale, if not nil, looks for a job that an earlier run of the same command left on the cluster. The digest
+	// is an [Expansion.Digest]. It returns that job's id and the override that replaced its "machines: all", or empty
+	// strings if there is no such job. If there is one, Load reuses the override, and Workers stays nil.
 	EarlierScale func(ctx context.Context, digest string) (id, override string, err error)
 	Expansion    Expansion
-	// Auto is nil unless Path may name data. Completed says that the job was automatic, and Table
-	// has its columns if it reads a table.
+	// Auto holds the flags for deriving a job from data. It is nil if Path must be a job file. Completed is set by Load
+	// if it filled in the settings of an automatic job. Table then describes the columns, if the data is a table.
 	Auto      *Auto
 	Completed bool
 	Table     *profile.Table
-	// NameByFolder names the job for a Path such as reviews/data/train.csv after its folder. It is not for jobs that
-	// outlive the command, because scripts rely on their ids and on the names of their files.
+	// NameByFolder names a job after its data's folder if the file name is generic. For example, reviews/data/train.csv
+	// gives "reviews". Do not set it for jobs that outlive the command, because scripts rely on their ids and file
+	// names.
 	NameByFolder bool
-	// SearchDropped says that the file has a search section, and the request of Read has not.
+	// SearchDropped is set by Read if the job file has a search section that is missing from the submit request.
 	SearchDropped bool
 
-	series bool // Table describes a time series
+	series bool // series is true if Table describes a time series.
 	folder contents
-	notice func(string) // shows each notice of the hub once
+	// notice prints a notice from the Hugging Face Hub. It is shared by all downloads, so that each notice appears only
+	// once.
+	notice func(string)
 }
 
-// Decode checks the job file without its data.
+// Decode parses and validates the job file with its overrides, without reading the data. It returns the job and the
+// file's text.
 func (f *File) Decode() (*job.Spec, []byte, error) {
 	text, err := f.Text()
 	if err != nil {
@@ -77,25 +85,27 @@ func (f *File) Decode() (*job.Spec, []byte, error) {
 	return spec, text, nil
 }
 
-// Warnings returns where warnings and the progress of transfers go.
+// Warnings returns the writer for warnings and progress bars.
 func (f *File) Warnings() io.Writer {
-	if f.Log == nil { // one writer for all, which knows whether a warning must replace a bar
+	// Create the default writer only once, because it tracks whether a warning must first erase a progress bar.
+	if f.Log == nil {
 		f.Log = display.Escaping(os.Stderr)
 	}
 	return f.Log
 }
 
-// Settings returns what replaces fields of the job file.
+// Settings returns all overrides that apply to the job file: the user's, and those that point to local copies of remote
+// files.
 func (f *File) Settings() []string {
 	settings := slices.Concat(f.Overrides, f.copies)
-	if f.finetunes() { // completeWithModel applies these
+	if f.finetunes() { // Leave out the overrides for the pretrained model, because completeWithModel applies them later.
 		return slices.DeleteFunc(settings, setsModelField)
 	}
 	return settings
 }
 
-// Load checks the job file, completes it if it is automatic, and returns it with its text and its
-// data root. Remote files that it names are copied to this machine first.
+// Load decodes the job file and returns the job, the file's text and the data root. It downloads the remote files that
+// the job refers to, and fills in the settings of an automatic job.
 func (f *File) Load(ctx context.Context) (spec *job.Spec, text []byte, root string, err error) {
 	f.warnUnused()
 	if err := f.findSplits(ctx); err != nil {
@@ -107,6 +117,7 @@ func (f *File) Load(ctx context.Context) (spec *job.Spec, text []byte, root stri
 	if err := spec.Data.Local(); err != nil && f.Permit == nil {
 		return nil, nil, "", usererr.Usage(spec.Explain(err))
 	}
+	// Let the cluster reject the job before any time is spent on its data.
 	if f.Permit != nil {
 		if err := f.Permit(ctx, f.Redacted(spec, text)); err != nil {
 			return nil, nil, "", err
@@ -133,7 +144,8 @@ func (f *File) Load(ctx context.Context) (spec *job.Spec, text []byte, root stri
 	return spec, text, root, err
 }
 
-// Read loads the job, pins its pretrained models, and returns it with the request that submits it.
+// Read loads the job and pins its pretrained models to exact revisions. It returns the job and the request that submits
+// it.
 func (f *File) Read(ctx context.Context) (*job.Spec, *pb.SubmitRequest, error) {
 	spec, text, root, err := f.Load(ctx)
 	if err != nil {
@@ -144,7 +156,9 @@ func (f *File) Read(ctx context.Context) (*job.Spec, *pb.SubmitRequest, error) {
 		return nil, nil, f.explainEncoder(format, err)
 	}
 	if got, err := f.Reader.Decode(f.Path, request.JobYaml, request.Overrides); err != nil || !bytes.Equal(got.Canonical(), spec.Canonical()) {
-		// The job was completed or pinned, or redaction changed more than the URLs of files. The canonical form has only their copies.
+		// The user's text no longer decodes to the job: the job was completed or pinned, or redacting credentials
+		// changed more than file URLs. Submit the resolved job instead. Its text contains no file URLs, only the paths
+		// of their local copies.
 		f.SearchDropped = tune.HasSearch(request.JobYaml)
 		request.JobYaml, request.Overrides = resolve.Text(spec), nil
 	}
@@ -152,10 +166,11 @@ func (f *File) Read(ctx context.Context) (*job.Spec, *pb.SubmitRequest, error) {
 	return spec, request, nil
 }
 
-// CompleteWith returns the automatic job that Read has read, but completed with further overrides.
+// CompleteWith derives an automatic job from its data again, with additional overrides. It must be called after Read.
 func (f File) CompleteWith(ctx context.Context, root string, overrides []string) (*job.Spec, error) {
-	f.Log = io.Discard                            // Read has said it all
-	f.copies = slices.Concat(f.copies, overrides) // these come last
+	f.Log = io.Discard // Read has already printed all messages.
+	// Settings puts f.copies last, so the new overrides take precedence over the user's.
+	f.copies = slices.Concat(f.copies, overrides)
 	spec, _, err := f.Decode()
 	if err != nil {
 		return nil, err
@@ -166,13 +181,17 @@ func (f File) CompleteWith(ctx context.Context, root string, overrides []string)
 	return f.pin(ctx, spec, root)
 }
 
-// Repeats reports whether reading the job's data gives a warning of Table again, as it does for leaks and for the label -1.
+// Repeats reports whether a warning from profiling the table will be issued again when the job's data is read. That is
+// the case for warnings about leaks and about the label -1.
 func (f *File) Repeats(w profile.Warning) bool {
 	return !f.series && (w.Kind == finding.Leak || w.Kind == finding.Unlabeled)
 }
 
-// Redacted returns a request for the job file without the credentials in its URLs. spec is what the file decodes to.
-// A mark replaces the field version, because an older coordinator refuses a version that it does not know.
+// Redacted returns a submit request for the job file, with credentials removed from its URLs. The spec must be the
+// decoded form of the text.
+//
+// If the job has a version field, the request carries the version in a marker comment instead, because an older
+// coordinator rejects a version that it does not know.
 func (f *File) Redacted(spec *job.Spec, text []byte) *pb.SubmitRequest {
 	r := &pb.SubmitRequest{JobYaml: []byte(pathscope.Redact(string(yamltext.Clean(text)))), FileName: f.Path, Overrides: pathscope.RedactAll(f.Settings())}
 	if spec.Has("version") {
@@ -189,7 +208,8 @@ func (f *File) Root() (string, error) {
 	if remote.Is(root) {
 		return remoteRoot(root)
 	}
-	if pathscope.IsAbs(root) && !filepath.IsAbs(root) { // of a cluster on another platform
+	if pathscope.IsAbs(root) && !filepath.IsAbs(root) {
+		// The path is absolute on another operating system, so it refers to the cluster's file system.
 		return root, nil
 	}
 	if root == "" && !f.IsData() {

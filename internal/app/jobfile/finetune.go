@@ -18,7 +18,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
-// checkModelFile refuses a model file with another extension, which would count as the folder of a pretrained model.
+// checkModelFile returns an error if --model is a regular file without the .safetensors extension. Such a path would
+// otherwise be mistaken for the folder of a pretrained model.
 func (f *File) checkModelFile() error {
 	name := f.Auto.Model
 	for _, set := range f.Overrides {
@@ -27,24 +28,27 @@ func (f *File) checkModelFile() error {
 		}
 	}
 	info, err := os.Stat(f.local(name))
-	if err != nil || !info.Mode().IsRegular() || name == "auto" || slices.Contains([]string{outfile.ModelSuffix, ".gguf"}, filepath.Ext(name)) { // GGUF has its own error
+	// GGUF files pass this check, because they get a more specific error later.
+	if err != nil || !info.Mode().IsRegular() || name == "auto" || slices.Contains([]string{outfile.ModelSuffix, ".gguf"}, filepath.Ext(name)) {
 		return nil
 	}
 	return usererr.Hint(fmt.Errorf("the model %s is neither a folder nor a %s file", name, outfile.ModelSuffix),
 		"if lockstep trained it, rename it to end in "+outfile.ModelSuffix+"; `lockstep import` converts an ONNX file")
 }
 
-// finetunes reports whether --model names the encoder of an automatic job.
+// finetunes reports whether the job is derived from data and fine-tunes a pretrained encoder that --model specifies.
 func (f *File) finetunes() bool { return f.IsData() && f.command().Finetunes() }
 
-// setsModelField reports whether an override is for the model of --model, as model.mode=lora is.
+// setsModelField reports whether an override, such as model.mode=lora, applies to the pretrained model that --model
+// specifies.
 func setsModelField(set string) bool {
 	return strings.HasPrefix(set, "model.") && !strings.HasPrefix(set, "model.auto") || strings.HasPrefix(set, "model[")
 }
 
-// completeWithModel fills in an automatic job that fine-tunes the model of --model.
+// completeWithModel fills in the settings of an automatic job that fine-tunes the pretrained model given by --model.
 func (f *File) completeWithModel(ctx context.Context, spec *job.Spec, root string) (*job.Spec, error) {
-	// The automatic job has no entry yet that overrides could change, so they go to a job that has nothing else.
+	// The automatic job has no model section yet to which overrides such as model.mode could apply. So apply them to a
+	// dummy job that contains only the pretrained model, and copy the resulting settings at the end.
 	overrides := slices.DeleteFunc(slices.Clone(f.Overrides), func(set string) bool { return !setsModelField(set) })
 	bare, err := f.Reader.Decode(f.Path, autojob.AppendField([]byte("name: model\ndata: {format: images, train: .}\n"), "model", map[string]string{"pretrained": f.Auto.Model}, true), overrides)
 	if err != nil {
@@ -76,7 +80,9 @@ func (f *File) completeWithModel(ctx context.Context, spec *job.Spec, root strin
 	return spec.With(settings...)
 }
 
-// explainEncoder replaces the error of pinning an encoder in the job of a language model, which names a format that the user has not chosen.
+// explainEncoder improves the error for an encoder model that was given without --target. The command then assumes a
+// language model, so the original error mentions a data format that the user never chose. Other errors are returned
+// unchanged.
 func (f *File) explainEncoder(format string, err error) error {
 	problems, _ := errors.AsType[job.Problems](err)
 	ofFormat := slices.ContainsFunc(problems, func(p job.Problem) bool { return p.Finding.Field == "data.format" })

@@ -9,7 +9,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 )
 
-// refuseHubData returns an error with the command that downloads a dataset, if name is hf://datasets/OWNER/NAME[@REVISION][/PATH].
+// refuseHubData returns an error if name has the form hf://datasets/OWNER/NAME[@REVISION][/PATH]. Datasets cannot be
+// read directly from the Hugging Face Hub, so the error shows the command that downloads a copy.
 func refuseHubData(name string) error {
 	rest, ok := strings.CutPrefix(name, "hf://datasets/")
 	if !ok {

@@ -12,7 +12,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/weights"
 )
 
-// LocalFiles lists all files of a job on this machine: without its data if they are a named dataset of the cluster.
+// LocalFiles lists the job's input files on this machine: its data and its initial weights. The data is left out if it
+// is a named dataset, which is stored on the cluster.
 func LocalFiles(ctx context.Context, spec *job.Spec, root string) (*inventory.Listing, error) {
 	files, err := dataFiles(ctx, spec, root)
 	if err != nil {
@@ -38,7 +39,7 @@ func dataFiles(ctx context.Context, spec *job.Spec, root string) (*inventory.Lis
 	return files, nil
 }
 
-// Hash returns the sizes and digests of some files, and shows on out how much it has read.
+// Hash returns the size and SHA-256 of each listed file. It shows a progress bar while it reads them.
 func Hash(ctx context.Context, files *inventory.Listing, out io.Writer) ([]blobstore.File, error) {
 	t := display.NewTransfer(out, "")
 	defer t.End()

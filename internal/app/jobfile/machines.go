@@ -13,11 +13,12 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
-// Expansion records how "machines: all" was replaced, so that a repeated call gets the same job on a changed cluster.
+// Expansion records how "machines: all" in a job was replaced with concrete settings. When the same command is run
+// again, it can thus reproduce the same job even if the cluster has changed.
 type Expansion struct {
-	Digest   string // of the job as the user wrote it, and of its data files on this machine
+	Digest   string // Digest identifies the job as the user wrote it, together with its data files on this machine.
 	Override string
-	Earlier  string // the job from which Override is taken, if any
+	Earlier  string // Earlier is the id of the earlier job from which Override was reused, if any.
 }
 
 // expandMachines adds the override that replaces "machines: all", and decodes the job again.
@@ -38,7 +39,9 @@ func (f *File) expandMachines(ctx context.Context, spec *job.Spec) (*job.Spec, [
 	return f.Decode()
 }
 
-// chooseScale returns the override of the same call's earlier job, or else one for the present workers.
+// chooseScale returns the override that replaces "machines: all", and a note for the user. If an earlier run of the
+// same command left a job on the cluster, that job's override is reused. Otherwise the override is computed from the
+// cluster's current workers.
 func (f *File) chooseScale(ctx context.Context, spec *job.Spec) (override, note string, err error) {
 	if f.EarlierScale != nil {
 		if id, override, err := f.EarlierScale(ctx, f.Expansion.Digest); err != nil || override != "" {
@@ -54,8 +57,8 @@ func (f *File) chooseScale(ctx context.Context, spec *job.Spec) (override, note 
 	return override, note, nil
 }
 
-// hashData returns the hashes of a job's data files, or nil unless this machine has them all.
-// Reading the data reports the errors.
+// hashData returns the hashes of a job's data files, or nil if they are not all on this machine. It ignores errors,
+// because they are reported later when the data is read.
 func (f *File) hashData(ctx context.Context, spec *job.Spec) (hashes []string) {
 	root, err := f.Root()
 	if err != nil || f.EarlierScale == nil || spec.Data.Name != "" {
@@ -76,7 +79,8 @@ func (f *File) hashData(ctx context.Context, spec *job.Spec) (hashes []string) {
 	return hashes
 }
 
-// callDigest identifies a written job with its data, apart from its number of workers and its data root.
+// callDigest returns a digest that identifies the job as the user wrote it, together with the hashes of its data files.
+// It does not depend on the number of workers or on the data root.
 func (f *File) callDigest(spec *job.Spec, hashes []string) string {
 	parts := append(slices.Sorted(slices.Values(hashes)), spec.Workers.Labels)
 	if unbounded, err := spec.With(job.Setting{Path: "workers"}); err == nil {
@@ -84,7 +88,7 @@ func (f *File) callDigest(spec *job.Spec, hashes []string) string {
 	}
 	parts = append(parts, string(resolve.Respelled(spec).Canonical()))
 
-	if f.finetunes() { // these are not in the job yet
+	if f.finetunes() { // The pretrained model and its overrides are not part of the job yet, so add them separately.
 		parts = append(parts, f.Auto.Model)
 		parts = append(parts, slices.DeleteFunc(slices.Clone(f.Overrides), func(o string) bool { return !setsModelField(o) })...)
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
-// jobName returns the name of the job of a one-line command. The folders of an absolute path or a URL do not count,
-// because they may name a user, a host or a temporary directory.
+// jobName returns the name for a job that is derived from data. It never takes the name from a parent folder of an
+// absolute path or a URL, because that folder may be named after a user, a host or a temporary directory.
 func (f *File) jobName() string {
 	if !f.NameByFolder || filepath.IsAbs(f.Path) || remote.Is(f.Path) {
 		return autojob.JobName(f.Path)
@@ -26,7 +26,8 @@ func (f *File) jobName() string {
 	return autojob.JobName(f.Path)
 }
 
-// ModelName returns the default name of the model file of spec, without its extension. NameByFolder does not change it.
+// ModelName returns the default file name for the job's model, without the extension. It is not affected by
+// NameByFolder.
 func (f *File) ModelName(spec *job.Spec) string {
 	if f.NamingData() != "" {
 		return autojob.JobName(f.Path)
@@ -34,8 +35,9 @@ func (f *File) ModelName(spec *job.Spec) string {
 	return spec.Name
 }
 
-// Origin returns the training data of a model file with the default name, and the job file if there is one.
-// Both are "" if the command line has named the job.
+// Origin returns the paths of the training data and the job file from which a model file with the default name
+// originates. The job file is "" if there is none. Both paths are "" if the user set the job's name on the command
+// line.
 func (f *File) Origin(spec *job.Spec, root string) (data, jobFile string) {
 	data = spec.Data.Train.Path
 	if f.IsData() || f.sets("name") || f.Content != nil || data == "" {
@@ -47,7 +49,8 @@ func (f *File) Origin(spec *job.Spec, root string) (data, jobFile string) {
 	return data, f.Path
 }
 
-// NamingData returns the path or URL of the data after which the model file is named, or "" if the user has named the job.
+// NamingData returns the path or URL of the data after which the model file is named. It returns "" if the name comes
+// from a job file or an override instead.
 func (f *File) NamingData() string {
 	switch {
 	case !f.IsData() || f.sets("name"):

@@ -13,12 +13,13 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
-// Pin downloads the pretrained models of a job, and pins them.
+// Pin downloads the job's pretrained models, and returns the job with each model pinned to an exact revision.
 func Pin(ctx context.Context, spec *job.Spec, root string, warn io.Writer) (*job.Spec, error) {
 	return (&File{Log: warn}).pin(ctx, spec, root)
 }
 
-// downloads shows the progress of downloads until end is called. It leaves out the notices of earlier downloads.
+// downloads returns callbacks that display the progress of model downloads, until end is called. Notices that an
+// earlier download has already printed are not repeated.
 func (f *File) downloads() (d prepare.Downloads, end func()) {
 	d, end = display.Downloads(f.Warnings())
 	if f.notice == nil {
@@ -38,7 +39,8 @@ func (f *File) pin(ctx context.Context, spec *job.Spec, root string) (*job.Spec,
 	return spec, err
 }
 
-// Resolve returns a job with all settings that "model: auto", its pretrained models, Muon or the field scale leave open.
+// Resolve returns the job with all automatically chosen settings filled in. These are the settings that follow from
+// "model: auto", from pretrained models, from the Muon optimizer and from the scale section.
 func Resolve(ctx context.Context, spec *job.Spec, root string, warn io.Writer) (*job.Spec, error) {
 	spec, _, err := prepare.Complete(ctx, spec, root)
 	if err != nil {
@@ -54,7 +56,7 @@ func Resolve(ctx context.Context, spec *job.Spec, root string, warn io.Writer) (
 	return j.Spec, nil
 }
 
-// UsesHub reports whether a job has a model from the hub.
+// UsesHub reports whether a job loads a model from the Hugging Face Hub.
 func UsesHub(spec *job.Spec) bool {
 	return !spec.Start.Standalone && slices.ContainsFunc(spec.Pretrained, func(p job.Pretrained) bool { return hub.IsRef(p.Model) || hub.IsRef(p.Base) })
 }

@@ -14,8 +14,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
-// fetch copies those files of a job that lie on a web server or S3 to this machine. Files below a
-// remote data root keep their names; f.copies names the others.
+// fetch downloads the job's files that are on a web server or in S3. For each file that the job specifies by URL, it
+// adds an override with the local path to f.copies. Files below a remote data root need no override, because their
+// relative names stay the same.
 func (f *File) fetch(ctx context.Context, spec *job.Spec) error {
 	t := display.NewTransfer(f.Warnings(), "fetching the data")
 	defer t.End()
@@ -30,7 +31,7 @@ func (f *File) fetch(ctx context.Context, spec *job.Spec) error {
 		case remote.Is(name):
 		case remote.Is(f.DataRoot) && name != "" && !pathscope.IsAbs(name):
 			address = remote.Join(f.DataRoot, pathscope.ToSlash(name))
-		default: // on this machine
+		default: // The file is already on this machine.
 			return nil
 		}
 		var err error
@@ -52,7 +53,7 @@ func (f *File) fetch(ctx context.Context, spec *job.Spec) error {
 			return err
 		}
 	}
-	if spec.Data.Name != "" { // the cluster has these files
+	if spec.Data.Name != "" { // A named dataset is stored on the cluster, so there is nothing to download.
 		return nil
 	}
 	for _, split := range []struct {
@@ -60,7 +61,8 @@ func (f *File) fetch(ctx context.Context, spec *job.Spec) error {
 		files dataset.Files
 	}{{"data.train", spec.Data.Train}, {"data.test", spec.Data.Test}, {"data.validation", spec.Data.Validation}} {
 		path := split.field + ".path"
-		if split.files == (dataset.Files{Path: split.files.Path}) { // it may be written without "path"
+		if split.files == (dataset.Files{Path: split.files.Path}) {
+			// A split that has only a path may be written as a plain string, so override the whole field.
 			path = split.field
 		}
 		for _, file := range [][2]string{{path, split.files.Path}, {split.field + ".images", split.files.Images}, {split.field + ".labels", split.files.Labels}} {
@@ -72,7 +74,7 @@ func (f *File) fetch(ctx context.Context, spec *job.Spec) error {
 	return nil
 }
 
-// remoteRoot returns where the copies of the files below a remote data root lie.
+// remoteRoot returns the local directory that holds the downloaded copies of the files below a remote data root.
 func remoteRoot(address string) (string, error) {
 	dir, err := remote.DefaultDir()
 	if err != nil {

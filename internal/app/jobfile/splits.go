@@ -19,17 +19,17 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
-// contents describes the data in FILE, if that is a folder or an archive.
+// contents describes the splits and other data files that were found in File.Path, if that is a folder or an archive.
 type contents struct {
 	inventory.Contents
 	known bool
-	parts []string // all of its data, whether the job reads them or not
+	parts []string // parts lists the paths of all data in the folder, including the parts that the job does not read.
 }
 
-// within returns the path of something in the folder FILE.
+// within returns the path of an entry in the folder f.Path.
 func (f *File) within(name string) string { return inventory.Within(f.Path, name) }
 
-// localPath returns where FILE is on this machine, if it is data.
+// localPath returns the location of the data at f.Path on this machine, resolved against the data root.
 func (f *File) localPath() string { return f.local(f.Path) }
 
 func (f *File) local(name string) string {
@@ -39,7 +39,7 @@ func (f *File) local(name string) string {
 	return filepath.Join(f.DataRoot, name)
 }
 
-// isFolder reports whether FILE is a folder or an archive.
+// isFolder reports whether f.Path is a folder or an archive.
 func (f *File) isFolder() bool {
 	return inventory.NamesArchives(f.localPath()) || slices.ContainsFunc([]string{f.Path, f.localPath()}, func(name string) bool {
 		info, err := os.Stat(name)
@@ -47,10 +47,11 @@ func (f *File) isFolder() bool {
 	})
 }
 
-// sets reports whether an override has one of these paths.
+// sets reports whether the user has overridden any of the given job fields.
 func (f *File) sets(paths ...string) bool { return autojob.Sets(f.Overrides, paths...) }
 
-// findSplits looks into FILE if it is a folder or an archive, unless overrides say how to read it.
+// findSplits looks for the training, validation and test splits in f.Path, if that is a folder or an archive. It does
+// nothing if the user's overrides already specify how to read the data.
 func (f *File) findSplits(ctx context.Context) error {
 	if f.folder.known || !f.IsData() || !f.isFolder() || f.sets("data", "data.name", "data.format", "data.train", "data.train.path", "data.train.under") {
 		return nil
@@ -60,7 +61,8 @@ func (f *File) findSplits(ctx context.Context) error {
 		return cmp.Or(ctx.Err(), usererr.Usage(err))
 	}
 	f.folder.known = true
-	if warning := f.folder.Ambiguity(f.Path); warning != "" { // before the data are read, because it may explain their error
+	// Warn about an ambiguous layout before the data is read, because it may explain why reading fails.
+	if warning := f.folder.Ambiguity(f.Path); warning != "" {
 		display.Warn(f.Warnings(), "lockstep: "+display.OneLine(warning))
 	}
 	f.noteParts()
@@ -69,7 +71,8 @@ func (f *File) findSplits(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// noteParts lists the data of the folder. A JSON file that is not a split may be the study or trace of an earlier command.
+// noteParts records the paths of all data in the folder, so that no output file overwrites them. It leaves out JSON
+// files that are not splits, because they may be search results or traces from an earlier command.
 func (f *File) noteParts() {
 	c := &f.folder
 	others := slices.DeleteFunc(slices.Clone(c.Unused), func(name string) bool { return filekind.Is(name, filekind.JSON) })
@@ -78,7 +81,8 @@ func (f *File) noteParts() {
 	}
 }
 
-// Folder returns the data in FILE if that is a folder of splits, including those that its job leaves out. spec may be nil.
+// Folder returns the data in the folder f.Path as an input that outfile.Guard protects from being overwritten. That
+// includes splits that the job does not use. Folder returns nil if spec is nil.
 func (f *File) Folder(spec *job.Spec, root string) outfile.Input {
 	if spec == nil {
 		return nil
@@ -86,7 +90,7 @@ func (f *File) Folder(spec *job.Spec, root string) outfile.Input {
 	return outfile.Data("the folder's data", spec.Data, root, f.folder.parts...)
 }
 
-// dropUnlabeledTables leaves out the held-out tables that lack a target.
+// dropUnlabeledTables removes validation and test tables from the job if they lack the target column.
 func (f *File) dropUnlabeledTables(ctx context.Context) {
 	c := &f.folder
 	if !c.Tables || len(c.Splits) == 0 {
@@ -97,7 +101,7 @@ func (f *File) dropUnlabeledTables(ctx context.Context) {
 	}
 }
 
-// reportSplits tells the user which parts of a folder are used for what, and which are not.
+// reportSplits prints which file or subfolder is used for each split, and warns about data that is not used.
 func (f *File) reportSplits() {
 	say := func(line string) { fmt.Fprintln(f.Warnings(), "lockstep:", display.OneLine(line)) }
 	if summary := f.folder.Summary(); summary != "" {

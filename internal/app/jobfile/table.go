@@ -12,8 +12,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
-// PlainTable returns a job with the data section for FILE if that is a table, and the command line says no more than how to read
-// it and which columns are targets. Otherwise it returns nil, and Read gives the whole job.
+// PlainTable returns a minimal job whose data section describes the table at f.Path, for commands that only read the
+// data. It returns nil if f.Path is not a table, or if the command line specifies more than the reading options and the
+// target columns. The caller should then use Read to get the full job.
 func (f *File) PlainTable(ctx context.Context) (*job.Spec, error) {
 	if err := cmp.Or(refuseHubData(f.Path), f.findSplits(ctx)); err != nil {
 		return nil, err
@@ -23,7 +24,8 @@ func (f *File) PlainTable(ctx context.Context) (*job.Spec, error) {
 	if !IsTable(f.Path) && (!f.IsData() || !IsTable(f.localPath())) || images || a.NamesModel() || !a.HasOnly(Auto{Target: a.Target}) || f.sets("model") {
 		return nil, nil
 	}
-	data := map[string]any{"format": "table", "train": a.TrainPath(), "hf_features": true, "rules": int(rules.NewestOfTables)} // as train reads it
+	// Use the same options with which `lockstep train` would read the table.
+	data := map[string]any{"format": "table", "train": a.TrainPath(), "hf_features": true, "rules": int(rules.NewestOfTables)}
 	model := "auto"
 	if a.Target != "" {
 		data["target"] = strings.FieldsFunc(a.Target, func(r rune) bool { return r == ',' })
@@ -33,14 +35,14 @@ func (f *File) PlainTable(ctx context.Context) (*job.Spec, error) {
 			}
 		}
 	} else if !f.sets("data.target") {
-		model = "./unused" // only the job of a pretrained model may lack a target
+		model = "./unused" // Pretend that there is a pretrained model, because only such a job may lack a target.
 	}
 	spec, err := f.Reader.Decode(f.Path, autojob.AppendField(autojob.AppendField([]byte("name: table\n"), "data", data, true), "model", model, true), f.Overrides)
 	switch {
 	case err == nil:
 		f.reportSplits()
 		return spec, nil
-	case a.HasLabels(): // the overrides may be those of another format
+	case a.HasLabels(): // The overrides may be meant for another data format, so let the caller try Read.
 		return nil, nil
 	}
 	return nil, usererr.Usage(explainDataFields(err))
