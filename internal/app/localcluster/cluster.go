@@ -1,22 +1,23 @@
-// Package localcluster runs a whole cluster on this machine. Each coordinator and worker is
-// a process that listens on loopback: this program again, with another subcommand.
-// For a library, which must not start its program again, they can be goroutines instead.
+// Package localcluster runs a whole cluster on this machine. Each coordinator and worker is a child process that runs
+// the current executable with another subcommand, and listens on loopback. A library must not re-execute its host
+// program, so for pkg/lockstep the nodes run as goroutines instead. Both forms use the real coordinator and worker
+// code.
 //
 // # Access
 //
-// Every user of a machine can connect to loopback. So Start creates a key that only this user can read, and all
-// ports demand it, with mutual TLS. Neighbors in a ring still share memory, which has no name that others could open.
+// Every user of a machine can connect to loopback ports. Start therefore creates a key that only the current user can
+// read, and all ports require it through mutual TLS. Workers still exchange gradients through shared memory, which is
+// anonymous, so other users cannot open it.
 //
 // # Life of a process
 //
-// The standard input of each process is a pipe, whose other end this program holds.
-// A process stops when its input ends (flag --until-eof). So the same mechanism stops
-// it when this program says so and when this program dies, for whatever reason and on
-// every operating system. A process that does not stop within a grace period is killed.
-// One that stops unexpectedly is reported. Only Supervise restarts it.
+// The standard input of each child process is a pipe, whose write end the parent holds. A child stops when its input is
+// closed (flag --until-eof). The same mechanism thus stops it on request and when the parent dies, for any reason and
+// on every operating system. A child that does not stop within a grace period is killed. A child that stops
+// unexpectedly is reported, and only [Cluster.Supervise] restarts it automatically.
 //
-// The processes do not belong to the terminal's foreground group. Ctrl-C reaches only
-// this program, which then stops them.
+// The children do not belong to the terminal's foreground process group. Ctrl-C reaches only the parent, which then
+// stops them.
 package localcluster
 
 import (
@@ -44,10 +45,10 @@ const (
 	startTimeout = 30 * time.Second
 	// stopGrace is the default of Config.StopGrace.
 	stopGrace = 10 * time.Second
-	// workerPort is the first worker's port minus the first coordinator's.
+	// workerPort is the offset of the first worker's port from the first coordinator's port.
 	workerPort = 100
-	// metricsPort is the port for a worker's metrics minus the worker's. Clusters with more
-	// workers than that serve none.
+	// metricsPort is the offset of a worker's metrics port from the worker's own port. If there are more workers than
+	// this offset, the two port ranges would overlap, so no metrics are served.
 	metricsPort = workerPort / 2
 )
 
@@ -55,42 +56,45 @@ const (
 type Config struct {
 	// Program is the path of the binary, usually os.Executable.
 	Program string
-	// InProcess runs one coordinator and the workers as goroutines, which know Kinds and write the workers'
-	// errors to Log, if it is not nil. Of the other settings, only Workers, Threads, Dir, DataCache, BaseInPlace, Security and Ready
-	// apply. Its nodes cannot be killed, drained, restarted or added.
+	// InProcess runs one coordinator and the workers as goroutines instead of processes. These nodes support the custom
+	// layers in Kinds, and the workers write their errors to Log if it is not nil. Of the other settings, only Workers,
+	// Threads, Dir, DataCache, BaseInPlace, Security and Ready apply. In-process nodes cannot be killed, drained,
+	// restarted or added.
 	InProcess bool
 	Kinds     nn.Kinds
 	Log       io.Writer
-	// Coordinators and Workers are the numbers of processes. Coordinators must be
-	// odd: 4 survive no more failures than 3.
+	// Coordinators and Workers are the numbers of processes of each kind. Coordinators must be odd, because a Raft
+	// group of 4 tolerates no more failures than a group of 3.
 	Coordinators, Workers int
 	// Threads is the number of threads per worker; 0 divides the machine's cores
 	// among the workers.
 	Threads int
-	// Port is the first coordinator's port. Further coordinators use the ports after
-	// it, workers those from Port+100, and the metrics of up to 50 workers those from
-	// Port+150. 0 picks free ports, and workers serve no metrics.
+	// Port is the first coordinator's port, and further coordinators use the ports after it. Worker ports start at
+	// Port+100. The metrics ports of up to 50 workers start at Port+150. If Port is 0, free ports are chosen and the
+	// workers serve no metrics.
 	Port int
 	// Dir is the directory for data and logs. Empty means a temporary directory that
 	// Stop removes.
 	Dir string
-	// Checkpoints, if not empty, is a directory below which the workers save their checkpoints, instead of Dir.
-	// ContinueFrom, if not empty, is a checkpoint file from which they continue its job.
+	// Checkpoints, if not empty, is the directory in which the workers save their checkpoints, instead of Dir.
+	// ContinueFrom, if not empty, is a checkpoint file from which the workers resume the job that it belongs to.
 	Checkpoints, ContinueFrom string
 	// DataCache is the directory in which all processes share prepared datasets; empty means none.
 	DataCache string
-	// BaseInPlace is that of the coordinators.
+	// BaseInPlace makes the coordinators read a job's frozen weights from the original files, instead of storing a
+	// copy.
 	BaseInPlace bool
-	// Security, if not nil, replaces the key that Start creates. The zero Config admits every user of the machine.
+	// Security, if not nil, is used instead of the private key that Start would create. A zero secure.Config disables
+	// TLS, so that every user of the machine can connect.
 	Security *secure.Config
-	// Env lists variables to add to this program's environment.
+	// Env lists environment variables that the child processes get in addition to the inherited ones.
 	Env []string
 	// WorkerArgs lists further arguments for every worker.
 	WorkerArgs []string
-	// Settings, if not nil, returns the user's arguments for the process with this name. They come last, and
-	// so replace the others.
+	// Settings, if not nil, returns the user's extra arguments for the named process. They come last on the command
+	// line, so they override the generated arguments.
 	Settings func(process string) []string
-	// Audit makes every worker record its steps in the file that Cluster.Audit names.
+	// Audit makes every worker log the records of each training step to the file that [Cluster.Audit] returns.
 	Audit bool
 	// StopGrace is how long a process may take to stop before it is killed; 0 means
 	// 10 seconds.
@@ -100,7 +104,7 @@ type Config struct {
 	Ready func(ctx context.Context, c *Cluster, workers int) error
 }
 
-// Validate reports everything that is wrong with the numbers.
+// Validate checks the numbers of processes and threads and the port, and reports all problems at once.
 func (c Config) Validate() error {
 	var errs []error
 	if c.Coordinators < 1 || c.Coordinators%2 == 0 {
@@ -122,15 +126,15 @@ func (c Config) Validate() error {
 // goroutine.
 type Cluster struct {
 	config    Config
-	addresses []string // the coordinators'
+	addresses []string // addresses of the coordinators
 	security  secure.Config
 	exits     chan error
 
-	mu        sync.Mutex // guards what follows
+	mu        sync.Mutex // mu guards the fields below.
 	processes []*Process
-	releases  []func() // of reserved addresses
+	releases  []func() // Each function releases a set of reserved ports.
 	stopping  bool
-	temporary bool // Stop removes config.Dir
+	temporary bool // If true, Stop removes config.Dir.
 }
 
 // Start starts the processes and waits until the cluster is ready. If that fails, it
@@ -224,7 +228,8 @@ func (c *Cluster) AddWorker(env ...string) (*Process, error) {
 // metered reports whether workers serve metrics.
 func (c *Cluster) metered() bool { return c.config.Port != 0 && c.config.Workers <= metricsPort }
 
-// workerThreads returns the number of threads of each worker, or 0 for the default of a worker that has the machine to itself.
+// workerThreads returns the number of threads for each worker. For a single worker without a configured count it
+// returns 0, which selects the worker's own default.
 func (c Config) workerThreads() int {
 	if c.Threads > 0 || c.Workers <= 1 {
 		return c.Threads
@@ -273,7 +278,7 @@ func (c *Cluster) WaitReady(ctx context.Context, workers int) error {
 // Coordinators returns the addresses of the coordinators.
 func (c *Cluster) Coordinators() []string { return c.addresses }
 
-// Security returns what clients need to connect to a cluster from Start.
+// Security returns the TLS settings that clients need to connect to a cluster that was created by [Start].
 func (c *Cluster) Security() secure.Config { return c.security }
 
 // Dir returns the directory of data and logs.

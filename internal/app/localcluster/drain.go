@@ -11,10 +11,11 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/filelock"
 )
 
-// DrainTimeout bounds the time for workers to finish a step and save it. It only guards against a frozen one.
+// DrainTimeout is how long the workers may take to finish their current step and save a checkpoint. It is generous
+// because it only guards against a worker that hangs.
 const DrainTimeout = time.Hour
 
-// tempPrefix begins the name of a temporary directory.
+// tempPrefix is the prefix of the name of a cluster's temporary directory.
 const tempPrefix = "lockstep-"
 
 // Drain stops the workers, which finish their step and save a checkpoint, and waits for them. If ctx
@@ -27,18 +28,19 @@ func (c *Cluster) Drain(ctx context.Context) {
 	c.mu.Unlock()
 	workers := c.Processes()[c.config.Coordinators:]
 	for _, p := range workers {
-		_ = p.stdin.Close() // it may have ended
+		_ = p.stdin.Close() // Ignore the error: the process may already have exited.
 	}
 	for _, p := range workers {
 		select {
 		case <-p.done:
 		case <-ctx.Done():
-			_ = p.Kill() // it may just have ended
+			_ = p.Kill() // Ignore the error: the process may just have exited.
 		}
 	}
 }
 
-// checkpointArgs returns the flags by which a worker saves and continues.
+// checkpointArgs returns the flags that specify where a worker saves its checkpoints, and from which checkpoint it
+// resumes.
 func (c Config) checkpointArgs(worker string) (args []string) {
 	if c.Checkpoints != "" {
 		args = append(args, "--save-to", filepath.Join(c.Checkpoints, worker), "--stop-timeout", DrainTimeout.String())
@@ -49,10 +51,10 @@ func (c Config) checkpointArgs(worker string) (args []string) {
 	return args
 }
 
-// RunningWorker describes a worker that still runs in the directory of a cluster whose program was
-// killed, or returns "".
+// RunningWorker looks for a worker that is still running in a cluster's directory after its parent process was killed.
+// It returns a description of that worker, or "" if there is none.
 func RunningWorker(dir string) string {
-	entries, _ := os.ReadDir(dir) // a reboot may have removed it
+	entries, _ := os.ReadDir(dir) // Ignore the error: a reboot may have removed the directory.
 	for _, e := range entries {
 		if !strings.HasPrefix(e.Name(), "w") {
 			continue
@@ -60,7 +62,7 @@ func RunningWorker(dir string) string {
 		path := filepath.Join(dir, e.Name(), "lock")
 		lock, err := filelock.TryLock(path)
 		if err == nil {
-			_ = lock.Close() // nothing was written
+			_ = lock.Close() // Ignore the error: nothing was written to the lock file.
 		} else if errors.Is(err, filelock.ErrLocked) {
 			if holder, _ := os.ReadFile(path); len(holder) > 0 {
 				return strings.TrimSpace(string(holder))
@@ -71,8 +73,8 @@ func RunningWorker(dir string) string {
 	return ""
 }
 
-// RemoveAbandoned removes the temporary directory of a cluster whose program was killed. It leaves any
-// other directory alone.
+// RemoveAbandoned removes the temporary directory of a cluster whose parent process was killed. It does nothing if the
+// directory does not look like such a temporary directory.
 func RemoveAbandoned(dir string) error {
 	if _, err := os.Stat(filepath.Join(dir, "logs", "c1.log")); err != nil || !strings.HasPrefix(filepath.Base(dir), tempPrefix) {
 		return nil

@@ -15,8 +15,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/worker"
 )
 
-// inProcessTTL is how long a worker in this process may be silent. It cannot be lost without the
-// coordinator, but the program that hosts both may keep all cores busy.
+// inProcessTTL is the heartbeat timeout for workers that run as goroutines. It is long because the host program may
+// keep all cores busy. That is safe, because such a worker cannot crash without the coordinator.
 const inProcessTTL = time.Minute
 
 // startInProcess runs one coordinator and the workers as goroutines.
@@ -35,7 +35,8 @@ func (c *Cluster) startInProcess(ctx context.Context) error {
 		err := c.spawn(name, func(ctx context.Context, l net.Listener, dir string) error {
 			return worker.Run(ctx, worker.Config{ID: name, Listener: l, Secure: c.security, Listen: l.Addr().String(), DataDir: dir, Kinds: conf.Kinds,
 				Coordinators: c.addresses, ImageCache: conf.DataCache, Threads: conf.workerThreads(), Log: errorLog(conf.Log, name),
-				StopTimeout: time.Millisecond}) // nobody continues from the step that it would finish
+				// Do not wait for the current step at shutdown, because nothing resumes from it.
+				StopTimeout: time.Millisecond})
 		})
 		if err != nil {
 			return err
@@ -44,13 +45,14 @@ func (c *Cluster) startInProcess(ctx context.Context) error {
 	return c.WaitReady(ctx, conf.Workers)
 }
 
-// spawn runs a node in a goroutine, on a free port of loopback.
+// spawn runs a coordinator or worker in a goroutine, listening on a free loopback port.
 func (c *Cluster) spawn(name string, run func(ctx context.Context, l net.Listener, dir string) error) error {
 	l, err := net.Listen("tcp", loopback(0))
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
-	ctx, cancel := context.WithCancel(context.Background()) // Stop ends the nodes in order
+	// Use an independent context, so that Stop can shut down the workers before the coordinator.
+	ctx, cancel := context.WithCancel(context.Background())
 	p := &Process{Name: name, Address: l.Addr().String(), cancel: cancel, done: make(chan struct{})}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -58,7 +60,7 @@ func (c *Cluster) spawn(name string, run func(ctx context.Context, l net.Listene
 	go func() {
 		defer cancel()
 		err := run(ctx, l, filepath.Join(c.config.Dir, name))
-		_ = l.Close() // the node has closed it, unless it failed to start
+		_ = l.Close() // Ignore the error: the node has already closed the listener, unless it failed to start.
 		c.ended(p, fmt.Errorf("%s stopped unexpectedly: %w", name, err))
 	}()
 	return nil

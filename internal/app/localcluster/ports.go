@@ -9,7 +9,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 )
 
-// ports returns an address for each process, those of coordinators first.
+// ports returns a listen address for each process: first the coordinators, and then the workers.
 func (c *Cluster) ports() ([]string, error) {
 	if c.config.Port == 0 {
 		return c.reserve(c.config.Coordinators + c.config.Workers)
@@ -39,7 +39,8 @@ func (c *Cluster) ports() ([]string, error) {
 	return addresses, nil
 }
 
-// reserve returns free addresses. The cluster keeps them until it stops, so that a killed process can start again.
+// reserve returns n free loopback addresses. They stay reserved until the cluster stops, so that a killed process can
+// restart on the same port.
 func (c *Cluster) reserve(n int) ([]string, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -47,7 +48,7 @@ func (c *Cluster) reserve(n int) ([]string, error) {
 	switch {
 	case err != nil:
 		return nil, err
-	case c.stopping: // no process will start
+	case c.stopping: // No more processes will start, so release the ports immediately.
 		release()
 	default:
 		c.releases = append(c.releases, release)

@@ -2,11 +2,11 @@ package localcluster
 
 import "strconv"
 
-// DecoderThreads returns the number of threads for decoding images before a job starts: those of
-// all workers together, or 0 for all cores.
+// DecoderThreads returns the number of threads that decode images before a job starts. It is the total thread count of
+// all workers, or 0 to use all cores.
 func (c Config) DecoderThreads() int { return c.Threads * max(c.Workers, 1) }
 
-// coordinatorArgs returns the flags by which a coordinator prepares datasets.
+// coordinatorArgs returns the flags that control how a coordinator prepares a job's data and weights.
 func (c Config) coordinatorArgs() []string {
 	args := c.dataCacheArgs()
 	if args != nil {

@@ -21,20 +21,20 @@ import (
 type Process struct {
 	// Name is "c1", "c2", … for coordinators, "w1", … for workers.
 	Name string
-	// Address is the host:port where it listens.
+	// Address is the host:port on which the process listens.
 	Address string
-	// Log is the path of the file with its output.
+	// Log is the path of the file that receives the process's output.
 	Log string
 
 	cmd    *exec.Cmd
 	began  time.Time
-	offset int64 // where its output begins in the log
+	offset int64 // offset is the position in the log file at which this process's output begins.
 	args   []string
 	env    []string
-	stdin  io.Closer     // closing it stops the process
-	cancel func()        // instead of cmd and stdin, for a node in this process
-	done   chan struct{} // closed when it has ended
-	exit   error         // how it has ended; set before done is closed
+	stdin  io.Closer     // Closing stdin makes the process stop.
+	cancel func()        // cancel stops a node that runs as a goroutine. Such a node has no cmd and no stdin.
+	done   chan struct{} // done is closed when the process has exited.
+	exit   error         // exit describes how the process exited. It is set before done is closed.
 }
 
 // launch starts a process and a goroutine that waits for it.
@@ -48,9 +48,9 @@ func (c *Cluster) launch(name, address string, args, env []string) error {
 	if err != nil {
 		return fmt.Errorf("log of %s: %w", name, err)
 	}
-	defer log.Close() // the process has its own file descriptor
+	defer log.Close() // The child process has its own descriptor for the file.
 	p.cmd.Stdout, p.cmd.Stderr = log, log
-	p.offset, _ = log.Seek(0, io.SeekEnd) // at worst an error quotes older lines
+	p.offset, _ = log.Seek(0, io.SeekEnd) // Ignore the error: at worst, an error message will quote older log lines.
 	if p.stdin, err = p.cmd.StdinPipe(); err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
@@ -79,7 +79,7 @@ func (c Config) settings(process string) []string {
 	return c.Settings(process)
 }
 
-// Restart starts a process that has ended again, with its data.
+// Restart waits until the named process has exited, and starts it again with the same arguments and data directory.
 func (c *Cluster) Restart(name string) error {
 	p := c.Process(name)
 	if p == nil {
@@ -89,8 +89,9 @@ func (c *Cluster) Restart(name string) error {
 	return c.launch(name, p.Address, p.args, p.env)
 }
 
-// inherited returns env without the settings meant for this program, which the
-// processes would take for their own flags. The limits on preparing jobs, and where to find a base, are meant for them.
+// inherited returns the environment for a child process. It removes the LOCKSTEP_ variables, which the child would
+// interpret as its own flags. It keeps the few that are meant for the nodes: the instruction set, the log level, the
+// search path for base weights, and the limits on preparing jobs.
 func inherited(env []string) []string {
 	return slices.DeleteFunc(env, func(v string) bool {
 		name, _, _ := strings.Cut(v, "=")
@@ -99,7 +100,7 @@ func inherited(env []string) []string {
 	})
 }
 
-// await waits until p ends, and meanwhile rotates its log.
+// await waits until the process exits, and rotates its log file in the meantime.
 func (c *Cluster) await(p *Process) {
 	ctx, stop := context.WithCancel(context.Background())
 	var rotating sync.WaitGroup
@@ -110,7 +111,7 @@ func (c *Cluster) await(p *Process) {
 	c.ended(p, p.exitError(err))
 }
 
-// ended marks p as done, and reports exit if the cluster is not stopping.
+// ended marks a process as exited. Unless the cluster is stopping, it also reports the exit on the Exits channel.
 func (c *Cluster) ended(p *Process, exit error) {
 	p.exit = exit
 	close(p.done)
@@ -120,7 +121,7 @@ func (c *Cluster) ended(p *Process, exit error) {
 	if !stopping {
 		select {
 		case c.exits <- exit:
-		default: // nobody listens; the process's log has the reason
+		default: // The channel is full because nobody reads it. The process's log still has the reason for the exit.
 		}
 	}
 }
@@ -176,7 +177,8 @@ func (p *Process) stop(grace time.Duration) error {
 	}
 }
 
-// tail returns the last lines of a log after an offset, indented, for the end of an error message.
+// tail returns the last lines of a log file, indented for appending to an error message. It ignores everything before
+// the given offset.
 func tail(path string, offset int64) string {
 	const lines, most = 5, 4096
 	f, err := os.Open(path)
@@ -184,8 +186,8 @@ func tail(path string, offset int64) string {
 		return ""
 	}
 	defer f.Close()
-	size, _ := f.Seek(0, io.SeekEnd) // reading fails too
-	if offset > size {               // it was rotated
+	size, _ := f.Seek(0, io.SeekEnd) // Ignore the error: if seeking fails, the read below fails too.
+	if offset > size {               // The log has been rotated, so the offset no longer applies.
 		offset = 0
 	}
 	text, err := io.ReadAll(io.NewSectionReader(f, max(offset, size-most), most))

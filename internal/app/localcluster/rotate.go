@@ -12,19 +12,19 @@ import (
 const (
 	// maxLog is the size in bytes at which a log is rotated. One older file is kept.
 	maxLog = 16 << 20
-	// rotateEvery is the interval in which the size is checked.
+	// rotateEvery is how often the size of a log file is checked.
 	rotateEvery = time.Second
 )
 
-// keepRotated moves the text of a log to path.1 whenever it has reached limit bytes, until ctx ends.
+// keepRotated moves the content of a log file to path.1 whenever it reaches limit bytes, until ctx is done.
 //
-// A process appends to its log itself. Through a pipe it would block while this program is suspended, and
-// could not save its state after this program was killed. So the log is copied and truncated, which loses a
-// line that is written between those two system calls.
+// Each child process appends directly to its log file. With a pipe instead, the child would block while the parent is
+// suspended, and could not save its state after the parent was killed. The log is therefore rotated by copying and
+// truncating it, which loses any line that is written between those two operations.
 func keepRotated(ctx context.Context, path string, limit int64) {
 	for {
 		if info, err := os.Stat(path); err == nil && info.Size() >= limit {
-			_ = rotate(path, info.Size()-2*limit) // the next check tries again
+			_ = rotate(path, info.Size()-2*limit) // Ignore the error: the next check tries again.
 		}
 		if ctxtime.Sleep(ctx, rotateEvery) != nil {
 			return
@@ -32,7 +32,7 @@ func keepRotated(ctx context.Context, path string, limit int64) {
 	}
 }
 
-// rotate copies a log from the offset on, and empties it.
+// rotate copies a log file to path.1, starting at the given offset, and then truncates the log.
 func rotate(path string, offset int64) error {
 	log, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
@@ -44,7 +44,7 @@ func rotate(path string, offset int64) error {
 	}
 	if older, err := os.Create(path + ".1"); err == nil {
 		defer older.Close()
-		_, _ = io.Copy(older, log) // on a full disk the space matters more
+		_, _ = io.Copy(older, log) // Ignore the error: on a full disk, freeing space matters more than keeping the old log.
 	}
 	return log.Truncate(0)
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/join"
 )
 
-// The part of a cluster with other machines that runs on this one. The caller starts the processes one
-// by one, because the workers need a token from the coordinator.
+// This file runs the local part of a cluster that other machines can join. The caller starts the processes one by one,
+// because the workers need a join token from the coordinator.
 
 // New returns a cluster without processes.
 func New(config Config) (*Cluster, error) {
@@ -24,9 +24,12 @@ func New(config Config) (*Cluster, error) {
 	return c, c.makeDir()
 }
 
-// StartCoordinator starts the only coordinator of a cluster from New, with further variables and arguments. Its id
-// must begin with c. Unless the settings have --data-roots, jobs cannot name files of this machine, which other
-// machines lack, so they are uploaded. The workers of this machine call it at the address local.
+// StartCoordinator starts the only coordinator of a cluster that was created by [New], with additional environment
+// variables and arguments. The id must begin with "c". The local argument is the address at which this machine's
+// workers reach the coordinator.
+//
+// Unless the user's settings include --data-roots, jobs may not refer to files on this machine, because the other
+// machines do not have them. Clients upload such files instead.
 func (c *Cluster) StartCoordinator(id, listen, advertise, local string, env []string, more ...string) error {
 	c.addresses = []string{local}
 	args := []string{"coordinator", "--id", id, "--listen", listen, "--advertise", advertise, "--data-dir", filepath.Join(c.config.Dir, id),
@@ -41,26 +44,29 @@ func (c *Cluster) StartCoordinator(id, listen, advertise, local string, env []st
 	return c.launch(id, advertise, slices.Concat(args, c.config.dataCacheArgs(), more), env)
 }
 
-// StartWorker starts a worker that joins with a token, and wants the machine's name. One that has joined before
-// needs no token. The name of its process and its directory must begin with w.
+// StartWorker starts a worker that joins the cluster with a token, and requests the machine's host name as its id. A
+// worker that has joined before needs no token. The name argument names the process and its data directory, and must
+// begin with "w".
 func (c *Cluster) StartWorker(name, listen, token string) error {
 	if token == "" {
 		return c.startWorker(name, listen, nil, "--id", joinedName(filepath.Join(c.config.Dir, name), name))
 	}
 	host, _ := os.Hostname()
-	// Other users of the machine can read arguments, but not the environment.
+	// Pass the token in the environment, because other users of the machine can read a process's arguments.
 	return c.startWorker(name, listen, []string{"LOCKSTEP_TOKEN=" + token}, "--id", join.WorkerName(cmp.Or(host, name)))
 }
 
-// joinedName returns the name under which the cluster knows the node with this data directory, or else fallback.
+// joinedName returns the name under which the node with this data directory joined the cluster. It returns the fallback
+// if the node has not joined.
 func joinedName(dataDir, fallback string) string {
-	if id, _ := join.Load(join.NodeDir(dataDir)); id != nil { // the node reports a damaged one
+	// Ignore the error: the node itself reports a damaged identity.
+	if id, _ := join.Load(join.NodeDir(dataDir)); id != nil {
 		return id.Record().Name
 	}
 	return fallback
 }
 
-// NodeName returns the name under which the cluster knows a process.
+// NodeName returns the node id that a process, such as "w1", has in the cluster.
 func (c *Cluster) NodeName(process string) string {
 	return joinedName(filepath.Join(c.config.Dir, process), process)
 }

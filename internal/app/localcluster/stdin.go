@@ -5,9 +5,9 @@ import (
 	"io"
 )
 
-// UntilEOF returns a context that ends with parent or when in ends. Processes that
-// Start launches use it on their standard input. Its goroutine lives until in ends,
-// which may be as long as the program runs.
+// UntilEOF returns a context that is cancelled when the parent is done or the reader reaches EOF. The child processes
+// of a local cluster use it on their standard input. Its goroutine runs until EOF, which may be as long as the program
+// runs.
 func UntilEOF(parent context.Context, in io.Reader) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(parent)
 	go func() {

@@ -14,16 +14,19 @@ import (
 )
 
 const (
-	// The pause before a restart doubles from minPause to maxPause, until the process has run for stableAfter.
+	// The pause before a restart starts at minPause and doubles up to maxPause. It is reset once the process has run
+	// for stableAfter.
 	minPause    = time.Second
 	maxPause    = 5 * time.Minute
 	stableAfter = time.Minute
-	// maxFailures is how often in a row a coordinator may fail by itself.
+	// maxFailures is the number of consecutive coordinator failures after which Supervise gives up. Being killed by a
+	// signal does not count as a failure.
 	maxFailures = 5
 )
 
-// Supervise restarts the processes that stop, with backoff, and says so on out. It returns when ctx ends, or with
-// the cause if a coordinator keeps failing. A worker is tried for ever, because the cluster works without it.
+// Supervise restarts processes that exit, with exponential backoff, and logs each restart. It returns when ctx is done,
+// or with an error if a coordinator keeps failing. Workers are restarted indefinitely, because the cluster keeps
+// working without them.
 func (c *Cluster) Supervise(ctx context.Context, out io.Writer) error {
 	g, ctx := errgroup.WithContext(ctx)
 	say := log.New(out, "lockstep: ", 0)
@@ -57,14 +60,15 @@ func (c *Cluster) keepAlive(ctx context.Context, p *Process, say *log.Logger) er
 	}
 }
 
-// backoff decides when a process starts again.
+// backoff computes the exponentially growing pause before a process is restarted.
 type backoff struct {
 	essential bool // give up after maxFailures
 	pause     time.Duration
 	failures  int
 }
 
-// next returns the pause after a process has stopped that ran for this time, or false to give up.
+// next records that the process exited after running for the given time, and returns the pause before its restart. It
+// returns false if the process should not be restarted.
 func (b *backoff) next(ran time.Duration, killed bool) (time.Duration, bool) {
 	if ran >= stableAfter {
 		b.pause, b.failures = 0, 0
