@@ -14,7 +14,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/client"
 )
 
-// From returns the Downloader for a value of --without-base. cache is this machine's data cache, or "".
+// From returns the Downloader that fetches models from a cluster. If withoutBase is true, it downloads only the tensors
+// that differ from the model's base weights. Otherwise it first looks for a local copy in this machine's data cache,
+// unless the cache path is "".
 func From(c *client.Client, cache string, withoutBase bool) Downloader {
 	if withoutBase {
 		return deltas{c}
@@ -35,7 +37,8 @@ func errOwnBase(path string) error {
 	return usererr.Usage(fmt.Errorf("%s is the base of the model, which cannot be used without it: name another file with --out, or leave out --without-base", path))
 }
 
-// CheckBase says early that a model without its base would replace a file of that base.
+// CheckBase returns an error if the output path is one of the model's base weight files. A model that is written with
+// --without-base needs those files, so it must not replace them. Call CheckBase before training, to fail early.
 func CheckBase(path string, sources delta.Sources) error {
 	out, err := os.Stat(path)
 	for _, b := range sources.Files {
@@ -46,7 +49,7 @@ func CheckBase(path string, sources delta.Sources) error {
 	return nil
 }
 
-// spareBase returns an error if the file at path belongs to the base of the model that is to replace it.
+// spareBase returns an error if the downloaded model would replace one of the base weight files that it depends on.
 func spareBase(model *os.File, path string) error {
 	info, err := model.Stat()
 	if err != nil {
@@ -58,19 +61,19 @@ func spareBase(model *os.File, path string) error {
 	}
 	for _, b := range d.Base {
 		if f, err := b.Open(nil, path); err == nil {
-			_ = f.Close() // read only: nothing can be lost
+			_ = f.Close() // Ignore the error: the file was only read, so no data can be lost.
 			return errOwnBase(path)
 		}
 	}
 	return nil
 }
 
-// NoteBase tells the user which files a model needs that was written with --without-base.
+// NoteBase prints which base weight files are needed to use a model that was written with --without-base.
 func NoteBase(path string, to io.Writer) {
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
 		return
 	}
-	d, _ := delta.Peek(nil, path) // it was read a moment ago
+	d, _ := delta.Peek(nil, path) // Ignore the error: the file was read successfully a moment ago.
 	if d == nil {
 		fmt.Fprintf(to, "lockstep: %s is self-contained: a model has a base only if at least half of it is unchanged from safetensors files that are still there\n", path)
 		return

@@ -10,8 +10,9 @@ import (
 
 type flagsKey struct{}
 
-// WithFlags returns a context in which Guard knows the files that the flags of a command name, apart from its
-// job, model and records. They include the certificate of a user who has joined a cluster.
+// WithFlags returns a context that makes [Guard] also protect the input files given by the command's flags, such as
+// --config and --tls-key. These include the saved certificate of a user who has joined a cluster. The job, the model
+// and the records are not covered, and must be passed to Guard explicitly.
 func WithFlags(ctx context.Context, flags *pflag.FlagSet) context.Context {
 	return context.WithValue(ctx, flagsKey{}, Input(func(ctx context.Context, out existing) string {
 		var all []Input
@@ -23,7 +24,7 @@ func WithFlags(ctx context.Context, flags *pflag.FlagSet) context.Context {
 	}))
 }
 
-// OfFlag returns the input that WithFlags finds in a flag, or nil.
+// OfFlag returns the input files that a flag refers to, or nil if it is not one of the flags that [WithFlags] protects.
 func OfFlag(f *pflag.Flag) Input {
 	switch f.Name {
 	case "config", "tls-ca", "tls-cert", "tls-key", "token", "page-token", "search", "classes", "qrels", "continue-from":
@@ -32,7 +33,7 @@ func OfFlag(f *pflag.Flag) Input {
 		return Files("--corpus", matches(f.Value.String(), "corpus.jsonl", "queries.jsonl", "qrels/*.tsv")...)
 	case "retriever":
 		return func(ctx context.Context, out existing) string {
-			out.Successor = false // no model is made from it
+			out.Successor = false // No model is trained from the retriever, so no output may replace it.
 			return Model(f.Value.String())(ctx, out)
 		}
 	}

@@ -7,8 +7,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
-// IsFormula reports whether a spreadsheet would evaluate a CSV cell instead of showing it.
-// Signed numbers, in any locale's notation, and a sign alone are shown.
+// IsFormula reports whether a spreadsheet would evaluate a CSV cell as a formula instead of displaying it. A signed
+// number, in any locale's notation, is not a formula, and neither is a lone sign.
 func IsFormula(cell string) bool {
 	cell = strings.TrimSpace(cell)
 	first, size := utf8.DecodeRuneInString(cell)

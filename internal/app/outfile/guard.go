@@ -14,26 +14,28 @@ import (
 
 // Output is a file that a command is about to write.
 type Output struct {
-	Flag string // that names it, for messages
-	Path string // "" if it is not written
-	// Successor means that it is a model which may replace the model file that it is made from.
+	Flag string // Flag is the command-line flag that sets the path. It is used in error messages.
+	Path string // Path is the file's path, or "" if the command will not write this output.
+	// Successor is true if the output is a model that is allowed to overwrite the model file from which it is derived.
 	Successor bool
 }
 
-// Named returns the outputs of a command that writes one file.
+// Named returns the list of outputs for a command that writes only one file.
 func Named(flag, path string) []Output { return []Output{{Flag: flag, Path: path}} }
 
-// An Input says what an existing output is to the command, such as "the job file", or "" if it is not this input.
-// It ignores what it cannot read, which the command reports when it reads it.
+// An Input checks whether an existing output file is also one of the command's input files. If so, it returns the
+// file's role for the error message, such as "the job file". Otherwise it returns "".
+//
+// An Input ignores files that it cannot read, because the command reports those errors when it reads them.
 type Input func(ctx context.Context, out existing) (role string)
 
-// existing is an output that would replace a regular file.
+// existing is an output whose path already holds a regular file, which writing the output would replace.
 type existing struct {
 	Output
 	info os.FileInfo
 }
 
-// isAny reports whether one of the paths leads to the file, also through symbolic or hard links.
+// isAny reports whether any of the paths refers to the existing output file, including through symbolic or hard links.
 func (e existing) isAny(paths ...string) bool {
 	return slices.ContainsFunc(paths, func(path string) bool {
 		info, err := os.Stat(path)
@@ -41,20 +43,23 @@ func (e existing) isAny(paths ...string) bool {
 	})
 }
 
-// is reports whether other, which must be more recent than e.info, describes the file.
+// is reports whether other describes the same file as the existing output. It must have been obtained later than
+// e.info.
 //
-// The size and the modification time tell apart files whose inode numbers collide. But they also differ if another
-// program is writing to the file, as to a growing log. The inode number alone then decides, so that no input is replaced.
+// On some file systems, different files can have the same inode number, so the size and the modification time are
+// compared too. But those also differ if another program is writing to the file, as to a growing log. If the output has
+// changed since e.info, the inode number alone decides, so that no input is replaced.
 func (e existing) is(other os.FileInfo) bool {
 	if !os.SameFile(e.info, other) {
 		return false
 	}
-	now, _ := os.Stat(e.Path) // a file that has vanished has changed too
+	now, _ := os.Stat(e.Path) // Ignore the error: a file that has been deleted counts as changed.
 	return digest.SameFile(e.info, other) || !digest.SameFile(e.info, now)
 }
 
-// Guard returns a usage error if an output is another output, one of the inputs, or an input of WithFlags. Every command that
-// writes a file calls it before its work. Inputs are listed only if an output exists. Devices and pipes always pass.
+// Guard returns a usage error if an output would overwrite another output or one of the command's inputs, including
+// those registered by [WithFlags]. Every command that writes a file calls it before starting its work. Input files are
+// listed only if an output already exists. Devices and pipes are always accepted as outputs.
 func Guard(ctx context.Context, outputs []Output, inputs ...Input) error {
 	ofFlags, _ := ctx.Value(flagsKey{}).(Input)
 	for i, o := range outputs {
@@ -76,18 +81,19 @@ func Guard(ctx context.Context, outputs []Output, inputs ...Input) error {
 			return usererr.Usage(fmt.Errorf("%s is an input (%s), which the output would replace; name another file with %s", o.Path, role, o.Flag))
 		}
 	}
-	return ctx.Err() // a list of inputs may be incomplete
+	return ctx.Err() // If ctx was cancelled, the check may have missed some inputs.
 }
 
-// localCopy returns the path by which a loaded job names an object in S3. Other paths stay as they are.
+// localCopy maps an S3 URL to the path of its cached local copy, which is how a loaded job refers to that object. Local
+// paths are returned unchanged.
 func localCopy(path string) string {
 	if dir, err := remote.DefaultDir(); err == nil && remote.Is(path) {
-		path, _ = (&remote.Copies{Dir: dir}).Place(path) // no job can read an invalid address
+		path, _ = (&remote.Copies{Dir: dir}).Place(path) // Ignore the error: an invalid URL cannot be a job's input.
 	}
 	return path
 }
 
-// anyOf combines inputs, which may be nil.
+// anyOf combines several inputs into one, which returns the first matching role. It skips nil inputs.
 func anyOf(inputs ...Input) Input {
 	return func(ctx context.Context, out existing) (role string) {
 		for _, in := range inputs {
@@ -99,7 +105,7 @@ func anyOf(inputs ...Input) Input {
 	}
 }
 
-// samePlace reports whether two paths name one file, which need not exist.
+// samePlace reports whether two paths refer to the same file, even if that file does not exist yet.
 func samePlace(a, b string) bool {
 	if info, err := os.Stat(a); err == nil {
 		return existing{Output{Path: a}, info}.isAny(b)

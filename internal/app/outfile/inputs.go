@@ -19,7 +19,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/weights"
 )
 
-// Files is an input of single files. A path may be "".
+// Files returns an [Input] that matches the given files, and reports them with the given role. Empty paths are ignored.
 func Files(role string, paths ...string) Input {
 	return func(_ context.Context, out existing) string { return roleIf(out.isAny(paths...), role) }
 }
@@ -31,7 +31,7 @@ func roleIf(is bool, role string) string {
 	return ""
 }
 
-// Stdin is the file from which standard input is redirected, if any.
+// Stdin returns an [Input] that matches the file from which standard input is redirected, if any.
 func Stdin(r io.Reader) Input {
 	return func(_ context.Context, out existing) string {
 		f, ok := r.(*os.File)
@@ -43,7 +43,8 @@ func Stdin(r io.Reader) Input {
 	}
 }
 
-// Job is the job file or the data at path, with all that the job names: data, start weights and pretrained models. spec may be nil.
+// Job returns an [Input] that matches the job file or data at path, and every file that the job reads: its data,
+// initial weights and pretrained models. If spec is nil, only path is matched.
 func Job(path string, spec *job.Spec, root string) Input {
 	file := Files("the job file or its data", path)
 	if spec == nil {
@@ -62,12 +63,14 @@ func Job(path string, spec *job.Spec, root string) Input {
 	return anyOf(all...)
 }
 
-// Records are new records in the format of a job's data: a file, a folder or a pattern, with the images that a table names.
+// Records returns an [Input] that matches the files given by --records, which have the same format as the job's data.
+// The path may be a file, a folder or a glob pattern. Images that a table refers to are included.
 func Records(format dataset.Spec, path string) Input {
 	return Data("--records", format, "", path)
 }
 
-// Data are files, folders or patterns in the format of a job's data, which the job does not name.
+// Data returns an [Input] that matches additional files, folders or glob patterns that have the format of the job's
+// data but are not part of the job.
 func Data(role string, format dataset.Spec, root string, paths ...string) Input {
 	var all []Input
 	for _, path := range paths {
@@ -76,22 +79,25 @@ func Data(role string, format dataset.Spec, root string, paths ...string) Input 
 	return anyOf(all...)
 }
 
-// data is the files that a dataset is read from. Their role is their field, unless one is given.
+// data returns an [Input] that matches the files of a dataset. If role is empty, a match is reported with the name of
+// its job field, such as data.train.
 func data(s dataset.Spec, root, role string) Input {
 	return func(ctx context.Context, out existing) string {
-		if s.Local() != nil { // a cluster has the files
+		if s.Local() != nil { // A named dataset is stored on the cluster, so it has no local files.
 			return ""
 		}
 		for field, name := range s.Fields() {
 			files := []string{s.Scope.Path(root, name)}
 			if out.mayLieBelow(files[0], s.Format) {
 				below, _ := s.FilesOf(ctx, root, field, name)
-				if s.Format == "images" && role == "" && !isPart(out.Path) { // new records need no class
+				// A job reads only the images in class subfolders. This does not apply to data with an explicit role,
+				// such as --records, which needs no classes.
+				if s.Format == "images" && role == "" && !isPart(out.Path) {
 					under := map[string]string{"data.train": s.Train.Under, "data.test": s.Test.Under, "data.validation": s.Validation.Under}[field]
 					below = inClasses(below, filepath.Join(files[0], under))
 				}
 				if s.Format == "images" && isPart(out.Path) && slices.ContainsFunc(below, func(name string) bool { return filekind.Is(name, filekind.Image) }) {
-					below = nil // parts beside loose images are not read
+					below = nil // If a folder has plain image files, the archives and Parquet files in it are not read.
 				}
 				files = append(files, below...)
 			}
@@ -103,7 +109,8 @@ func data(s dataset.Spec, root, role string) Input {
 	}
 }
 
-// inClasses returns the files in the subfolders of dir. A job reads no other images, such as a plot beside its classes.
+// inClasses returns only the files that are in subfolders of dir, which represent classes. A job does not read other
+// images, such as a plot that was saved next to the class folders.
 func inClasses(files []string, dir string) []string {
 	return slices.DeleteFunc(files, func(file string) bool {
 		name, err := filepath.Rel(dir, file)
@@ -111,29 +118,35 @@ func inClasses(files []string, dir string) []string {
 	})
 }
 
-// mayLieBelow reports whether the data at path must be listed to tell whether the file is among them.
+// mayLieBelow reports whether the output file could be part of the data at path. If not, the caller can skip listing
+// the data's files.
 func (e existing) mayLieBelow(path, format string) bool {
 	info, err := os.Stat(path)
-	if err != nil || info.IsDir() { // a pattern or a folder
-		return format != "images" || isImage(e.Path) || isPart(e.Path) // the list also has what the reader of images passes over
+	if err != nil || info.IsDir() { // The path is a glob pattern or a folder.
+		// The listing of an image folder includes files that the reader skips, so consider only outputs that it would
+		// read.
+		return format != "images" || isImage(e.Path) || isPart(e.Path)
 	}
-	return info.Mode().IsRegular() && isImage(e.Path) // a table may name images; a pipe can be read only once
+	// A table may refer to image files. Do not look into a pipe, which can be read only once.
+	return info.Mode().IsRegular() && isImage(e.Path)
 }
 
-// isPart reports whether a file may be one of the archives or Parquet files of a split of images.
+// isPart reports whether the file's extension is that of an archive or a Parquet file, which may hold part of an image
+// dataset.
 func isPart(path string) bool { return filekind.Is(path, filekind.Part) }
 
 func isImage(path string) bool {
 	return inventory.File{Name: path, Open: func() (io.ReadCloser, error) { return os.Open(path) }}.IsImage()
 }
 
-// Model is a model file with its base, an ONNX file with its external tensors, or a pretrained model.
+// Model returns an [Input] that matches all files of the model at path. That is a model file with its base weights, an
+// ONNX file with its external tensors, or the folder of a pretrained model.
 func Model(path string) Input {
 	return func(ctx context.Context, out existing) string {
 		switch info, err := os.Stat(path); {
 		case err != nil || info.IsDir():
 			return pretrainedModel("", path)(ctx, out)
-		case !info.Mode().IsRegular(): // a pipe can be read only once
+		case !info.Mode().IsRegular(): // Do not look into a pipe, which can be read only once.
 			return ""
 		case filepath.Ext(path) == ".onnx":
 			files, _ := weights.Files(&job.Start{Weights: path}, "")
@@ -145,19 +158,23 @@ func Model(path string) Input {
 	}
 }
 
-// isBaseOf reports whether a model that was written with --without-base needs the file. A successor stands in for an earlier result.
+// isBaseOf reports whether the output file holds base weights for the given model, which was written with
+// --without-base. If that base is itself a model trained by lockstep, a Successor output may replace it, because the
+// new model can serve as the base instead.
 func (e existing) isBaseOf(model string) bool {
 	mayBe := func(b delta.Base) bool {
 		return b.Size == e.info.Size() || b.Result && filepath.Ext(e.Path) == ModelSuffix
 	}
-	if d, _ := delta.Peek(nil, model); d == nil || !slices.ContainsFunc(d.Base, mayBe) { // Locate may hash gigabytes
+	// Check sizes and extensions first, because Locate may have to hash gigabytes.
+	if d, _ := delta.Peek(nil, model); d == nil || !slices.ContainsFunc(d.Base, mayBe) {
 		return false
 	}
 	base, _ := delta.Locate(nil, model)
 	return slices.ContainsFunc(base, func(b delta.Base) bool { return e.isAny(b.Path) && !(b.Result && e.Successor) })
 }
 
-// pretrainedModel is the weights, settings and tokenizer in a folder or in the cache of the hub. Other files there are not read.
+// pretrainedModel returns an [Input] that matches the weights, configuration and tokenizer files of a pretrained model,
+// in a local folder or in the Hugging Face cache. Other files in that folder are not inputs.
 func pretrainedModel(root, name string) Input {
 	return func(_ context.Context, out existing) string {
 		if name == "" {
@@ -179,7 +196,7 @@ func pretrainedModel(root, name string) Input {
 // matches returns the paths of the files in dir that match one of the patterns.
 func matches(dir string, patterns ...string) (paths []string) {
 	for _, pattern := range patterns {
-		names, _ := fs.Glob(os.DirFS(dir), pattern) // the patterns are valid
+		names, _ := fs.Glob(os.DirFS(dir), pattern) // Glob fails only for malformed patterns, and these are valid.
 		for _, name := range names {
 			paths = append(paths, filepath.Join(dir, name))
 		}

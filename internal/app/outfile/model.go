@@ -13,10 +13,11 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
-// ModelSuffix ends the name of a model file.
+// ModelSuffix is the file extension of a model file.
 const ModelSuffix = ".safetensors"
 
-// DefaultModel returns NAME.safetensors, or another name if that is the file that the job starts from.
+// DefaultModel returns the default path for a job's model, NAME.safetensors. If that file holds the job's initial
+// weights, it returns NAME-continued.safetensors instead, and prints a note.
 func DefaultModel(name string, spec *job.Spec, root string, warn io.Writer) string {
 	file := name + ModelSuffix
 	out, err := os.Stat(file)
@@ -31,7 +32,8 @@ func DefaultModel(name string, spec *job.Spec, root string, warn io.Writer) stri
 	return other
 }
 
-// CheckModel says early that the file for a model cannot be written.
+// CheckModel returns an error if a model could not be written to path, which may be a local file or an S3 URL. Call it
+// before training, to fail early.
 func CheckModel(ctx context.Context, path string) error {
 	if !remote.Is(path) {
 		return Check(path)
@@ -42,24 +44,24 @@ func CheckModel(ctx context.Context, path string) error {
 	return nil
 }
 
-// Downloader has the models of jobs. *client.Client is one.
+// Downloader downloads the trained model of a job. *client.Client implements it.
 type Downloader interface {
 	Download(ctx context.Context, id string, w io.Writer) error
 }
 
-// Download writes the model of a job to a file, or to an address of S3. If that fails, there is
-// no incomplete file.
+// Download writes a job's model to a local file or an S3 URL. If it fails, it leaves no incomplete file behind.
 func Download(ctx context.Context, c Downloader, id, path string) error {
 	return DownloadAnd(ctx, c, id, path, func(io.Reader) {})
 }
 
-// DownloadAnd is Download. It then calls use with the model, if path is a regular file and still the one that it wrote.
+// DownloadAnd is like [Download], but afterwards passes the downloaded model to the callback. It skips the callback if
+// path is not a regular file, or if something else has replaced the file in the meantime.
 func DownloadAnd(ctx context.Context, c Downloader, id, path string, use func(model io.Reader)) error {
 	var written os.FileInfo
 	err := WriteModel(ctx, path, func(w io.Writer) error {
 		f, ok := w.(*os.File)
 		if ok && !remote.Is(path) {
-			written, _ = f.Stat() // without it, use is not called
+			written, _ = f.Stat() // Ignore the error: without the file's identity, the callback is skipped.
 		}
 		if err := c.Download(ctx, id, w); err != nil {
 			return fmt.Errorf("model of job %s: %w", id, err)
@@ -73,7 +75,7 @@ func DownloadAnd(ctx context.Context, c Downloader, id, path string, use func(mo
 		return err
 	}
 	if f, err := os.Open(path); err == nil {
-		defer f.Close() // read only: nothing can be lost
+		defer f.Close() // The file is only read, so the error from Close does not matter.
 		if now, err := f.Stat(); err == nil && os.SameFile(now, written) {
 			use(f)
 		}
@@ -81,7 +83,7 @@ func DownloadAnd(ctx context.Context, c Downloader, id, path string, use func(mo
 	return nil
 }
 
-// WriteModel is download for the model that a function writes.
+// WriteModel atomically writes a model to a local file or an S3 URL. The given function produces the model's bytes.
 func WriteModel(ctx context.Context, path string, model func(io.Writer) error) (err error) {
 	if !remote.Is(path) {
 		return Replace(path, model)

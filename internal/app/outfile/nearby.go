@@ -13,7 +13,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/client"
 )
 
-// nearby copies a model from a worker of this machine that offers it, and otherwise downloads it.
+// nearby is a Downloader that avoids the network if it can. If a worker on this machine has advertised the model in the
+// shared data cache, nearby copies the worker's file. Otherwise it downloads the model from the cluster.
 type nearby struct {
 	client *client.Client
 	cache  datacache.Dir
@@ -21,11 +22,13 @@ type nearby struct {
 
 func (n nearby) Download(ctx context.Context, id string, w io.Writer) error {
 	f, _ := w.(*os.File)
-	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() || info.Size() > 0 { // wrong bytes could not be taken back
+	// Try the local copy only if the destination is an empty regular file. Otherwise a corrupt copy could not be
+	// undone.
+	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() || info.Size() > 0 {
 		return n.client.Download(ctx, id, w)
 	}
 
-	j, _ := n.client.Job(ctx, id) // the download reports the error
+	j, _ := n.client.Job(ctx, id) // Ignore the error: the download below reports it.
 	if offer, ok := n.cache.Offered(j.GetWeightsSha256()); ok && copyOffer(ctx, offer, f) {
 		return nil
 	}
@@ -37,17 +40,19 @@ func (n nearby) Download(ctx context.Context, id string, w io.Writer) error {
 	return n.client.Download(ctx, id, w)
 }
 
-// copyOffer writes the self-contained model of an offer, and reports whether that was intact.
+// copyOffer copies the model that a local worker has advertised, merged with its base weights. It reports whether the
+// copy is complete and has the expected checksum.
 func copyOffer(ctx context.Context, offer datacache.Offer, to io.Writer) bool {
 	file, err := atomicfile.Open(offer.Path)
 	if err != nil {
 		return false
 	}
-	model, err := delta.Join(file, func(b delta.Base) (*os.File, error) { return os.Open(b.Path) }) // only a temporary cluster states the path
+	// Open the base files at their recorded paths, which only models from a temporary cluster have.
+	model, err := delta.Join(file, func(b delta.Base) (*os.File, error) { return os.Open(b.Path) })
 	if err != nil {
 		return false
 	}
-	defer model.Close() // opened for reading only
+	defer model.Close() // The files are only read, so the error from Close does not matter.
 
 	sum, err := digest.Expect(offer.Sum).Read(ctx, io.TeeReader(model, to), offer.Size)
 	return err == nil && sum == offer.Sum

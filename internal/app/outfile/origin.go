@@ -17,35 +17,38 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// DerivedModel is a model file that is named after its data. Different data can get the same name, as sales.2025.csv and
-// sales.2026.csv do. Scripts rely on that name, so the model of the other data is moved aside instead.
+// DerivedModel is a model file whose default name is derived from its training data. Different data can lead to the
+// same name, as sales.2025.csv and sales.2026.csv do. Scripts rely on that name, so instead of choosing another, the
+// existing model of the other data is moved aside.
 //
-// A model file records no paths, so that its hash does not depend on them. A small record in a folder of the user
-// therefore remembers which data each such file is from.
+// A model file stores no paths, so that its hash does not depend on them. A small record in the user's ~/.lockstep
+// therefore remembers which data each such file was trained on.
 //
-// Job files have the same problem, because init names a job after its data. A job file always replaces its own model,
-// even if it now reads other data.
+// Job files have the same problem, because `lockstep init` names a job after its data. A job file always replaces its
+// own model, even if it now reads other data.
 type DerivedModel struct {
-	Path    string // of the model file
+	Path    string // path of the model file
 	Data    string // the path or URL of the training data
-	Job     string // the path of the job file, or "" for a one-line command
-	Records string // the folder of the records
+	Job     string // path of the job file, or "" if the job was derived from data
+	Records string // directory that holds the origin records
 	// Train describes the new training split. It is nil if this process has not read the data, as for a job on a cluster.
 	Train *shard.Manifest
 }
 
-// origin is the record of a model file.
+// origin records which data and job file a model file was trained from.
 type origin struct {
 	Model string `json:"model"`         // the absolute path of the model file, so that the record can be deleted when the file is gone
 	Data  string `json:"data"`          // the digest of the data's location, because a URL may hold a secret
 	Job   string `json:"job,omitempty"` // the digest of the job file's location
-	Name  string `json:"name"`          // for the model file, if it is moved aside
-	// Size and Modified show whether the file has been replaced since.
+	Name  string `json:"name"`          // Name is the file name, without extension, that the model gets if it is moved aside.
+	// Size and Modified are the model file's size and modification time. They reveal whether the file was replaced
+	// after this record was written.
 	Size     int64 `json:"size"`
 	Modified int64 `json:"modified"`
 }
 
-// MoveOtherAside renames the existing model file if it is from other data, and reports that to log.
+// MoveOtherAside renames the existing model file if it was trained on different data, so that the new model does not
+// overwrite it. It logs the new name.
 func (m DerivedModel) MoveOtherAside(log io.Writer) error {
 	info, err := os.Lstat(m.Path)
 	if err != nil || !info.Mode().IsRegular() {
@@ -60,12 +63,15 @@ func (m DerivedModel) MoveOtherAside(log io.Writer) error {
 			return nil
 		}
 		name, verb = filepath.Join(filepath.Dir(m.Path), old.Name), "is"
-	} else if m.Job != "" || m.hasSameTrainingData() { // there is no record after an earlier release, or after the folder was renamed
+	} else if m.Job != "" || m.hasSameTrainingData() {
+		// There is no record if an earlier release wrote the model, or if its folder was renamed. A job file then
+		// replaces the model, and otherwise the training data decides.
 		return nil
 	}
 
 	aside := name + ModelSuffix
-	for n := 1; exists(aside); n++ { // no job's name has a dot, so no later model gets this name by default
+	// A job name cannot contain a dot, so the numbered name never collides with the default name of a later model.
+	for n := 1; exists(aside); n++ {
 		aside = fmt.Sprintf("%s.%d%s", name, n, ModelSuffix)
 	}
 	if err := atomicfile.Rename(m.Path, aside); err != nil {
@@ -75,8 +81,9 @@ func (m DerivedModel) MoveOtherAside(log io.Writer) error {
 	return nil
 }
 
-// Remember records the data of the model file that was just written. Training also works without a writable
-// home, so errors are ignored. MoveOtherAside then compares the digests of the training data.
+// Remember records which data the newly written model file was trained on. It ignores errors, because training must
+// also work without a writable home directory. Without a record, MoveOtherAside compares the digests of the training
+// data instead.
 func (m DerivedModel) Remember() {
 	info, err := os.Lstat(m.Path)
 	if err != nil || m.Records == "" || os.MkdirAll(m.Records, 0o700) != nil {
@@ -85,18 +92,20 @@ func (m DerivedModel) Remember() {
 	m.pruneRecords()
 
 	name := strings.TrimSuffix(filepath.Base(m.Data), filekind.Extension(m.Data))
-	if name == "" || name[0] == '.' || strings.ContainsAny(name, "*?[") { // a pattern or a query makes no name
+	if name == "" || name[0] == '.' || strings.ContainsAny(name, "*?[") {
+		// A glob pattern or a URL query gives no usable name, so use the model's current name.
 		name = strings.TrimSuffix(filepath.Base(m.Path), ModelSuffix)
 	}
-	model, _ := filepath.Abs(m.Path) // it is only needed for pruning
+	model, _ := filepath.Abs(m.Path) // Ignore the error: the absolute path is only needed for pruning old records.
 
-	text, _ := json.Marshal(origin{model, locationDigest(m.Data), m.jobDigest(), name, info.Size(), info.ModTime().UnixNano()}) // it has only strings and numbers
+	// Marshal cannot fail on strings and numbers.
+	text, _ := json.Marshal(origin{model, locationDigest(m.Data), m.jobDigest(), name, info.Size(), info.ModTime().UnixNano()})
 	_ = atomicfile.WritePrivate(m.record(), text)
 }
 
 // pruneRecords deletes the records whose model file no longer exists, so that the folder does not grow without bound.
 func (m DerivedModel) pruneRecords() {
-	entries, _ := os.ReadDir(m.Records) // the next training tries again
+	entries, _ := os.ReadDir(m.Records) // Ignore the error: the next training run prunes again.
 	for _, e := range entries {
 		record := filepath.Join(m.Records, e.Name())
 		if model := readOrigin(record).Model; model != "" && !exists(model) {
@@ -105,7 +114,7 @@ func (m DerivedModel) pruneRecords() {
 	}
 }
 
-// readOrigin returns the zero value if the record is absent or damaged.
+// readOrigin reads an origin record. It returns the zero value if the file is missing or damaged.
 func readOrigin(record string) (o origin) {
 	text, _ := os.ReadFile(record)
 	if json.Unmarshal(text, &o) != nil {
@@ -125,7 +134,8 @@ func (m DerivedModel) hasSameTrainingData() bool {
 	}
 
 	encoding := func(f shard.Fit) string {
-		text, _ := json.Marshal(shard.Fit{Columns: f.Columns, Target: f.Target, Classes: f.Classes}) // every model file stores a fit as JSON
+		// Marshal cannot fail, because every model file stores these values as JSON.
+		text, _ := json.Marshal(shard.Fit{Columns: f.Columns, Target: f.Target, Classes: f.Classes})
 		return string(text)
 	}
 	return encoding(old.Data.Fit) == encoding(m.Train.Fit)
@@ -140,7 +150,7 @@ func (m DerivedModel) jobDigest() string {
 
 func (m DerivedModel) record() string { return filepath.Join(m.Records, locationDigest(m.Path)) }
 
-// locationDigest identifies a path or a URL, whatever the working directory.
+// locationDigest returns a hash that identifies a path or a URL, independently of the working directory.
 func locationDigest(path string) string {
 	if absolute, err := filepath.Abs(path); err == nil && !remote.Is(path) {
 		path = absolute

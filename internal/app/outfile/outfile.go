@@ -1,6 +1,6 @@
-// Package outfile writes the files that a user has asked for: models, predictions and job files. A file
-// is replaced atomically, and its path can be checked before a long computation. Models may also go to S3.
-// Guard refuses an output that is one of the command's inputs.
+// Package outfile writes a command's output files, such as models, predictions and job files. Files are replaced
+// atomically, and models may also be written to S3. [Check] tests whether a path is writable before a long computation
+// starts. [Guard] rejects an output that would overwrite one of the command's inputs.
 package outfile
 
 import (
@@ -14,8 +14,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 )
 
-// Check returns an error if replaceFile could not write to path. Commands call it before
-// long computations.
+// Check returns an error if [Replace] could not write to path. Commands call it before long computations, to fail
+// early.
 func Check(path string) error {
 	path, inPlace, err := destination(path)
 	if err != nil || inPlace {
@@ -28,24 +28,25 @@ func Check(path string) error {
 	return errors.Join(f.Close(), os.Remove(f.Name()))
 }
 
-// destination follows links, so that replaceFile replaces the file and not the link. inPlace is set
-// for anything but a regular file, such as /dev/null: it must be written to, not replaced. A
-// directory is an error.
+// destination resolves symbolic links in path, so that Replace replaces the target and not the link. inPlace is true
+// for special files such as /dev/null, which must be written directly instead of being replaced. A directory is an
+// error.
 func destination(path string) (file string, inPlace bool, err error) {
 	info, err := os.Stat(path)
 	if err == nil && info.IsDir() || path != "" && os.IsPathSeparator(path[len(path)-1]) {
 		return "", false, usererr.Usage(fmt.Errorf("write %s: it is a folder; name a file in it", path))
 	}
-	if err != nil { // usually a new file; createBeside reports other errors
+	if err != nil { // Usually the file does not exist yet. createBeside reports any other problem.
 		return path, false, nil
 	}
-	if file, err = filepath.EvalSymlinks(path); err != nil { // something without a name, such as a pipe
+	if file, err = filepath.EvalSymlinks(path); err != nil {
+		// The target has no path, as with a pipe, so keep the original path.
 		file = path
 	}
 	return file, !info.Mode().IsRegular(), nil
 }
 
-// createBeside creates a temporary file in the folder of path, and the folder if necessary.
+// createBeside creates a temporary file in the same directory as path. It creates the directory if necessary.
 func createBeside(path string) (*os.File, error) {
 	err := os.MkdirAll(filepath.Dir(path), 0o755)
 	if err == nil {
@@ -57,8 +58,8 @@ func createBeside(path string) (*os.File, error) {
 	return nil, usererr.Usage(fmt.Errorf("write %s: %w", path, err))
 }
 
-// Replace replaces the file at path by the output of write, and keeps its owner and permissions. If that
-// fails, the old file is unchanged.
+// Replace atomically replaces the file at path with the output of the given function, and preserves the file's owner
+// and permissions. If it fails, the old file is unchanged.
 func Replace(path string, write func(io.Writer) error) error {
 	path, inPlace, err := destination(path)
 	if err != nil {
@@ -75,7 +76,7 @@ func Replace(path string, write func(io.Writer) error) error {
 	if err != nil {
 		return err
 	}
-	old, absent := os.Stat(path) // write may rename it
+	old, absent := os.Stat(path) // Read the old file's owner and mode now, because the write function may rename that file.
 	return atomicfile.WriteVia(f, path, func(w io.Writer) error {
 		if err := write(w); err != nil {
 			return err

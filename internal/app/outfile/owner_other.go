@@ -4,5 +4,5 @@ package outfile
 
 import "os"
 
-// keepOwner does nothing: on Windows a new file inherits the rights of its folder.
+// keepOwner does nothing, because on Windows a new file inherits the permissions of its folder.
 func keepOwner(*os.File, os.FileInfo) {}

@@ -7,7 +7,8 @@ import (
 	"syscall"
 )
 
-// keepOwner gives f the group and the owner of old, as far as this user may.
+// keepOwner gives the new file the group and owner of the file that it replaces, as far as the current user is
+// permitted to.
 func keepOwner(f *os.File, old os.FileInfo) {
 	if s, ok := old.Sys().(*syscall.Stat_t); ok {
 		_ = f.Chown(-1, int(s.Gid))
