@@ -9,10 +9,10 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Changed is the error of Locate if the records are not the recorded ones, and the job does not fit them.
-// The caller says how they differ, with [Compare].
+// Changed is the error that [Locate] returns if the data differs from what the model was trained on, and the recorded
+// job no longer fits it. Use [Compare] to describe the differences.
 type Changed struct {
-	// Data has the job and the manifests of its splits, but no network.
+	// Data holds the job and the manifests of its splits. Its network has not been planned.
 	Data *prepare.Job
 
 	err error
@@ -20,9 +20,11 @@ type Changed struct {
 
 func (c *Changed) Error() string { return "the data have changed: " + cause(c.err) }
 
-// blameData returns *Changed if the data of a job that has failed with err are not the recorded ones, and otherwise err.
+// blameData checks whether a failure to prepare the recorded job was caused by changed data. If the data differs from
+// what the model recorded, it returns a *Changed error. Otherwise it returns err.
 func blameData(ctx context.Context, spec *job.Spec, root string, p *model.Provenance, err error) error {
-	if !hasItsBase(ctx, &spec.Start, root) { // a wrong base also gives other records
+	if !hasItsBase(ctx, &spec.Start, root) {
+		// The wrong initial weights would also change how the records are encoded, so the data may not be at fault.
 		return err
 	}
 
@@ -44,7 +46,8 @@ func blameData(ctx context.Context, spec *job.Spec, root string, p *model.Proven
 	return &Changed{j, err}
 }
 
-// hasItsBase reports whether a job surely has the start weights that it has recorded, or needs none.
+// hasItsBase reports whether the job's initial weights are known to be the ones that the model recorded, by their
+// checksum. It also returns true if the job starts from neither weights nor a vocabulary.
 func hasItsBase(ctx context.Context, s *job.Start, root string) bool {
 	if s.Weights == "" {
 		return s.Vocabulary == ""
@@ -53,8 +56,9 @@ func hasItsBase(ctx context.Context, s *job.Start, root string) bool {
 	return err == nil && d.SHA256 == s.SHA256
 }
 
-// ChangedField returns the first field, such as data.test, whose files do not have the recorded records, or "".
-// The later ones may differ only because they are encoded as the training data are.
+// ChangedField returns the job field, such as data.test, of the first split whose records differ from those that the
+// model recorded. It returns "" if all splits match. Later splits are not reported, because they may differ only
+// through an encoding that was fitted on changed training data.
 func ChangedField(j *prepare.Job, p *model.Provenance) string {
 	for _, s := range sourcesOf(j, p) {
 		if len(s.differing()) > 0 {

@@ -14,31 +14,36 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
-// This file examines tables that the recorded job cannot read.
+// This file diagnoses tables that the model's recorded job can no longer read, for example because a column was
+// renamed.
 
-// Unreadable is the error of Locate if the nearest table no longer fits the job.
+// Unreadable is the error that [Locate] returns if the recorded job cannot read the table that is most likely its data.
 type Unreadable struct {
 	Field, File string
-	// Differences say how the table has changed.
+	// Differences describes how the table has changed since training.
 	Differences []string
 }
 
 func (u *Unreadable) Error() string { return strings.Join(u.Differences, "; ") }
 
-// misfit is a table that has most columns of the job, but that the job cannot read.
+// misfit is a candidate table that has at least half of the job's columns, but that the job cannot read.
 type misfit struct {
 	attempt
-	rows           int64
-	missing, extra []string // columns that only the job names, and that only the table has
+	rows int64
+	// missing lists the job's columns that the table lacks. extra lists the table's columns that the job does not
+	// mention.
+	missing, extra []string
 }
 
-// isNearerThan reports whether the table is likelier to be the wanted one than the best that can be read.
+// isNearerThan reports whether this unreadable table is more likely to be the job's data than the best readable
+// candidate.
 func (m *misfit) isNearerThan(readable attempt) bool {
 	order := slices.Compare(m.distance, readable.distance)
 	return readable.spec == nil || order < 0 || order == 0 && len(m.missing) > 0
 }
 
-// tableOptions returns the options of a job that reads a table or series, or nil.
+// tableOptions returns the CSV options of a job that reads a table or a time series. It returns nil for other data
+// formats.
 func tableOptions(spec *job.Spec) *dataset.CSV {
 	switch o := spec.Data.Options.(type) {
 	case *dataset.CSV:
@@ -49,13 +54,14 @@ func tableOptions(spec *job.Spec) *dataset.CSV {
 	return nil
 }
 
-// namedColumns returns the columns that a job names.
+// namedColumns returns the names of all table columns that the job mentions.
 func namedColumns(spec *job.Spec) []string {
 	typed := spec.Keys("data.columns")
 	return append(typed, without(columnsWithRoles(spec), typed)...)
 }
 
-// columnsWithRoles returns the columns that a job names outside of data.columns, such as its target and the groups of its splits.
+// columnsWithRoles returns the columns that a job mentions outside of data.columns, such as its target and the group
+// columns of its splits.
 func columnsWithRoles(spec *job.Spec) (names []string) {
 	var add func(value any)
 	add = func(value any) {
@@ -81,7 +87,8 @@ func columnsWithRoles(spec *job.Spec) (names []string) {
 	return names
 }
 
-// examine reads the file of a failed attempt as a plain table. It returns nil unless that has at least half of the job's columns.
+// examine reads a file that the job failed to read as a plain table, to compare its columns with the job's. It returns
+// nil unless the table has at least half of the job's columns.
 func (s search) examine(ctx context.Context, a attempt) *misfit {
 	o := tableOptions(a.spec)
 	if o == nil {
@@ -108,7 +115,8 @@ func (s search) examine(ctx context.Context, a attempt) *misfit {
 	return m
 }
 
-// nearestMisfit returns the table among the failed attempts whose size is nearest to the recorded one, or nil.
+// nearestMisfit returns the unreadable table whose row count is closest to the recorded count. It returns nil if no
+// failed attempt resembles the job's table.
 func (s search) nearestMisfit(ctx context.Context, failed []attempt) (nearest *misfit) {
 	for _, a := range failed {
 		m := s.examine(ctx, a)
@@ -123,7 +131,8 @@ func (s search) nearestMisfit(ctx context.Context, failed []attempt) (nearest *m
 	return nearest
 }
 
-// withoutIgnored returns the attempt to read a table without the ignored columns that it lacks. Those do not affect the records.
+// withoutIgnored retries an unreadable table after removing from the job the ignored columns that the table lacks.
+// Ignored columns do not affect the records, so their absence is harmless.
 func (s search) withoutIgnored(ctx context.Context, m *misfit) attempt {
 	types, _ := m.spec.Value("data.columns").(map[string]any)
 	needed := columnsWithRoles(m.spec)
@@ -140,7 +149,8 @@ func (s search) withoutIgnored(ctx context.Context, m *misfit) attempt {
 	return s.retry(ctx, m.attempt, job.Setting{Path: "data.columns", Value: types})
 }
 
-// explain says how a table differs from the recorded one. It confirms a guess by reading the table with a job that is changed accordingly.
+// explain describes how an unreadable table differs from the one used in training. Before it reports that columns were
+// only added or renamed, it confirms that guess by reading the table with a correspondingly adjusted job.
 func (s search) explain(ctx context.Context, m *misfit) *Unreadable {
 	field := "data." + string(s.split)
 	only := func(format string, args ...any) *Unreadable {
@@ -160,7 +170,8 @@ func (s search) explain(ctx context.Context, m *misfit) *Unreadable {
 	return only("lacks the %s, and has the %s, which the job does not name", columnList(m.missing), columnList(m.extra))
 }
 
-// cause returns the first problem of an error, without its place in the recorded job.
+// cause returns the message of the first problem in a job validation error, without its line number in the recorded
+// job. For other errors it returns the whole message.
 func cause(err error) string {
 	if problems, ok := errors.AsType[job.Problems](err); ok && len(problems) > 0 {
 		return problems[0].Message
@@ -168,7 +179,7 @@ func cause(err error) string {
 	return err.Error()
 }
 
-// ignoring returns the setting that makes a job ignore some columns.
+// ignoring returns the setting that makes a job ignore the given columns.
 func ignoring(spec *job.Spec, columns []string) job.Setting {
 	types := map[string]any{}
 	if given, ok := spec.Value("data.columns").(map[string]any); ok {
@@ -180,7 +191,8 @@ func ignoring(spec *job.Spec, columns []string) job.Setting {
 	return job.Setting{Path: "data.columns", Value: types}
 }
 
-// renaming returns the settings that replace from[i] by to[i] wherever a job may name a column, or the input that has it.
+// renaming returns the settings that rename column from[i] to to[i] throughout a job. That includes the network inputs
+// that are named after the column.
 func renaming(spec *job.Spec, from, to []string) (settings []job.Setting) {
 	rename := func(name string) string {
 		if i := slices.Index(from, name); i >= 0 {
@@ -213,7 +225,7 @@ func renaming(spec *job.Spec, from, to []string) (settings []job.Setting) {
 	return settings
 }
 
-// maxNames is the number of columns or values that a message lists.
+// maxNames is the maximum number of columns or values that a message lists.
 const maxNames = 5
 
 // columnList returns `column "a"` or `columns "a", "b"`.

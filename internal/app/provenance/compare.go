@@ -13,19 +13,23 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// manyShards is the number of shards from which it is telling that all of them differ.
+// manyShards is the minimum number of shards for which a difference in every shard suggests reordered rows instead of
+// an edited value.
 const manyShards = 4
 
-// Compare says how the data of a job differ from the recorded ones; it returns no lines if they do not. fit is the model's fit, or nil.
+// Compare describes how a job's current data differs from the data that a model was trained on. It returns one line per
+// difference, and no lines if the data is the same. The fit argument holds the column statistics stored in the model,
+// and may be nil.
 //
-// A model has no copy of its data. It has the number of records, checksums of their shards, and statistics of the
-// training rows, so a line that goes beyond those says "probably", or names the possible causes.
+// A model contains no copy of its data, only record counts, shard checksums and statistics of the training rows. A line
+// that goes beyond this evidence therefore says "probably", or lists the possible causes.
 func Compare(j *prepare.Job, p *model.Provenance, fit *shard.Fit) []string {
 	now := &j.Train.Manifest.Fit
 	if fit == nil {
 		fit = now
 	}
-	if tableOptions(j.Spec) != nil && p.Edition >= edition.First { // the metadata of older models do not count
+	// Do not rely on the column metadata of models from older releases.
+	if tableOptions(j.Spec) != nil && p.Edition >= edition.First {
 		if lines := compareNames(now, fit); len(lines) > 0 {
 			return lines
 		}
@@ -56,20 +60,21 @@ func Compare(j *prepare.Job, p *model.Provenance, fit *shard.Fit) []string {
 	return lines
 }
 
-// source is the files of a split, with all splits that are drawn from them.
+// source is one set of data files, together with all splits that are read from it. For example, a validation set may be
+// held out of the training files.
 type source struct {
 	split shard.Split
 	parts []part
 }
 
-// part is a split as it is now, and as it was recorded.
+// part holds the digest of a split's current data (got) and the digest that the model recorded (want).
 type part struct {
 	split     shard.Split
 	manifest  *shard.Manifest
 	got, want model.DataDigest
 }
 
-// sourcesOf returns the sources of a job, that of the training data first.
+// sourcesOf groups a job's splits by the files that they are read from. The training files come first.
 func sourcesOf(j *prepare.Job, p *model.Provenance) []source {
 	all := []source{{split: shard.Train}}
 	for split, s := range j.Splits() {
@@ -94,7 +99,7 @@ func (s source) differing() []part {
 	return slices.DeleteFunc(slices.Clone(s.parts), func(p part) bool { return p.got.SHA256 == p.want.SHA256 })
 }
 
-// countLine describes a source with another number of records.
+// countLine returns the message for data files whose number of records has changed.
 func (s source) countLine(j *prepare.Job) string {
 	got, want := s.records()
 	line := fmt.Sprintf("data.%s has %d records, expected %d", s.split, got, want)
@@ -110,21 +115,24 @@ func (s source) countLine(j *prepare.Job) string {
 		if !filepath.IsAbs(path) {
 			path = filepath.Join(j.Root, path)
 		}
-		if info, err := os.Stat(path); err != nil || info.IsDir() { // a pattern or a folder
+		if info, err := os.Stat(path); err != nil || info.IsDir() {
+			// The path is a glob pattern or a folder, so a whole file may be missing.
 			line += ", or one of its files is missing"
 		}
 	}
 	return line
 }
 
-// changedOrReordered describes a source of which nothing is known but that all its shards differ.
+// changedOrReordered returns the message for data files that have the expected number of records, but in which every
+// shard differs for an unknown reason.
 func (s source) changedOrReordered() string {
 	return fmt.Sprintf("data.%s has as many records as expected, but they are in another order or have other values", s.split)
 }
 
 func (p part) hasRecordedShards() bool { return len(changedShards(p.got, p.want)) < len(p.got.Shards) }
 
-// locate says where a split differs, if some records of its source are the recorded ones.
+// locate returns a message that narrows down where a split differs. It is used when other parts of the same data files
+// are unchanged.
 func (p part) locate(source shard.Split) string {
 	name := "data." + string(p.split)
 	if p.split != source {
@@ -137,14 +145,16 @@ func (p part) locate(source shard.Split) string {
 		return fmt.Sprintf("%s has %d records, expected %d: rows have moved between the splits", name, p.got.Records, p.want.Records)
 	case len(changed) == 0 || !p.hasRecordedShards():
 		return name + " has changed values, or some of its records have changed places"
-	case p.manifest.Preshuffled: // a shard has records from all parts of the files
+	case p.manifest.Preshuffled:
+		// After shuffling, a shard contains records from all over the files, so its position means nothing to the user.
 		return fmt.Sprintf("%s differs in %d of its %d shards", name, len(changed), len(p.got.Shards))
 	}
 	first := p.manifest.Shards[changed[0]]
 	return fmt.Sprintf("%s differs in %d of its %d shards, first among records %d to %d", name, len(changed), len(p.got.Shards), first.First+1, first.First+first.Records)
 }
 
-// changedShards returns the indices of the shards of got that want does not have at that place.
+// changedShards returns the indices of the current shards whose checksum differs from the recorded shard at the same
+// index.
 func changedShards(got, want model.DataDigest) (changed []int) {
 	for i, s := range got.Shards {
 		if i >= len(want.Shards) || s != want.Shards[i] {

@@ -9,7 +9,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
-// MarkResolved marks the text of a job that was trained in an edition, so that it gets no further defaults.
+// MarkResolved marks a recorded job's text as fully resolved, so that no newer defaults are applied to it. The
+// trainedIn argument is the edition (the version of the numerics) with which the job was trained.
 func MarkResolved(text string, trainedIn int) string {
 	mark := defaults.Mark{Version: defaults.Release07, Resolved: true}
 	if trainedIn < edition.First {
@@ -18,8 +19,9 @@ func MarkResolved(text string, trainedIn int) string {
 	return string(mark.AddTo([]byte(text)))
 }
 
-// AsTrained returns a resolved job of an earlier release with the settings that its edition implied, so that
-// today's defaults do not replace them.
+// AsTrained returns a resolved job with the settings made explicit that were implied when it was trained, so that
+// today's defaults do not replace them. The trainedIn argument is the edition (the version of the numerics) of that
+// training.
 func AsTrained(spec *job.Spec, trainedIn int) (*job.Spec, error) {
 	var settings []job.Setting
 	if then := spec.Data.TrainedBy(trainedIn).Rules(); then != spec.Data.Rules() {
@@ -32,9 +34,11 @@ func AsTrained(spec *job.Spec, trainedIn int) (*job.Spec, error) {
 	return spec.With(settings...)
 }
 
-// EarliestEdition returns the oldest edition in which the training of a model may have begun. A training that went on
-// after an upgrade from release 0.6 or older records edition 9, but keeps the data rules of its release. A job that
-// starts from a model may have inherited those instead.
+// EarliestEdition returns the oldest edition (version of the numerics) in which a model's training may have begun.
+//
+// A training that was resumed after an upgrade from release 0.6 or older records edition 9, but keeps the data rules of
+// the release that began it. Those rules reveal the earlier edition. They prove nothing for a job with initial weights,
+// which may have inherited its rules from that model.
 func EarliestEdition(spec *job.Spec, recorded int) int {
 	if recorded != edition.First || spec.Start.Weights != "" {
 		return recorded
@@ -48,7 +52,8 @@ func EarliestEdition(spec *job.Spec, recorded int) int {
 	return recorded
 }
 
-// Traits describes a job for the table of differences between editions.
+// Traits summarizes the features that a job uses. Package edition uses the summary to decide which changes to the
+// numerics between releases affect the job.
 func Traits(j *prepare.Job) edition.Job {
 	s := j.Spec
 	kinds := map[string]bool{s.Net.Optimizer.Kind: true}
@@ -56,7 +61,8 @@ func Traits(j *prepare.Job) edition.Job {
 	for _, layer := range layers {
 		kinds[layer.Kind] = true
 	}
-	for _, field := range []string{"model", "recipe", "loss", "outputs"} { // they may compose operations
+	// These sections may compose further operations, so count every word in them as a possible operation name.
+	for _, field := range []string{"model", "recipe", "loss", "outputs"} {
 		addWords(kinds, s.Value(field))
 	}
 
@@ -75,7 +81,7 @@ func Traits(j *prepare.Job) edition.Job {
 	}
 }
 
-// addWords adds the keys and texts in the value of a field.
+// addWords recursively adds all map keys and strings in a job field's value to the set.
 func addWords(words map[string]bool, value any) {
 	switch value := value.(type) {
 	case string:

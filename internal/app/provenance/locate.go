@@ -15,12 +15,15 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Locate finds the data files that a pinned job does not name yet below root, and returns the job
-// with its data. Where no file has the recorded records, it takes the most similar one. If that is a table that
-// the job cannot read, the error is *Unreadable; if the network does not fit its records, *Changed.
-// The job drops the ignored columns that its table lacks.
+// Locate searches the data root for the data files whose paths a recorded job lacks, and returns the job prepared with
+// that data. The job's pretrained models must already be pinned.
+//
+// If no file has exactly the recorded records, Locate takes the most similar file. If that is a table that the job
+// cannot read, the error is an [*Unreadable]. If the network does not fit its records, the error is a [*Changed].
+// Ignored columns that the table lacks are removed from the returned job.
 func Locate(ctx context.Context, spec *job.Spec, root string, p *model.Provenance) (*prepare.Job, error) {
-	if _, err := spec.Data.LoadTokenizers(root, nil); err != nil { // otherwise every file would seem unreadable
+	// Check the tokenizers first. If one were missing, every candidate file would seem unreadable.
+	if _, err := spec.Data.LoadTokenizers(root, nil); err != nil {
 		return nil, spec.Explain(err)
 	}
 	found := map[shard.Split]attempt{}
@@ -46,12 +49,14 @@ func Locate(ctx context.Context, spec *job.Spec, root string, p *model.Provenanc
 	return j, nil
 }
 
-// checkDistinct returns an error if a split that was searched for has got the file of another split, for want of its own.
+// checkDistinct returns an error if the search for a split settled on the file of another split, because the split's
+// own file is missing.
 func checkDistinct(spec *job.Spec, found map[shard.Split]attempt, root string, p *model.Provenance) error {
 	for _, split := range splits() {
 		for _, other := range splits() {
 			a, b := found[split], found[other]
-			sameRows := a.rows == b.rows || tableOptions(spec) != nil // a folder of another format may hold several splits
+			// In formats other than tables, one folder may legitimately hold several splits.
+			sameRows := a.rows == b.rows || tableOptions(spec) != nil
 			shared := b.spec != nil && filesOf(spec, split) == filesOf(spec, other) && sameRows && p.Data[split].SHA256 != p.Data[other].SHA256
 			if a.searched && !a.exact && shared && (b.exact || a.distance[1] > b.distance[1]) {
 				return notFound(split, "data."+string(split), root)
@@ -75,14 +80,15 @@ type search struct {
 	root  string
 	split shard.Split
 	want  model.DataDigest
-	rows  int64 // the recorded records of all splits in these files
+	rows  int64 // rows is the recorded number of records in the split's files, including splits that are held out of them.
 }
 
 func newSearch(spec *job.Spec, root string, split shard.Split, p *model.Provenance) search {
 	return search{root: root, split: split, want: p.Data[split], rows: rowsInFiles(spec, split, p.Data)}
 }
 
-// rowsInFiles returns the records of a split, with those that are held out of its files.
+// rowsInFiles returns the number of records in a split's files. For the training split, that includes the splits that
+// are held out of its files.
 func rowsInFiles(spec *job.Spec, split shard.Split, data map[shard.Split]model.DataDigest) (rows int64) {
 	for _, part := range splits() {
 		if part == split || split == shard.Train && resolve.InTrainingFile(filesOf(spec, part)) {
@@ -92,17 +98,20 @@ func rowsInFiles(spec *job.Spec, split shard.Split, data map[shard.Split]model.D
 	return rows
 }
 
-// attempt is the result of reading a split with a choice of files.
+// attempt is the result of reading a split from one candidate choice of files.
 type attempt struct {
-	spec     *job.Spec
-	err      error   // why the files cannot be read
-	exact    bool    // they have the recorded records
-	rows     int64   // the records of all splits in these files
-	distance []int64 // the equal shards, negated, and the difference in rows
-	searched bool    // the user has not named the files
+	spec  *job.Spec
+	err   error // why the files cannot be read
+	exact bool  // exact is true if the files have exactly the recorded records.
+	rows  int64 // rows is the number of records in the files, including held-out splits.
+	// distance ranks inexact candidates lexicographically, and lower is better. It holds the negated number of matching
+	// shards, and then the difference in the number of rows.
+	distance []int64
+	searched bool // searched is true if the files were found by searching, and false if the user specified them.
 }
 
-// find returns the choice of files for the open fields whose records are nearest to the recorded ones.
+// find chooses files for the given job fields, which have no path yet. It returns the choice whose records are most
+// similar to the recorded ones.
 func (s search) find(ctx context.Context, spec *job.Spec, fields []string) (attempt, error) {
 	var names []string
 	var err error
@@ -138,8 +147,8 @@ func (s search) find(ctx context.Context, spec *job.Spec, fields []string) (atte
 	return attempt{}, err
 }
 
-// best returns the nearest of the choices that can be read; its spec is nil if there is none. Unless it is exact,
-// it also returns those that cannot be read.
+// best tries each choice of files, and returns the readable one that is most similar to the recorded data. Its spec is
+// nil if no choice is readable. Unless there is an exact match, best also returns the attempts that failed.
 func (s search) best(ctx context.Context, spec *job.Spec, choices [][]job.Setting) (best attempt, failed []attempt) {
 	for _, choice := range choices {
 		tried, err := spec.With(choice...)
@@ -168,7 +177,8 @@ func (s search) try(ctx context.Context, spec *job.Spec) attempt {
 	return attempt{spec: spec, exact: got.SHA256 == s.want.SHA256, rows: rows, distance: []int64{-int64(equal), difference(rows, s.rows)}}
 }
 
-// retry repeats a failed attempt with a changed job. If the settings make no valid job, it returns a.
+// retry repeats a failed attempt with the given settings applied to its job. If the settings make the job invalid, it
+// returns the original attempt.
 func (s search) retry(ctx context.Context, a attempt, settings ...job.Setting) attempt {
 	spec, err := a.spec.With(settings...)
 	if err != nil {
@@ -179,7 +189,8 @@ func (s search) retry(ctx context.Context, a attempt, settings ...job.Setting) a
 
 func difference(a, b int64) int64 { return max(a-b, b-a) }
 
-// read returns the digests of the splits, without the other held-out splits that have files of their own.
+// read reads the job's data and returns the digest of each split. It skips validation and test splits whose files have
+// not been found yet. For tables, it also skips those that have their own files, unless they are being searched for.
 func (s search) read(ctx context.Context, spec job.Spec) (map[shard.Split]model.DataDigest, error) {
 	for split, f := range map[shard.Split]*dataset.Files{shard.Validation: &spec.Data.Validation, shard.Test: &spec.Data.Test} {
 		if f.Path == model.Unnamed || f.Images == model.Unnamed || split != s.split && tableOptions(&spec) != nil && !resolve.InTrainingFile(*f) {
@@ -188,7 +199,9 @@ func (s search) read(ctx context.Context, spec job.Spec) (map[shard.Split]model.
 	}
 	all, err := prepare.ReadData(ctx, &spec, s.root)
 	if err != nil && (spec.Start.Weights != "" || spec.Start.Vocabulary != "" || len(spec.Pretrained) > 0) {
-		all, err = dataset.BuildAll(ctx, spec.Data, s.root) // the base may be the wrong one, which Locate then reports
+		// The failure may be due to the wrong initial weights, so read the data without them. Locate reports wrong
+		// weights later.
+		all, err = dataset.BuildAll(ctx, spec.Data, s.root)
 	}
 	if err != nil {
 		return nil, err
@@ -206,7 +219,7 @@ func (s search) read(ctx context.Context, spec job.Spec) (map[shard.Split]model.
 	return digests, nil
 }
 
-// assignments returns all ways to give each field one of the names.
+// assignments returns every way to assign one of the file names to each job field.
 func assignments(fields, names []string) (all [][]job.Setting) {
 	if len(fields) == 0 {
 		return [][]job.Setting{nil}

@@ -1,8 +1,8 @@
-// Package provenance turns what a model records of its training into a job that can run again.
+// Package provenance reconstructs a runnable job from the provenance that a model file records about its training.
 //
-// A model records no paths, so that its hash does not depend on them. Job fills in those that the
-// user gives, Locate finds the data files by their content, and Compare says how they differ from
-// the recorded ones.
+// A model records no paths, so that its hash does not depend on them. [Job] fills in the paths that the user provides.
+// [Locate] finds the remaining data files by their content. [Compare] describes how those files differ from the data
+// that the model was trained on.
 package provenance
 
 import (
@@ -25,21 +25,23 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Sources says where the user has the files of a job.
+// Sources holds the locations that the user has given for the files of a recorded job.
 type Sources struct {
-	// Root is the directory of the data.
+	// Root is the directory that contains the data.
 	Root string
-	// Files are overrides that name files, such as data.train=train.csv.
+	// Files lists overrides that set the path of a file, such as data.train=train.csv.
 	Files []string
 	// Base is the file of weights, or the folder of a pretrained model, that the job started from.
 	Base string
 }
 
-// splits returns the splits in the order in which they are located: the others are encoded as the first.
+// splits returns the data splits in the order in which their files are searched for. The training split comes first,
+// because the encoding of the others is fitted on it.
 func splits() []shard.Split { return []shard.Split{shard.Train, shard.Validation, shard.Test} }
 
-// Explain rewrites the problems of a recorded job, which the user can neither see nor edit. They lose their places in it,
-// and those about a missing file or the checksum of a base model get the remedies of verify. It returns other errors unchanged.
+// Explain rewrites validation errors in a recorded job, which the user can neither see nor edit. It removes line
+// numbers. For a missing file or a base model with the wrong checksum, it adds advice on the flags of `lockstep
+// verify`. Other errors are returned unchanged.
 func (s Sources) Explain(err error) error {
 	var problems job.Problems
 	if !errors.As(err, &problems) {
@@ -59,7 +61,8 @@ func (s Sources) Explain(err error) error {
 	return errors.New(strings.Join(messages, "\n"))
 }
 
-// missingFile returns a message if a problem concerns a field for which the user has named no existing file, or else "".
+// missingFile returns an error message if the problem concerns a field that the user has set to a nonexistent file.
+// Otherwise it returns "".
 func (s Sources) missingFile(p job.Problem) string {
 	for _, text := range s.Files {
 		field, path, _ := strings.Cut(text, "=")
@@ -72,7 +75,7 @@ func (s Sources) missingFile(p job.Problem) string {
 			path = filepath.Join(s.Root, path)
 			message += fmt.Sprintf("; a relative path starts from --data-root, which is %q", cmp.Or(s.Root, "."))
 		}
-		matches, _ := filepath.Glob(path) // a malformed pattern matches nothing
+		matches, _ := filepath.Glob(path) // Ignore the error: a malformed pattern matches nothing.
 		_, err := os.Stat(path)
 		missing := errors.Is(err, os.ErrNotExist) || machine.KindOf(err) == machine.InvalidName
 		if missing && len(matches) == 0 && !strings.Contains(path, "**") {
@@ -82,7 +85,7 @@ func (s Sources) missingFile(p job.Problem) string {
 	return ""
 }
 
-// Job returns the recorded job, with the files that the user has named.
+// Job decodes the job that a model has recorded, and fills in the file paths that the user has provided.
 func Job(r job.Reader, p *model.Provenance, from Sources) (*job.Spec, error) {
 	spec, err := r.Decode("the model's job", []byte(MarkResolved(p.Job, p.Edition)), nil)
 	if err != nil {
@@ -109,7 +112,8 @@ func Job(r job.Reader, p *model.Provenance, from Sources) (*job.Spec, error) {
 	return spec.With(settings...)
 }
 
-// addStarts appends the paths of those open fields that name what the job started from.
+// addStarts appends settings that give the paths of the weights or pretrained model from which the job started. The
+// open argument lists the job fields that still lack a path.
 func (s Sources) addStarts(settings []job.Setting, open []string) ([]job.Setting, error) {
 	base, err := filepath.Abs(s.Base)
 	if err != nil {
@@ -122,7 +126,8 @@ func (s Sources) addStarts(settings []job.Setting, open []string) ([]job.Setting
 			return nil, fmt.Errorf("the job started from a vocabulary: name its file with --set %s=PATH", field)
 		case isBase && slices.Contains(open, entry+".model"):
 			return nil, fmt.Errorf("the job started from a local adapter of a local model: name the adapter with --base, and the model with --set %s=PATH", field)
-		case field != "start.weights" && !strings.HasSuffix(field, ".model") && !isBase: // Locate finds it
+		case field != "start.weights" && !strings.HasSuffix(field, ".model") && !isBase:
+			// This is a data file, which Locate finds by its content.
 		case adapted >= 0 && strings.HasPrefix(field, "data.tokenizers") && (s.Base == "" || !hub.HasVocabulary(os.DirFS(base))):
 			settings = append(settings, job.Setting{Path: field, Value: settings[adapted].Value})
 		case s.Base == "":
@@ -134,7 +139,7 @@ func (s Sources) addStarts(settings []job.Setting, open []string) ([]job.Setting
 	return settings, nil
 }
 
-// unnamed returns the fields of a job that still lack their path.
+// unnamed returns the file fields of a recorded job that still hold a placeholder instead of a path.
 func unnamed(spec *job.Spec) (fields []string) {
 	for field, path := range model.Paths(spec) {
 		if path == model.Unnamed {
@@ -144,7 +149,8 @@ func unnamed(spec *job.Spec) (fields []string) {
 	return fields
 }
 
-// Print writes the recorded job, with the edition and the digests of the data as comments.
+// Print writes a model's recorded job as YAML. Leading comments give the edition (the version of the numerics) and the
+// digest of each data split.
 func Print(w io.Writer, p *model.Provenance) error {
 	text := fmt.Sprintf("# edition %d\n", p.Edition)
 	if p.UnfinishedAt > 0 {

@@ -12,8 +12,11 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
 
-// Resolve returns the recorded job with the files of the job file that it came from, and with what that says about
-// evaluating. It reports false if given is another job: it reads other columns, continues the model, or lacks a file.
+// Resolve combines a model's recorded job with the user's job file that the model was trained from. The result has the
+// recorded settings, but the file paths and evaluation settings of the job file.
+//
+// Resolve returns false if the job file is for a different job. That is the case if it reads other columns, continues
+// training from the model, or lacks one of the recorded files.
 func Resolve(r job.Reader, p *model.Provenance, given *job.Spec) (*job.Spec, bool) {
 	spec, err := r.Decode("the model's job", []byte(p.Job), nil)
 	if err != nil || isOtherJob(given, spec) {
@@ -34,7 +37,8 @@ func Resolve(r job.Reader, p *model.Provenance, given *job.Spec) (*job.Spec, boo
 	return spec, err == nil
 }
 
-// isOtherJob reports whether given cannot have been resolved to the recorded job.
+// isOtherJob reports whether the user's job differs from the recorded job in a way that filling in defaults cannot
+// explain.
 func isOtherJob(given, recorded *job.Spec) bool {
 	return given.Has("data.target") && !slices.Equal(targets(given), targets(recorded)) ||
 		given.Start.Weights != "" && recorded.Start.Weights == "" ||
@@ -42,24 +46,27 @@ func isOtherJob(given, recorded *job.Spec) bool {
 		given.Has("data.horizon") && !sameHorizon(resolve.Respelled(given), resolve.Respelled(recorded))
 }
 
-// sameHorizon reports whether the horizon that a job states may have been resolved to the recorded one.
+// sameHorizon reports whether the forecast horizon in the user's job is consistent with the resolved horizon in the
+// recorded job.
 func sameHorizon(given, recorded *job.Spec) bool {
 	stated := given.Value("data.horizon")
 	steps, isList := recorded.Value("data.horizon").([]any)
 	if !isList {
 		steps = []any{cmp.Or(recorded.Value("data.horizon"), any(int64(1)))}
 	}
-	return reflect.DeepEqual(stated, steps) || len(steps) > 0 && reflect.DeepEqual(stated, steps[len(steps)-1]) // it stands for all steps up to that one
+	// A single number is short for all steps up to that number.
+	return reflect.DeepEqual(stated, steps) || len(steps) > 0 && reflect.DeepEqual(stated, steps[len(steps)-1])
 }
 
-// includes reports whether a resolved value is a stated one, to which resolving may have added fields.
+// includes reports whether a value in the resolved job matches the value that the user wrote. Fields that were added as
+// defaults do not count as differences.
 func includes(resolved, stated any) bool {
 	fields, ok := resolved.(map[string]any)
 	if !ok {
 		return stated == nil || reflect.DeepEqual(resolved, stated)
 	}
 	switch stated := stated.(type) {
-	case string: // a kind without fields
+	case string: // The user wrote only the name of a kind, without any fields.
 		_, ok = fields[stated]
 		return ok
 	case map[string]any:
@@ -82,7 +89,7 @@ func targets(spec *job.Spec) (names []string) {
 	return names
 }
 
-// settingsOf returns the fields of given that replace those of the recorded job.
+// settingsOf returns the settings from the user's job that should override the recorded job.
 func settingsOf(given, recorded *job.Spec) []job.Setting {
 	settings, respelled := dataSettings(given, recorded), resolve.Respelled(given)
 	for _, field := range []string{"name", "metrics", "global_batch", "lanes", "loss", "outputs", "precision"} {
@@ -92,27 +99,32 @@ func settingsOf(given, recorded *job.Spec) []job.Setting {
 	}
 	for _, p := range given.Pretrained {
 		for _, key := range given.Keys(p.Path) {
-			if recorded.Has(p.Path) && key != "model" && key != "base" { // pathFor has those
+			// Skip the paths of the pretrained model, which pathFor supplies.
+			if recorded.Has(p.Path) && key != "model" && key != "base" {
 				settings = append(settings, given.Copy(p.Path+"."+key))
 			}
 		}
 	}
-	if recorded.Start.Weights != "" { // any file will do that encodes the records as the model does
+	// Override the recorded checksum of the initial weights. Any file will do, as long as it encodes the records in the
+	// same way as the model.
+	if recorded.Start.Weights != "" {
 		settings = append(settings, given.Copy("start.sha256"))
 	}
 	return settings
 }
 
-// dataSettings is settingsOf for the section data.
+// dataSettings returns the settings from the data section of the user's job that should override the recorded job.
 func dataSettings(given, recorded *job.Spec) (settings []job.Setting) {
-	rewritten := []string{"format", "target", "inputs", "columns", "coerce", "horizon", "negatives", "tokenizers", "hf_features"} // by resolving
+	// Resolving a job rewrites these fields, so keep their recorded values.
+	rewritten := []string{"format", "target", "inputs", "columns", "coerce", "horizon", "negatives", "tokenizers", "hf_features"}
 	for _, key := range given.Keys("data") {
 		path := "data." + key
 		then, _ := recorded.Value(path).(map[string]any)
 		now, _ := given.Value(path).(map[string]any)
 		switch {
 		case slices.Contains(rewritten, key):
-		case then != nil && now != nil && (then["path"] == nil) == (now["path"] == nil): // resolving may have added entries
+		case then != nil && now != nil && (then["path"] == nil) == (now["path"] == nil):
+			// Merge the two maps, because resolving may have added entries to the recorded one.
 			maps.Copy(then, now)
 			settings = append(settings, job.Setting{Path: path, Value: then})
 		default:
@@ -122,7 +134,7 @@ func dataSettings(given, recorded *job.Spec) (settings []job.Setting) {
 	return settings
 }
 
-// pathFor returns the file or folder that given has for a field of the recorded job, or "".
+// pathFor returns the path that the user's job provides for a file field of the recorded job, or "" if it has none.
 func pathFor(field string, given, recorded *job.Spec) string {
 	paths := maps.Collect(model.Paths(given))
 	if paths[field] != "" || !strings.HasSuffix(field, ".model") {
@@ -141,7 +153,8 @@ func pathFor(field string, given, recorded *job.Spec) string {
 		return cmp.Or(given.Auto.TextEncoder, given.Auto.Finetune)
 	}
 	textModels = slices.Compact(slices.DeleteFunc(textModels, func(path string) bool { return path == "" }))
-	if len(textModels) != 1 { // the field is that of a tokenizer, which any of them may have
+	if len(textModels) != 1 {
+		// The field refers to a tokenizer. With several text models, it is unclear which of them the tokenizer came from.
 		return ""
 	}
 	return textModels[0]

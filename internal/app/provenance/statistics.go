@@ -10,7 +10,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// This file compares what was fitted on the training rows of a table, now and for the model.
+// This file compares the column statistics of the current training table with those that the model recorded.
 
 func columnsOf(fit *shard.Fit) []shard.Column { return slices.Concat(fit.Columns, fit.Target) }
 
@@ -23,7 +23,7 @@ func namesOf(fit *shard.Fit) (names []string) {
 	return names
 }
 
-// without returns the items of a that b lacks.
+// without returns the items of the first list that are not in the second.
 func without(a, b []string) []string {
 	in := map[string]bool{}
 	for _, item := range b {
@@ -32,7 +32,8 @@ func without(a, b []string) []string {
 	return slices.DeleteFunc(slices.Clone(a), func(item string) bool { return in[item] })
 }
 
-// compareNames compares the columns that a job reads without naming them.
+// compareNames describes how the current column names and their order differ from those that the model recorded. It
+// catches changes to columns that the job reads without listing them.
 func compareNames(now, then *shard.Fit) []string {
 	got, want := namesOf(now), namesOf(then)
 	switch missing, added := without(want, got), without(got, want); {
@@ -48,7 +49,8 @@ func compareNames(now, then *shard.Fit) []string {
 	return nil
 }
 
-// compareRanges finds columns whose values have changed although their records have not: normalization hides another unit.
+// compareRanges reports numeric columns whose range has changed although the encoded records are the same. That happens
+// if a column's unit changes, because normalization cancels the scale.
 func compareRanges(now, then *shard.Fit) (lines []string) {
 	recorded := columnsOf(then)
 	for i, got := range columnsOf(now) {
@@ -59,7 +61,7 @@ func compareRanges(now, then *shard.Fit) (lines []string) {
 	return lines
 }
 
-// hasRange reports whether a column records the extremes of its numbers.
+// hasRange reports whether a column is numeric and has a recorded minimum and maximum.
 func hasRange(c shard.Column) bool { return c.Type == "number" && c.Low < c.High }
 
 const changedValues = "data.train has changed values: "
@@ -71,14 +73,18 @@ func otherRange(low, high float64, want shard.Column) string {
 // evidence is the result of comparing the statistics of all columns.
 type evidence struct {
 	changed []string // the columns whose statistics differ
-	certain []string // lines about changes that no order of the rows can explain
-	// witnesses counts the unchanged columns whose statistics would hardly survive another choice of training rows.
+	certain []string // certain holds messages about changes that reordering the rows cannot explain.
+	// witnesses counts the unchanged columns whose statistics would almost certainly have changed if different rows had
+	// been selected for training. They are evidence that the rows were not reordered.
 	witnesses int
 }
 
-// compareValues describes training files that have the recorded number of records, but none of the recorded shards.
+// compareValues describes training files that have the recorded number of records, but in which every shard differs. It
+// uses the column statistics to tell edited values from reordered rows.
 func compareValues(j *prepare.Job, then *shard.Fit, s source) []string {
-	if tableOptions(j.Spec) == nil || j.Spec.Start.Weights != "" { // a continued model inherits its statistics
+	if tableOptions(j.Spec) == nil || j.Spec.Start.Weights != "" {
+		// A job with initial weights inherits its statistics from that model, so they reveal nothing about the current
+		// data.
 		return []string{s.changedOrReordered()}
 	}
 
@@ -104,7 +110,8 @@ func compareValues(j *prepare.Job, then *shard.Fit, s source) []string {
 
 func gather(j *prepare.Job, then *shard.Fit, holdsOut bool) (e evidence) {
 	now := &j.Train.Manifest.Fit
-	if line := otherWords(now.Classes, then.Classes); line != "" { // each class has a training record
+	// Every class has a training record regardless of the row order, so a different set of classes proves a change.
+	if line := otherWords(now.Classes, then.Classes); line != "" {
 		e.certain = append(e.certain, changedValues+"its target "+line)
 	}
 
@@ -123,7 +130,7 @@ func gather(j *prepare.Job, then *shard.Fit, holdsOut bool) (e evidence) {
 
 		e.changed = append(e.changed, got.Name)
 		low, high, known := rangeInFile(j.Data, got.Name)
-		lost := want.Low < low || want.High > high // a recorded extreme is in no row
+		lost := want.Low < low || want.High > high // The recorded minimum or maximum no longer occurs in any row.
 		gained := !holdsOut && (low < want.Low || high > want.High)
 		switch words := otherWords(got.Categories, want.Categories); {
 		case known && hasRange(want) && (lost || gained):
@@ -135,7 +142,7 @@ func gather(j *prepare.Job, then *shard.Fit, holdsOut bool) (e evidence) {
 	return e
 }
 
-// otherWords says how two sets of classes or categories differ, or returns "".
+// otherWords describes how two sets of classes or categories differ. It returns "" if they are equal.
 func otherWords(got, want []string) string {
 	switch missing, added := without(want, got), without(got, want); {
 	case len(missing) > 0 && len(added) > 0:
@@ -148,7 +155,8 @@ func otherWords(got, want []string) string {
 	return ""
 }
 
-// rangeInFile returns the extremes of a column of numbers over all splits of the training files.
+// rangeInFile returns the minimum and maximum of a numeric column in the training files, including the rows that are
+// held out of them.
 func rangeInFile(data *dataset.Summary, column string) (low, high float64, known bool) {
 	if data == nil {
 		return 0, 0, false
@@ -164,9 +172,10 @@ func rangeInFile(data *dataset.Summary, column string) (low, high float64, known
 	return low, high, low <= high
 }
 
-// sameStatistics allows for the rounding errors of sums in another order.
+// sameStatistics reports whether two columns have the same statistics. It tolerates the rounding errors that come from
+// summing the rows in a different order.
 func sameStatistics(a, b shard.Column) bool {
-	if b.Low == b.High { // older models do not record them
+	if b.Low == b.High { // Older models do not record the minimum and maximum, so do not compare them.
 		a.Low, a.High = b.Low, b.High
 	}
 	numbers := func(c shard.Column) []float64 {
@@ -181,7 +190,8 @@ func sameStatistics(a, b shard.Column) bool {
 	return slices.EqualFunc(numbers(a), numbers(b), near) && otherWords(a.Categories, b.Categories) == "" && a.Indicator == b.Indicator
 }
 
-// isSensitive reports whether a column has a mean and a deviation, or quantiles with few ties.
+// isSensitive reports whether a column's statistics would change if different rows were selected for training. That
+// holds for a mean and standard deviation, and for quantiles with few ties.
 func isSensitive(c shard.Column) bool {
 	if len(c.Quantiles) > 0 {
 		return 2*len(slices.Compact(slices.Clone(c.Quantiles))) > len(c.Quantiles)
