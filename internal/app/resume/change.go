@@ -13,24 +13,27 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
-// A changed job continues a training if it would have reached the same checkpoint. The jobs are compared once they are
-// resolved, so defaults that follow a changed field count too. A field that is not named here changes the finished steps.
+// An edited job may continue an interrupted training if it would have produced the same checkpoint. The two jobs are
+// compared after their defaults are resolved, so a default that depends on an edited field counts as a change too.
+// Changing any field that is not listed below would alter the steps that are already done.
 
-// placement lists the fields that say where and when a job runs.
+// placement lists the job fields that only control where and when a job runs. Changing them does not prevent resuming.
 func placement() []string {
 	return []string{"name", "priority", "workers.min", "workers.max", "workers.prefer", "workers.labels", "workers.records", "workers.features", "workers.verify",
 		"checkpoint.every", "checkpoint.keep"}
 }
 
-// future lists the fields that may concern only the remaining steps; sameSteps decides.
+// future lists the job fields whose change might affect only the remaining steps. sameSteps decides whether a
+// particular change does.
 func future() []string {
 	return []string{"epochs", "steps", "schedule", "early_stop.patience", "calibrate", "score_answers"}
 }
 
-// topField matches the fields of a canonical job file.
+// topField matches the top-level field names in a canonical job file.
 var topField = regexp.MustCompile(`(?m)^([^\s:]+):`)
 
-// changedFields returns the fields in which two jobs differ, apart from their placement and their spelling.
+// changedFields returns the fields in which two jobs differ. It ignores different spellings of the same value, and
+// fields that only control where and when a job runs.
 func changedFields(a, b *job.Spec) (changed []string) {
 	a, b = resolve.Comparable(a), resolve.Comparable(b)
 	var fields []string
@@ -52,7 +55,7 @@ func changedFields(a, b *job.Spec) (changed []string) {
 	return changed
 }
 
-// otherFields returns an error if two jobs differ in a field that changes every step.
+// otherFields returns an error if two jobs differ in a field that affects every training step.
 func otherFields(old, next *job.Spec) error {
 	for _, field := range changedFields(old, next) {
 		if !slices.Contains(future(), field) {
@@ -62,8 +65,10 @@ func otherFields(old, next *job.Spec) error {
 	return nil
 }
 
-// sameSteps returns an error unless next would have the state that old has at a cursor. The jobs have the same
-// data, and otherFields has accepted them. A custom recipe sees the whole job, and so may depend on any of it.
+// sameSteps returns an error unless the new job would reach exactly the same state as the old job at the checkpoint's
+// epoch and step. Both jobs must have the same data, and must have passed otherFields.
+//
+// A custom training recipe can read any field of the job, so no change is accepted for such a job.
 func sameSteps(old, next *prepare.Job, at checkpoint.Cursor, custom []nn.RecipeKind) error {
 	changed := changedFields(old.Spec, next.Spec)
 	perEpoch := old.StepsPerEpoch()
@@ -77,7 +82,8 @@ func sameSteps(old, next *prepare.Job, at checkpoint.Cursor, custom []nn.RecipeK
 		return nil
 	case slices.ContainsFunc(custom, func(k nn.RecipeKind) bool { return k.Name == recipe }):
 		return fmt.Errorf("the recipe %s may depend on %s", recipe, changed[0])
-	case at.Epoch >= oldEpochs || at.Step > min(perEpoch, oldSteps-at.Epoch*perEpoch): // a refit extends the last epoch
+	case at.Epoch >= oldEpochs || at.Step > min(perEpoch, oldSteps-at.Epoch*perEpoch):
+		// The checkpoint is past the regular epochs. A refit on all data counts as an extension of the last epoch.
 		return errors.New("its epochs have ended")
 	case done > steps || done == steps && at.Step == 0 && next.Refit != nil:
 		return fmt.Errorf("it has done %d steps, and the job now ends after %d", done, steps)
@@ -98,12 +104,13 @@ func sameSteps(old, next *prepare.Job, at checkpoint.Cursor, custom []nn.RecipeK
 	return nil
 }
 
-// schedulesMore reports whether schedules decide more than nn.Plan.RateFactor.
+// schedulesMore reports whether a job schedules anything besides the global learning rate (nn.Plan.RateFactor): the
+// momentum, or the learning rate of a parameter group.
 func schedulesMore(s nn.Spec) bool {
 	return s.Schedule.Fields["momentum"] != nil || slices.ContainsFunc(s.Groups, func(g nn.Group) bool { return g.Schedule.Kind != "" })
 }
 
-// patience returns that of early stopping, or 0 if the job has none.
+// patience returns the job's early-stopping patience, or 0 if it does not use early stopping.
 func patience(s *job.Spec) int {
 	if s.Net.EarlyStop == nil {
 		return 0

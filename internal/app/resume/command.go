@@ -13,7 +13,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
-// repeats reports whether n is the command with which another release began a training, although its job differs.
+// repeats reports whether the current command is the same as the one with which another release began the training. The
+// two jobs may still differ, because defaults change between releases.
 func (n *Successor) repeats(ctx context.Context, t *Training) bool {
 	if !t.ofOtherRelease() {
 		return false
@@ -25,7 +26,8 @@ func (n *Successor) repeats(ctx context.Context, t *Training) bool {
 		return false
 	case !maps.Equal(t.Job.Files, n.Job.Files):
 		return t.Job.Edition < edition.First && t.Job.Source == n.Job.Source && n.sameFolder(ctx, t, old)
-	case t.Job.Source != n.Job.Source: // lockstep.torch writes each job into a new folder
+	case t.Job.Source != n.Job.Source:
+		// lockstep.torch writes each job into a new folder, so a different source path does not rule out a match.
 		return t.Job.Edition < edition.First && sameModule(old, n.Spec)
 	case t.Job.Command != "":
 		return t.Job.Command == n.Job.Command
@@ -33,8 +35,8 @@ func (n *Successor) repeats(ctx context.Context, t *Training) bool {
 	return differsByDefaults(n.Written, old, n.Spec)
 }
 
-// sameFolder reports whether n repeats a `train FOLDER` of release 0.6 or older, which read the folder as a whole,
-// where n finds splits.
+// sameFolder reports whether the current command repeats a `lockstep train FOLDER` of release 0.6 or older. Those
+// releases read the whole folder as training data, whereas this release looks for splits in it.
 func (n *Successor) sameFolder(ctx context.Context, t *Training, old *job.Spec) bool {
 	folder := old.Data.Train.Path
 	if source, err := filepath.Abs(folder); err != nil || source != t.Job.Source {
@@ -56,8 +58,8 @@ func (n *Successor) sameFolder(ctx context.Context, t *Training, old *job.Spec) 
 	return err == nil && maps.Equal(files, t.Job.Files)
 }
 
-// sameModule reports whether lockstep.torch of release 0.6 wrote old for the call that gives now. It chose no
-// seed, and had another order of fields.
+// sameModule reports whether an old job from lockstep.torch 0.6 and the current job come from the same Python call.
+// That release set no seed and wrote the fields in a different order.
 func sameModule(old, now *job.Spec) bool {
 	if old.Data.Format != "arrays" || old.Start.Weights != moduleWeights {
 		return false
@@ -67,8 +69,11 @@ func sameModule(old, now *job.Spec) bool {
 	})
 }
 
-// differsByDefaults reports whether a written job, which is completed to now, may once have been completed to old. Releases
-// up to 0.7 did not record the command, so a setting that was removed from an automatic job looks like an old default.
+// differsByDefaults reports whether the old and the current job could both result from the job that the user wrote, by
+// applying the defaults of different releases.
+//
+// Releases up to 0.7 did not record the command. If the user has since removed a setting from an automatic job, that
+// setting is therefore mistaken for an old default.
 func differsByDefaults(written, old, now *job.Spec) bool {
 	written, old, now = resolve.Respelled(written), resolve.Respelled(old), resolve.Respelled(now)
 	if !samePretrained(old, now) {
@@ -78,10 +83,11 @@ func differsByDefaults(written, old, now *job.Spec) bool {
 	for _, field := range changedFields(old, now) {
 		stated := written.Value(field)
 		switch {
-		case field == "seed": // completing never chooses one
+		case field == "seed": // No default ever sets a seed, so the user must have changed it.
 			return false
 		case field == "model" && written.Auto != nil:
-		case written.Auto == nil && reflect.DeepEqual(stated, now.Value(field)): // it has no defaults
+		case written.Auto == nil && reflect.DeepEqual(stated, now.Value(field)):
+			// The job is not automatic and the user wrote the whole value, so defaults cannot explain the difference.
 			return false
 		case !agree(stated, old.Value(field), now.Value(field)):
 			return false
@@ -90,7 +96,8 @@ func differsByDefaults(written, old, now *job.Spec) bool {
 	return true
 }
 
-// samePretrained compares the pretrained models of two jobs, apart from the copies of their config.json.
+// samePretrained reports whether two jobs use the same pretrained models with the same settings. It ignores the copies
+// of config.json that are embedded in the jobs.
 func samePretrained(a, b *job.Spec) bool {
 	return slices.EqualFunc(a.Pretrained, b.Pretrained, func(p, q job.Pretrained) bool {
 		return !slices.ContainsFunc(slices.Concat(a.Keys(p.Path), b.Keys(q.Path)), func(key string) bool {
@@ -99,14 +106,16 @@ func samePretrained(a, b *job.Spec) bool {
 	})
 }
 
-// agree reports whether two completed values are equal in all that the user has stated.
+// agree reports whether the old and the current value of a job field match in every part that the user specified
+// explicitly.
 func agree(stated, old, now any) bool {
 	if stated == nil || reflect.DeepEqual(old, now) || reflect.DeepEqual(old, stated) {
 		return true
 	}
 
 	statedParts, oldParts, nowParts := partsOf(stated), partsOf(old), partsOf(now)
-	if statedParts == nil { // a short form, which names a kind or gives one field
+	if statedParts == nil {
+		// The user wrote a shorthand: a scalar that is either the name of a kind or the value of one field.
 		statedParts = map[any]any{}
 		for key, value := range nowParts {
 			if key == stated {
@@ -125,7 +134,8 @@ func agree(stated, old, now any) bool {
 	}
 
 	for key, value := range statedParts {
-		if nowParts[key] == nil { // completing has moved it, as it does the mode of a pretrained model
+		if nowParts[key] == nil {
+			// Completing the job has moved this key elsewhere, as it does with the mode of a pretrained model.
 			continue
 		}
 		if !agree(value, oldParts[key], nowParts[key]) {

@@ -8,18 +8,21 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
-// Fit is an interrupted training of a PyTorch module.
+// Fit describes an interrupted training of a PyTorch module, which was started by lockstep.torch.fit.
 type Fit struct {
 	Dir string `json:"dir"`
-	// Seed is absent if release 0.6 began it, which chose none.
+	// Seed is the job's random seed. It is nil if release 0.6 began the training, because that release set none.
 	Seed *uint64 `json:"seed,omitempty"`
-	// Legacy means that release 0.7 or older began it. Its checkpoint fits only the job that such a release would write.
+	// Legacy is true if release 0.7 or older began the training. Its checkpoint then matches only a job in the form
+	// that such a release would write.
 	Legacy bool `json:"legacy"`
-	// Draws is PlannedDraws if release 0.8 began it, which fed no job with a plan.
+	// Draws is set only if release 0.8 began the training, and is the job's [PlannedDraws]. That release could not
+	// stream batches to a job with a scale section, so it wrote them in advance.
 	Draws int `json:"draws,omitempty"`
 }
 
-// PlannedDraws returns the number of epochs that were written ahead for a job with the field scale; otherwise 0.
+// PlannedDraws returns the number of epochs of data that were written in advance for a job with a scale section. It
+// returns 0 if the job has no such section, or if its batches are streamed.
 func PlannedDraws(spec *job.Spec) int {
 	if spec.Scale == nil || spec.FeedSteps > 0 {
 		return 0
@@ -27,7 +30,7 @@ func PlannedDraws(spec *job.Spec) int {
 	return max(spec.Draws, 1)
 }
 
-// Fits returns the interrupted trainings of the modules with a name, the most recently used first.
+// Fits returns the interrupted trainings of PyTorch modules with the given job name, most recently used first.
 func (s Store) Fits(r job.Reader, name string) (fits []Fit) {
 	for _, t := range s.list() {
 		if !strings.HasPrefix(filepath.Base(t.dir), name+"-") || !strings.Contains(t.Job.Spec, moduleWeights) {

@@ -16,8 +16,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// WriteModel writes the model file that the job j would have if it ended at the checkpoint, marked as
-// unfinished, and returns its hex SHA-256. It needs about as much memory as a worker with one lane.
+// WriteModel converts the training's checkpoint to a model file that is marked as unfinished, and returns the file's
+// hex SHA-256. The model is the one that the job would produce if it ended at the checkpoint. WriteModel needs about as
+// much memory as a worker that computes one lane (one slice of the batch).
 func (t *Training) WriteModel(w io.Writer, j *prepare.Job) (digest string, err error) {
 	engine, err := tensor.New(tensor.Config{})
 	if err != nil {
@@ -50,7 +51,8 @@ func (t *Training) WriteModel(w io.Writer, j *prepare.Job) (digest string, err e
 	return hex.EncodeToString(h.Sum(nil)), err
 }
 
-// restore reads a checkpoint into the memory of a trainer, and returns the digest of its batches if they were fed.
+// restore loads a checkpoint into a trainer. If the job's batches were streamed by a client, it also returns their
+// digest.
 func restore(trainer *nn.Trainer, path string) (batches string, err error) {
 	state, err := checkpoint.LoadWith(path, func(r io.Reader) (*checkpoint.State, error) {
 		return checkpoint.DecodeInto(r, func(*checkpoint.State) ([]checkpoint.Tensor, error) { return stored(trainer.RestoreBuffers()), nil })

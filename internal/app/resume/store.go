@@ -1,20 +1,22 @@
-// Package resume keeps the checkpoints of `lockstep train`, so that the same command continues
-// a training that was interrupted. The cluster itself stays temporary.
+// Package resume keeps the checkpoints of `lockstep train`, so that running the same command again resumes an
+// interrupted training. Only the checkpoints persist, and the cluster itself stays temporary.
 //
 // Each training has a folder, which one process at a time owns:
 //
 //	NAME-123456/
 //	  training.json           the job, digests of its files, and the release that began it
-//	  job.yaml                the job as a file, once a changed one has not continued it
-//	  checkpoint.safetensors  the state to continue from
-//	  workers/w1/KEY/…        the checkpoints that the workers save meanwhile
+//	  job.yaml                the original job, written when an edited job could not resume the training
+//	  checkpoint.safetensors  the state to resume from
+//	  workers/w1/KEY/…        the checkpoints that the workers save while they run
 //	  lock                    locked by the owner
 //
-// When the workers have ended, their newest intact checkpoint replaces checkpoint.safetensors, and the
-// others are deleted. If the owner was killed, the next owner does that. A training is found by what
-// its model depends on, and not by its command line, so the number of workers may change. A changed job takes
-// a training over if it leaves the finished steps as they are (Store.Continue). A training of another release
-// goes on with its resolved job (upgrade.go).
+// When the workers have exited, their newest intact checkpoint replaces checkpoint.safetensors, and the others are
+// deleted. If the owner was killed before it could do that, the next owner does.
+//
+// A training is identified by everything that its model depends on, and not by its command line, so the number of
+// workers may change between runs. An edited job can take over a training if the edit does not affect the steps that
+// are already done ([Store.Continue]). A training that another release began keeps the job as that release resolved it
+// (upgrade.go).
 package resume
 
 import (
@@ -37,9 +39,9 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 )
 
-// Abandoned trainings are deleted after maxAge, and the oldest first when together they exceed
-// maxBytes or a quarter of the disk space available to them. The newest may have any size. One that
-// MentionChanged has named stays for maxAge from then on.
+// These limits apply to abandoned trainings. A training is deleted after maxAge. The oldest trainings are also deleted
+// when the total size exceeds maxBytes or a quarter of the available disk space, but the newest may have any size. A
+// training that MentionChanged has reported to the user is kept for maxAge from that time.
 const (
 	maxAge   = 30 * 24 * time.Hour
 	maxBytes = 100 << 30
@@ -48,14 +50,16 @@ const (
 // ErrRunning means that another process owns the training. The caller may begin one of its own.
 var ErrRunning = errors.New("another process is training the same job")
 
-// Job identifies a training.
+// Job holds the properties that identify a training: its settings, its data and its numerics.
 type Job struct {
-	// Source is the absolute path of the job file or table. It finds trainings whose job has changed.
+	// Source is the absolute path of the job file or table. It is used to find a training after its job has been
+	// edited.
 	Source  string            `json:"source"`
 	Spec    string            `json:"spec"`  // the canonical job file
-	Files   map[string]string `json:"files"` // see prepare.Digests
+	Files   map[string]string `json:"files"` // digests of the job's input files, from prepare.Digests
 	Edition int               `json:"edition"`
-	// Command is a digest of what the user wrote, without defaults. Releases up to 0.7 did not record it.
+	// Command is a digest of the job and overrides as the user wrote them, before defaults were applied. Releases up to
+	// 0.7 did not record it.
 	Command string `json:"command,omitempty"`
 }
 
@@ -63,7 +67,7 @@ func (j Job) same(other Job) bool {
 	return j.Spec == other.Spec && maps.Equal(j.Files, other.Files)
 }
 
-// changes says in which way j differs from an earlier job.
+// changes returns a phrase for the user that lists the files and fields in which this job differs from an earlier one.
 func (j Job) changes(old Job) string {
 	var changed []string
 	for _, file := range slices.Sorted(maps.Keys(j.Files)) {
@@ -71,7 +75,8 @@ func (j Job) changes(old Job) string {
 			changed = append(changed, "the content of "+file)
 		}
 	}
-	fields, _ := runs.Compare([][]byte{[]byte(old.Spec), []byte(j.Spec)}) // after an error, none is named
+	// Ignore the error: the message then lists no fields.
+	fields, _ := runs.Compare([][]byte{[]byte(old.Spec), []byte(j.Spec)})
 	for _, d := range fields {
 		changed = append(changed, d.Field)
 	}
@@ -81,14 +86,15 @@ func (j Job) changes(old Job) string {
 	return "something has changed (" + cmp.Or(strings.Join(changed, ", "), "the spelling or version of the job") + ")"
 }
 
-// Store is a directory of trainings. It leaves other content of the directory alone.
+// Store is a directory with one subfolder per interrupted training. Other content of the directory is never touched.
 type Store struct {
 	Dir string
-	// Say tells the user of waits, and of checkpoints that are lost.
+	// Say prints a message for the user, for example about waiting for a worker or deleting a checkpoint.
 	Say func(text string)
 }
 
-// DefaultDir returns the directory for the trainings of this user, which is beside that of the runs.
+// DefaultDir returns the default directory for this user's interrupted trainings. It is a sibling of the directory that
+// holds the run history.
 func DefaultDir() (string, error) {
 	dir, err := runs.DefaultDir()
 	if err != nil {
@@ -99,7 +105,7 @@ func DefaultDir() (string, error) {
 
 // list returns all trainings without locking them, the most recently used first.
 func (s Store) list() (all []*Training) {
-	entries, _ := os.ReadDir(s.Dir) // Create reports what is wrong with the directory
+	entries, _ := os.ReadDir(s.Dir) // Ignore the error: Create reports any problem with the directory.
 	for _, e := range entries {
 		if t := (&Training{dir: filepath.Join(s.Dir, e.Name()), say: s.Say}); e.IsDir() && t.read() == nil {
 			t.measure()
@@ -125,7 +131,7 @@ func (s Store) find(ctx context.Context, job Job, matches func(*Training) bool) 
 		case errors.Is(err, filelock.ErrLocked):
 			running = ErrRunning
 			continue
-		case errors.Is(err, fs.ErrNotExist): // its owner has just removed it
+		case errors.Is(err, fs.ErrNotExist): // The training's owner has just deleted it.
 			continue
 		case err != nil:
 			return nil, err
@@ -147,7 +153,7 @@ func (s Store) find(ctx context.Context, job Job, matches func(*Training) bool) 
 	return nil, running
 }
 
-// Create begins a training. The caller must close it.
+// Create creates and locks the folder for a new training. The caller must close the result.
 func (s Store) Create(name string, job Job) (_ *Training, err error) {
 	if err := os.MkdirAll(s.Dir, 0o700); err != nil {
 		return nil, err
@@ -165,16 +171,16 @@ func (s Store) Create(name string, job Job) (_ *Training, err error) {
 	return t, nil
 }
 
-// Discard removes the training in a folder, if the store has it and nobody uses it.
+// Discard deletes the training in the given folder, if it belongs to this store and no other process is using it.
 func (s Store) Discard(ctx context.Context, dir string) {
 	for _, t := range s.list() {
 		if t.dir == dir && t.claim() == nil {
-			_, _ = t.awaitWorkers(ctx), t.Remove() // Tidy removes what is left
+			_, _ = t.awaitWorkers(ctx), t.Remove() // Ignore the errors: Tidy eventually removes whatever is left.
 		}
 	}
 }
 
-// Tidy bounds the disk space of abandoned trainings.
+// Tidy deletes abandoned trainings that are too old, or that exceed the limit on disk space.
 func (s Store) Tidy(now time.Time) {
 	free, total := machine.Faults{}.DiskSpace(s.Dir)
 	s.tidy(now, func(used int64) int64 {
@@ -185,7 +191,8 @@ func (s Store) Tidy(now time.Time) {
 	})
 }
 
-// tidy is Tidy with a function from the bytes that are used to those that may be.
+// tidy implements Tidy. The limit function receives the number of bytes that abandoned trainings use now, and returns
+// how many they may use.
 func (s Store) tidy(now time.Time, limit func(used int64) int64) {
 	var abandoned []*Training
 	var used, kept int64

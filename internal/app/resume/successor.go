@@ -20,22 +20,24 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
-// Successor is a job that may continue a training which began with other settings.
+// Successor is the job of the current command. It may resume an interrupted training, even one that began with
+// different settings.
 type Successor struct {
 	Job    Job
 	Spec   *job.Spec
-	Root   string // of its data
+	Root   string // Root is the directory against which relative data paths are resolved.
 	Reader job.Reader
-	// Written is the job before it was completed and pinned.
+	// Written is the job as the user wrote it, before automatic settings were filled in and pretrained models were
+	// pinned.
 	Written *job.Spec
-	// Runs may have the run of a training.
+	// Runs is the run history, which may hold the resolved job of an interrupted training.
 	Runs runs.Store
 
-	resolved *prepare.Job     // nil until it is needed
-	refused  map[string]error // by the folder of a training
+	resolved *prepare.Job     // resolved is the job with its data and all defaults. It is computed on first use.
+	refused  map[string]error // refused holds the reason why each training could not be resumed, by the training's folder.
 }
 
-// resolve reads the data of a job, and completes it as a coordinator does.
+// resolve reads a job's data and fills in the job's defaults, as a coordinator does on submission.
 func (n *Successor) resolve(ctx context.Context, spec *job.Spec) (*prepare.Job, error) {
 	j, err := prepare.Outline(ctx, spec, n.Root)
 	if err == nil && j.Start != nil {
@@ -48,7 +50,8 @@ func (n *Successor) decode(t *Training, text string) (*job.Spec, error) {
 	return n.Reader.Decode(t.path(jobFile), []byte(text), nil)
 }
 
-// earlier returns the resolved job of a training. Its owner may have been killed before it recorded that.
+// earlier returns the resolved job of an interrupted training. If the previous process was killed before it recorded
+// that job, earlier resolves it again.
 func (n *Successor) earlier(ctx context.Context, t *Training) (*job.Spec, error) {
 	if len(t.Resolved) == 0 {
 		spec, err := n.decode(t, t.Job.Spec)
@@ -64,8 +67,11 @@ func (n *Successor) earlier(ctx context.Context, t *Training) (*job.Spec, error)
 	return n.decode(t, t.Resolved[len(t.Resolved)-1])
 }
 
-// takeOver makes a claimed training that of n, or returns why its finished steps are not those of n.
-// It verifies the checkpoint, which takes long, only if the fields of the jobs leave a chance.
+// takeOver assigns a locked training to the current job. It returns an error instead if the current job would have
+// computed the finished steps differently.
+//
+// The collect callback finds and verifies the checkpoint. That is slow, so it is called only after the jobs' fields
+// have been found compatible.
 func (n *Successor) takeOver(ctx context.Context, t *Training, collect func() error) (err error) {
 	if n.resolved == nil {
 		if n.resolved, err = n.resolve(ctx, n.Spec); err != nil {
@@ -113,15 +119,18 @@ func manifestsOf(j *prepare.Job) dataset.Manifests {
 	return m
 }
 
-// Runs records the resolved job with which the training goes on.
+// Runs records the resolved job under which the training continues from now on.
 func (t *Training) Runs(resolved string) {
-	if !t.takenOver { // the workers accept no checkpoint of another one
+	// Unless the training was taken over, forget the earlier jobs, because the workers will not accept their
+	// checkpoints.
+	if !t.takenOver {
 		t.Resolved = nil
 	}
 	t.Resolved = append(slices.DeleteFunc(t.Resolved, func(r string) bool { return r == resolved }), resolved)
 }
 
-// EarlierJobs writes the resolved jobs whose checkpoint the workers may continue, besides their own, and returns the files.
+// EarlierJobs writes the earlier versions of the training's job to files, and returns their paths. The workers need
+// these files to accept a checkpoint that was saved under one of those versions.
 func (t *Training) EarlierJobs() (files []string, err error) {
 	if !t.takenOver {
 		return nil, nil
@@ -134,8 +143,9 @@ func (t *Training) EarlierJobs() (files []string, err error) {
 	return files, err
 }
 
-// Continue returns the interrupted training that a job continues, or nil: its own, or else the most recent one
-// of the same call whose finished steps it leaves as they are. The caller must close it.
+// Continue returns the interrupted training that the job should resume, or nil if there is none. It prefers a training
+// of the identical job. Otherwise it takes the most recent training of the same command whose finished steps are not
+// affected by the job's changes. The caller must close the result.
 func (s Store) Continue(ctx context.Context, n *Successor) (*Training, error) {
 	t, err := s.Find(ctx, n.Job)
 	if t == nil && err == nil {
@@ -148,12 +158,15 @@ func (s Store) Continue(ctx context.Context, n *Successor) (*Training, error) {
 		return s.continueInherited(ctx, n, t)
 	}
 
-	if t != nil && (len(t.Resolved) > 1 || n.Spec.Workers.Min > 1) { // its checkpoint may be of another job, or of other workers
-		_ = n.takeOver(ctx, t, func() error { return nil }) // otherwise the workers decide
+	if t != nil && (len(t.Resolved) > 1 || n.Spec.Workers.Min > 1) {
+		// The checkpoint may have been saved under an earlier version of the job, or with a different number of workers.
+		// Ignore the error: the workers then decide whether the checkpoint matches.
+		_ = n.takeOver(ctx, t, func() error { return nil })
 	}
 	if t != nil || err != nil {
 		return t, err
 	}
+	// There is no training of this exact job, so look for one that the edited job can take over.
 	n.refused = map[string]error{}
 	for _, t := range s.list() {
 		if !maps.Equal(t.Job.Files, n.Job.Files) || !n.sameCall(t) || t.claim() != nil {
@@ -171,7 +184,7 @@ func (s Store) Continue(ctx context.Context, n *Successor) (*Training, error) {
 			if n.Job.Source != t.path(jobFile) {
 				t.Job.Source = n.Job.Source
 			}
-			_ = os.Remove(t.path(jobFile)) // it may be absent
+			_ = os.Remove(t.path(jobFile)) // Ignore the error: the file may not exist.
 			return t, nil
 		}
 		n.refused[t.dir] = err
@@ -182,8 +195,9 @@ func (s Store) Continue(ctx context.Context, n *Successor) (*Training, error) {
 	return nil, nil
 }
 
-// sameCall reports whether n has the source of a training, or its name and all settings but their placement.
-// Python writes the job of each call into a new folder.
+// sameCall reports whether the current job comes from the same command as a training. That is the case if it has the
+// same source file. Python writes each job into a new folder, so a job also matches if it has the same name and
+// settings, apart from those that control where it runs.
 func (n *Successor) sameCall(t *Training) bool {
 	if t.Job.Source == n.Job.Source {
 		return true
@@ -192,8 +206,9 @@ func (n *Successor) sameCall(t *Training) bool {
 	return err == nil && old.Name == n.Spec.Name && len(changedFields(old, n.Spec)) == 0
 }
 
-// MentionChanged says, once, why the last interrupted training of the same source is not continued. ways returns
-// how to keep its work, given a file with its job.
+// MentionChanged explains to the user why the most recent interrupted training from the same source file is not
+// resumed. Each training is mentioned only once. The ways callback receives the path of a file with the training's
+// original job, and returns advice on how to keep its progress.
 func (s Store) MentionChanged(n *Successor, ways func(jobFile string) string) {
 	if n.Job.ofFit() {
 		s.mentionModule(n)
@@ -215,12 +230,14 @@ func (s Store) MentionChanged(n *Successor, ways func(jobFile string) string) {
 		}
 		s.Say(fmt.Sprintf("starting from the beginning, and not from the interrupted training of %s: %s\n  its checkpoint stays in %s for %d days; to keep that work, press Ctrl-C:\n  %s",
 			filepath.Base(n.Job.Source), why, t.dir, maxAge/(24*time.Hour), advice))
-		_, _ = os.WriteFile(t.path(mentionedFile), nil, 0o600), t.lock.Close() // at worst it is mentioned again
+		// Ignore the errors: at worst, the message is printed again next time.
+		_, _ = os.WriteFile(t.path(mentionedFile), nil, 0o600), t.lock.Close()
 		return
 	}
 }
 
-// jobText returns a job file that gets the defaults of the training again.
+// jobText returns the training's job as a job file. The file is marked with the version of the defaults that the
+// training used, so that it resolves to the same job again.
 func (t *Training) jobText() []byte {
 	var mark defaults.Mark
 	if n := len(t.Resolved); n > 0 {

@@ -21,54 +21,58 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
-// The content of a training's folder.
+// These are the names of the files in a training's folder.
 const (
 	recordFile     = "training.json"
 	jobFile        = "job.yaml"
 	checkpointFile = "checkpoint.safetensors"
 	workersDir     = "workers"
 	lockFile       = "lock"
-	mentionedFile  = "mentioned" // see Store.MentionChanged
+	// mentionedFile is an empty marker file. It exists once Store.MentionChanged has told the user that this training
+	// is not resumed.
+	mentionedFile = "mentioned"
 )
 
-// recordVersion is the version of training.json. Folders with another one are left alone.
+// recordVersion is the format version of training.json. Folders with a different version are ignored.
 const recordVersion = 1
 
 // Record is the content of training.json.
 type Record struct {
 	Version int `json:"lockstep_training"`
 	Job     Job `json:"job"`
-	// BegunBy is the release that began the training; empty up to 0.7.
+	// BegunBy is the release that began the training. Releases up to 0.7 left it empty.
 	BegunBy string `json:"begun_by,omitempty"`
-	// Resolved has the resolved jobs to one of which the checkpoint belongs. The last is that of Job.
+	// Resolved lists the resolved form of each version of the job that has worked on this training. The checkpoint was
+	// saved under one of them. The last entry corresponds to Job.
 	Resolved []string `json:"resolved,omitempty"`
-	// Run is the id of the run that records the training; empty if there is none.
+	// Run is the id of the training's entry in the run history, or "" if there is none.
 	Run string `json:"run,omitempty"`
-	// Cluster is the temporary directory of the last cluster.
+	// Cluster is the temporary directory of the local cluster that most recently ran the training.
 	Cluster       string `json:"cluster,omitempty"`
 	StepsPerEpoch int64  `json:"steps_per_epoch"`
-	Steps         int64  `json:"steps"` // of the whole job
+	Steps         int64  `json:"steps"` // total steps of the job
 }
 
-// Training is the folder of one training.
+// Training is one resumable training, which is stored in its own folder.
 type Training struct {
 	Record
-	// Inherited is the job to go on with if another release began the training; otherwise nil.
+	// Inherited is set if another release began the training. It is the job as that release resolved it, and must be
+	// run instead of the current command's job.
 	Inherited *prepare.Job
 
 	dir    string
 	say    func(string)
 	lock   io.Closer
-	at     checkpoint.Cursor // of checkpointFile; zero if there is none
-	digest string            // of the job and data of checkpointFile
-	// takenOver means that the finished steps of all of Resolved are known to be those of Job.
+	at     checkpoint.Cursor // at is the epoch and step of the checkpoint file, or zero if there is no checkpoint.
+	digest string            // digest identifies the job and data under which the checkpoint file was saved.
+	// takenOver is true if all jobs in Resolved are known to compute the finished steps exactly as Job does.
 	takenOver bool
 
 	used  time.Time // when the last file was written
 	bytes int64
 }
 
-// Dir returns the folder.
+// Dir returns the path of the training's folder.
 func (t *Training) Dir() string { return t.dir }
 
 // Workers returns the directory below which workers save their checkpoints.
@@ -82,12 +86,12 @@ func (t *Training) Checkpoint() string {
 	return t.path(checkpointFile)
 }
 
-// Step returns the number of steps that the checkpoint has done.
+// Step returns the number of training steps that were finished when the checkpoint was saved.
 func (t *Training) Step() int64 {
 	return min(int64(t.at.Epoch)*t.StepsPerEpoch+int64(t.at.Step), t.Steps)
 }
 
-// Save writes the record durably.
+// Save durably writes the training's Record to training.json.
 func (t *Training) Save() error {
 	t.Version = recordVersion
 	text, err := json.MarshalIndent(t.Record, "", "  ")
@@ -97,14 +101,15 @@ func (t *Training) Save() error {
 	return atomicfile.Write(t.path(recordFile), atomicfile.Bytes(text))
 }
 
-// Begin saves the record of a training whose job has been submitted. A later change of the job is mentioned anew.
+// Begin saves the training's record after its job has been submitted. It also resets the marker of
+// [Store.MentionChanged], so that the user is told again if the job is edited later.
 func (t *Training) Begin() error {
-	_ = os.Remove(t.path(mentionedFile)) // it may be absent
+	_ = os.Remove(t.path(mentionedFile)) // Ignore the error: the marker may not exist.
 	return t.Save()
 }
 
-// Close keeps the newest checkpoint for the next owner, or removes a training that has none.
-// The workers must have ended.
+// Close keeps the newest checkpoint for the next command, and unlocks the training. If there is no checkpoint, it
+// deletes the training. The workers must have exited.
 func (t *Training) Close() error {
 	err := t.collect()
 	if err == nil && t.Checkpoint() == "" {
@@ -113,10 +118,11 @@ func (t *Training) Close() error {
 	return errors.Join(err, t.lock.Close())
 }
 
-// Release is Close for an owner that has started no workers.
+// Release unlocks the training without changing it. Use it instead of Close if no workers were started.
 func (t *Training) Release() error { return t.lock.Close() }
 
-// Remove deletes the training, and closes it. The lock goes last, so that nobody claims half a folder.
+// Remove deletes the training and unlocks it. The lock is released only after the contents are gone, so that no other
+// process can claim a half-deleted folder.
 func (t *Training) Remove() error {
 	var err error
 	for _, name := range []string{workersDir, checkpointFile, recordFile} {
@@ -124,7 +130,7 @@ func (t *Training) Remove() error {
 	}
 	t.at = checkpoint.Cursor{}
 	if err = errors.Join(err, t.lock.Close()); err == nil {
-		_ = os.RemoveAll(t.dir) // another process may be trying the lock
+		_ = os.RemoveAll(t.dir) // Ignore the error: another process may have the lock file open.
 	}
 	return err
 }
@@ -147,10 +153,10 @@ func (t *Training) read() error {
 	return err
 }
 
-// measure sets used and bytes.
+// measure computes the training's size on disk and the time of its last modification.
 func (t *Training) measure() {
 	t.bytes = 0
-	_ = filepath.WalkDir(t.dir, func(path string, _ fs.DirEntry, _ error) error { // skips what it cannot read
+	_ = filepath.WalkDir(t.dir, func(path string, _ fs.DirEntry, _ error) error { // Files that cannot be read are skipped.
 		if info, err := os.Lstat(path); err == nil && info.Mode().IsRegular() && !slices.Contains([]string{mentionedFile, lockFile, jobFile}, info.Name()) {
 			if t.bytes += info.Size(); info.ModTime().After(t.used) {
 				t.used = info.ModTime()
@@ -160,7 +166,7 @@ func (t *Training) measure() {
 	})
 }
 
-// claim locks the folder, and reads what its last owner has left.
+// claim locks the training's folder, and reloads the record that its previous owner wrote.
 func (t *Training) claim() (err error) {
 	if t.lock, err = filelock.TryLock(t.path(lockFile)); err != nil {
 		return err
@@ -171,20 +177,22 @@ func (t *Training) claim() (err error) {
 	return nil
 }
 
-// compact closes a training whose owner was killed. It reports whether a checkpoint is left, and not in use.
+// compact cleans up a training whose owner was killed, keeping only its newest checkpoint. It returns true if a
+// checkpoint remains and no process is using the training.
 func (t *Training) compact() bool {
 	if t.claim() != nil {
 		return false
 	}
 	if localcluster.RunningWorker(t.Cluster) != "" {
-		_ = t.lock.Close() // nothing was written
+		_ = t.lock.Close() // Ignore the error: nothing was written to the lock file.
 		return false
 	}
 	defer t.measure()
 	return t.Close() == nil && t.Checkpoint() != ""
 }
 
-// recover finds the checkpoint of a training that was just claimed.
+// recover finds the newest checkpoint of a training that was just locked. It first waits for any leftover workers to
+// exit.
 func (t *Training) recover(ctx context.Context) error {
 	if err := errors.Join(t.awaitWorkers(ctx), ctx.Err()); err != nil {
 		return err
@@ -192,7 +200,8 @@ func (t *Training) recover(ctx context.Context) error {
 	return t.collect()
 }
 
-// awaitWorkers waits for workers whose owner was killed: they finish their step, and save.
+// awaitWorkers waits for the workers of a previous command that was killed. Such workers keep running until they have
+// finished their step and saved a checkpoint.
 func (t *Training) awaitWorkers(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, localcluster.DrainTimeout)
 	defer cancel()
@@ -212,8 +221,8 @@ func (t *Training) awaitWorkers(ctx context.Context) error {
 	}
 }
 
-// collect makes the newest intact checkpoint the one to continue from, and deletes all else that the
-// last cluster has left.
+// collect moves the newest intact checkpoint to checkpoint.safetensors, and deletes all other files that the previous
+// cluster left behind.
 func (t *Training) collect() error {
 	t.at = checkpoint.Cursor{}
 	for _, e := range append(t.saved(), checkpoint.Entry{Path: t.path(checkpointFile)}) {
@@ -232,15 +241,18 @@ func (t *Training) collect() error {
 		t.at, t.digest = state.Cursor, state.Job
 		break
 	}
-	_ = localcluster.RemoveAbandoned(t.Cluster) // its coordinator may still be ending
+	_ = localcluster.RemoveAbandoned(t.Cluster) // Ignore the error: the old coordinator may still be shutting down.
 	return os.RemoveAll(t.Workers())
 }
 
-// saved returns the checkpoints of the workers, the newest first. A rollback voids the earlier ones and gives
-// the job a new key, KEY-1, KEY-2 and so on, so only those of the last key count.
+// saved returns the checkpoints that the workers have saved, newest first.
+//
+// Checkpoints are stored under the job's key. A rollback invalidates all earlier checkpoints and gives the job a new
+// key (KEY-1, KEY-2 and so on), so only those under the latest key are returned.
 func (t *Training) saved() (all []checkpoint.Entry) {
 	var last string
-	workers, _ := checkpoint.Jobs(t.Workers()) // what cannot be listed cannot be continued from
+	// Ignore the error: checkpoints that cannot be listed cannot be resumed from either.
+	workers, _ := checkpoint.Jobs(t.Workers())
 	for _, w := range workers {
 		dir := filepath.Join(t.Workers(), w)
 		keys, _ := checkpoint.Jobs(dir)
@@ -259,7 +271,8 @@ func (t *Training) saved() (all []checkpoint.Entry) {
 	return all
 }
 
-// HasSaved reports whether the newest checkpoint of the training or its workers is at a cursor.
+// HasSaved reports whether the training's newest checkpoint, including those of its workers, is at the given epoch and
+// step.
 func (t *Training) HasSaved(at checkpoint.Cursor) bool {
 	if saved := t.saved(); len(saved) > 0 {
 		return saved[0].Cursor == at

@@ -22,13 +22,17 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
-// Defaults change between releases, so the same command may now resolve to another job. A training that another
-// release began therefore goes on with the resolved job of that release, Training.Inherited.
+// Defaults change between releases, so after an upgrade the same command may resolve to a different job. A training
+// that another release began therefore continues with the job as that release resolved it, which is stored in
+// Training.Inherited.
 
 func (t *Training) ofOtherRelease() bool { return t.BegunBy != buildinfo.Number }
 
-// inherit sets Inherited for a training with a checkpoint. It checks what the workers will check, because they would
-// start from the beginning, and so replace the checkpoint.
+// inherit reconstructs the job under which another release saved the training's checkpoint, and stores it in
+// t.Inherited.
+//
+// It checks that the job and its data match the checkpoint's digest. The workers make the same check, but on a mismatch
+// they would start from scratch and overwrite the checkpoint.
 func (n *Successor) inherit(ctx context.Context, t *Training) error {
 	cause := errors.New("this release resolves its job or encodes its data differently")
 	for text := range n.storedJobs(ctx, t) {
@@ -56,8 +60,9 @@ func (n *Successor) inherit(ctx context.Context, t *Training) error {
 	return fmt.Errorf("another release began it, in edition %d: %w\n  finish it with that release, or add --fresh to start from the beginning", t.Job.Edition, cause)
 }
 
-// migrateRecommender gives a checkpoint of release 0.4 the digest of today's manifests, if they differ only by
-// shard.Interactions.Extensible. Training does not read that field.
+// migrateRecommender updates the data digest in a recommender's checkpoint from release 0.4. It does so only if the
+// current data manifests differ from the old ones in nothing but the field shard.Interactions.Extensible, which does
+// not affect training.
 func (t *Training) migrateRecommender(spec string, data [][]byte) error {
 	old := func(i int) []byte { return bytes.ReplaceAll(data[i], []byte(`,"extensible":true`), nil) }
 	digest := manifests.Digest([]byte(spec), data[0], data[1], data[2])
@@ -76,7 +81,8 @@ func (t *Training) migrateRecommender(spec string, data [][]byte) error {
 	})
 }
 
-// storedJobs yields the texts that may be the resolved job of a training. Only release 0.4 did not record it.
+// storedJobs yields candidates for the text of a training's resolved job. Normally the training has recorded that text,
+// so there is only one. Release 0.4 did not record it, so several reconstructions are tried.
 func (n *Successor) storedJobs(ctx context.Context, t *Training) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		if len(t.Resolved) > 0 {
@@ -94,7 +100,8 @@ func (n *Successor) storedJobs(ctx context.Context, t *Training) iter.Seq[string
 	}
 }
 
-// resolveAsFirstRelease resolves the job of a training without the defaults that release 0.4 lacked.
+// resolveAsFirstRelease resolves a training's job as release 0.4 would have, without the defaults that were added
+// later.
 func (n *Successor) resolveAsFirstRelease(ctx context.Context, t *Training) (*job.Spec, error) {
 	spec, err := n.decode(t, t.Job.Spec)
 	if err != nil {
@@ -108,7 +115,8 @@ func (n *Successor) resolveAsFirstRelease(ctx context.Context, t *Training) (*jo
 	return j.Spec.With(spec.Copy("data.rules"))
 }
 
-// resolveStored reads the data of a stored job. Its workers were fitted to the last cluster, so they are replaced.
+// resolveStored decodes a stored job and prepares it with its data. The stored workers.min was adjusted to the previous
+// cluster, so it is replaced by the current job's value.
 func (n *Successor) resolveStored(ctx context.Context, t *Training, text string) (*prepare.Job, error) {
 	spec, err := n.decode(t, provenance.MarkResolved(text, t.Job.Edition))
 	if err == nil {
@@ -128,7 +136,8 @@ func (n *Successor) resolveAsTrained(ctx context.Context, t *Training, spec *job
 	return n.resolve(ctx, spec)
 }
 
-// inheritChanged is takeOver for a training of another release.
+// inheritChanged lets an edited job take over a training that another release began. It reconstructs that release's job
+// first, and then applies the same checks as takeOver.
 func (n *Successor) inheritChanged(ctx context.Context, t *Training) error {
 	old, err := n.decode(t, t.Job.Spec)
 	if err != nil {
@@ -154,7 +163,8 @@ func (n *Successor) inheritChanged(ctx context.Context, t *Training) error {
 	return changed.takeOver(ctx, t, func() error { return nil })
 }
 
-// continueInherited returns a training that another release began with the same command, or releases it after an error.
+// continueInherited prepares to resume a training that another release began with the same command. If that fails, it
+// unlocks the training.
 func (s Store) continueInherited(ctx context.Context, n *Successor, t *Training) (*Training, error) {
 	if err := n.inherit(ctx, t); err != nil {
 		return nil, errors.Join(fmt.Errorf("%s: %w", t.dir, err), t.lock.Close())
@@ -172,7 +182,8 @@ func (s Store) continueInherited(ctx context.Context, n *Successor, t *Training)
 	return t, nil
 }
 
-// changesVersion reports whether the user has given another version to the job of a training, which Job.Spec does not tell.
+// changesVersion reports whether the user has changed the job's version, which selects its defaults, since the training
+// began. Comparing Job.Spec does not reveal such a change.
 func (n *Successor) changesVersion(t *Training) bool {
 	if len(t.Resolved) == 0 {
 		return false
@@ -183,7 +194,8 @@ func (n *Successor) changesVersion(t *Training) bool {
 	return chosen && then != defaults.Of(resolve.Versioned(n.Spec)).Version
 }
 
-// continueInVersion returns a training with the version of n, or releases it if that would change its finished steps.
+// continueInVersion resumes a training after the user has changed the job's version. If the new version would alter the
+// finished steps, it unlocks the training and returns an error.
 func (s Store) continueInVersion(ctx context.Context, n *Successor, t *Training) (_ *Training, err error) {
 	if t.ofOtherRelease() {
 		err = n.inheritChanged(ctx, t)
@@ -199,7 +211,8 @@ func (s Store) continueInVersion(ctx context.Context, n *Successor, t *Training)
 	return t, nil
 }
 
-// noteDifferences says whether the remaining steps of an inherited training may be computed differently.
+// noteDifferences warns the user if this release may compute the remaining steps differently from the release that
+// began the training.
 func (s Store) noteDifferences(t *Training) {
 	if t.Inherited == nil {
 		return
