@@ -15,10 +15,12 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
-// examineTime bounds an examination once model and data are open. Somebody waits for it.
+// examineTime limits how long a model is examined, not counting the time to load the model and data. It is short
+// because a user is waiting for the result in the web UI.
 const examineTime = 5 * time.Second
 
-// ExamineLater makes End leave the examination of the model to the web UI.
+// ExamineLater postpones the examination of the trained model (the analysis of its predictions) until the run is viewed
+// in the web UI. End then does not wait for it.
 func (k *Log) ExamineLater(dataRoot string) {
 	if k.Recorder != nil {
 		k.Recorder.ExamineLater(dataRoot)
@@ -26,7 +28,8 @@ func (k *Log) ExamineLater(dataRoot string) {
 	}
 }
 
-// Examiner returns web.Config.Examine for some runs. It examines one model at a time, and keeps the result in the run.
+// Examiner returns the function with which the web UI analyzes the predictions of a recorded run's model
+// (web.Config.Examine). The function examines one model at a time, and caches the result in the run.
 func Examiner(store runs.Store, reader job.Reader) func(context.Context, *runs.Run) ([]byte, error) {
 	var turn sync.Mutex
 	return func(ctx context.Context, run *runs.Run) ([]byte, error) {
@@ -38,7 +41,8 @@ func Examiner(store runs.Store, reader job.Reader) func(context.Context, *runs.R
 
 		text, err := examine(ctx, store, reader, run)
 		if err == nil {
-			_ = store.SetExamination(run.ID, text) // otherwise the next visit examines again
+			// Ignore the error: without a cached result, the next request examines the model again.
+			_ = store.SetExamination(run.ID, text)
 		}
 		return text, err
 	}
@@ -62,7 +66,7 @@ func examine(ctx context.Context, store runs.Store, reader job.Reader, run *runs
 	if err != nil {
 		return nil, err
 	}
-	defer file.Close() // read only: nothing can be lost
+	defer file.Close() // The file is only read, so the error from Close does not matter.
 	if file.SHA256 != run.Job.WeightsSHA256 {
 		return nil, fmt.Errorf("%s is no longer the model of this run", run.Model)
 	}

@@ -11,15 +11,16 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 )
 
-// Download writes the model of a job to out, and a copy into the run's folder, even if out fails. It
-// returns the path of the copy, or "" if there is none.
+// Download writes a job's model to the path out, and saves a copy in the run's folder. It tries to save the copy even
+// if writing to out fails. It returns the path of the copy, or "" if there is none.
 func (k *Log) Download(ctx context.Context, c outfile.Downloader, id, out string) (kept string, err error) {
 	if k.Recorder == nil {
 		return "", outfile.Download(ctx, c, id, out)
 	}
 	err = outfile.DownloadAnd(ctx, c, id, out, func(model io.Reader) {
 		failed := outfile.Replace(k.Recorder.ModelPath(), func(w io.Writer) error {
-			_, err := io.Copy(w, model) // file systems that can share blocks do
+			// On file systems that support reflinks, this shares the blocks instead of copying them.
+			_, err := io.Copy(w, model)
 			return err
 		})
 		if failed == nil {
@@ -32,7 +33,8 @@ func (k *Log) Download(ctx context.Context, c outfile.Downloader, id, out string
 	return kept, err
 }
 
-// downloadCopy downloads a model into the run's folder. It returns the file, or "" after a warning.
+// downloadCopy downloads a job's model into the run's folder, and returns its path. If that fails, it prints a warning
+// and returns "".
 func (k *Log) downloadCopy(ctx context.Context, c outfile.Downloader, id string) string {
 	if err := outfile.Download(ctx, c, id, k.Recorder.ModelPath()); err != nil {
 		fmt.Fprintf(k.warn, "lockstep: warning: this run has no copy of its model: %v\n", err)
@@ -41,7 +43,8 @@ func (k *Log) downloadCopy(ctx context.Context, c outfile.Downloader, id string)
 	return k.Recorder.ModelPath()
 }
 
-// HasDigest reports whether path is a regular file with this hex SHA-256 digest, or that model without its base.
+// HasDigest reports whether path is a regular file that holds the model with the given hex SHA-256. The file may also
+// hold that model as a delta, without its base weights.
 func HasDigest(path, sum string) bool {
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
 		return false

@@ -1,5 +1,5 @@
-// Package runlog records the trainings of a command as runs, which `lockstep runs` and the web UI show.
-// Recording never stops a training: a failure is a warning.
+// Package runlog records each training as a run in the user's run history, which `lockstep runs` and the web UI show. A
+// failure to record never stops a training, and only causes a warning.
 package runlog
 
 import (
@@ -19,13 +19,15 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// None is the value of --runs that keeps none.
+// None is the value of --runs that disables recording.
 const None = "none"
 
-// Folder is the value of --runs: the folder in which runs are kept.
+// Folder is the value of the --runs flag: the directory in which runs are recorded. The empty string selects the
+// default directory.
 type Folder string
 
-// Store returns the folder; ok is false if no runs are to be kept.
+// Store returns the run history in this directory. ok is false if recording is disabled, or if there is no default
+// directory.
 func (f Folder) Store() (s runs.Store, ok bool, err error) {
 	switch f {
 	case None:
@@ -37,7 +39,8 @@ func (f Folder) Store() (s runs.Store, ok bool, err error) {
 	return runs.Store{Dir: string(f)}, true, nil
 }
 
-// Log records a training. It never stops one: what goes wrong is a warning, said once.
+// Log records one training in the run history. Its failures never stop the training. The first failed write causes a
+// warning.
 type Log struct {
 	Recorder *runs.Recorder // nil if nothing is recorded
 	warn     io.Writer
@@ -46,8 +49,8 @@ type Log struct {
 	examinesLater bool
 }
 
-// Keep begins to record a training of job name with the settings that --set gave. file is the
-// job file; empty if it goes away.
+// Keep starts recording a new run. The arguments are the job's name, the path of its job file, and the overrides from
+// --set. The path should be empty if there is no job file or it is temporary.
 func (f Folder) Keep(name, file string, settings []string, warn io.Writer) *Log {
 	k := &Log{warn: warn}
 	s, ok, err := f.Store()
@@ -63,21 +66,22 @@ func (f Folder) Keep(name, file string, settings []string, warn io.Writer) *Log 
 	return k
 }
 
-// Resume goes on with the run of an interrupted training. It returns nil if there is no such run.
+// Resume continues recording the run of an interrupted training. It returns nil if there is no run with that id.
 func (f Folder) Resume(id string, warn io.Writer) *Log {
 	if s, ok, _ := f.Store(); ok && id != "" {
-		if recorder, err := s.Resume(id); err == nil { // otherwise a new run begins
+		if recorder, err := s.Resume(id); err == nil { // On an error, return nil so that the caller starts a new run.
 			return &Log{Recorder: recorder, warn: warn}
 		}
 	}
 	return nil
 }
 
-// Extend is Resume for a job that follows another. It returns nil if there is no such run.
+// Extend continues an existing run with a new job that carries on the training of an earlier job. It returns nil if
+// there is no such run.
 func (f Folder) Extend(follows runs.Follows, warn io.Writer) *Log {
 	k := f.Resume(follows.Run, warn)
 	if k != nil {
-		s, _, _ := f.Store() // Resume has found it
+		s, _, _ := f.Store() // Store cannot fail here, because Resume has just used it.
 		s.Extend(k.Recorder, follows)
 	}
 	return k
@@ -91,7 +95,8 @@ func (k *Log) ID() string {
 	return k.Recorder.ID()
 }
 
-// check warns of the first failed write. Recording goes on: the next write makes up for it.
+// check prints a warning for the first write that fails. Recording continues, because the next successful write also
+// stores what was missed.
 func (k *Log) check(err error) {
 	if err != nil && !k.warned {
 		fmt.Fprintf(k.warn, "lockstep: warning: could not record this run; will try again: %v\n", err)
@@ -106,35 +111,37 @@ func (k *Log) Update(j *pb.Job, steps []*pb.StepPoint) {
 	}
 }
 
-// Describe records the network and the data of a job and, if it has succeeded, how its model
-// behaves.
+// Describe fetches the description of a job's network and data from the cluster, and stores it in the run. For a job
+// that has succeeded, the description includes the analysis of the model's predictions.
 func (k *Log) Describe(ctx context.Context, c *client.Client, id string) {
 	if k.Recorder == nil || k.examinesLater {
 		return
 	}
-	if d, err := c.Describe(ctx, id); err == nil { // the run is worth keeping without
+	if d, err := c.Describe(ctx, id); err == nil { // Ignore the error: the run is still useful without a description.
 		k.check(k.Recorder.Describe(d))
 	}
 }
 
-// Interrupt ends the run after Ctrl-C, which ctx has seen. To the cluster, its job may look cancelled.
+// Interrupt ends the run after Ctrl-C. It works although ctx is already cancelled. The run is recorded as interrupted,
+// even if the cluster reports the job as cancelled.
 func (k *Log) Interrupt(ctx context.Context, c *client.Client, j *pb.Job) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), connect.AnswerPatience)
 	defer cancel()
 	if j.GetState() != pb.JobState_JOB_STATE_FAILED && j != nil {
 		j = proto.CloneOf(j)
-		j.State, j.Reason, j.EndedAt = pb.JobState_JOB_STATE_RUNNING, "", nil // the recorder calls that interrupted
+		// The recorder marks a job that is still running at the end as interrupted.
+		j.State, j.Reason, j.EndedAt = pb.JobState_JOB_STATE_RUNNING, "", nil
 	}
 	k.End(ctx, c, j, "")
 }
 
-// End writes the end of a run, with the events of the job.
+// End finishes the run. It records the job's final state, its event log and the path of its model.
 func (k *Log) End(ctx context.Context, c *client.Client, j *pb.Job, model string) {
 	if k.Recorder == nil {
 		return
 	}
 	var events []*pb.Event
-	if j != nil { // without events the run is still worth keeping
+	if j != nil { // Errors are ignored below, because the run is still useful without its events.
 		k.Update(j, nil)
 		k.Describe(ctx, c, j.GetId())
 		_ = c.Logs(ctx, j.GetId(), false, func(e *pb.Event) error {
