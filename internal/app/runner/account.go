@@ -11,15 +11,15 @@ import (
 	"time"
 )
 
-// getentTimeout bounds the wait for a directory service, such as LDAP, that does not answer.
+// getentTimeout limits how long to wait for an unresponsive directory service, such as LDAP.
 const getentTimeout = 5 * time.Second
 
-// account returns the login name of this process's user. It tells users apart where certificates do not. The host is
-// left out, because a container returns under another name.
+// account returns the login name of the current user. The cluster uses it to tell users apart when their certificates
+// do not. The host name is not included, because a restarted container gets a new one.
 //
-// In a static program, os/user reads only /etc/passwd, and takes $USER for a user who comes from LDAP. Cron and batch
-// systems may leave that variable unset, and a call that is repeated from there would not find its job.
-// So getent, which knows all sources of users, is asked first.
+// The name must be stable, or a repeated command would not find its earlier job. In a static binary, os/user reads only
+// /etc/passwd and falls back to $USER for LDAP users, but cron and batch systems may leave that variable unset. So
+// account first asks getent, which supports all user databases.
 func account() string {
 	if name := getentName(os.Getuid()); name != "" {
 		return name
@@ -30,9 +30,10 @@ func account() string {
 	return fmt.Sprint("uid ", os.Getuid())
 }
 
-// getentName returns the name that getent has for a user id. It returns "" if there is none, or no such program.
+// getentName looks up the login name for a user id with getent. It returns "" if there is no such user, or if getent is
+// not installed.
 func getentName(uid int) string {
-	if uid < 0 { // Windows has no user ids, and any of its users could create \usr\bin\getent.exe
+	if uid < 0 { // Windows has no user ids. Do not run getent there, because any user could create \usr\bin\getent.exe.
 		return ""
 	}
 
@@ -40,7 +41,9 @@ func getentName(uid int) string {
 	defer cancel()
 
 	program, err := exec.LookPath("getent")
-	if err != nil { // PATH may be unset too, or lead into the working directory, whose programs are not trusted
+	if err != nil {
+		// PATH may be unset, or may point into the working directory, whose programs are not trusted. Use the standard
+		// location instead.
 		program = "/usr/bin/getent"
 	}
 	entry, err := exec.CommandContext(ctx, program, "passwd", strconv.Itoa(uid)).Output()

@@ -10,8 +10,9 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// ScoredAnswers asks the cluster for the scores of a job with score_answers. It returns nil for other jobs, and
-// if there is no answer: the model file has the scores too.
+// ScoredAnswers fetches the scores of the model's generated answers from the cluster, for a job that sets
+// score_answers. It returns nil for other jobs. It also returns nil if the request fails, which is harmless because the
+// model file contains the scores too.
 func ScoredAnswers(ctx context.Context, c *client.Client, j *pb.Job) *heldout.Result {
 	if Outcome(j) != nil || specOf(j).ScoreAnswers == 0 {
 		return nil

@@ -13,21 +13,24 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Attach says which job of an earlier, identical call is taken over on a running cluster.
+// Attach controls what happens when a command is repeated on a running cluster that still has the job from an earlier,
+// identical command. Attaching means taking over that job instead of queuing a new one.
 type Attach int
 
 const (
-	// AttachNever queues a new job, which no later call takes over.
+	// AttachNever always queues a new job, and no later command can attach to it.
 	AttachNever Attach = iota
-	// AttachUnfinished takes over a job that has lost its client, unless its result was collected.
+	// AttachUnfinished attaches to an earlier job whose client has gone away, unless that job's result was already
+	// collected.
 	AttachUnfinished
-	// AttachCancelled also resumes a cancelled job. It is for calls that cancel theirs when they are interrupted.
+	// AttachCancelled is like AttachUnfinished, but also resumes a cancelled job. It is for commands that cancel their
+	// job when they are interrupted.
 	AttachCancelled
-	// AttachFresh ends the jobs that AttachUnfinished would take over, and queues a new one in their place.
+	// AttachFresh ends the jobs that AttachUnfinished would attach to, and queues a new job instead.
 	AttachFresh
 )
 
-// mark sets the fields of a request that identify the call.
+// mark sets the request fields by which the cluster recognizes a repetition of the same command.
 func (t *Target) mark(r *pb.SubmitRequest) {
 	if t.Attach != AttachNever {
 		r.AttachKey, r.ResumeCancelled, r.WantsLease = account(), t.Attach == AttachCancelled, true
@@ -35,7 +38,8 @@ func (t *Target) mark(r *pb.SubmitRequest) {
 	}
 }
 
-// earlierScale implements jobfile.File.EarlierScale.
+// earlierScale asks the cluster how an earlier run of the same command expanded "machines: all". It implements
+// jobfile.File.EarlierScale.
 func (t *Target) earlierScale(ctx context.Context, digest string) (id, override string, err error) {
 	if t.Attach == AttachNever || t.Attach == AttachFresh {
 		return "", "", nil
@@ -47,15 +51,18 @@ func (t *Target) earlierScale(ctx context.Context, digest string) (id, override 
 		if errors.Is(err, client.ErrUnreachable) {
 			return err
 		}
-		return nil // the survey of the workers follows, and explains a refusal
+		// Ignore other errors. The caller asks for a description of the workers next, and that request reports them
+		// better.
+		return nil
 	})
 	return id, override, err
 }
 
-// Attaches reports whether a later call may take over the jobs of this connection.
+// Attaches reports whether a repetition of this command can attach to the jobs that are submitted through this
+// connection.
 func (c *Conn) Attaches() bool { return c.Local == nil && c.on.Attach != AttachNever }
 
-// SameCall names, for messages, the call that would take over a job of this target.
+// SameCall returns the phrase that messages use for the command or Python call that would attach to this target's job.
 func (t *Target) SameCall() string {
 	if t.Attach == AttachFresh {
 		return "the same call without fresh=True"
@@ -63,11 +70,13 @@ func (t *Target) SameCall() string {
 	return "the same call"
 }
 
-// submitFresh submits a job until it gets a new one, and ends those of earlier calls that it gets instead.
-// So the leader decides which jobs belong to the call, and spares those whose clients are still there.
+// submitFresh submits a job repeatedly until the cluster creates a new one. Whenever the cluster attaches the request
+// to an earlier job instead, submitFresh ends that job. This way the leader decides which jobs belong to the same
+// command, and jobs whose clients are still connected are left alone.
 func (c *Conn) submitFresh(ctx context.Context, spec *job.Spec, request *pb.SubmitRequest) (*pb.SubmitResponse, error) {
 	for {
-		answer, err := c.submitAnnounced(ctx, spec, proto.CloneOf(request)) // each copy gets a request id
+		// Submit a copy, so that each attempt gets its own request id.
+		answer, err := c.submitAnnounced(ctx, spec, proto.CloneOf(request))
 		if err != nil || !answer.Attached {
 			return answer, err
 		}
@@ -78,7 +87,8 @@ func (c *Conn) submitFresh(ctx context.Context, spec *job.Spec, request *pb.Subm
 	}
 }
 
-// endEarlier cancels a job, or marks its result as collected. Its model stays.
+// endEarlier ends the job of an earlier command, so that no command attaches to it again. It cancels an unfinished job,
+// and marks the result of a finished job as collected. The job's model is not deleted.
 func (c *Conn) endEarlier(ctx context.Context, id string) error {
 	_, err := c.Abandon(ctx, id, errors.New("the same call has started over with fresh=True"))
 	if err == nil {
@@ -86,7 +96,7 @@ func (c *Conn) endEarlier(ctx context.Context, id string) error {
 		return nil
 	}
 
-	j, _ := c.Job(ctx, id) // if this fails too, the first error says why
+	j, _ := c.Job(ctx, id) // Ignore the error: if this request fails too, the error from Abandon is returned.
 	switch j.GetState() {
 	case pb.JobState_JOB_STATE_SUCCEEDED:
 		return c.Collect(ctx, id)
@@ -96,7 +106,8 @@ func (c *Conn) endEarlier(ctx context.Context, id string) error {
 	return err
 }
 
-// submitAnnounced is submitThroughOutages for a job that the cluster lists meanwhile.
+// submitAnnounced uploads and submits a job. It announces the job first, so that the cluster lists it while the upload
+// is in progress.
 func (c *Conn) submitAnnounced(ctx context.Context, spec *job.Spec, request *pb.SubmitRequest) (answer *pb.SubmitResponse, err error) {
 	goesOn, err := c.Announce(ctx, request, func(ctx context.Context) error {
 		answer, err = c.submitThroughOutages(ctx, spec, request)
@@ -112,8 +123,8 @@ func (c *Conn) submitAnnounced(ctx context.Context, spec *job.Spec, request *pb.
 	return answer, err
 }
 
-// submitThroughOutages uploads and submits a job. A call that attaches starts over after an outage, and so gets
-// the job that the cluster may have queued just before.
+// submitThroughOutages uploads and submits a job. If the command can attach to earlier jobs, it retries after a cluster
+// outage. That is safe, because the retry attaches to the job if the cluster had already queued it.
 func (c *Conn) submitThroughOutages(ctx context.Context, spec *job.Spec, request *pb.SubmitRequest) (*pb.SubmitResponse, error) {
 	root := request.GetDataRoot()
 	for outages := 0; ; outages++ {
@@ -125,12 +136,14 @@ func (c *Conn) submitThroughOutages(ctx context.Context, spec *job.Spec, request
 		if err := c.on.Session.AwaitCluster(ctx, c.Client, err); err != nil {
 			return nil, err
 		}
-		request.DataRoot = root // an upload has replaced it
+		request.DataRoot = root // Restore the local data root, which an upload replaces with its id on the cluster.
 	}
 }
 
-// reportAttached says that a call has got the job of an earlier one. Release 0.8 of the Python package passes
-// these lines on by their first words.
+// reportAttached tells the user if the command attached to the job of an earlier command.
+//
+// Do not change the first words of these lines: release 0.8 of the Python package uses them to decide which lines to
+// show.
 func (c *Conn) reportAttached(answer *pb.SubmitResponse) {
 	switch {
 	case answer.GetFinished():
@@ -140,7 +153,7 @@ func (c *Conn) reportAttached(answer *pb.SubmitResponse) {
 	}
 }
 
-// ReportReplaced returns an observer that says, once, that another client has attached to the job.
+// ReportReplaced returns an observer that prints a message, at most once, if another client takes over the job.
 func (c *Conn) ReportReplaced() Observer {
 	reported := false
 	return func(j *pb.Job, _ []*pb.StepPoint) {
@@ -151,7 +164,8 @@ func (c *Conn) ReportReplaced() Observer {
 	}
 }
 
-// Delivered tells a running cluster that the user has the result of a job, so that the same call trains anew.
+// Delivered marks a job's result as collected on a running cluster. Repeating the command then trains a new job instead
+// of attaching to this one.
 func (c *Conn) Delivered(ctx context.Context, id string) {
 	if !c.Attaches() {
 		return

@@ -12,16 +12,18 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// If the context of a call ends before its job, the cause decides what a running cluster does with that job. Any
-// cause but these means that the user has cancelled it.
+// These errors are causes for cancelling the context of [Conn.Await]. They decide what happens to a job on a running
+// cluster that has not ended yet. Any other cause means that the user has cancelled the job.
 var (
-	// ErrDetached leaves the job alone. It is for a closed terminal, SIGTERM, or the death of a parent process.
+	// ErrDetached leaves the job running. It is used when the terminal is closed, on SIGTERM, and when the parent
+	// process dies.
 	ErrDetached = client.ErrDetached
-	// ErrScriptFailed stops the job, with this reason.
+	// ErrScriptFailed stops the job, and records this error as the reason.
 	ErrScriptFailed = errors.New("the script has raised an exception")
 )
 
-// Await follows a job until it ends. If ctx ends first, it cancels the job, unless the cause is ErrDetached.
+// Await watches a job until it ends, and returns its last state. If ctx is cancelled first, Await cancels the job,
+// unless the context's cause is [ErrDetached].
 func (c *Conn) Await(ctx context.Context, id string, observers ...Observer) (*pb.Job, error) {
 	j, err := Follow(ctx, c.Client, id, append([]Observer{c.ReportReplaced()}, observers...)...)
 	if j.GetState() == pb.JobState_JOB_STATE_SUCCEEDED {
@@ -37,7 +39,7 @@ func (c *Conn) Await(ctx context.Context, id string, observers ...Observer) (*pb
 		stopped = c.stop(ctx, id, cause)
 	case !errors.Is(cause, ErrDetached) || c.Local != nil:
 		stopped = c.stop(ctx, id, nil)
-	case c.on.Launch != nil: // `lockstep run` says how to continue
+	case c.on.Launch != nil: // Print nothing, because `lockstep run` itself explains how to continue.
 	case c.Attaches():
 		pipe.Notify(c.on.Log, "%s stays on the cluster; %s attaches to it, and `lockstep cancel %[1]s` ends it", id, c.on.SameCall())
 	default:
@@ -46,10 +48,12 @@ func (c *Conn) Await(ctx context.Context, id string, observers ...Observer) (*pb
 	return cmp.Or(stopped, j), err
 }
 
-// stop calls Abandon after ctx has ended, and tells the user the outcome. It returns the job, or nil if that goes on.
+// stop cancels a job after ctx has been cancelled, and tells the user the outcome. It returns the stopped job, or nil
+// if the job could not be stopped.
 func (c *Conn) stop(ctx context.Context, id string, failure error) *pb.Job {
 	if c.Local != nil {
-		if alive, _ := c.Local.Alive(); alive <= c.on.Local.Coordinators/2 { // there is no quorum to cancel it
+		if alive, _ := c.Local.Alive(); alive <= c.on.Local.Coordinators/2 {
+			// Without a quorum of coordinators, the job cannot be cancelled.
 			return nil
 		}
 	}
@@ -69,10 +73,12 @@ func (c *Conn) stop(ctx context.Context, id string, failure error) *pb.Job {
 	return j
 }
 
-// Observer receives the current state of a job, and its steps since the last call.
+// Observer is a callback that receives a job's current state, and the metrics of the steps that finished since the
+// previous call.
 type Observer func(j *pb.Job, points []*pb.StepPoint)
 
-// Follow calls the observers that are not nil with each update of a job until it has ended, and returns its last state.
+// Follow watches a job until it ends, and returns its last state. It passes each update to the observers, skipping any
+// that are nil.
 func Follow(ctx context.Context, c *client.Client, id string, observers ...Observer) (*pb.Job, error) {
 	var last *pb.Job
 	err := c.Watch(ctx, id, func(r *pb.WatchResponse) error {

@@ -20,13 +20,16 @@ import (
 )
 
 const (
-	// coverageSlack is how much less than their level intervals may cover without a warning.
+	// coverageSlack is how far the measured coverage of prediction intervals may fall below their nominal level before
+	// the user is warned.
 	coverageSlack = 0.1
-	// usefulAUC is the ROC AUC from which a lower threshold is worth trying.
+	// usefulAUC is the minimum ROC AUC at which a classifier with poor accuracy is still worth trying with a lower
+	// decision threshold.
 	usefulAUC = 0.6
 )
 
-// specOf returns the job file of a job, or an empty one if it takes another program to read it.
+// specOf decodes a job's settings. It returns an empty Spec if this program cannot decode them, for example because the
+// job uses custom layers.
 func specOf(j *pb.Job) *job.Spec {
 	spec, err := job.Reader{}.Decode(j.GetName(), j.GetSpecYaml(), nil)
 	if err != nil {
@@ -35,7 +38,8 @@ func specOf(j *pb.Job) *job.Spec {
 	return spec
 }
 
-// HeldOutLines says what a job that has succeeded did with its held-out records. learned is from its model, and may be nil.
+// HeldOutLines returns summary lines on how a successful job used its validation and test data, such as for calibration
+// or for choosing a threshold. The learned argument holds those results from the model file, and may be nil.
 func HeldOutLines(j *pb.Job, learned *heldout.Result) (lines []string) {
 	spec := specOf(j)
 	switch {
@@ -61,7 +65,8 @@ func HeldOutLines(j *pb.Job, learned *heldout.Result) (lines []string) {
 	return lines
 }
 
-// calibrates is prepare.Job.Calibrates for a job whose data are not at hand.
+// calibrates reports whether a job calibrates its prediction intervals. Unlike prepare.Job.Calibrates, it does not need
+// the job's data.
 func calibrates(spec *job.Spec) bool {
 	net := nn.Spec{Loss: spec.Net.Loss}
 	if len(spec.Net.Outputs) == 1 {
@@ -90,7 +95,8 @@ func intervalLines(c *heldout.Intervals) []string {
 		check = fmt.Sprintf("calibrated on the validation rows alone, they cover %s of the test rows", percent(*c.Checked))
 	}
 	aim := ""
-	if c.Uncalibrated > c.Level-0.01 && percent(c.Calibrated) != percent(c.Level) { // or it would seem that they need no widening
+	if c.Uncalibrated > c.Level-0.01 && percent(c.Calibrated) != percent(c.Level) {
+		// The intervals already reach their nominal level, so explain why they are widened anyway.
 		reason := "those rows are few"
 		if c.Zeros {
 			reason = "no value falls below a lower end of 0"
@@ -115,8 +121,9 @@ func thresholdLines(t *heldout.Threshold) []string {
 	}
 }
 
-// Shortfalls returns a warning for each baseline that the model of a job does not beat on held-out records,
-// and one if its intervals cover too little. learned is from the model, and may be nil.
+// Shortfalls returns a warning for each baseline that a job's model does not beat on held-out data. It adds a warning
+// if the model's prediction intervals cover too few values. The learned argument holds the calibration results from the
+// model file, and may be nil.
 func Shortfalls(j *pb.Job, learned *heldout.Result) (warnings []string) {
 	e := runs.Result(j)
 	split, measured := "test", e.GetTestMetrics()
@@ -142,7 +149,9 @@ func Shortfalls(j *pb.Job, learned *heldout.Result) (warnings []string) {
 	return append(warnings, coverageWarnings(j, split, measured, learned)...)
 }
 
-// bestNaive returns the better naive forecast by the first metric that the model has too, and that metric.
+// bestNaive chooses the naive baseline to compare a model with, and returns its description and score. For a
+// recommender, that is the most popular items. For a forecaster, it is the better of the naive and the seasonal naive
+// forecast, on the first metric that the model also reports.
 func bestNaive(naive, measured map[string]float64) (string, map[string]float64) {
 	if ndcg, recommends := naive["ndcg_at_10"]; recommends {
 		return "the most popular items", map[string]float64{"ndcg_at_10": ndcg}

@@ -16,14 +16,15 @@ import (
 )
 
 const (
-	// idleCheckInterval is how often ReportIdle asks why a job has fewer workers than the launch.
+	// idleCheckInterval is how often ReportIdle asks the cluster why a job uses fewer workers than `lockstep run` has
+	// started.
 	idleCheckInterval = 2 * time.Second
-	// shrinkGrace is how long ReportIdle waits after a job has lost a worker. A machine that has died counts as a free one
-	// until its heartbeats have timed out.
+	// shrinkGrace is how long ReportIdle stays quiet after a job loses a worker. A dead machine looks like an idle one
+	// until its heartbeats time out.
 	shrinkGrace = 15 * time.Second
 )
 
-// UseLaunch makes the cluster of `lockstep run` the target.
+// UseLaunch points the target at the cluster that an enclosing `lockstep run` has started.
 func (t *Target) UseLaunch(launch *launchenv.Cluster) {
 	t.Launch, t.Remote = launch, true
 	t.Local.Workers = launch.Workers
@@ -36,8 +37,9 @@ func (t *Target) UseLaunch(launch *launchenv.Cluster) {
 	}
 }
 
-// fitToLaunch returns a request whose job does not wait for workers that the launch will never get. Lost machines are
-// seldom replaced, so an exact job goes on with any number of workers, which gives the same model.
+// fitToLaunch adjusts a request so that its job does not wait for more workers than `lockstep run` will ever provide.
+// Lost machines are rarely replaced. A job with exact arithmetic is therefore allowed to run on as few as one worker,
+// which gives the same model.
 func (c *Conn) fitToLaunch(ctx context.Context, spec *job.Spec, request *pb.SubmitRequest) (*pb.SubmitRequest, error) {
 	if spec.Exact {
 		return fitRequest(ctx, spec, request, 1, c.on.Log)
@@ -49,8 +51,8 @@ func (c *Conn) fitToLaunch(ctx context.Context, spec *job.Spec, request *pb.Subm
 	return fitRequest(ctx, spec, request, spec.Workers.Min, c.on.Log)
 }
 
-// ReportIdle returns an observer that says once if a job leaves machines of `lockstep run` idle. The user has asked for
-// those machines, and may be paying for them. It returns nil for other targets.
+// ReportIdle returns an observer that tells the user, at most once, if a job leaves some machines of `lockstep run`
+// idle. The user asked for those machines, and may be paying for them. Outside `lockstep run`, ReportIdle returns nil.
 func (c *Conn) ReportIdle(ctx context.Context, spec *job.Spec) Observer {
 	if c.on.Launch == nil {
 		return nil
@@ -68,7 +70,8 @@ func (c *Conn) ReportIdle(ctx context.Context, spec *job.Spec) Observer {
 			return
 		}
 
-		// Only a request for the single job has the scheduler's reason. It has none if the other machines are lost or busy.
+		// Fetch the job separately, because only that response includes the scheduler's reason for leaving workers
+		// unused. The reason is empty if the other machines are lost or busy.
 		nextCheck = time.Now().Add(idleCheckInterval)
 		ctx, cancel := context.WithTimeout(ctx, connect.AnswerPatience)
 		defer cancel()

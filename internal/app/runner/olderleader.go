@@ -17,8 +17,9 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// resolveForOlderLeader puts the resolved job into a request if the leader's release does not know its version.
-// That leader takes a resolved job as it is, so the hash is the same as on any other cluster.
+// resolveForOlderLeader resolves the job's defaults locally if the cluster's leader runs an older release that does not
+// know the job's version. It puts the resolved job into the request. The leader runs a resolved job unchanged, so the
+// model has the same hash as on any other cluster.
 func (c *Conn) resolveForOlderLeader(ctx context.Context, spec *job.Spec, request *pb.SubmitRequest) error {
 	if defaults.Of(spec).Version != defaults.Newest || request.ValidateOnly {
 		return nil
@@ -53,7 +54,8 @@ func (c *Conn) resolveForOlderLeader(ctx context.Context, spec *job.Spec, reques
 	return nil
 }
 
-// checkConsecutive refuses a leader from before the previous release, which could misread the data of a resolved job.
+// checkConsecutive returns an error if the leader is more than one release behind this program. Such a leader could
+// misinterpret the data settings of a resolved job.
 func checkConsecutive(leader *pb.Coordinator) error {
 	previous := (defaults.Newest - 1).Release()
 	if buildinfo.CompareReleases(leader.GetVersion(), previous) >= 0 {
@@ -63,10 +65,11 @@ func checkConsecutive(leader *pb.Coordinator) error {
 		"or submit with the program of the leader's release", leader.GetId(), leader.GetVersion(), defaults.Newest.Release(), previous)
 }
 
-// printChoices says what resolving has chosen for a job, which its coordinator then gets as named.
+// printChoices prints the defaults that were chosen when a job was resolved locally. The coordinator cannot report
+// them, because it receives them as explicit settings.
 func printChoices(log io.Writer, given *job.Spec, j *prepare.Job) {
 	for _, note := range defaults.Of(j.Spec).Notes {
-		if !slices.Contains(defaults.Of(given).Notes, note) { // Read has shown those
+		if !slices.Contains(defaults.Of(given).Notes, note) { // Skip the notes that Target.Read has already printed.
 			display.Warn(log, "warning: "+note)
 		}
 	}

@@ -14,15 +14,17 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Result is the output of train --json.
+// Result is the outcome of a training job, as printed by `lockstep train --json`.
 type Result struct {
-	Job              string          `json:"job"`
-	State            string          `json:"state"`
-	Error            string          `json:"error,omitempty"`
-	Epochs           int             `json:"epochs"`          // number of finished epochs
-	Steps            int64           `json:"steps"`           // number of steps done
-	RepeatedSteps    int64           `json:"repeated_steps"`  // computed again because a gradient overflowed
-	Split            string          `json:"split,omitempty"` // of Loss and Metrics: test, validation or training
+	Job    string `json:"job"`
+	State  string `json:"state"`
+	Error  string `json:"error,omitempty"`
+	Epochs int    `json:"epochs"` // number of finished epochs
+	Steps  int64  `json:"steps"`  // number of steps done
+	// RepeatedSteps is the number of steps that were computed again because a gradient overflowed.
+	RepeatedSteps int64 `json:"repeated_steps"`
+	// Split is the data on which Loss and Metrics were measured: "test", "validation" or "training".
+	Split            string          `json:"split,omitempty"`
 	Loss             jobjson.Number  `json:"loss"`
 	Metrics          jobjson.Metrics `json:"metrics"`
 	TrainLoss        jobjson.Number  `json:"train_loss"`
@@ -32,25 +34,29 @@ type Result struct {
 	ValidationLoss    *jobjson.Number `json:"validation_loss,omitempty"`
 	ValidationMetrics jobjson.Metrics `json:"validation_metrics,omitempty"`
 	WeightsSHA256     string          `json:"weights_sha256"`
-	// BatchesSHA256 is as in model.Provenance.
+	// BatchesSHA256 is the hex digest of all training batches. It is set only if a client streamed them to the job.
 	BatchesSHA256 string `json:"batches_sha256,omitempty"`
-	// Replaced says that another client took the job over, and this one only watched.
+	// Replaced is true if another client took over the job, so that this client only watched it.
 	Replaced bool `json:"replaced,omitempty"`
-	// RefitSteps are those of Steps in which the model was trained anew on all records. All results are from before them.
+	// RefitSteps is how many of the Steps were spent retraining the model on all records, including the held-out ones.
+	// All reported metrics were measured before that refit.
 	RefitSteps int64 `json:"refit_steps,omitempty"`
-	// HeldOut has the calibration, the threshold or the scores of the answers.
+	// HeldOut holds what was derived from the held-out data: the calibration, the decision threshold or the scores of
+	// generated answers.
 	HeldOut *model.HeldOut `json:"held_out,omitempty"`
-	// Warnings say that the model misses its baseline or its coverage.
+	// Warnings reports that the model does not beat a baseline, or that its prediction intervals cover too few values.
 	Warnings []string `json:"warnings,omitempty"`
-	// Start is the evaluation of the start weights, if the job has any.
+	// Start is the evaluation of the initial weights, before training. It is nil if the job starts from scratch.
 	Start *jobjson.Epoch `json:"start,omitempty"`
-	// Naive holds the metrics of the naive forecast for a series, on the same records as Metrics.
+	// Naive holds the metrics of the naive forecast for a time series, measured on the same records as Metrics.
 	Naive jobjson.Metrics `json:"naive,omitempty"`
-	// Series holds the errors of a forecaster by series, on the test or else the validation records.
+	// Series holds a forecaster's errors for each time series. They are measured on the test set, or on the validation
+	// set if there is no test set.
 	Series *SeriesReport `json:"series,omitempty"`
-	// Retrieval holds the metrics of a model of embeddings or a reranker, before and after training.
+	// Retrieval holds the ranking metrics of an embedding model or a reranker, before and after training.
 	Retrieval *RetrievalReport `json:"retrieval,omitempty"`
-	// Baselines are the results of trivial predictions, for an automatic job.
+	// Baselines holds the scores of trivial predictors for comparison. It is set only for jobs with an automatically
+	// chosen model.
 	Baselines   []*dataset.Baseline `json:"baselines,omitempty"`
 	WallSeconds jobjson.Number      `json:"wall_seconds"`
 	Workers     int                 `json:"workers"`
@@ -94,19 +100,22 @@ func NewResult(j *pb.Job, workers int, wall time.Duration) Result {
 	}
 	seconds, timed := 0.0, 0
 	for _, e := range j.GetHistory() {
-		if e.GetSeconds() > 0 { // an epoch that was interrupted, or came before that, has no duration
+		// No duration is recorded for an epoch that was interrupted, or for the epochs before the interruption.
+		if e.GetSeconds() > 0 {
 			seconds, timed = seconds+e.GetSeconds(), timed+1
 		}
 	}
 	if seconds > 0 && j.GetStepsPerEpoch() > 0 {
 		epochs := float64(last.GetGlobalStep()) / float64(j.GetStepsPerEpoch())
-		epochs *= float64(timed) / float64(r.Epochs) // also, the history of a very long job lacks epochs
+		// Count only the fraction of the epochs that were timed. This also covers very long jobs, whose history omits
+		// some epochs.
+		epochs *= float64(timed) / float64(r.Epochs)
 		r.RecordsPerSecond = jobjson.Number(epochs * float64(j.GetRecords()) / seconds)
 	}
 	return r
 }
 
-// Outcome returns nil if the job succeeded, otherwise an error that says why not.
+// Outcome returns nil if the job succeeded. Otherwise it returns an error with the job's state and the reason.
 func Outcome(j *pb.Job) error {
 	switch j.GetState() {
 	case pb.JobState_JOB_STATE_SUCCEEDED:
@@ -117,20 +126,23 @@ func Outcome(j *pb.Job) error {
 	return fmt.Errorf("job %s is %s: %s", j.GetId(), jobjson.State(j.GetState()), j.GetReason())
 }
 
-// ClusterOutcome is Outcome with what to do next, for a job on a cluster that goes on running.
+// ClusterOutcome is like [Outcome], but adds a hint on how to inspect or resume the job. Use it for a cluster that
+// keeps running after the command.
 func ClusterOutcome(j *pb.Job) error {
 	err := Outcome(j)
 	switch {
 	case err == nil:
 		return nil
 	case j.GetState() == pb.JobState_JOB_STATE_FAILED:
-		indented := strings.ReplaceAll(err.Error(), "\n", "\n    ") // the job may be another user's
+		// Indent the error, because it may come from another user's job and must not look like this program's own
+		// output.
+		indented := strings.ReplaceAll(err.Error(), "\n", "\n    ")
 		return usererr.Hint(errors.New(indented), "`lockstep logs "+j.GetId()+"` shows more")
 	}
 	return usererr.Hint(err, "`lockstep resume "+j.GetId()+"` continues it")
 }
 
-// FinishedSteps returns the number of steps before the job's cursor.
+// FinishedSteps returns the number of training steps that the job has completed, across all epochs.
 func FinishedSteps(j *pb.Job) int64 {
 	if n := RefitSteps(j); n > 0 && j.GetCursor().GetEpoch() >= j.GetEpochs() {
 		return lastEpoch(j).GetGlobalStep() + n
@@ -145,5 +157,6 @@ func lastEpoch(j *pb.Job) *pb.EpochResult {
 	return nil
 }
 
-// RefitSteps returns the length of a job's refit once its epochs have ended; otherwise 0.
+// RefitSteps returns the number of steps in the job's refit, which retrains the model on all records. It returns 0 if
+// the job has no refit, or until its regular epochs have ended.
 func RefitSteps(j *pb.Job) int64 { return lastEpoch(j).GetRefitSteps() }

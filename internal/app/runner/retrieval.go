@@ -9,18 +9,20 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
 
-// RetrievalReport is the JSON form of a model.Retrieval.
+// RetrievalReport holds the ranking metrics of a retrieval model. It is the JSON form of a model.Retrieval.
 type RetrievalReport struct {
 	Queries   int64           `json:"queries"`
 	Documents int64           `json:"documents"`
 	Metrics   jobjson.Metrics `json:"metrics"`
 	// Before holds the metrics of the weights that training started from.
 	Before jobjson.Metrics `json:"before,omitempty"`
-	// Tied is that of model.Retrieval.
+	// Tied is the number of queries whose metrics are lower because a relevant document has exactly the same score as
+	// an irrelevant one.
 	Tied int64 `json:"tied,omitempty"`
 }
 
-// NewRetrievalReport returns the report of a model, or nil if r is nil. before may be nil.
+// NewRetrievalReport builds a report from a model's retrieval metrics and, optionally, its metrics before training. It
+// returns nil if the first argument is nil.
 func NewRetrievalReport(r, before *model.Retrieval) *RetrievalReport {
 	metrics := func(r *model.Retrieval) jobjson.Metrics {
 		return jobjson.MetricsOf(map[string]float64{"ndcg@10": r.NDCG, "mrr@10": r.MRR, "recall@10": r.Recall})
@@ -35,7 +37,7 @@ func NewRetrievalReport(r, before *model.Retrieval) *RetrievalReport {
 	return report
 }
 
-// Print prints the metrics as a table. r may be nil.
+// Print prints the metrics as a table. It does nothing for a nil report.
 func (r *RetrievalReport) Print(out io.Writer) error {
 	if r == nil {
 		return nil

@@ -16,32 +16,40 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// packedImages counts the training images in archives and Parquet files, or returns 0.
+// packedImages counts the training images of a job whose data includes archives or Parquet files. It returns 0 for
+// other jobs.
 func packedImages(ctx context.Context, spec *job.Spec, root string, files *inventory.Listing, warn io.Writer) (n int64) {
 	if spec.Data.Format != "images" || !files.Has("data.train", filekind.Part) {
 		return 0
 	}
 	display.During(warn, "counting the images", func() {
-		n, _ = dataset.CountImages(ctx, spec.Data, root) // the leader reports what is wrong
+		// Ignore the error: the leader reports invalid data when the job is submitted.
+		n, _ = dataset.CountImages(ctx, spec.Data, root)
 	})
 	return n
 }
 
-// tableBytes estimates the shards of a job's training table, or returns 0.
+// tableBytes estimates how many bytes a job's training table takes once it is encoded as shards. It returns 0 if it
+// cannot make an estimate.
 func tableBytes(ctx context.Context, spec *job.Spec, root string, warn io.Writer) (n int64) {
-	if spec.Data.Format != "csv" || spec.Data.Name != "" || spec.Auto != nil { // until it is completed, any column may be ignored
+	// Skip an automatic job that has not been completed, because it may still ignore any of its columns.
+	if spec.Data.Format != "csv" || spec.Data.Name != "" || spec.Auto != nil {
 		return 0
 	}
 	display.During(warn, "counting the rows", func() {
-		n, _ = dataset.TableBytes(ctx, spec.Data, root) // the leader reports what is wrong
+		// Ignore the error: the leader reports invalid data when the job is submitted.
+		n, _ = dataset.TableBytes(ctx, spec.Data, root)
 	})
 	return n
 }
 
-// warnOfWholeLanes warns if the workers must cache many images at once because a job is not preshuffled.
-// Only they know the sizes of their caches, and they get the job after its preparation.
+// warnOfWholeLanes warns if a large image dataset is not preshuffled. Each worker must then cache all images of its
+// lanes (its slices of the batches) at once.
+//
+// This cannot be a hard check. Only the workers know their cache sizes, and they receive the job only after its data
+// has been prepared.
 func warnOfWholeLanes(spec *job.Spec, root string, images int64, warn io.Writer) {
-	const minCache = 1 << 30 // the default of --shard-cache on a small disk
+	const minCache = 1 << 30 // This is the default of --shard-cache on a small disk.
 
 	if spec.Data.Format != "images" || spec.InOrder || spec.Draws > 1 || spec.FeedSteps > 0 {
 		return

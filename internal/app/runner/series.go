@@ -14,10 +14,10 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
 
-// maxSeriesShown is the number of errors that the text of a seriesReport lists.
+// maxSeriesShown is the maximum number of rows that [SeriesReport.Print] shows.
 const maxSeriesShown = 10
 
-// SeriesReport is the JSON form of a forecaster's errors by series and column, the worst first.
+// SeriesReport lists a forecaster's errors for each time series and column, worst first. It is part of the JSON output.
 type SeriesReport struct {
 	Season int           `json:"season"`
 	Errors []seriesError `json:"errors"`
@@ -35,8 +35,8 @@ type seriesError struct {
 	Coverage  *jobjson.Number `json:"coverage,omitempty"`
 }
 
-// MeasureSeries returns the errors of a model on the records that stream opens, or nil if it does not
-// forecast numbers.
+// MeasureSeries evaluates a forecasting model on the records from the stream function, and returns its errors per
+// series. It returns nil if the model does not forecast numeric values.
 func MeasureSeries(ctx context.Context, m *model.Model, stream func() (*dataset.Stream, error)) (*SeriesReport, error) {
 	if !m.ForecastsNumbers() {
 		return nil, nil
@@ -61,8 +61,9 @@ func MeasureSeries(ctx context.Context, m *model.Model, stream func() (*dataset.
 	return r, nil
 }
 
-// BeforeRefit replaces the errors of a refitted model, which has learned these records, by those that
-// training measured before the refit. r may be nil.
+// BeforeRefit replaces the errors in the report with those that were measured during training, if the model was
+// afterwards refitted on all records. A refitted model has seen the held-out records, so its errors on them would be
+// too optimistic. BeforeRefit does nothing for a nil report.
 func (r *SeriesReport) BeforeRefit(m *model.Model) {
 	if r == nil || !m.HeldOut().Refitted {
 		return
@@ -82,7 +83,8 @@ func (r *SeriesReport) BeforeRefit(m *model.Model) {
 	slices.SortStableFunc(r.Errors, func(a, b seriesError) int { return cmp.Compare(b.RMSE/b.NaiveRMSE, a.RMSE/a.NaiveRMSE) })
 }
 
-// Coverage returns the coverage over all series, or NaN without intervals. r may be nil.
+// Coverage returns the fraction of all values that fall within their prediction intervals. It returns NaN if the report
+// is nil or the model has no intervals.
 func (r *SeriesReport) Coverage() float64 {
 	var covered, values float64
 	for _, e := range cmp.Or(r, &SeriesReport{}).Errors {
@@ -93,7 +95,7 @@ func (r *SeriesReport) Coverage() float64 {
 	return covered / values
 }
 
-// Print prints the worst errors as a table. r may be nil.
+// Print prints a table of the series with the worst errors. It does nothing for a nil report.
 func (r *SeriesReport) Print(out io.Writer) error {
 	if r == nil || len(r.Errors) == 0 {
 		return nil

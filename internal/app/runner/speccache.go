@@ -7,7 +7,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// SpecCache decodes the job file of a watched job once, because a large one takes seconds.
+// SpecCache caches the decoded settings of a job that is being watched, because decoding a large job file takes
+// seconds.
 type SpecCache struct {
 	Reader job.Reader
 
@@ -15,7 +16,8 @@ type SpecCache struct {
 	spec *job.Spec
 }
 
-// Spec returns the job file of j, or nil if it takes another program to read it.
+// Spec returns the job's decoded settings. It returns nil if this program cannot decode them, for example because the
+// job uses custom layers.
 func (c *SpecCache) Spec(j *pb.Job) *job.Spec {
 	if bytes.Equal(c.text, j.GetSpecYaml()) {
 		return c.spec
@@ -28,8 +30,8 @@ func (c *SpecCache) Spec(j *pb.Job) *job.Spec {
 	return c.spec
 }
 
-// TotalSteps returns the number of steps of the job with its refit, or 0 if it is not known yet. It reads the
-// job file, which may limit the steps.
+// TotalSteps returns the total number of steps that the job will run, including a refit on all records. It returns 0 if
+// that number is not known yet. It decodes the job's settings, because they may limit the number of steps.
 func (c *SpecCache) TotalSteps(j *pb.Job) int64 {
 	if n := RefitSteps(j); n > 0 {
 		return lastEpoch(j).GetGlobalStep() + n
@@ -37,7 +39,8 @@ func (c *SpecCache) TotalSteps(j *pb.Job) int64 {
 	total := int64(j.GetEpochs()) * j.GetStepsPerEpoch()
 	spec := c.Spec(j)
 	if spec == nil || j.GetStepsPerEpoch() == 0 {
-		return total // another version wrote the job file; the epochs give a good estimate
+		// The job cannot be decoded if another release wrote it. The number of epochs still gives a good estimate.
+		return total
 	}
 	steps, _ := spec.Length(int(j.GetStepsPerEpoch()))
 	if spec.Data.Refit {

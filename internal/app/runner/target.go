@@ -1,5 +1,9 @@
-// Package runner runs jobs on a target: a running cluster, or a temporary one that it starts on this machine.
-// Training, cross-validation, hyperparameter search and verification are built on it.
+// Package runner uploads, submits, watches and cancels jobs. It runs them on a [Target], which is either a running
+// cluster or a temporary cluster that it starts on this machine.
+//
+// Packages training, crossval, tuning and verify are built on it. Each of them implements one operation, returns its
+// results as values and reports progress to callbacks. A command and the function of the same name in pkg/lockstep can
+// therefore run the same code.
 package runner
 
 import (
@@ -27,28 +31,31 @@ import (
 
 // Target is where jobs run: on a running cluster, or on a temporary one on this machine.
 type Target struct {
-	Reader job.Reader // with the kinds and the cache of a temporary cluster
-	Log    io.Writer  // for warnings, and the progress of reading and uploading
+	// Reader decodes job files. A temporary cluster also takes its custom layers and its data cache from it.
+	Reader job.Reader
+	Log    io.Writer // for warnings, and the progress of reading and uploading
 
-	// Remote selects the running cluster that Session reaches. Send says when data are uploaded to it.
+	// Remote selects the running cluster that Session connects to, instead of a temporary one. Send controls when a
+	// job's data is uploaded to that cluster.
 	Remote  bool
 	Session connect.Session
 	Send    Upload
 	Attach  Attach
-	// Launch is set by UseLaunch if that running cluster is the temporary one of `lockstep run`.
+	// Launch is not nil if the running cluster was started by an enclosing `lockstep run`. UseLaunch sets it.
 	Launch *launchenv.Cluster
 
-	// Local describes the temporary cluster. With ChooseWorkers, Size sets its number of workers.
+	// Local configures the temporary cluster. If ChooseWorkers is true, the Size method chooses its number of workers.
 	Local         localcluster.Config
 	ChooseWorkers bool
-	// Started, if not nil, is called once the temporary cluster runs, and stop before it ends.
+	// Started, if not nil, is called once the temporary cluster is running. The function that it returns is called
+	// before the cluster stops.
 	Started func(ctx context.Context) (stop func())
 
-	expansion jobfile.Expansion // of the job that Read has loaded
+	expansion jobfile.Expansion // expansion records how "machines: all" was replaced in the job that Read loaded.
 }
 
-// Read loads a job for this target, and returns it with the request that submits it. A running
-// cluster is asked whether it would take the job before the data are fetched, hashed or prepared.
+// Read loads a job for this target, and returns it with the request that submits it. If the target is a running
+// cluster, Read asks whether it would accept the job before the data is fetched, hashed or prepared.
 func (t *Target) Read(ctx context.Context, f *jobfile.File) (*job.Spec, *pb.SubmitRequest, error) {
 	if t.Remote {
 		f.Survey, f.EarlierScale = t.Session.Survey, t.earlierScale
@@ -57,22 +64,27 @@ func (t *Target) Read(ctx context.Context, f *jobfile.File) (*job.Spec, *pb.Subm
 			return t.Session.Ask(ctx, func(ctx context.Context, c *client.Client) error { return c.MaySubmit(ctx, r) })
 		}
 	}
-	ctx, end := display.Reading(ctx, f.Warnings()) // an automatic job reads its table
+	// Show reading progress, because loading an automatic job reads its table.
+	ctx, end := display.Reading(ctx, f.Warnings())
 	spec, request, err := f.Read(ctx)
 	t.expansion = f.Expansion
-	if f.Fetched && t.Send == "auto" { // the copies are here, and nowhere else
+	if f.Fetched && t.Send == "auto" {
+		// The remote files were downloaded to this machine only, so the cluster needs an upload.
 		t.Send = "always"
 	}
 	end()
 	if err == nil {
-		for _, note := range defaults.Of(spec).Notes { // the coordinator gets the job after these stages
+		// Print the notes on the defaults that were chosen while loading. The coordinator cannot, because it receives
+		// the job with these defaults filled in.
+		for _, note := range defaults.Of(spec).Notes {
 			display.Warn(f.Warnings(), "warning: "+note)
 		}
 	}
 	return spec, request, err
 }
 
-// ReadToTrain is Read for a job that is trained once. It warns of a search that the coordinator will not see.
+// ReadToTrain is like [Target.Read], for commands that train a job once instead of tuning it. It warns if the job file
+// has a search section that is dropped before submission, because the coordinator then cannot warn about it.
 func (t *Target) ReadToTrain(ctx context.Context, f *jobfile.File) (*job.Spec, *pb.SubmitRequest, error) {
 	spec, request, err := t.Read(ctx, f)
 	if f.SearchDropped {
@@ -81,14 +93,16 @@ func (t *Target) ReadToTrain(ctx context.Context, f *jobfile.File) (*job.Spec, *
 	return spec, request, err
 }
 
-// Size fits a temporary cluster to the job of f. It returns the job with its data if it had to read them, or nil.
+// Size chooses the number of workers and threads of a temporary cluster for the job, and prints advice if a lower
+// precision would help. If it had to resolve the job against its data, it returns the resolved job. Otherwise it
+// returns nil.
 func (t *Target) Size(ctx context.Context, f *jobfile.File, spec *job.Spec, root string) (resolved *prepare.Job, err error) {
 	if t.Remote && t.Launch == nil {
 		return nil, nil
 	}
 	ctx, end := display.Reading(ctx, t.Log)
 	defer end()
-	if resolvesFirst(f, spec) { // here, mistakes have their lines in the job file
+	if resolvesFirst(f, spec) { // Resolve the job locally, where errors can refer to the lines of the user's job file.
 		if resolved, err = prepare.Resolve(ctx, spec, root); err != nil {
 			return nil, usererr.Usage(err)
 		}
@@ -96,7 +110,8 @@ func (t *Target) Size(ctx context.Context, f *jobfile.File, spec *job.Spec, root
 	}
 	j := resolved
 	if j == nil {
-		j, _ = prepareSmall(ctx, spec, root, maxSizingBytes) // the coordinator reports errors
+		// Ignore the error: the coordinator reports it when the job is submitted.
+		j, _ = prepareSmall(ctx, spec, root, maxSizingBytes)
 	}
 	if t.Launch == nil {
 		if err := t.CountWorkers(ctx, spec, root, j); err != nil {
@@ -115,12 +130,13 @@ func (t *Target) Size(ctx context.Context, f *jobfile.File, spec *job.Spec, root
 	return resolved, nil
 }
 
-// resolvesFirst reports whether Size reads the data of a job, however large they are.
+// resolvesFirst reports whether Size must read all of a job's data, regardless of its size.
 func resolvesFirst(f *jobfile.File, spec *job.Spec) bool {
 	return len(spec.Pretrained) > 0 || f.Completed || spec.Scale != nil
 }
 
-// PredictWorkers returns the number of workers that Size chooses by default for j, the job of f.
+// PredictWorkers returns the number of workers that [Target.Size] would choose by default for a job that has already
+// been prepared.
 func PredictWorkers(ctx context.Context, f *jobfile.File, j *prepare.Job) int {
 	if resolvesFirst(f, j.Spec) || filesWithin(ctx, j.Spec, j.Root, maxSizingBytes) {
 		return FastestWorkers(ctx, j.Spec, j.Root, 0, j)
@@ -128,8 +144,8 @@ func PredictWorkers(ctx context.Context, f *jobfile.File, j *prepare.Job) int {
 	return FastestWorkers(ctx, j.Spec, j.Root, 0, nil)
 }
 
-// CountWorkers chooses the number of workers of a temporary cluster, unless the user has, and their
-// threads. j is the job with its data, or nil if they were not read yet.
+// CountWorkers chooses the number of workers for a temporary cluster, unless the user has set it, and the number of
+// threads per worker. The prepared job may be nil if its data has not been read yet.
 func (t *Target) CountWorkers(ctx context.Context, spec *job.Spec, root string, j *prepare.Job) error {
 	if t.ChooseWorkers {
 		t.Local.Workers = FastestWorkers(ctx, spec, root, t.Local.Threads, j)
@@ -143,13 +159,15 @@ func (t *Target) CountWorkers(ctx context.Context, spec *job.Spec, root string, 
 	if t.Local.Workers < spec.Workers.Min {
 		fmt.Fprintf(t.Log, "lockstep: workers.min is %d; training on %s, which gives the same model\n", spec.Workers.Min, display.Plural(t.Local.Workers, "worker"))
 	}
-	if active := min(spec.Lanes, spec.Workers.Max); t.Local.Workers > active && t.Local.Threads == 0 { // idle workers need no cores
+	if active := min(spec.Lanes, spec.Workers.Max); t.Local.Workers > active && t.Local.Threads == 0 {
+		// The job cannot use all workers, so divide the cores among only those that it can use.
 		t.Local.Threads = max(machine.Threads()/active, 1)
 	}
 	return nil
 }
 
-// With calls do with a connection to the cluster. A temporary cluster is started first, and stopped afterwards.
+// With calls the given function with a connection to the target's cluster. If the target is a temporary cluster, With
+// starts it first and stops it afterwards.
 func (t *Target) With(ctx context.Context, do func(context.Context, *Conn) error) error {
 	if t.Remote {
 		return t.Session.Follow(ctx, func(ctx context.Context, c *client.Client) error {
@@ -159,7 +177,8 @@ func (t *Target) With(ctx context.Context, do func(context.Context, *Conn) error
 			defer release()
 
 			hold := func(id string) {
-				holders.Go(func() { _ = c.Hold(holding, id) }) // the downloads need no lease
+				// Ignore the error: the result can still be downloaded if the client loses its hold on the job.
+				holders.Go(func() { _ = c.Hold(holding, id) })
 			}
 			return do(ctx, &Conn{Client: c, on: t, hold: hold})
 		})
@@ -177,14 +196,15 @@ func (t *Target) With(ctx context.Context, do func(context.Context, *Conn) error
 // Conn is a connection to the cluster of a Target.
 type Conn struct {
 	*client.Client
-	Local *localcluster.Cluster // nil for a running cluster
+	Local *localcluster.Cluster // Local is the temporary cluster. It is nil if the target is a running cluster.
 	on    *Target
-	hold  func(id string) // nil for a temporary cluster
+	hold  func(id string) // hold implements HoldResult. It is nil for a temporary cluster.
 
 	firstJob sync.Once
 }
 
-// HoldResult keeps other calls from attaching to a job that has succeeded, until With returns. Await calls it.
+// HoldResult reserves the result of a successful job for this command, so that no other command attaches to the job
+// until [Target.With] returns. [Conn.Await] calls it automatically.
 func (c *Conn) HoldResult(id string) {
 	if c.hold != nil {
 		c.hold(id)
@@ -219,7 +239,8 @@ func (c *Conn) Queue(ctx context.Context, spec *job.Spec, request *pb.SubmitRequ
 	answer, err := c.submitAnnounced(ctx, spec, request)
 	c.reportAttached(answer)
 	if err == nil {
-		c.firstJob.Do(func() { c.reportStalePlan(answer) }) // further folds must share its plan
+		// Check only the first job. The later folds of a cross-validation are meant to reuse its plan.
+		c.firstJob.Do(func() { c.reportStalePlan(answer) })
 	}
 	if answer.GetFinished() {
 		c.HoldResult(answer.JobId)
@@ -227,7 +248,8 @@ func (c *Conn) Queue(ctx context.Context, spec *job.Spec, request *pb.SubmitRequ
 	return answer, err
 }
 
-// reportStalePlan warns if a new job has got the plan of an earlier one, as when data that only the cluster has were changed.
+// reportStalePlan warns if a new job reuses the expansion of "machines: all" from an earlier job, which may no longer
+// fit the cluster. That can happen when data that exists only on the cluster has changed.
 func (c *Conn) reportStalePlan(answer *pb.SubmitResponse) {
 	if earlier := c.on.expansion.Earlier; earlier != "" && !answer.GetAttached() {
 		display.Warn(c.on.Log, fmt.Sprintf("lockstep: warning: %s is a new job, but planned for the machines of %s; "+

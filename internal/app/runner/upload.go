@@ -18,12 +18,13 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Upload says when to send the data of a job to the cluster: auto, always or never.
+// Upload is the value of the --upload flag, which controls when a job's data is sent to the cluster: "auto", "always"
+// or "never".
 type Upload string
 
 func (u *Upload) String() string { return string(*u) }
 
-// Type names the value in the help.
+// Type implements pflag.Value. It returns the placeholder that the help text shows for the value.
 func (u *Upload) Type() string { return "WHEN" }
 
 // Set accepts auto, always and never.
@@ -36,11 +37,11 @@ func (u *Upload) Set(text string) error {
 	return errors.New("give auto, always or never")
 }
 
-// SendAgain is the number of times that data may be missing after they were sent, because a
-// coordinator was lost.
+// SendAgain limits how often a job's data is uploaded for one submission. Uploaded data can go missing if a coordinator
+// fails.
 const SendAgain = 3
 
-// Submit queues a job, and first sends its data if need be.
+// Submit submits a job to a running cluster, and uploads its data first if necessary.
 func (u Upload) Submit(ctx context.Context, c *client.Client, spec *job.Spec, request *pb.SubmitRequest, warn io.Writer) (*pb.SubmitResponse, error) {
 	ctx = digest.With(ctx, spec.Data.Decoding.Cache)
 	root := request.GetDataRoot()
@@ -48,10 +49,13 @@ func (u Upload) Submit(ctx context.Context, c *client.Client, spec *job.Spec, re
 		display.During(warn, "the cluster checks the job and its data", func() { answer, err = submitJob(ctx, c, request, warn) })
 		return answer, connect.HintOlderLeader(ctx, c.Nodes, err)
 	}
-	if spec.Data.Name != "" && spec.Start.Weights == "" && len(spec.Pretrained) == 0 { // nothing of this machine belongs to the job
+	if spec.Data.Name != "" && spec.Start.Weights == "" && len(spec.Pretrained) == 0 {
+		// The job uses only a dataset that is stored on the cluster, so there is nothing to upload.
 		return ask()
 	}
-	if u == "auto" && jobfile.UsesHub(spec) { // a coordinator may have this cache, but its workers need not
+	// Always upload models from the Hugging Face Hub. A coordinator may share this machine's download cache, but its
+	// workers might not.
+	if u == "auto" && jobfile.UsesHub(spec) {
 		if _, err := jobfile.LocalFiles(ctx, spec, root); err == nil {
 			u = "always"
 		}
@@ -59,13 +63,17 @@ func (u Upload) Submit(ctx context.Context, c *client.Client, spec *job.Spec, re
 	if u != "always" && spec.Data.Name == "" {
 		var err error
 		if files, err := jobfile.LocalFiles(ctx, spec, root); err == nil {
-			_, _ = jobfile.Hash(ctx, files, warn) // for its progress; the digests and the upload then know the files, and report the errors
+			// Hash the files here only to show progress. The steps below reuse the cached hashes, and report any
+			// errors.
+			_, _ = jobfile.Hash(ctx, files, warn)
 		}
 		display.During(warn, "reading the data", func() { request.FileDigests, err = prepare.Digests(ctx, spec, root) })
 		if err != nil && u != "never" {
 			return nil, usererr.Usage(err)
 		}
 	}
+	// Unless an upload is forced, first try whether the cluster already has the files. Upload them whenever it reports
+	// missing data.
 	for sent := 0; ; sent++ {
 		if u != "always" || sent > 0 {
 			answer, err := ask()
@@ -92,8 +100,8 @@ func (u Upload) Submit(ctx context.Context, c *client.Client, spec *job.Spec, re
 	}
 }
 
-// cannotUpload returns an error if this machine lacks files too, after the cluster refused a job
-// for its files.
+// cannotUpload is called after the cluster has rejected a job because of missing files. It returns an error if this
+// machine lacks some of the files too, so that an upload cannot help.
 func cannotUpload(ctx context.Context, spec *job.Spec, root string, refusal error) error {
 	_, err := jobfile.LocalFiles(ctx, spec, root)
 	switch {
@@ -105,8 +113,8 @@ func cannotUpload(ctx context.Context, spec *job.Spec, root string, refusal erro
 	return usererr.Usage(fmt.Errorf("%w\nthe cluster cannot read the job's files either:\n%v", err, refusal))
 }
 
-// sendData sends the data of a job, and returns its data root on the cluster. It decodes nothing: the
-// leader does, and keeps the upload if it refuses the job.
+// sendData uploads a job's files, and returns the data root that refers to them on the cluster. It does not decode the
+// data. The leader does that, and keeps the upload even if it rejects the job.
 func sendData(ctx context.Context, c *client.Client, spec *job.Spec, request *pb.SubmitRequest, root string, warn io.Writer) (string, error) {
 	files, err := jobfile.LocalFiles(ctx, spec, root)
 	if err != nil {
@@ -124,7 +132,7 @@ func sendData(ctx context.Context, c *client.Client, spec *job.Spec, request *pb
 
 	t := display.NewTransfer(warn, "")
 	sending := blobstore.WithJob(ctx, counted, func() int64 {
-		t.End() // of the reading
+		t.End() // Remove the progress bar for reading the files before counting the rows.
 		return tableBytes(ctx, spec, root, warn)
 	})
 	id, err := c.SendFiles(sending, root, paths, models, t.Of(len(paths)+len(models)))
@@ -135,7 +143,7 @@ func sendData(ctx context.Context, c *client.Client, spec *job.Spec, request *pb
 	return id, nil
 }
 
-// submitJob submits a job, and shows on out how far the cluster has read its data.
+// submitJob submits a job, and displays the cluster's progress in reading the job's data.
 func submitJob(ctx context.Context, c *client.Client, request *pb.SubmitRequest, out io.Writer) (*pb.SubmitResponse, error) {
 	show, end := display.NewCounter(out)
 	defer end()

@@ -22,25 +22,29 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Nobody can add a worker to a temporary cluster, so its jobs must never wait for one.
+// Workers cannot be added to a temporary cluster, so a job that waits for more would wait forever. This file prevents
+// and detects such waits.
 
 const (
-	// waitCheckEvery is the time between two looks for a job that waits in vain.
+	// waitCheckEvery is how often to check for a job that is waiting for workers that will never come.
 	waitCheckEvery = 500 * time.Millisecond
 	// restartTime is how long a restarted worker may take to connect.
 	restartTime = 30 * time.Second
 )
 
-// fitRequest returns a request whose job asks for no more than the workers of a temporary cluster, and has the same model.
+// fitRequest returns a copy of the request whose job requires no more than the given number of workers, and no worker
+// labels. The adjusted job trains the same model.
 func fitRequest(ctx context.Context, spec *job.Spec, r *pb.SubmitRequest, workers int, log io.Writer) (*pb.SubmitRequest, error) {
 	fitted := proto.CloneOf(r)
-	if spec.Workers.Labels != "" { // its workers are this machine, which has the data
+	if spec.Workers.Labels != "" { // Drop the label requirement. The workers run on this machine, which has the data anyway.
 		fitted.Overrides = append(fitted.Overrides, "workers.labels=null")
 	}
 	if spec.Workers.Min <= workers {
 		return fitted, nil
 	}
-	if spec.Scale != nil || !spec.Has("lanes") && (len(spec.Pretrained) > 0 || spec.Auto != nil) { // the default for lanes must see the job's own workers.min
+	// Resolve the job before lowering workers.min, because the default number of lanes (slices of the batch) depends on
+	// the original value.
+	if spec.Scale != nil || !spec.Has("lanes") && (len(spec.Pretrained) > 0 || spec.Auto != nil) {
 		j, err := prepare.Resolve(ctx, spec, r.GetDataRoot())
 		if err != nil {
 			return nil, usererr.Usage(err)
@@ -52,7 +56,8 @@ func fitRequest(ctx context.Context, spec *job.Spec, r *pb.SubmitRequest, worker
 	return fitted, nil
 }
 
-// checkWorkers refuses a job whose model would change with fewer workers than it asks for.
+// checkWorkers returns an error if there are fewer workers than the job's workers.min, and running on fewer would
+// change its model.
 func checkWorkers(spec *job.Spec, workers int) error {
 	if spec.Exact || spec.Workers.Min <= workers {
 		return nil
@@ -62,9 +67,9 @@ func checkWorkers(spec *job.Spec, workers int) error {
 		fmt.Sprintf("use --workers %d, or %s", spec.Workers.Min, remedy.Set("workers.min", workers))))
 }
 
-// localWorkers is the part of a temporary cluster that a watcher of waits needs.
+// localWorkers is the part of a temporary cluster that the type waits needs to inspect and restart workers.
 type localWorkers interface {
-	// states reports for each worker whether it runs.
+	// states reports whether each worker is running, by worker name.
 	states() map[string]bool
 	Restart(name string) error
 }
@@ -87,22 +92,24 @@ func (c processes) states() map[string]bool {
 	return running
 }
 
-// waits watches the jobs of a temporary cluster. If one waits after workers have died, it restarts each of them once.
+// waits monitors a temporary cluster for jobs that are stuck waiting for workers. If a job is waiting after workers
+// have died, it restarts each dead worker once.
 type waits struct {
 	workers localWorkers
 	jobs    func(context.Context) ([]*pb.Job, error)
 	warn    io.Writer
-	// restarts is false for workers that cannot be restarted.
+	// restarts is false if the workers cannot be restarted, because they run as goroutines.
 	restarts bool
 
 	restarted   []string
 	restartedAt time.Time
 }
 
-// await returns an error as soon as a job waits for workers that cannot come, or nil when ctx ends.
+// await polls the cluster's jobs. It returns an error as soon as a job is waiting for workers that will never be
+// available, or nil when ctx is done.
 func (w *waits) await(ctx context.Context) error {
 	for ctxtime.Sleep(ctx, waitCheckEvery) == nil {
-		jobs, _ := w.jobs(ctx) // the command's own calls report such errors
+		jobs, _ := w.jobs(ctx) // Ignore the error: the command's own requests to the cluster report it.
 		for _, j := range jobs {
 			if j.GetState() != pb.JobState_JOB_STATE_QUEUED && j.GetState() != pb.JobState_JOB_STATE_WAITING {
 				continue
@@ -115,7 +122,7 @@ func (w *waits) await(ctx context.Context) error {
 	return nil
 }
 
-// check returns an error if a job that waits can never run.
+// check restarts dead workers for a waiting job, and returns an error if the job can never run.
 func (w *waits) check(j *pb.Job) error {
 	alive, states := 0, w.workers.states()
 	for _, name := range slices.Sorted(maps.Keys(states)) {

@@ -14,8 +14,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/client"
 )
 
-// withCluster starts a cluster for the jobs of one operation, calls do with it, and stops it. No workers will be
-// added, so a job that waits in vain for workers or their memory ends the operation.
+// withCluster starts a temporary cluster, calls the given function with it, and stops it. No workers can be added to
+// this cluster, so withCluster aborts with an error if a job is stuck waiting for more workers or more memory.
 func withCluster(ctx context.Context, config localcluster.Config, warn io.Writer, do func(context.Context, *client.Client, *localcluster.Cluster) error) error {
 	return WithOpenCluster(ctx, config, warn, func(ctx context.Context, c *client.Client, cluster *localcluster.Cluster) error {
 		ctx, cancel := context.WithCancel(ctx)
@@ -34,7 +34,8 @@ func withCluster(ctx context.Context, config localcluster.Config, warn io.Writer
 	})
 }
 
-// WithOpenCluster starts a cluster, calls do with it, and stops it.
+// WithOpenCluster starts a local cluster, calls the given function with it, and stops it. Jobs may wait for workers, so
+// the caller can add more.
 func WithOpenCluster(ctx context.Context, config localcluster.Config, warn io.Writer, do func(context.Context, *client.Client, *localcluster.Cluster) error) (err error) {
 	if !config.InProcess {
 		if config.Program, err = os.Executable(); err != nil {
@@ -66,7 +67,8 @@ func WithOpenCluster(ctx context.Context, config localcluster.Config, warn io.Wr
 	return err
 }
 
-// Ready returns nil if there is a leader and it sees all workers (see localcluster.Config.Ready).
+// Ready returns nil if the cluster has a leader to which the given number of workers are connected. It implements
+// localcluster.Config.Ready.
 func Ready(ctx context.Context, cluster *localcluster.Cluster, workers int) error {
 	s := connect.Session{Coordinators: cluster.Coordinators(), Security: cluster.Security()}
 	return s.Talk(ctx, func(ctx context.Context, c *client.Client) error {

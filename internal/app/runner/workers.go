@@ -14,32 +14,39 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/weights"
 )
 
-// Workers use the cores better than the threads of one worker do if operations are small. But each must update all
-// parameters, and exchange the gradients on one thread. That pays if a worker's share of a step has at least
-// minFlops floating-point operations, and minFlopsPerParameter for each of its threads (see docs/concepts/scaling.md).
+// When a network's operations are small, several workers use a machine's cores better than the threads of one worker
+// do. But each worker must update all parameters, and exchanges its gradients on a single thread.
+//
+// Extra workers therefore pay off only if each one computes at least minFlops floating-point operations per step, and
+// at least minFlopsPerParameter per parameter and thread (see docs/concepts/scaling.md).
 const (
 	minFlops             = 10e6
 	minFlopsPerParameter = 400
 )
 
-// The threads of one worker divide a step of largeStepFlops per core better than workers do, and they share one copy
-// of the weights and the optimizer state (see bench/results/cores.md).
+// largeStepFlops is the number of floating-point operations per step and core from which a single worker is preferred.
+// Its threads parallelize such a large step better than separate workers do, and they share one copy of the weights and
+// the optimizer state (see bench/results/cores.md).
 const largeStepFlops = 5e9
 
-// maxSizingBytes bounds the data that train reads once more to learn the size of the network.
+// maxSizingBytes is the maximum size of the data that `lockstep train` reads an extra time just to determine the size
+// of the network.
 const maxSizingBytes = 64 << 20
 
-// maxLocalWorkers bounds the number of workers that train chooses.
+// maxLocalWorkers is the maximum number of workers that `lockstep train` chooses automatically.
 const maxLocalWorkers = 32
 
-// FastestWorkers returns the number of workers that should train a job fastest on this machine.
-// threads is the value of --threads; j is the job with its data, or nil if that was not read yet.
+// FastestWorkers returns the number of workers that is expected to train a job fastest on this machine. The threads
+// argument is the value of --threads. The prepared job may be nil if its data has not been read yet.
 func FastestWorkers(ctx context.Context, spec *job.Spec, root string, threads int, j *prepare.Job) int {
-	if !spec.Exact { // the model depends on the number of workers, so the machine must not choose it
+	if !spec.Exact {
+		// Without exact arithmetic the model depends on the number of workers, so that number must not depend on the
+		// machine.
 		return min(max(2, spec.Workers.Min), spec.Workers.Max)
 	}
 	if j == nil {
-		j, _ = prepareSmall(ctx, spec, root, maxSizingBytes) // the coordinator reports errors
+		// Ignore the error: the coordinator reports it when the job is submitted.
+		j, _ = prepareSmall(ctx, spec, root, maxSizingBytes)
 	}
 	cores := machine.Threads()
 	if threads == 0 && (isPretrained(spec, root) || j != nil && float64(j.Plan.Flops())*float64(spec.GlobalBatch) >= largeStepFlops*float64(cores)) {
@@ -51,8 +58,8 @@ func FastestWorkers(ctx context.Context, spec *job.Spec, root string, threads in
 	return divideCores(spec, j.Cost(), cores, threads, func(workers, threads int) bool { return workersPay(j, workers, threads, machine.Memory()) })
 }
 
-// isPretrained reports whether a job starts from a published model, or from other weights above maxSizingBytes, such as
-// a converted PyTorch module.
+// isPretrained reports whether a job starts from a pretrained model. Initial weights larger than maxSizingBytes, such
+// as a converted PyTorch module, count as one too.
 func isPretrained(spec *job.Spec, root string) bool {
 	if len(spec.Pretrained) > 0 {
 		return true
@@ -64,10 +71,11 @@ func isPretrained(spec *job.Spec, root string) bool {
 	return err == nil && !start.Within(maxSizingBytes)
 }
 
-// smallStep stands for the cost of a job whose data were not read.
+// smallStep returns a placeholder cost for a job whose data has not been read, so that its real cost is unknown.
 func smallStep(lanes int) cost.Job { return cost.Job{Lanes: lanes, Forward: 1e9, Kernels: 200} }
 
-// prepareSmall fits the network to the data. It returns nil if the job's files are missing or exceed maxBytes.
+// prepareSmall reads a job's data and plans its network. It returns nil if the job's files are missing or are larger
+// than maxBytes in total.
 func prepareSmall(ctx context.Context, spec *job.Spec, root string, maxBytes int64) (_ *prepare.Job, err error) {
 	defer panics.Catch(&err)
 	if !filesWithin(ctx, spec, root, maxBytes) {
@@ -76,7 +84,7 @@ func prepareSmall(ctx context.Context, spec *job.Spec, root string, maxBytes int
 	return prepare.Outline(ctx, spec, root)
 }
 
-// resolveSmall is prepareSmall without reading the start weights, so only the data count toward maxBytes.
+// resolveSmall is like prepareSmall, but does not read the initial weights, so only the data counts toward maxBytes.
 func resolveSmall(ctx context.Context, spec *job.Spec, root string, maxBytes int64) (_ *prepare.Job, err error) {
 	defer panics.Catch(&err)
 	onlyData := *spec
@@ -87,25 +95,28 @@ func resolveSmall(ctx context.Context, spec *job.Spec, root string, maxBytes int
 	return prepare.Resolve(ctx, spec, root)
 }
 
-// filesWithin reports whether the files of a job exist, and have at most maxBytes together.
+// filesWithin reports whether all of a job's files exist and their total size is at most maxBytes.
 func filesWithin(ctx context.Context, spec *job.Spec, root string, maxBytes int64) bool {
 	files, err := jobfile.LocalFiles(ctx, spec, root)
 	return err == nil && files.Within(maxBytes)
 }
 
-// workersPay reports whether every worker has enough to compute, and whether their networks
-// need at most half of the memory. memory is in bytes, or 0 if it is unknown.
+// workersPay reports whether it is worthwhile to train with the given number of workers. Each must have enough to
+// compute per step, and together they may use at most half of the machine's memory. The memory argument is in bytes, or
+// 0 if it is unknown.
 func workersPay(j *prepare.Job, workers, threads int, memory int64) bool {
 	flops := float64(j.Plan.Flops()) * float64(j.Spec.GlobalBatch) / float64(workers)
 	bytes := float64(workers) * j.Memory(maxLanes(j.Spec, workers))
 	return flops >= max(minFlops, minFlopsPerParameter*float64(threads)*float64(j.Plan.Parameters())) && (memory == 0 || bytes <= float64(memory/2))
 }
 
-// divideCores returns the number of workers that compute a step soonest by the cost model, among those that the job
-// can use and that pay. workers.min does not count, because it does not change the model.
+// divideCores returns the number of workers with the shortest step time according to the cost model. It considers only
+// counts that the job allows and that the pays callback accepts. It ignores workers.min, because running on fewer
+// workers does not change the model.
 func divideCores(spec *job.Spec, c cost.Job, cores, threads int, pays func(workers, threads int) bool) int {
 	return placement.DivideCores(c, cores, threads, min(spec.Workers.Max, maxLocalWorkers), pays)
 }
 
-// maxLanes returns the number of lanes of the busiest worker.
+// maxLanes returns how many lanes (fixed slices of the batch) the busiest worker computes, if the job runs on the given
+// number of workers.
 func maxLanes(spec *job.Spec, workers int) int { return (spec.Lanes + workers - 1) / workers }
