@@ -15,19 +15,20 @@ import (
 
 // Limits bound the work that a server accepts. All must be positive.
 type Limits struct {
-	// Body is the maximum size of a request body in bytes. All bodies together may have
-	// bodyMemory times as many.
+	// Body is the maximum size of a request body in bytes. All buffered bodies together may take bodyMemory times as
+	// much.
 	Body int64
 	// Records is the maximum number of records in a request.
 	Records int
-	// Queue is the maximum number of inference requests that run or wait.
+	// Queue is the maximum number of inference requests that are running or waiting.
 	Queue int
 }
 
 const bodyMemory = 5
 
-// guard keeps other sites in the user's browser out. A site can send requests here, and can
-// point its own name to this address (DNS rebinding), unless there is a token or a certificate.
+// guard is middleware that blocks requests from other websites in the user's browser. It rejects cross-origin requests.
+// If the server has neither a token nor TLS, guard also rejects unknown Host headers, because a site could point its
+// own domain at this address (DNS rebinding).
 func (s *Server) guard(next http.Handler) http.Handler {
 	origins := http.NewCrossOriginProtection()
 	open := s.conf.Token == "" && s.conf.TLS == nil
@@ -46,7 +47,7 @@ func (s *Server) guard(next http.Handler) http.Handler {
 	})
 }
 
-// private checks the token, and gives the call the current model.
+// private is middleware that checks the bearer token, and attaches the current model to the request.
 func (s *Server) private(next handler) handler {
 	want := sha256.Sum256([]byte(s.conf.Token))
 	return func(c *call) error {
@@ -66,8 +67,8 @@ func (s *Server) private(next handler) handler {
 	}
 }
 
-// admit reads the body and gives the call a place in the queue. It takes the place only when the
-// body is complete, so slow clients cannot fill the queue.
+// admit is middleware that reads the request body and reserves a slot in the inference queue. It takes the slot only
+// once the body is complete, so that slow clients cannot fill the queue.
 func (s *Server) admit(next handler) handler {
 	return func(c *call) error {
 		r, queue := c.request, int64(s.conf.Queue)
@@ -95,16 +96,17 @@ func (s *Server) admit(next handler) handler {
 			s.buffered.Add(-body.read)
 			c.body, body.read = nil, 0
 			c.Header().Set("Retry-After", "1")
-			_, _ = io.Copy(io.Discard, body.body) // a client that is still sending would miss the response
+			// Drain the body, because a client that is still sending would not see the response.
+			_, _ = io.Copy(io.Discard, body.body)
 		}
 		return s.unreadable(err)
 	}
 }
 
-// errOverloaded means that the queue or the memory for bodies is full. Answer 429.
+// errOverloaded means that the queue or the memory for request bodies is full. The client gets status 429.
 var errOverloaded = errors.New("the server is overloaded; retry later")
 
-// unreadable returns the refusal for an error that occurred while a body was read.
+// unreadable converts an error from reading a request body to the HTTP error for the client.
 func (s *Server) unreadable(err error) error {
 	_, tooLarge := errors.AsType[*http.MaxBytesError](err)
 	switch {
@@ -118,8 +120,9 @@ func (s *Server) unreadable(err error) error {
 	return badField("body", "cannot be read: %v", err)
 }
 
-// meteredBody counts what is read of a body against the memory for all bodies. A body may grow only
-// while as much stays free as it holds, so large bodies, also stalled ones, always leave room for smaller ones.
+// meteredBody wraps a request body, and charges the bytes that are read to the server's memory budget for all bodies. A
+// body may grow only while the remaining budget is at least as large as the body itself. Large or stalled uploads
+// therefore always leave memory for smaller requests.
 type meteredBody struct {
 	server *Server
 	body   io.Reader

@@ -12,7 +12,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/numerics/shapes"
 )
 
-// arrayValues returns the number of JSON values that the nested lists of a record have at most.
+// arrayValues returns an upper bound on the number of JSON values in one record whose inputs are arrays, written as
+// nested lists.
 func (s *signature) arrayValues() (n int) {
 	for _, c := range s.columns {
 		n += len(c.Shape) * shapes.Size(c.Shape)
@@ -20,7 +21,8 @@ func (s *signature) arrayValues() (n int) {
 	return n
 }
 
-// arrays returns the numbers that a tensor has for each record of an input with a shape.
+// arrays splits an input tensor into one flat slice of numbers per record. The shape argument is the expected shape of
+// one record.
 func (t *inputTensor) arrays(raw []byte, shape []int) (values []any, err error) {
 	size := shapes.Size(shape)
 	if len(t.Shape) == 0 || !slices.Equal(t.Shape[1:], shape) && (len(t.Shape) > 1 || size > 1) {
@@ -33,7 +35,8 @@ func (t *inputTensor) arrays(raw []byte, shape []int) (values []any, err error) 
 	return values, err
 }
 
-// numbers is elements for a numeric tensor, without an interface value for each.
+// numbers returns the values of a numeric input tensor in row-major order. Unlike the elements method, it does not
+// allocate an interface value for each number.
 func (t *inputTensor) numbers(raw []byte) (all []float64, err error) {
 	n, err := t.length()
 	size, read := elementReader(t.Datatype)
@@ -63,7 +66,7 @@ func (t *inputTensor) numbers(raw []byte) (all []float64, err error) {
 	return all, nil
 }
 
-// toFloat converts a result of an elementReader.
+// toFloat converts a value that was decoded by an elementReader to float64. A missing value becomes NaN.
 func toFloat(v any) float64 {
 	switch v {
 	case nil:

@@ -13,25 +13,26 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
 
-// A batch has at most maxBatch records, and only as many as are computed in about batchTime. A
-// larger one would gain little throughput, and cost latency and memory.
+// A batch has at most maxBatch records, and no more than can be computed in about batchTime. A larger batch would gain
+// little throughput, and would cost latency and memory.
 const (
 	maxBatch  = 256
 	batchTime = 100 * time.Millisecond
 )
 
-// batcher does dynamic batching without a goroutine or a timer of its own. A request that gets a
-// free thread computes its records together with those that are waiting.
+// batcher implements dynamic batching without a goroutine or timer of its own. When a request gets a free compute
+// thread, it predicts its own records together with those of the other waiting requests.
 type batcher struct {
 	compute func([]*dataset.Record) ([]model.Prediction, error)
 	threads semaphore
-	fit     atomic.Int64 // how many records fit into batchTime, judging by the last batch
+	fit     atomic.Int64 // fit is how many records can be computed in batchTime, estimated from the previous batch.
 
 	mu      sync.Mutex // guards waiting
 	waiting []*submission
 }
 
-// submission is a part of one request. Its results are valid once done is closed.
+// submission holds some records of one request while they wait to be batched. Its results are valid once done is
+// closed.
 type submission struct {
 	records     []*dataset.Record
 	taken, done chan struct{}
@@ -48,8 +49,8 @@ func (b *batcher) predict(ctx context.Context, records []*dataset.Record) ([]mod
 	b.mu.Lock()
 	b.waiting = append(b.waiting, t)
 	b.mu.Unlock()
-	// Requests that have arrived but wait for a CPU may join the batch. Without this, a small model
-	// would be done with each request before the next one is read.
+	// Yield, so that requests which have arrived but are waiting for a CPU can join the batch. Otherwise a small model
+	// would finish each request before the next one is even read.
 	runtime.Gosched()
 	select {
 	case <-t.taken:
@@ -64,8 +65,9 @@ func (b *batcher) predict(ctx context.Context, records []*dataset.Record) ([]mod
 	return t.predictions, t.err
 }
 
-// take removes first from the queue, and then the oldest submissions while all have at most limit
-// records. It returns nil if another request has taken first.
+// take removes a batch from the queue. The batch starts with the caller's own submission, followed by the oldest other
+// submissions that fit within the record limit. take returns nil if another request has already taken the caller's
+// submission.
 func (b *batcher) take(first *submission, limit int) []*submission {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -110,7 +112,7 @@ func (b *batcher) run(batch []*submission) {
 	}
 }
 
-// measure computes records, and adapts the limit to the time that this took.
+// measure predicts the records, and adjusts the batch size limit to the time that this took.
 func (b *batcher) measure(records []*dataset.Record) (_ []model.Prediction, err error) {
 	defer panics.Catch(&err)
 	began := time.Now()

@@ -12,28 +12,29 @@ import (
 	"time"
 )
 
-// hashHeader has the SHA-256 of the model that answered.
+// hashHeader is the response header that holds the SHA-256 of the model that served the request.
 const hashHeader = "Lockstep-Weights-Sha256"
 
-// statusClientClosed is what the metrics call a request whose client left, as nginx does.
+// statusClientClosed is the status code under which the metrics count a request whose client disconnected. nginx uses
+// the same code.
 const statusClientClosed = 499
 
-// call is a request with its response.
+// call holds the state of one HTTP request and its response.
 type call struct {
 	http.ResponseWriter
 	request *http.Request
-	body    []byte    // set by admit
-	model   *instance // set by private
-	status  int       // 0 until the response has begun
+	body    []byte    // body is the request body. The admit middleware reads it.
+	model   *instance // model is the model that serves this request. The private middleware sets it.
+	status  int       // status is the HTTP status that was sent, or 0 before the response has started.
 }
 
-// handler answers a call, or returns the error to answer with.
+// handler writes the response to a request, or returns an error that is sent to the client instead.
 type handler func(*call) error
 
-// refusal is an error in a request, with its HTTP status.
+// refusal is an error that rejects a request with a specific HTTP status.
 type refusal struct {
 	status  int
-	field   string // or ""
+	field   string // field is the request field or header that is at fault. It may be empty.
 	message string
 }
 
@@ -52,7 +53,8 @@ func badField(field, format string, args ...any) error {
 	return refuse(http.StatusBadRequest, field, format, args...)
 }
 
-// endpoint runs a handler, answers its error, and records the metrics of its route.
+// endpoint adapts a handler to http.Handler. It sends the handler's error to the client, and records the request in the
+// route's metrics.
 func (s *Server) endpoint(route string, h handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c, began := &call{ResponseWriter: w, request: r}, time.Now()
@@ -70,7 +72,7 @@ func (s *Server) endpoint(route string, h handler) http.Handler {
 	})
 }
 
-// fail answers with an error, in the form of the API that was called.
+// fail sends an error response, in the JSON format of the API that the client called.
 func (c *call) fail(err error) {
 	r := &refusal{status: http.StatusInternalServerError}
 	errors.As(err, &r)
@@ -78,10 +80,10 @@ func (c *call) fail(err error) {
 	if strings.HasPrefix(c.request.URL.Path, "/v1/") {
 		body = newOpenAIError(r.status, r.field, err)
 	}
-	_ = c.reply(r.status, map[string]any{"error": body}) // the client has gone
+	_ = c.reply(r.status, map[string]any{"error": body}) // Ignore the error: it means that the client has disconnected.
 }
 
-// reply answers with JSON.
+// reply sends a JSON response with the given status.
 func (c *call) reply(status int, v any) error {
 	text, err := json.Marshal(v)
 	if err != nil {
@@ -104,8 +106,10 @@ func (c *call) WriteHeader(status int) {
 	c.ResponseWriter.WriteHeader(status)
 }
 
-// Write implements http.ResponseWriter, with a deadline for a client that does not read.
+// Write implements http.ResponseWriter. It sets a write deadline, so that a client that stops reading cannot block the
+// server.
 func (c *call) Write(p []byte) (int, error) {
-	_ = http.NewResponseController(c.ResponseWriter).SetWriteDeadline(time.Now().Add(ioTimeout)) // fails only without a connection
+	// Ignore the error: setting the deadline fails only if there is no connection.
+	_ = http.NewResponseController(c.ResponseWriter).SetWriteDeadline(time.Now().Add(ioTimeout))
 	return c.ResponseWriter.Write(p)
 }

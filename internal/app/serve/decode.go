@@ -17,15 +17,15 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
-// maxValues bounds the JSON values of a request that are decoded at once, besides one for each record
-// or column. A value of two bytes takes fifty once it is decoded, so they are counted first.
+// maxValues limits how many JSON values of a request are decoded at once, in addition to one value per record or
+// column. A two-byte value takes about fifty bytes once decoded, so the values are counted before decoding.
 const maxValues = 1 << 16
 
-// anyDepth makes countValues count all values.
+// anyDepth is the maxDepth that makes countValues count the values at all nesting levels.
 const anyDepth = math.MaxInt
 
-// countValues returns the number of values within the arrays and objects of a JSON text, down to a
-// depth of nesting. An empty one counts as having a value. It allocates nothing, and does not validate.
+// countValues counts the values inside the arrays and objects of a JSON text, down to the given nesting depth. An empty
+// array or object counts as containing one value. It does not allocate, and does not validate the JSON.
 func countValues(text []byte, maxDepth int) (n int) {
 	for i, depth := 0, 0; i < len(text); i++ {
 		switch text[i] {
@@ -49,7 +49,8 @@ func countValues(text []byte, maxDepth int) (n int) {
 	return n
 }
 
-// checkValues refuses a JSON text with more values than a limit, down to a depth.
+// checkValues returns an HTTP 413 error if a JSON text has more values than the limit, counting down to the given
+// nesting depth.
 func checkValues(field string, text []byte, maxDepth, limit int) error {
 	if len(text) > limit && countValues(text, maxDepth) > limit {
 		return refuse(http.StatusRequestEntityTooLarge, field, "has more than %d JSON values; send less at once", limit)
@@ -59,7 +60,7 @@ func checkValues(field string, text []byte, maxDepth, limit int) error {
 
 func withoutBOM(text []byte) []byte { return bytes.TrimPrefix(text, []byte("\ufeff")) }
 
-// decodeJSON parses a document, and keeps the digits of numbers as they are written.
+// decodeJSON parses a JSON document. It decodes untyped numbers as json.Number, which preserves their digits.
 func decodeJSON(text []byte, v any) error {
 	d := json.NewDecoder(bytes.NewReader(withoutBOM(text)))
 	d.UseNumber()
@@ -71,7 +72,8 @@ func decodeJSON(text []byte, v any) error {
 		return nil
 	}
 	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-		field := strings.TrimPrefix(wrong.Field, "generateRequest.") // the path names embedded structs too
+		// The field path includes the names of embedded Go structs, which mean nothing to the client.
+		field := strings.TrimPrefix(wrong.Field, "generateRequest.")
 		return badField(cmp.Or(field, "body"), "is a JSON %s; expected %s", wrong.Value, jsonKind(wrong.Type))
 	}
 	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
@@ -94,11 +96,12 @@ func jsonKind(t reflect.Type) string {
 	return "a " + t.Kind().String()
 }
 
-// maxIgnored bounds the fields that a response names as ignored.
+// maxIgnored is the maximum number of ignored request fields that a response lists in its warnings.
 const maxIgnored = 16
 
-// decodeRequest parses a request into a struct, whose fields are those that are applied. Another field, at any
-// depth, is refused if the answer would be wrong without it, and otherwise ignored with a warning, unless it is null or harmless.
+// decodeRequest parses a JSON request into a struct that has the fields which the server supports. It then checks all
+// other fields, at any depth. An unsupported field causes an error if ignoring it would make the response wrong.
+// Otherwise it causes a warning, unless it is null or known to be harmless.
 func (c *fieldCheck) decodeRequest(text []byte, request any) error {
 	if err := decodeJSON(text, request); err != nil {
 		return err
@@ -106,14 +109,15 @@ func (c *fieldCheck) decodeRequest(text []byte, request any) error {
 	return c.check("", withoutBOM(text), reflect.TypeOf(request).Elem())
 }
 
-// unapplied lists known fields that are not applied. With nil, a field never affects the answer. Otherwise it
-// has the JSON values that do not, and any other value is refused, unless the field is a hint.
+// unapplied describes request fields that the server recognizes but does not implement. It maps each field name to the
+// JSON values that have no effect, and so can be accepted. A nil list means that every value is accepted. Any other
+// value is rejected, or only causes a warning if isHint is true for the field.
 type unapplied map[string][]string
 
-// tolerant is a part of a request that knows such fields.
+// tolerant is implemented by request structs that recognize additional fields which the server does not implement.
 type tolerant interface{ unapplied() unapplied }
 
-// isAmong reports whether a JSON value equals one of some others.
+// isAmong reports whether a JSON value is semantically equal to any of the given JSON texts.
 func isAmong(value []byte, others []string) bool {
 	var got any
 	return json.Unmarshal(value, &got) == nil && slices.ContainsFunc(others, func(text string) bool {
@@ -122,16 +126,16 @@ func isAmong(value []byte, others []string) bool {
 	})
 }
 
-// fieldCheck collects the warnings about the fields of a request.
+// fieldCheck collects warnings about the unsupported fields in a request.
 type fieldCheck struct{ warnings []string }
 
-// check checks the names within a JSON value that was decoded into a type.
+// check recursively looks for fields in a JSON value that the Go type it was decoded into does not have.
 func (c *fieldCheck) check(path string, text []byte, t reflect.Type) error {
 	var elements []json.RawMessage
 	var members map[string]json.RawMessage
 	switch {
 	case t.Kind() == reflect.Slice && t.Elem().Kind() == reflect.Struct:
-		_ = json.Unmarshal(text, &elements) // it has been decoded before
+		_ = json.Unmarshal(text, &elements) // Unmarshal cannot fail, because the same text has already been decoded.
 	case t.Kind() == reflect.Struct:
 		_ = json.Unmarshal(text, &members)
 	}
@@ -168,7 +172,7 @@ func (c *fieldCheck) checkMember(path, name string, value []byte, of reflect.Typ
 	return nil
 }
 
-// ignore warns of a field.
+// ignore records a warning that a request field was ignored.
 func (c *fieldCheck) ignore(path string) {
 	if len(c.warnings) < maxIgnored {
 		c.warnings = append(c.warnings, path+": is not supported, and was ignored")

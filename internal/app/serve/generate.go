@@ -17,13 +17,14 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// minStreams is how many texts are generated at once if there are fewer threads. Each has a KV cache.
+// minStreams is the minimum limit on concurrent text generations. The actual limit is the larger of this and the number
+// of threads. Each generation has its own KV cache.
 const minStreams = 4
 
 func (s *Server) chatCompletions(c *call) error { return s.generate(&generation{call: c, chat: true}) }
 func (s *Server) completions(c *call) error     { return s.generate(&generation{call: c}) }
 
-// generation is one text that is being generated.
+// generation holds the state of one completion or chat request while its text is being generated.
 type generation struct {
 	*call
 	chat    bool
@@ -33,7 +34,7 @@ type generation struct {
 	created int64
 	seed    uint64
 	text    *model.Continuation
-	tools   *callFilter // nil unless the request offers tools
+	tools   *callFilter // tools separates tool calls from the generated text. It is nil unless the request defines tools.
 	calls   []map[string]any
 }
 
@@ -130,7 +131,8 @@ func (g *generation) startChat(r *chatRequest, choice model.Choice) error {
 	return nil
 }
 
-// each calls f with the pieces of the text, until it ends or the client has gone. Tool calls go to g.calls.
+// each generates the text and passes it to the callback piece by piece, until the text ends or the client disconnects.
+// Tool calls are removed from the text and stored in g.calls.
 func (g *generation) each(f func(string) error) error {
 	for ended := false; !ended; {
 		next, err := g.text.NextContext(g.request.Context())
@@ -153,12 +155,14 @@ func (g *generation) each(f func(string) error) error {
 	return nil
 }
 
-// stream answers with server-sent events. An error after the first one becomes the last.
+// stream sends the generated text as server-sent events. If an error occurs after the first event, it is sent as the
+// final event.
 func (g *generation) stream() error {
 	err := g.each(func(text string) error { return g.event(g.response(g.choice(text, nil))) })
 	if err != nil {
 		if g.status != 0 {
-			_ = g.event(map[string]any{"error": newOpenAIError(http.StatusInternalServerError, "", err)}) // the client may have gone
+			// Ignore the error: the client may have disconnected.
+			_ = g.event(map[string]any{"error": newOpenAIError(http.StatusInternalServerError, "", err)})
 		}
 		return err
 	}
@@ -182,7 +186,7 @@ func (g *generation) event(v any) error {
 	if g.status == 0 {
 		g.Header().Set("Content-Type", "text/event-stream")
 		g.Header().Set("Cache-Control", "no-cache")
-		g.Header().Set("X-Accel-Buffering", "no") // for nginx
+		g.Header().Set("X-Accel-Buffering", "no") // Keep nginx from buffering the stream.
 		g.WriteHeader(http.StatusOK)
 	}
 	if _, err := fmt.Fprintf(g, "data: %s\n\n", text); err != nil {
@@ -200,13 +204,14 @@ func (g *generation) response(choices ...any) map[string]any {
 	}
 	response := map[string]any{"id": g.id, "object": object, "created": g.created, "model": g.model.conf.Name,
 		"system_fingerprint": g.model.SHA256(), "seed": int64(g.seed), "choices": append([]any{}, choices...)}
-	if g.fields.warnings != nil && g.status == 0 { // a stream has them in its first chunk
+	if g.fields.warnings != nil && g.status == 0 { // A streamed response includes the warnings only in its first chunk.
 		response["warnings"] = g.fields.warnings
 	}
 	return response
 }
 
-// choice returns the text, or a piece of it, as an element of choices. reason is nil before the end.
+// choice wraps the generated text, or a streamed piece of it, as an element of the response's "choices" array. The
+// finish reason is nil for all but the last piece.
 func (g *generation) choice(text string, reason any) map[string]any {
 	choice := map[string]any{"index": 0, "finish_reason": reason, "logprobs": nil}
 	message := map[string]any{"role": "assistant", "content": text}
@@ -221,7 +226,8 @@ func (g *generation) choice(text string, reason any) map[string]any {
 	case !g.options.Stream:
 		choice["message"] = message
 	default:
-		if choice["delta"] = message; g.status != 0 { // clients concatenate the deltas, so only the first has the role
+		// Clients concatenate the deltas, so only the first may include the role.
+		if choice["delta"] = message; g.status != 0 {
 			delete(message, "role")
 		}
 	}

@@ -12,14 +12,15 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// The limits on a request to generate.
+// These constants limit the parameters of a text generation request.
 const (
 	maxTokens     = 1 << 15
 	maxStops      = 16
 	maxStopLength = 256 // bytes
 )
 
-// generateRequest has the fields that OpenAI's chat completions and completions share, and top_k and repetition_penalty.
+// generateRequest holds the request fields that OpenAI's completions and chat completions APIs have in common. It also
+// has two extensions, top_k and repetition_penalty.
 type generateRequest struct {
 	Model               string        `json:"model"`
 	MaxTokens           *int          `json:"max_tokens"`
@@ -43,13 +44,14 @@ func (generateRequest) unapplied() unapplied {
 		"logprobs": {"false"}, "logit_bias": {"{}"}, "response_format": {"{}", `{"type": "text"}`},
 		"presence_penalty": {"0"}, "frequency_penalty": {"0"}, "min_p": {"0"},
 		"guided_json": {"{}"}, "guided_regex": {`""`}, "guided_choice": {"[]"}, "guided_grammar": {`""`}, "grammar": {`""`}, "structured_outputs": {"{}"},
-		// These are the defaults of vLLM, which its clients send.
+		// These are vLLM's default values, which its clients send explicitly.
 		"min_tokens": {"0"}, "ignore_eos": {"false"}, "stop_token_ids": {"[]"}, "use_beam_search": {"false"},
 		"length_penalty": {"1"}, "add_generation_prompt": {"true"}, "continue_final_message": {"false"}, "chat_template_kwargs": {"{}"},
 	}
 }
 
-// isHint reports whether a field only tunes the decoding of other servers. The answer is usable without it.
+// isHint reports whether a request field only fine-tunes decoding on other inference servers. The response is still
+// usable if such a field is ignored.
 func isHint(name string) bool {
 	return slices.Contains([]string{"min_p", "min_tokens", "ignore_eos", "stop_token_ids", "use_beam_search", "length_penalty"}, name)
 }
@@ -82,18 +84,20 @@ type message struct {
 	Name       string         `json:"name"`
 }
 
-// unapplied has the fields of an answer that a client sends back whole.
+// unapplied lists the extra fields that a message may have when a client sends an earlier response back unchanged. They
+// are ignored.
 func (message) unapplied() unapplied {
 	return unapplied{"annotations": nil, "cache_control": nil}
 }
 
-// choice returns the sampling settings, with OpenAI's defaults. Without a seed it draws one.
+// choice validates the request's sampling settings, and fills in OpenAI's defaults. If the request has no seed, it
+// picks a random one.
 func (r *generateRequest) choice() (model.Choice, error) {
 	c := model.Choice{
 		MaxTokens:         *cmp.Or(r.MaxCompletionTokens, r.MaxTokens, new(model.DefaultMaxTokens)),
 		Temperature:       *cmp.Or(r.Temperature, new(1.0)),
 		TopP:              *cmp.Or(r.TopP, new(1.0)),
-		TopK:              max(r.TopK, 0), // vLLM and its clients write -1 for all
+		TopK:              max(r.TopK, 0), // vLLM and its clients send -1 to consider all tokens.
 		RepetitionPenalty: *cmp.Or(r.RepetitionPenalty, new(1.0)),
 		Seed:              uint64(*cmp.Or(r.Seed, new(int64(rand.Int32())))),
 	}
@@ -132,7 +136,8 @@ func (r *generateRequest) stops() (stops []string, err error) {
 	return stops, nil
 }
 
-// conversation returns the messages as plain text, and calls ignore with the fields that it leaves out.
+// conversation validates the request's messages and converts their content to plain text. It calls ignore for each
+// field that it drops.
 func (r *chatRequest) conversation(ignore func(path string)) (messages []model.Message, err error) {
 	if len(r.Messages) == 0 {
 		return nil, badField("messages", "is missing or empty")
@@ -155,7 +160,7 @@ func (r *chatRequest) conversation(ignore func(path string)) (messages []model.M
 	return messages, nil
 }
 
-// dropMisplaced removes the fields that the role of the message does not have.
+// dropMisplaced clears the tool fields that are not valid for the message's role, and calls ignore for each.
 func (m *message) dropMisplaced(ignore func(field string)) {
 	if m.ToolCalls != "" && m.Role != "assistant" {
 		m.ToolCalls = ""
@@ -167,7 +172,7 @@ func (m *message) dropMisplaced(ignore func(field string)) {
 	}
 }
 
-// options returns what the template gets besides the messages.
+// options returns the tools and the extra arguments that are passed to the chat template along with the messages.
 func (r *chatRequest) options() (model.ChatOptions, error) {
 	o := model.ChatOptions{Tools: r.Tools}
 	var tools []map[string]json.RawMessage
@@ -188,7 +193,8 @@ func (r *chatRequest) options() (model.ChatOptions, error) {
 	return o, nil
 }
 
-// textOf returns the content of a message, whose parts become lines.
+// textOf returns a message's content as a string. If the content is an array of text parts, they are joined with
+// newlines. It returns false if the content is not text.
 func textOf(content any, ignore func(field string)) (string, bool) {
 	parts, ok := content.([]any)
 	if !ok {
@@ -215,7 +221,7 @@ func textOf(content any, ignore func(field string)) (string, bool) {
 	return string(all), true
 }
 
-// prompt returns the only prompt of a completion.
+// prompt returns the request's prompt. It accepts a string or an array with exactly one string.
 func (r *completionRequest) prompt() (string, error) {
 	prompt := r.Prompt
 	if list, ok := prompt.([]any); ok && len(list) == 1 {

@@ -9,14 +9,15 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// callFilter keeps tool calls out of the content of an answer that arrives in pieces.
+// callFilter separates tool calls from the ordinary content of a response that is generated piece by piece.
 type callFilter struct {
 	tools  tokenizer.JSON
-	single bool   // only the first call counts
-	held   string // from the space before what may be a call
+	single bool // single is true if only the first tool call is returned.
+	// held is the text that is withheld because it may be the start of a tool call, including the whitespace before it.
+	held string
 }
 
-// add returns the part of the answer that is now known to be content.
+// add appends a piece of generated text. It returns the text that is now known not to belong to a tool call.
 func (f *callFilter) add(text string) string {
 	f.held += text
 	before := strings.TrimRightFunc(f.held[:model.BeforeToolCall(f.held)], unicode.IsSpace)
@@ -24,11 +25,12 @@ func (f *callFilter) add(text string) string {
 	return before
 }
 
-// finish returns the rest of the content, and the calls in the form of OpenAI's API.
+// finish parses the withheld text after generation has ended. It returns the remaining content, and the tool calls in
+// the format of OpenAI's API.
 func (f *callFilter) finish(streamed bool) (content string, calls []map[string]any) {
 	content, parsed := model.ParseToolCallsOf(f.held, f.tools)
 	for i, call := range parsed {
-		id := rand.Text()[:9] // some templates demand this length
+		id := rand.Text()[:9] // Some chat templates require ids of exactly nine characters.
 		calls = append(calls, map[string]any{"id": id, "type": "function", "function": map[string]string{"name": call.Name, "arguments": string(call.Arguments)}})
 		if streamed {
 			calls[i]["index"] = i

@@ -19,22 +19,24 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// minLarge is how many requests of more than maxBatch records advance at once if there are fewer
-// threads. The predictions for a small body can be large, so the other requests wait.
+// minLarge is the minimum limit on concurrent large requests, which have more than maxBatch records. The actual limit
+// is the larger of this and the number of threads. Further large requests wait, because even a small body can produce
+// predictions that need much memory.
 const minLarge = 4
 
-// instance is one loaded model.
+// instance is one loaded model, with the state for serving it. A reload creates a new instance.
 type instance struct {
 	*model.Model
 	signature
-	conf     *Config
-	loaded   time.Time
-	users    sync.WaitGroup // the requests that use the model
-	batcher  batcher
-	encoders semaphore // parsing and decoding need much memory, so one request per thread does them
-	large    semaphore // one for each request that holds more than maxBatch predictions
+	conf    *Config
+	loaded  time.Time
+	users   sync.WaitGroup // users counts the requests that are using this model.
+	batcher batcher
+	// encoders allows one request per thread to parse and encode its records, because that needs much memory.
+	encoders semaphore
+	large    semaphore // large limits the number of requests that hold more than maxBatch predictions.
 	images   *imagefile.Budget
-	values   sync.Pool // of *dataset.Values
+	values   sync.Pool // values is a pool of *dataset.Values, which encode records.
 }
 
 func newInstance(m *model.Model, conf *Config, batches metrics.Histogram, images *imagefile.Budget) (*instance, error) {
@@ -56,23 +58,24 @@ func newInstance(m *model.Model, conf *Config, batches metrics.Histogram, images
 	return in, err
 }
 
-// input holds the records of a request: Go values as dataset.Values takes them, or a table.
+// input holds the records of a request, either as Go values in the form that dataset.Values accepts, or as the text of
+// a table.
 type input struct {
 	values []any
-	table  []byte // CSV or JSON; nil if there are values
+	table  []byte // table is the table as CSV or JSON. It is nil if the records are in values.
 	keep   []string
-	data   *shard.Manifest // how the values are encoded, if not as the model says
+	data   *shard.Manifest // data, if not nil, overrides the model's own description of how to encode the values.
 }
 
 // result holds the predictions for a request.
 type result struct {
 	predictions []model.Prediction
-	errors      []*dataset.Error // of each record; nil if it is valid
+	errors      []*dataset.Error // errors has one entry per record, which is nil if the record is valid.
 	tokens      int
-	large       bool // the request has acquired instance.large
+	large       bool // large is true if the request holds a slot of the instance.large semaphore.
 }
 
-// invalid returns the refusal for the first bad record, or nil if there is none.
+// invalid returns an HTTP 422 error for the first invalid record, or nil if all records are valid.
 func (r *result) invalid(field string) error {
 	if i := slices.IndexFunc(r.errors, func(e *dataset.Error) bool { return e != nil }); i >= 0 {
 		return refuse(http.StatusUnprocessableEntity, field, "%v", r.errors[i])
@@ -80,7 +83,8 @@ func (r *result) invalid(field string) error {
 	return nil
 }
 
-// warnings returns the first warnings of the predictions. Unless field is "", each begins with field[index].
+// warnings returns the first few warnings from the predictions. If a field name is given, each message is prefixed with
+// that name and the record's index, as in "input[3]".
 func (r *result) warnings(field string) (messages []string) {
 	var log dataset.WarningLog
 	for i, p := range r.predictions {
@@ -99,7 +103,8 @@ func (r *result) warnings(field string) (messages []string) {
 	return messages
 }
 
-// apply predicts the records that parse returns. It encodes and predicts one batch at a time.
+// apply calls parse to get a request's records, and returns their predictions. It encodes and predicts one batch at a
+// time.
 func (in *instance) apply(ctx context.Context, parse func() (input, error)) (*result, error) {
 	if in.kind == task.Language {
 		return nil, badField("", "%s is a language model; use /v1/chat/completions or /v1/completions", in.conf.Name)
@@ -120,8 +125,8 @@ func (in *instance) apply(ctx context.Context, parse func() (input, error)) (*re
 	return r, in.flush(ctx, last, r)
 }
 
-// encode predicts all but the last batch of a request, and returns that. It releases the encoder that
-// the caller has acquired.
+// encode parses and encodes a request's records. It predicts each full batch as it goes, and returns the last batch for
+// the caller to predict. The caller must hold a slot of the encoders semaphore, which encode releases.
 func (in *instance) encode(ctx context.Context, parse func() (input, error), r *result) (batch []*dataset.Record, err error) {
 	defer in.encoders.release()
 	input, err := parse()
@@ -134,12 +139,13 @@ func (in *instance) encode(ctx context.Context, parse func() (input, error), r *
 	}
 	defer done()
 	stream.Keep = input.keep
-	var failed error // not because of the request's data
+	var failed error // failed is an error that was not caused by the request's data.
 	err = stream.Each(ctx, func(record *dataset.Record) error {
 		if len(r.errors) == in.conf.Records {
 			return in.tooMany()
 		}
 		if grows := len(r.errors) == maxBatch; grows || len(batch) >= in.batcher.limit() {
+			// Give up the encoder slot while waiting for the predictions, so that other requests can use it.
 			in.encoders.release()
 			if failed, batch = in.flush(ctx, batch, r), nil; grows && failed == nil {
 				failed = in.large.acquire(ctx)
@@ -153,7 +159,7 @@ func (in *instance) encode(ctx context.Context, parse func() (input, error), r *
 		batch = append(batch, record.Clone())
 		return failed
 	})
-	if err := ctx.Err(); err != nil { // a reader may have taken it for bad data
+	if err := ctx.Err(); err != nil { // Check for cancellation first, because a reader may have reported it as invalid data.
 		return nil, err
 	}
 	if bad, ok := errors.AsType[*dataset.Error](err); ok && failed == nil {
@@ -168,7 +174,7 @@ func (in *instance) flush(ctx context.Context, batch []*dataset.Record, r *resul
 		return nil
 	}
 	predictions, err := in.batcher.predict(ctx, batch)
-	for i := range predictions { // predicting may find an error too
+	for i := range predictions { // Copy the records' errors again, because prediction may have found new ones.
 		r.errors[len(r.predictions)+i] = batch[i].Err
 	}
 	r.predictions = append(r.predictions, predictions...)
@@ -179,13 +185,14 @@ func (in *instance) tooMany() error {
 	return refuse(http.StatusRequestEntityTooLarge, "body", "has more than %d records; send fewer at once, or raise --max-records", in.conf.Records)
 }
 
-// stream returns the records of an input. None of its streams opens a file that a record names. The
-// caller must call done after the last record.
+// stream returns a stream of the encoded records in a request. The stream never opens a file whose path appears in a
+// record. The caller must call done after the last record.
 func (in *instance) stream(input input) (s *dataset.Stream, done func(), err error) {
 	if len(input.values) > in.conf.Records {
 		return nil, nil, in.tooMany()
 	}
-	if in.kind == task.Series && len(input.values) > 0 { // the reader of tables cuts the rows into windows
+	if in.kind == task.Series && len(input.values) > 0 {
+		// Convert the rows of a time series to a table, because only the table reader cuts them into windows.
 		if input.table, err = json.Marshal(input.values); err != nil {
 			return nil, nil, badField("body", "%v", err)
 		}

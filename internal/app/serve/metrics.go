@@ -9,7 +9,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
-// stats holds what a server counts.
+// stats holds the server's counters and histograms for Prometheus.
 type stats struct {
 	requests, batches                 metrics.Histogram
 	reloads, failedReloads, generated atomic.Int64
@@ -22,7 +22,7 @@ func newStats() stats {
 	}
 }
 
-// metrics returns the handler of Prometheus scrapes.
+// metrics returns the HTTP handler that serves the Prometheus metrics.
 func (s *Server) metrics() (http.Handler, error) {
 	value := func(n *atomic.Int64) func(func(float64, ...string)) {
 		return metrics.One(func() float64 { return float64(n.Load()) })

@@ -16,7 +16,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
 
-// jsonLengthHeader has the size of the JSON in a body that binary tensors follow.
+// jsonLengthHeader is the HTTP header that gives the length of the JSON part of a body, when binary tensor data follows
+// it.
 const jsonLengthHeader = "Inference-Header-Content-Length"
 
 // inferRequest is a request of the Open Inference Protocol.
@@ -27,14 +28,16 @@ type inferRequest struct {
 	Outputs    []requestedOutput `json:"outputs"`
 }
 
-// unapplied has the field that KServe's client adds. The path has selected the model.
+// unapplied lists the model_name field, which KServe's client adds. It is ignored, because the URL path already selects
+// the model.
 func (inferRequest) unapplied() unapplied { return unapplied{"model_name": nil} }
 
 type requestParameters struct {
 	Binary bool `json:"binary_data_output"`
 }
 
-// contentTypes are the hints of MLServer's client that describe plain numbers, texts and dates.
+// contentTypes lists the content_type values that MLServer's client sends for plain numbers, strings and dates. They
+// need no special handling, so they are accepted.
 var contentTypes = []string{`"np"`, `"pd"`, `"str"`, `"datetime"`}
 
 func (requestParameters) unapplied() unapplied {
@@ -58,7 +61,8 @@ type inferResponse struct {
 	Version    string `json:"model_version"`
 	ID         string `json:"id,omitempty"`
 	Parameters struct {
-		Warnings string `json:"warnings"` // one per line: a parameter cannot be an array
+		// Warnings has one warning per line, because the protocol does not allow an array as a parameter value.
+		Warnings string `json:"warnings"`
 	} `json:"parameters,omitzero"`
 	Outputs []tensor `json:"outputs"`
 }
@@ -89,13 +93,13 @@ func modelMetadata(c *call) error {
 		"platform": "lockstep", "inputs": inputs, "outputs": outputs})
 }
 
-// outputTensor is the metadata of an output, with its field of the answer.
+// outputTensor pairs the metadata of an output tensor with the prediction field that supplies its data.
 type outputTensor struct {
 	tensor
 	field answer.Field
 }
 
-// outputTensors lists the tensors of the model's answers.
+// outputTensors lists the output tensors that the model offers through the Open Inference Protocol.
 func (s *signature) outputTensors() (all []outputTensor) {
 	for _, f := range answer.Only(answer.Tensor, s.layout.Fields) {
 		t := tensor{Name: f.Name, Datatype: typeBytes, Shape: []int{-1}}
@@ -110,7 +114,7 @@ func (s *signature) outputTensors() (all []outputTensor) {
 	return all
 }
 
-// infer answers an inference request.
+// infer handles an inference request of the Open Inference Protocol.
 func infer(c *call) error {
 	text, raw := c.body, []byte{}
 	if header := c.request.Header.Get(jsonLengthHeader); header != "" {
@@ -124,7 +128,8 @@ func infer(c *call) error {
 	var fields fieldCheck
 	var outputs []outputTensor
 	r, err := c.model.apply(c.request.Context(), func() (in input, err error) {
-		const dataDepth = 3 // deeper values are counted for each tensor
+		// Count only the values above the tensors' data here. Each tensor's data is counted separately later.
+		const dataDepth = 3
 		if err = checkValues("body", text, dataDepth, maxValues+8*len(c.model.columns)); err != nil {
 			return in, err
 		}
@@ -146,7 +151,7 @@ func infer(c *call) error {
 	return request.respond(c, outputs, r.predictions, append(fields.warnings, r.warnings("inputs")...))
 }
 
-// choose returns the outputs that a request asks for; by default all.
+// choose returns the output tensors that the request asks for, or all of them if it lists none.
 func (r *inferRequest) choose(all []outputTensor) (chosen []outputTensor, err error) {
 	if len(r.Outputs) == 0 {
 		return all, nil
@@ -201,7 +206,8 @@ func (r *inferRequest) respond(c *call, outputs []outputTensor, predictions []mo
 	return c.send(http.StatusOK, "application/octet-stream", append(text, raw...))
 }
 
-// records turns one tensor per column into records. raw has the data of the binary tensors, in order.
+// records converts the request's input tensors, one per column, to a list of records. The raw argument holds the
+// concatenated data of the tensors that are sent in binary form.
 func (in *instance) records(inputs []inputTensor, raw []byte) (records []any, err error) {
 	given := map[string]bool{}
 	for i, t := range inputs {
@@ -250,7 +256,7 @@ func (in *instance) records(inputs []inputTensor, raw []byte) (records []any, er
 	return records, nil
 }
 
-// columnValues returns the value that a tensor has for each record.
+// columnValues splits an input tensor into one value per record.
 func (in *instance) columnValues(t *inputTensor, raw []byte) (values []any, err error) {
 	if in.kind == task.Arrays {
 		return t.arrays(raw, in.column(t.Name).Shape)

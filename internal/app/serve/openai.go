@@ -47,12 +47,13 @@ type embeddingRequest struct {
 	Input      any    `json:"input"`
 	Encoding   string `json:"encoding_format"`
 	Dimensions int    `json:"dimensions"`
-	InputType  string `json:"input_type"` // the name of a prompt
+	// InputType selects one of the model's named prompts, which is prepended to each text.
+	InputType string `json:"input_type"`
 }
 
 func (embeddingRequest) unapplied() unapplied { return unapplied{"user": nil} }
 
-// texts checks the request and returns its input.
+// texts validates the request and returns the texts to embed.
 func (r *embeddingRequest) texts(in *instance) ([]any, error) {
 	texts, ok := r.Input.([]any)
 	if !ok {
@@ -69,17 +70,18 @@ func (r *embeddingRequest) texts(in *instance) ([]any, error) {
 	return texts, in.checkName(r.Model)
 }
 
-// data returns the encoding of texts behind the prompt of the request.
+// data returns the settings for encoding the texts with the prompt that the request's input_type selects.
 func (r *embeddingRequest) data(in *instance, fields *fieldCheck) (*shard.Manifest, error) {
 	data, err := in.DataWithPrompt(r.InputType)
-	if err != nil && !hasPrompts(in.Prompts()) { // all types are read alike
+	if err != nil && !hasPrompts(in.Prompts()) { // The model has no prompts, so the input type makes no difference.
 		fields.ignore("input_type")
 		return in.Data(), nil
 	}
 	if err != nil {
 		return nil, badField("input_type", "%v", err)
 	}
-	if data.Input.Features[0].Unpooled != in.Data().Input.Features[0].Unpooled { // the network differs
+	if data.Input.Features[0].Unpooled != in.Data().Input.Features[0].Unpooled {
+		// This prompt would need a different network than the one that is loaded.
 		return nil, badField("input_type", "the model pools without its prompt, so a server has only one; start one with --prompt %s", r.InputType)
 	}
 	return data, nil
@@ -89,7 +91,7 @@ func hasPrompts(prompts map[string]string) bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(prompts)), func(p string) bool { return p != "" })
 }
 
-// embeddings answers /v1/embeddings.
+// embeddings handles requests to /v1/embeddings.
 func embeddings(c *call) error {
 	if !c.model.embeds() {
 		return badField("model", "%s is not a model of text embeddings", c.model.conf.Name)
@@ -118,7 +120,7 @@ func embeddings(c *call) error {
 	for i, p := range r.predictions {
 		var embedding any = p.Values
 		if request.Encoding == "base64" {
-			var raw []byte // which JSON writes in base64
+			var raw []byte // The JSON encoder writes a []byte as base64.
 			for _, v := range p.Values {
 				raw = binary.LittleEndian.AppendUint32(raw, math.Float32bits(float32(v)))
 			}

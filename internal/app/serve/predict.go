@@ -21,16 +21,17 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 )
 
-// predictResponse is the answer of /predict.
+// predictResponse is the response body of /predict.
 type predictResponse struct {
 	Model       string   `json:"model"`
 	SHA256      string   `json:"weights_sha256"`
-	Error       string   `json:"error,omitempty"` // that of the first bad record
+	Error       string   `json:"error,omitempty"` // Error describes the first invalid record, if there is one.
 	Predictions []any    `json:"predictions"`
 	Warnings    []string `json:"warnings,omitempty"`
 }
 
-// predict answers /predict. A bad record makes the status 422; the others are still predicted.
+// predict handles requests to /predict. If a record is invalid, the status is 422, but the other records are still
+// predicted.
 func (s *Server) predict(c *call) error {
 	keep, top, err := predictOptions(c.request.URL)
 	if err != nil {
@@ -71,10 +72,11 @@ func (s *Server) predict(c *call) error {
 	return c.reply(status, out)
 }
 
-// maxKept bounds the columns that a request may have copied into each prediction.
+// maxKept is the maximum number of input columns that the keep parameter may copy into each prediction.
 const maxKept = 32
 
-// predictOptions parses the query, whose parameters mean what the flags of `lockstep predict` do.
+// predictOptions parses the query parameters keep and top, which have the same meaning as the flags of `lockstep
+// predict`.
 func predictOptions(u *url.URL) (keep []string, top int, err error) {
 	for name, values := range u.Query() {
 		switch last := values[len(values)-1]; {
@@ -95,14 +97,15 @@ func predictOptions(u *url.URL) (keep []string, top int, err error) {
 	return keep, top, nil
 }
 
-// checkKept refuses to keep a column that no record has. The reader of tables does so itself.
+// checkKept returns an error if the keep parameter lists a column that no record has. It checks only records that are
+// Go values, because the table reader makes the same check itself.
 func (in *instance) checkKept(given input) error {
 	for _, name := range given.keep {
 		has := func(record any) bool {
 			text, ok := record.(json.RawMessage)
 			if ok {
 				record = nil
-				_ = decodeJSON(text, &record) // it is valid
+				_ = decodeJSON(text, &record) // Ignore the error: the record has already been parsed as valid JSON.
 			}
 			row, _ := record.(map[string]any)
 			_, inRow := row[name]
@@ -119,8 +122,8 @@ func (in *instance) checkKept(given input) error {
 	return nil
 }
 
-// parse recognizes JSON, CSV or an image. It goes mostly by the content, because curl calls
-// everything a form.
+// parse detects whether a request body is JSON, CSV or an image, and returns its records. It relies mostly on the
+// content instead of the Content-Type header, because curl labels every body as a form by default.
 func (in *instance) parse(contentType string, body []byte) (input, error) {
 	text := bytes.TrimLeft(withoutBOM(body), " \t\r\n")
 	isCSV := strings.HasPrefix(contentType, "text/csv")
@@ -143,20 +146,26 @@ func (in *instance) parse(contentType string, body []byte) (input, error) {
 	return input{table: body}, nil
 }
 
-// isBinary reports whether a body is an image, or a compressed file, whose size when unpacked has no limit.
-// It goes by control characters: the signatures of file types also match columns such as BMI.
+// isBinary reports whether a body is binary data, such as an image or a compressed file. Compressed files must be
+// rejected because their decompressed size is unbounded.
+//
+// It looks for control characters instead of magic numbers, because those would also match a CSV header that starts
+// with a column such as "BMI".
 func isBinary(body []byte) bool {
 	head := string(body[:min(len(body), 512)])
-	if strings.HasPrefix(head, "\xff\xfe") || strings.HasPrefix(head, "\xfe\xff") { // UTF-16
+	// UTF-16 text contains zero bytes, so recognize it by its byte order mark.
+	if strings.HasPrefix(head, "\xff\xfe") || strings.HasPrefix(head, "\xfe\xff") {
 		return false
 	}
-	return strings.HasPrefix(head, "\x28\xb5\x2f\xfd") || // zstd
+	return strings.HasPrefix(head, "\x28\xb5\x2f\xfd") || // zstd's magic number
 		strings.ContainsFunc(head, func(r rune) bool { return r < ' ' && !strings.ContainsRune("\t\n\v\f\r\x1a\x1b", r) })
 }
 
-// parseJSON splits an array of records, or takes a single one. The rows of a table stay JSON until they are encoded.
+// parseJSON parses a body that holds either an array of records or a single record. Table rows are kept as raw JSON
+// until they are encoded.
 func (in *instance) parseJSON(body []byte, isArray bool) (_ input, err error) {
-	if in.kind != task.Arrays { // they have no missing values
+	// Accept the NaN and Infinity that Python writes, except in arrays, which cannot have missing values.
+	if in.kind != task.Arrays {
 		body = textfile.StandardJSON(body)
 	}
 
@@ -176,7 +185,7 @@ func (in *instance) parseJSON(body []byte, isArray bool) (_ input, err error) {
 	return input{values: records}, err
 }
 
-// record checks a record that is valid JSON, and returns it as dataset.Values takes it.
+// record validates the structure of one JSON record, and converts it to the form that dataset.Values accepts.
 func (in *instance) record(field string, text json.RawMessage) (any, error) {
 	if err := checkValues(field, text, anyDepth, maxValues+len(in.columns)+in.arrayValues()); err != nil {
 		return nil, err
@@ -195,7 +204,7 @@ func (in *instance) record(field string, text json.RawMessage) (any, error) {
 	if text[0] == '{' {
 		into = &object
 	}
-	_ = json.Unmarshal(text, into) // any other value leaves no image
+	_ = json.Unmarshal(text, into) // Ignore the error: any other JSON value leaves the image empty, which is reported below.
 	file, ok := inlineFile(object.Image)
 	if !ok {
 		return nil, badField(field, "expected an image file in base64 or as a data URL")
@@ -212,7 +221,7 @@ func inlineFile(text string) (file []byte, ok bool) {
 	return file, err == nil && len(file) > 0
 }
 
-// names lists the columns for a message.
+// names returns the model's input column names, separated by commas, for use in error messages.
 func (s *signature) names() string {
 	names := make([]string, len(s.columns))
 	for i, c := range s.columns {

@@ -10,13 +10,13 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 )
 
-// pollInterval is the time between two looks at the model file.
+// pollInterval is how often the model file is checked for changes.
 const pollInterval = time.Second
 
 // load opens the model.
 func (s *Server) load(ctx context.Context) (_ *instance, err error) {
 	defer panics.Catch(&err)
-	s.loaded = s.stat() // before reading, so that a change meanwhile is noticed
+	s.loaded = s.stat() // Stat the file before reading it, so that a change during the load triggers another reload.
 	m, err := s.conf.Open(ctx)
 	if err != nil {
 		return nil, err
@@ -28,7 +28,7 @@ func (s *Server) load(ctx context.Context) (_ *instance, err error) {
 	return in, err
 }
 
-// reload loads the model again, and gives it all new requests. If that fails, the old one stays.
+// reload loads the model again, and routes all new requests to it. If loading fails, the server keeps the old model.
 func (s *Server) reload(ctx context.Context) {
 	in, err := s.load(ctx)
 	if err != nil {
@@ -54,7 +54,8 @@ func (s *Server) swap(next *instance) {
 	s.current = next
 }
 
-// acquire returns the current model, or nil after Close. The caller must call its users.Done.
+// acquire returns the current model, or nil if the server is closed. The caller must call users.Done on the result when
+// it has finished with the model.
 func (s *Server) acquire() *instance {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -64,8 +65,8 @@ func (s *Server) acquire() *instance {
 	return s.current
 }
 
-// watch reloads the model on request, and when its file has changed and then stayed the same for
-// one interval, so that a copy in progress is not read.
+// watch reloads the model whenever it receives a signal, and when the model file changes. It waits until the file has
+// stayed the same for one poll interval, so that it does not read a file that is still being copied.
 func (s *Server) watch(ctx context.Context, reloads <-chan os.Signal) {
 	ticker := time.NewTicker(pollInterval)
 	defer ticker.Stop()
@@ -85,7 +86,7 @@ func (s *Server) watch(ctx context.Context, reloads <-chan os.Signal) {
 	}
 }
 
-// stat describes the watched file; nil if there is none.
+// stat returns the FileInfo of the watched model file, or nil if there is no such file.
 func (s *Server) stat() fs.FileInfo {
 	info, err := os.Stat(s.conf.File)
 	if err != nil {

@@ -25,36 +25,37 @@ import (
 //go:embed static
 var static embed.FS
 
-// The fixed limits.
+// These limits are not configurable.
 const (
 	maxConnections = 4096
 	maxHeaderBytes = 32 << 10
-	imageMemory    = 1 << 30 // of the images that are decoded at once
+	imageMemory    = 1 << 30 // imageMemory is the memory budget, in bytes, for all images that are being decoded at once.
 	headerTimeout  = 10 * time.Second
-	ioTimeout      = 30 * time.Second // to read a request, and for each write of a response
-	idleTimeout    = 75 * time.Second // longer than that of common load balancers
-	drainTimeout   = 25 * time.Second // Kubernetes kills after 30 s
+	ioTimeout      = 30 * time.Second // ioTimeout applies to reading a request, and to each write of a response.
+	idleTimeout    = 75 * time.Second // idleTimeout is longer than the idle timeout of common load balancers.
+	drainTimeout   = 25 * time.Second // drainTimeout is shorter than the 30 s after which Kubernetes kills a terminating pod.
 )
 
-// Config says what a Server serves, and to whom.
+// Config specifies the model that a Server serves, and who may access it.
 type Config struct {
 	// Name identifies the model in the APIs.
 	Name string
-	// Open loads the model, at the start and for each reload. The server closes it.
+	// Open loads the model. It is called at startup and for each reload. The server closes the returned model.
 	Open func(context.Context) (*model.Model, error)
-	// File, unless it is "", is watched: when it has changed, the model is reloaded.
+	// File, if not empty, is the path of a file to watch. The model is reloaded when that file changes.
 	File string
 	// Threads is the number of threads that the model computes with, at least 1.
 	Threads int
 	Limits
-	// Token, unless it is "", is the bearer token that all but the health checks and the page need.
+	// Token, if not empty, is the bearer token that clients must send. Only the health checks and the web UI's static
+	// files are served without it.
 	Token string
-	// TLS is nil for plain HTTP.
+	// TLS is the configuration for HTTPS. If it is nil, the server uses plain HTTP.
 	TLS *tls.Config
-	// Hosts lists the names by which clients may reach a server without token and TLS, besides IP
-	// addresses and localhost.
+	// Hosts lists the host names that clients may use, in addition to IP addresses and localhost. It is enforced only
+	// if the server has neither a token nor TLS.
 	Hosts []string
-	// Log gets reloads and failures.
+	// Log receives messages about reloads and failures.
 	Log *log.Logger
 }
 
@@ -63,18 +64,18 @@ type Server struct {
 	conf     Config
 	handler  http.Handler
 	stats    stats
-	admitted atomic.Int64 // requests
-	buffered atomic.Int64 // bytes of request bodies
-	streams  semaphore    // one for each text that is being generated
+	admitted atomic.Int64 // number of requests in the queue
+	buffered atomic.Int64 // total bytes of buffered request bodies
+	streams  semaphore    // streams limits the number of concurrent text generations.
 	images   *imagefile.Budget
 	retiring sync.WaitGroup
-	loaded   fs.FileInfo // of Config.File at the last load
+	loaded   fs.FileInfo // loaded is the state of Config.File when the model was last loaded.
 
 	mu      sync.Mutex // guards current
 	current *instance  // nil after Close
 }
 
-// New loads the model. The Server must be closed.
+// New loads the model and returns a Server for it. The caller must close the Server.
 func New(ctx context.Context, conf Config) (*Server, error) {
 	s := &Server{conf: conf, stats: newStats(), streams: make(semaphore, max(conf.Threads, minStreams)), images: imagefile.NewBudget(imageMemory)}
 	routes, err := s.routes()
@@ -124,7 +125,8 @@ func (s *Server) routes() (http.Handler, error) {
 	return mux, nil
 }
 
-// status answers a health check. The server listens only while it has a model, so it is always ready.
+// status returns a handler for a health check. The check always succeeds, because the server listens only while it has
+// a model.
 func status(name string) handler {
 	return func(c *call) error { return c.reply(http.StatusOK, map[string]bool{name: true}) }
 }
@@ -132,8 +134,8 @@ func status(name string) handler {
 // ServeHTTP implements http.Handler.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.handler.ServeHTTP(w, r) }
 
-// Run serves at l until ctx ends, and then finishes the requests in flight. It reloads the model
-// for each signal of reloads, and when Config.File has changed.
+// Run serves HTTP on the listener until ctx is done, and then finishes the requests in flight. It reloads the model
+// whenever a signal arrives on the reloads channel, or Config.File changes.
 func (s *Server) Run(ctx context.Context, l net.Listener, reloads <-chan os.Signal) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var tasks sync.WaitGroup
@@ -163,7 +165,7 @@ func (s *Server) Run(ctx context.Context, l net.Listener, reloads <-chan os.Sign
 	return fmt.Errorf("serve: %w", err)
 }
 
-// Close waits for the requests that still use a model, and closes it.
+// Close waits for all requests that are still using the model, and then closes the model.
 func (s *Server) Close() {
 	s.swap(nil)
 	s.retiring.Wait()

@@ -10,17 +10,17 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
 
-// maxChoices bounds the categories that /model lists for a column.
+// maxChoices is the maximum number of categories that the /model endpoint lists for a column.
 const maxChoices = 1000
 
 // signature describes the inputs and outputs of a model.
 type signature struct {
 	kind    task.Input
 	columns []column
-	// optional names the inputs that a request may add to the columns.
+	// optional lists the names of additional inputs that a request may include but does not have to.
 	optional []string
 	outputs  []model.Output
-	layout   answer.Layout // of a request without options
+	layout   answer.Layout // layout describes the fields of a prediction when the request sets no options.
 }
 
 // column is one input of a model.
@@ -28,8 +28,8 @@ type column struct {
 	Name       string    `json:"name"`
 	Type       string    `json:"type"`
 	Categories []string  `json:"categories,omitempty"`
-	Range      []float64 `json:"range,omitempty"` // of the training set
-	Shape      []int     `json:"shape,omitempty"` // of an array
+	Range      []float64 `json:"range,omitempty"` // Range is the minimum and maximum of a numeric column in the training set.
+	Shape      []int     `json:"shape,omitempty"` // Shape is the shape of one record's value, if the input is an array.
 }
 
 func signatureOf(m *model.Model) signature {
@@ -57,7 +57,7 @@ func signatureOf(m *model.Model) signature {
 	return s
 }
 
-// column returns the input with a name, or nil.
+// column returns the input column with the given name, or nil if there is none.
 func (s *signature) column(name string) *column {
 	if i := slices.IndexFunc(s.columns, func(c column) bool { return c.Name == name }); i >= 0 {
 		return &s.columns[i]
@@ -65,7 +65,7 @@ func (s *signature) column(name string) *column {
 	return nil
 }
 
-// readsOnly reports whether the model has a single input, of a type.
+// readsOnly reports whether the model has exactly one input column, and that column has the given type.
 func (s *signature) readsOnly(kind string) bool {
 	return len(s.columns) == 1 && s.columns[0].Type == kind
 }
@@ -73,12 +73,13 @@ func (s *signature) readsOnly(kind string) bool {
 // tagsWords reports whether the model is a token classifier.
 func (s *signature) tagsWords() bool { return len(s.outputs) == 1 && s.outputs[0].Tags != nil }
 
-// embeds reports whether the model turns a text into numbers that are not a target.
+// embeds reports whether the model computes text embeddings: it maps a single text to a vector, instead of predicting a
+// target.
 func (s *signature) embeds() bool {
 	return s.readsOnly("text") && len(s.outputs) == 1 && s.outputs[0].Classes == nil && !s.tagsWords() && len(s.outputs[0].Columns) == 0
 }
 
-// describe answers /model, from which the page builds its form.
+// describe handles requests to /model. The web UI builds its input form from the response.
 func describe(c *call) error {
 	m := c.model
 	return c.reply(http.StatusOK, struct {
@@ -90,7 +91,8 @@ func describe(c *call) error {
 	}{m.conf.Name, m.SHA256(), string(m.kind), m.Chats(), m.columns})
 }
 
-// named refuses a call whose path names another model or version than the current one.
+// named is middleware that responds with 404 if the URL path specifies a different model name or version than the one
+// being served.
 func named(next handler) handler {
 	return func(c *call) error {
 		if err := c.model.checkName(c.request.PathValue("name")); err != nil {

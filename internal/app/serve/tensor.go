@@ -12,7 +12,8 @@ import (
 	"github.com/x448/float16"
 )
 
-// tensor is an output of the Open Inference Protocol, or the metadata of an input or output.
+// tensor is the JSON form of an output tensor in the Open Inference Protocol. Without Data, it also serves as the
+// metadata of an input or output.
 type tensor struct {
 	Name       string           `json:"name"`
 	Datatype   string           `json:"datatype"`
@@ -21,7 +22,8 @@ type tensor struct {
 	Data       []any            `json:"data,omitzero"`
 }
 
-// inputTensor is an input. Its data are decoded only after their number has been checked.
+// inputTensor is an input tensor in the Open Inference Protocol. Its data stays raw JSON until the number of elements
+// has been checked.
 type inputTensor struct {
 	Name       string          `json:"name"`
 	Datatype   string          `json:"datatype"`
@@ -30,7 +32,7 @@ type inputTensor struct {
 	Data       json.RawMessage `json:"data"`
 }
 
-// maxRank is the largest number of dimensions of an input: that of images.
+// maxRank is the maximum number of dimensions of an input tensor. A batch of images needs four.
 const maxRank = 4
 
 type inputParameters struct {
@@ -41,19 +43,20 @@ func (inputParameters) unapplied() unapplied {
 	return unapplied{"content_type": contentTypes, "shared_memory_region": {`""`}}
 }
 
-// tensorParameters belong to the binary tensor extension, which appends the data to the JSON.
+// tensorParameters holds the parameters of the protocol's binary tensor extension, in which tensor data follows the
+// JSON as raw bytes.
 type tensorParameters struct {
 	Size *int `json:"binary_data_size,omitempty"`
 }
 
-// The datatypes of outputs.
+// These are the Open Inference Protocol datatypes that outputs can have.
 const (
 	typeBytes = "BYTES"
 	typeFloat = "FP64"
 )
 
-// elementReader returns the size of a binary element of a numeric datatype, and its decoder; 0 and
-// nil for other datatypes.
+// elementReader returns the size in bytes of one element of a numeric datatype, and a function that decodes such an
+// element. For other datatypes it returns 0 and nil.
 func elementReader(datatype string) (size int, read func([]byte) any) {
 	le := binary.LittleEndian
 	switch datatype {
@@ -85,7 +88,8 @@ func elementReader(datatype string) (size int, read func([]byte) any) {
 	return 0, nil
 }
 
-// orMissing returns nil for NaN, which is how NumPy and pandas write a missing value.
+// orMissing converts NaN to nil, because NumPy and pandas use NaN for missing values. Other numbers are returned
+// unchanged.
 func orMissing[F float32 | float64](v F) any {
 	if math.IsNaN(float64(v)) {
 		return nil
@@ -93,7 +97,7 @@ func orMissing[F float32 | float64](v F) any {
 	return v
 }
 
-// length returns the number of elements that the shape has.
+// length returns the number of elements that the tensor's shape implies.
 func (t *inputTensor) length() (int, error) {
 	n := 1
 	for _, size := range t.Shape {
@@ -105,7 +109,8 @@ func (t *inputTensor) length() (int, error) {
 	return n, nil
 }
 
-// elements returns the values of an input in row-major order. raw is its binary data, or nil.
+// elements returns the values of an input tensor in row-major order. The raw argument is the tensor's binary data, or
+// nil if the data is in the JSON.
 func (t *inputTensor) elements(raw []byte) (values []any, err error) {
 	n, err := t.length()
 	switch size, read := elementReader(t.Datatype); {
@@ -146,7 +151,8 @@ func flatten(to, nested []any) []any {
 	return to
 }
 
-// splitBytes returns at most n strings, each of which follows its 4-byte length.
+// splitBytes decodes binary BYTES data, in which each string is prefixed by its 4-byte length. It returns an error if
+// there are more than n strings.
 func splitBytes(raw []byte, n int) (values []any, err error) {
 	for len(raw) > 0 {
 		if len(values) == n || len(raw) < 4 || int64(binary.LittleEndian.Uint32(raw)) > int64(len(raw)-4) {
@@ -179,7 +185,8 @@ func (t *inputTensor) pixels(raw []byte) ([]byte, error) {
 // isPunctuation reports whether a character separates the numbers of nested JSON arrays.
 func isPunctuation(r rune) bool { return r <= ' ' || r == ',' || r == '[' || r == ']' }
 
-// moveData appends the data of an output to raw, and leaves only their size in the JSON.
+// moveData converts an output tensor to binary form. It appends the tensor's data to raw, and leaves only the data's
+// size in the JSON.
 func (t *tensor) moveData(raw []byte) []byte {
 	before := len(raw)
 	for _, v := range t.Data {
@@ -194,7 +201,7 @@ func (t *tensor) moveData(raw []byte) []byte {
 	return raw
 }
 
-// dropNonFinite replaces the numbers that JSON lacks by null.
+// dropNonFinite replaces NaN and infinite values with null, because JSON cannot represent them.
 func (t *tensor) dropNonFinite() {
 	for i, v := range t.Data {
 		if v, ok := v.(float64); ok && (math.IsNaN(v) || math.IsInf(v, 0)) {
