@@ -11,7 +11,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
-// derivedModel describes Out, which has its default name. It returns nil if the command line has named the job.
+// derivedModel describes the origin of a model file that has its default name, so that it does not overwrite a model of
+// different data. It returns nil if the user set the job's name on the command line.
 func (t *Training) derivedModel(spec *job.Spec, root string) *outfile.DerivedModel {
 	m := &outfile.DerivedModel{Path: t.Out}
 	m.Data, m.Job = t.File.Origin(spec, root)
@@ -24,8 +25,11 @@ func (t *Training) derivedModel(spec *job.Spec, root string) *outfile.DerivedMod
 	return m
 }
 
-// download writes the model of a job to Out, and returns the path of the run's copy, if there is one.
-// The model of other data is moved aside only now, so that a training that fails leaves it in place.
+// download writes a job's model to t.Out. It returns the path of the additional copy in the run history, if there is
+// one.
+//
+// An existing model that was trained on different data is moved aside only at this point, so that a failed training
+// leaves it in place.
 func (t *Training) download(ctx context.Context, c *runner.Conn, id string, k *runlog.Log) (runCopy string, err error) {
 	if t.derived != nil {
 		if err := t.derived.MoveOtherAside(t.On.Log); err != nil {

@@ -12,24 +12,29 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Up to these sizes, loading a model and its data again takes a fraction of a second.
+// Up to this number of parameters and this data size, reloading a model and its data takes only a fraction of a second.
 const quickParameters, quickDataBytes = 4 << 20, 16 << 20
 
-// examinesLater reports whether the command would wait for an examination that the web UI can make from a model file.
+// examinesLater reports whether to postpone the analysis of the model's predictions until the run is opened in the web
+// UI. That is done if the analysis would keep the command waiting, and can be made later from the local model file and
+// data.
 func (t *Training) examinesLater(ctx context.Context, spec *job.Spec, root string, j *pb.Job, model string) bool {
-	if !t.ExamineLater || t.Example || remote.Is(model) || spec.ScoreAnswers > 0 { // the workers have the scores
+	// With score_answers, the analysis must come from the workers, which have computed the scores.
+	if !t.ExamineLater || t.Example || remote.Is(model) || spec.ScoreAnswers > 0 {
 		return false
 	}
 
 	files, err := jobfile.LocalFiles(ctx, spec, root)
-	if err != nil || spec.Data.Name != "" || slices.ContainsFunc(files.Paths(), t.isOut) { // the model has replaced the one it started from
+	// The job cannot be reloaded later if its files are not all local, or if the new model has overwritten its initial
+	// weights.
+	if err != nil || spec.Data.Name != "" || slices.ContainsFunc(files.Paths(), t.isOut) {
 		return false
 	}
 	return j.GetParameters() > quickParameters || !files.Within(quickDataBytes)
 }
 
 func (t *Training) isOut(path string) bool {
-	out, _ := os.Stat(t.Out) // SameFile is false after an error
+	out, _ := os.Stat(t.Out) // Ignore the errors: SameFile returns false for a nil FileInfo.
 	other, _ := os.Stat(path)
 	return digest.SameFile(out, other)
 }

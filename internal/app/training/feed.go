@@ -12,10 +12,11 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// awaitFunc follows a job until it ends.
+// awaitFunc watches a job until it ends, and returns its last state.
 type awaitFunc func(context.Context) (*pb.Job, error)
 
-// feeding returns await with the feeder beside it, if the job has one.
+// feeding wraps await so that t.Feeder uploads batches while the job is being watched. It returns await unchanged if
+// the job's batches are not streamed.
 func (t *Training) feeding(c *runner.Conn, id string, spec *job.Spec, await awaitFunc) awaitFunc {
 	if spec.FeedSteps == 0 {
 		return await
@@ -33,8 +34,9 @@ func (t *Training) feeding(c *runner.Conn, id string, spec *job.Spec, await awai
 	}
 }
 
-// with runs a service of the client beside await. If that fails, the context of await ends with the cause errCallback.
-// The service of a replaced client ends, and await goes on.
+// with calls await while it runs the serve function concurrently, for example to upload batches or to run callbacks. If
+// serve fails, the context of await is cancelled with the cause errCallback. If serve stops because another client has
+// taken over the job, await continues.
 func (await awaitFunc) with(ctx context.Context, name string, serve func(context.Context) error) (*pb.Job, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	failure := make(chan error, 1)

@@ -11,18 +11,20 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Link names a job for the one that continues its training. Each field may be empty.
+// Link identifies a job, so that a later job can continue its training as part of the same run. Any field may be empty.
 type Link struct {
-	Reference   string `json:"reference,omitempty"` // on a running cluster
-	Run         string `json:"run,omitempty"`
-	Checkpoints string `json:"checkpoints,omitempty"` // their folder on this machine
+	Reference string `json:"reference,omitempty"` // Reference identifies the job on a running cluster.
+	Run       string `json:"run,omitempty"`
+	// Checkpoints is the folder on this machine that holds the job's checkpoints.
+	Checkpoints string `json:"checkpoints,omitempty"`
 
-	// Epochs and Steps count the training up to the end of that job. The caller adds them.
+	// Epochs and Steps are the total length of the training up to the end of the linked job. The caller fills them in.
 	Epochs int32 `json:"epochs,omitempty"`
 	Steps  int64 `json:"steps,omitempty"`
 }
 
-// message returns the link for a SubmitRequest, or nil.
+// message converts the link to its form in a SubmitRequest. It returns nil if the linked job was not on a running
+// cluster.
 func (l Link) message() *pb.Follows {
 	if l.Reference == "" {
 		return nil
@@ -30,14 +32,16 @@ func (l Link) message() *pb.Follows {
 	return &pb.Follows{Reference: l.Reference, Epochs: l.Epochs, Steps: l.Steps}
 }
 
-// discardCheckpoints removes what the job has left if its script was killed before it ended. A new training would continue from there.
+// discardCheckpoints deletes the checkpoints that the linked job left behind if its script was killed. Otherwise a new
+// training would resume from them.
 func (l Link) discardCheckpoints(ctx context.Context) {
 	if l.Checkpoints != "" {
 		resume.Store{Dir: filepath.Dir(l.Checkpoints), Say: func(string) {}}.Discard(ctx, l.Checkpoints)
 	}
 }
 
-// link tells the caller of a job that was queued, and warns of what its cluster has ignored.
+// link passes the [Link] for a newly queued job to the Linked callback. It also warns if the cluster is too old to
+// support continuing a job or scaling callback intervals.
 func (t *Training) link(c *runner.Conn, answer *pb.SubmitResponse, k *runlog.Log) {
 	link := Link{Run: k.ID()}
 	if t.Resume.kept != nil {

@@ -13,14 +13,17 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// deliver ends the call of a job whose model is written. Without the optimizer's state, the model is still
-// delivered, and the call stays open. interrupt and ctx are as in follow.
+// deliver finishes a job whose model has been written. It downloads the optimizer state, if requested, and marks the
+// job's result as collected.
+//
+// If the optimizer state cannot be downloaded, deliver only warns, and leaves the result uncollected so that a repeated
+// command can try again. The interrupt context is the caller's, and ctx is additionally cancelled if the cluster fails.
 func (t *Training) deliver(interrupt, ctx context.Context, c *runner.Conn, j *pb.Job) error {
 	if err := t.downloadOptimizer(ctx, c, j); err != nil {
 		if interrupt.Err() != nil {
 			return err
 		}
-		if j.GetReplaced() { // its successor may have collected the state
+		if j.GetReplaced() { // The client that took over the job may already have collected the state.
 			return nil
 		}
 		if c.Attaches() {
@@ -39,7 +42,7 @@ func (t *Training) deliver(interrupt, ctx context.Context, c *runner.Conn, j *pb
 	return nil
 }
 
-// downloadOptimizer writes the state that the coordinators keep for a succeeded job to OptimizerFile.
+// downloadOptimizer downloads the final optimizer state of a successful job from the coordinators to OptimizerFile.
 func (t *Training) downloadOptimizer(ctx context.Context, c *runner.Conn, j *pb.Job) error {
 	if t.OptimizerFile == "" || j.GetOptimizerSha256() == "" || t.Supervisor.sawEnd(j) {
 		return nil
@@ -47,9 +50,11 @@ func (t *Training) downloadOptimizer(ctx context.Context, c *runner.Conn, j *pb.
 	return atomicfile.WriteUnsynced(t.OptimizerFile, func(w io.Writer) error { return c.DownloadOptimizer(ctx, j.Id, w) })
 }
 
-// receiveOptimizer is for clusters with a machine of release 0.8, which keep no such state.
-// It writes the state that a job offers at its end to OptimizerFile, unless end is called first.
-// A failure leaves no file, and does not harm the job. Clusters of release 0.7 offer nothing.
+// receiveOptimizer is the fallback for clusters that have a machine of release 0.8, and therefore do not store the
+// optimizer state. It waits in the background for the job to offer that state when it ends, and writes it to
+// OptimizerFile. The returned function stops the waiting.
+//
+// A failure leaves no file and does not affect the job. Clusters of release 0.7 never offer the state.
 func (t *Training) receiveOptimizer(ctx context.Context, c *runner.Conn, id string) (end func()) {
 	if t.OptimizerFile == "" || t.Supervisor != nil {
 		return func() {}
@@ -64,7 +69,7 @@ func (t *Training) receiveOptimizer(ctx context.Context, c *runner.Conn, id stri
 			return false, nil
 		})
 		if !complete {
-			_ = os.Remove(t.OptimizerFile) // it may not exist
+			_ = os.Remove(t.OptimizerFile) // Ignore the error: the file may not exist.
 		}
 	})
 

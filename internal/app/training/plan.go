@@ -10,17 +10,19 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// errSeen ends a watch after its first answer.
+// errSeen is returned from a Watch callback to stop watching after the first update.
 var errSeen = errors.New("the job was seen")
 
-// planned returns a submitted job as its loader must feed it, and reports its plan if it has one.
+// planned returns the job as the cluster has resolved it, if its scale section lets the cluster choose settings that
+// the data loader must follow. It also passes that job to the Planned callback. Other jobs are returned unchanged.
 func (t *Training) planned(ctx context.Context, c *runner.Conn, id string, spec *job.Spec) (*job.Spec, error) {
 	if spec.Scale == nil || spec.FeedSteps == 0 && t.Planned == nil {
 		return spec, nil
 	}
 
 	var queued *pb.Job
-	err := c.Watch(ctx, id, func(m *pb.WatchResponse) error { // unlike Job, it waits for a cluster that has stopped answering
+	// Use Watch instead of Job, because Watch waits through a cluster outage.
+	err := c.Watch(ctx, id, func(m *pb.WatchResponse) error {
 		queued = m.GetJob()
 		return errSeen
 	})

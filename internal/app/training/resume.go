@@ -28,25 +28,28 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// NoCheckpoints is the value of --checkpoint-dir that keeps none.
+// NoCheckpoints is the value of --checkpoint-dir that disables checkpoints.
 const NoCheckpoints = "none"
 
-// Resumption lets a training outlive its command.
+// Resumption keeps checkpoints on disk, so that repeating a command resumes an interrupted training.
 type Resumption struct {
-	Dir   string // --checkpoint-dir
+	Dir   string // the value of --checkpoint-dir
 	Fresh bool
-	// SaveLast is for a script, which cannot use a model that is rescued after an interruption, and repeats its call instead.
+	// SaveLast makes the workers also save a checkpoint after the last step. It is for Python scripts. If a script is
+	// interrupted just after training, it cannot use a rescued model file, and repeats its call instead.
 	SaveLast bool
-	// Draining is called when the workers begin to save after an interruption. They are killed if the context that it returns ends.
+	// Draining is called after an interruption, when the workers start to finish their step and save a checkpoint. If
+	// the context that it returns is cancelled, the workers are killed.
 	Draining func(context.Context) (context.Context, context.CancelFunc)
 
-	kept    *resume.Training // nil if the training cannot be continued
-	earlier []string         // see resume.Training.EarlierJobs
-	trouble error            // why it cannot, unless the user wants that
-	from    int64            // the step from which this command continues
+	kept    *resume.Training // kept is the folder that holds this training's checkpoints. It is nil if none are kept.
+	earlier []string         // earlier lists files with earlier versions of the job, whose checkpoints the workers may resume from.
+	trouble error            // trouble is the reason why no checkpoints are kept. It is nil if the user disabled them.
+	from    int64            // from is the step from which this command resumes, or 0.
 }
 
-// identify returns the store of interrupted trainings, and the job as it is known there.
+// identify returns the store of interrupted trainings, and the description by which the current job is looked up in
+// that store.
 func (r *Resumption) identify(ctx context.Context, file *jobfile.File, runs runlog.Folder, spec *job.Spec, root string, warn io.Writer) (s resume.Store, n *resume.Successor, err error) {
 	s.Say = func(text string) { pipe.Notify(warn, "%s", text) }
 	if r.Dir == "" {
@@ -63,14 +66,16 @@ func (r *Resumption) identify(ctx context.Context, file *jobfile.File, runs runl
 	}
 	n.Written = writtenJob(file, spec)
 	n.Job.Command = commandDigest(file, n.Written)
-	n.Runs, _, _ = runs.Store() // without a folder, no run is found
+	n.Runs, _, _ = runs.Store() // Ignore the error: without a run history, no earlier run is found.
 	n.Job.Files, err = prepare.Digests(ctx, spec, root)
 	return s, n, err
 }
 
-// writtenJob returns the job of a file before it was completed to spec, or spec if the file cannot be read again.
+// writtenJob returns the job as the user wrote it, before automatic settings were filled in. If the file cannot be read
+// again, it returns the completed job instead.
 func writtenJob(file *jobfile.File, spec *job.Spec) *job.Spec {
-	if info, err := os.Stat(file.Path); err == nil && !info.IsDir() && !info.Mode().IsRegular() { // a pipe would block
+	// Reading a pipe a second time would block.
+	if info, err := os.Stat(file.Path); err == nil && !info.IsDir() && !info.Mode().IsRegular() {
 		return spec
 	}
 
@@ -81,7 +86,8 @@ func writtenJob(file *jobfile.File, spec *job.Spec) *job.Spec {
 	return written
 }
 
-// commandDigest identifies what the user wrote. Overrides may hold credentials, so they are not stored.
+// commandDigest returns a hash of the job and overrides as the user wrote them. Only the hash is stored, because
+// overrides may contain credentials.
 func commandDigest(file *jobfile.File, written *job.Spec) string {
 	parts := append([]string{string(written.Canonical())}, file.Overrides...)
 	if file.IsData() {
@@ -90,7 +96,8 @@ func commandDigest(file *jobfile.File, written *job.Spec) string {
 	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q", parts)))
 }
 
-// open finds the interrupted training of a job, or begins one. If no checkpoints can be kept, began warns.
+// open finds the job's interrupted training, or creates the folder for a new one. Being unable to keep checkpoints is
+// not an error. The began method warns about it later.
 func (r *Resumption) open(ctx context.Context, file *jobfile.File, runs runlog.Folder, spec *job.Spec, root string, warn io.Writer) error {
 	if r.Dir == NoCheckpoints {
 		return nil
@@ -111,11 +118,13 @@ func (r *Resumption) open(ctx context.Context, file *jobfile.File, runs runlog.F
 	if err == nil {
 		r.kept, err = store.Create(spec.Name, next.Job)
 	}
-	r.trouble = err // if the data are the cause, the coordinator explains it better
+	// Postpone the warning. If the job's data is the cause, the coordinator gives a better error on submission.
+	r.trouble = err
 	return ctx.Err()
 }
 
-// find sets kept if there is a training to continue. With --fresh, it removes all those of the same job instead.
+// find looks for an interrupted training to resume, and stores it in r.kept. With --fresh, it deletes all interrupted
+// trainings of the job instead.
 func (r *Resumption) find(ctx context.Context, store resume.Store, next *resume.Successor) (err error) {
 	if r.Fresh {
 		for r.kept, err = store.Find(ctx, next.Job); r.kept != nil; r.kept, err = store.Find(ctx, next.Job) {
@@ -137,18 +146,21 @@ func (r *Resumption) find(ctx context.Context, store resume.Store, next *resume.
 	return err
 }
 
-// ways returns the commands that keep the work of a training, whose job is in a file, although next does not continue it.
+// ways returns advice with the commands that salvage an interrupted training which the current job cannot resume. The
+// jobFile argument is the path of that training's original job.
 func (r *Resumption) ways(jobFile string, next *resume.Successor) string {
 	command := "lockstep train " + remedy.ShellWord(jobFile) + " --data-root " + remedy.ShellWord(next.Root)
 	if r.Dir != "" {
 		command += " --checkpoint-dir " + remedy.ShellWord(r.Dir)
 	}
-	weights, _ := filepath.Abs(next.Spec.Name + "-unfinished.safetensors") // identify has found the working directory
+	// Abs cannot fail, because identify has already determined the working directory.
+	weights, _ := filepath.Abs(next.Spec.Name + "-unfinished.safetensors")
 	return fmt.Sprintf("finish it as it was with `%s`,\n  or add `--unfinished --out %s` to that, and start the changed job from its weights with %s",
 		command, remedy.ShellWord(filepath.Base(weights)), remedy.Set("start.weights", weights))
 }
 
-// configure returns a cluster whose workers continue the training, and save into its folder.
+// configure returns the local cluster's configuration, adjusted so that the workers resume from the training's
+// checkpoint and save new checkpoints in its folder.
 func (r *Resumption) configure(c localcluster.Config) localcluster.Config {
 	if r.kept != nil {
 		c.Checkpoints, c.ContinueFrom = r.kept.Workers(), r.kept.Checkpoint()
@@ -162,7 +174,7 @@ func (r *Resumption) configure(c localcluster.Config) localcluster.Config {
 	return c
 }
 
-// run returns the id of the run that has recorded the training so far, or "".
+// run returns the id of the interrupted training's entry in the run history, or "" if there is none.
 func (r *Resumption) run() string {
 	if r.kept == nil {
 		return ""
@@ -170,7 +182,8 @@ func (r *Resumption) run() string {
 	return r.kept.Run
 }
 
-// began records what the next command needs if this one is killed.
+// began is called after the job has been submitted. It saves the information that the next command needs to resume the
+// training if this command is killed.
 func (r *Resumption) began(ctx context.Context, c *runner.Conn, reader job.Reader, id, run string, warn io.Writer) error {
 	if r.trouble != nil {
 		display.Warn(warn, fmt.Sprintf("lockstep: warning: this training cannot be continued if it is interrupted: %v; name a folder with --checkpoint-dir", r.trouble))
@@ -184,14 +197,17 @@ func (r *Resumption) began(ctx context.Context, c *runner.Conn, reader job.Reade
 	}
 	r.kept.Cluster, r.kept.Run = c.Local.Dir(), run
 	r.kept.StepsPerEpoch, r.kept.Steps = j.GetStepsPerEpoch(), (&runner.SpecCache{Reader: reader}).TotalSteps(j)
-	r.kept.Runs(string(j.GetSpecYaml())) // with its mark, which the digest in a checkpoint covers
+	// Store the job's text exactly, including its version marker, because the digest in a checkpoint covers the marker
+	// too.
+	r.kept.Runs(string(j.GetSpecYaml()))
 	if err := r.kept.Begin(); err != nil {
 		display.Warn(warn, fmt.Sprint("lockstep: warning: ", err))
 	}
 	return nil
 }
 
-// check warns if the workers have refused the checkpoint, as they do if a file changed while it was read.
+// check warns if the job's first reported step shows that the workers rejected the checkpoint and started over. They do
+// that if a data file changed while it was being read.
 func (r *Resumption) check(warn io.Writer, points []*pb.StepPoint) {
 	if len(points) > 0 && r.from > 0 && points[0].GetGlobalStep() <= r.from {
 		r.from = 0
@@ -199,23 +215,26 @@ func (r *Resumption) check(warn io.Writer, points []*pb.StepPoint) {
 	}
 }
 
-// lacksLastStep reports whether a job has succeeded without a checkpoint of its last step, so that only its model has that work.
+// lacksLastStep reports whether a job has succeeded but has no checkpoint of its last step. The final weights then
+// exist only in the job's model.
 func (r *Resumption) lacksLastStep(j *pb.Job) bool {
 	last := checkpoint.Cursor{Epoch: int(j.GetCursor().GetEpoch()), Step: int(j.GetCursor().GetStep())}
 	return r.kept != nil && !r.SaveLast && j.GetState() == pb.JobState_JOB_STATE_SUCCEEDED && !r.kept.HasSaved(last)
 }
 
-// close deletes the checkpoints of a training whose model is delivered. Otherwise it keeps the newest,
-// and returns what the user can do with it, or "" if there is none.
+// close ends the command's use of its checkpoints. If the model was delivered, it deletes them. Otherwise it keeps the
+// newest checkpoint, and returns advice on how to resume from it, or "" if there is none.
 func (r *Resumption) close(delivered bool, warn io.Writer) (advice string) {
 	if r.kept == nil {
 		return ""
 	}
 	end := r.kept.Close
-	if r.kept.Cluster = ""; delivered { // the cluster has removed its directory, or keeps a model there
+	// Forget the cluster's directory, so that it is not cleaned up later. The cluster has either removed it or kept it
+	// to rescue a model.
+	if r.kept.Cluster = ""; delivered {
 		end = r.kept.Remove
 	} else {
-		_ = r.kept.Save() // the record that is there will do
+		_ = r.kept.Save() // Ignore the error: the record that is already on disk is good enough.
 	}
 	if err := end(); err != nil {
 		display.Warn(warn, fmt.Sprintf("lockstep: warning: checkpoints in %s: %v", r.kept.Dir(), err))
@@ -232,8 +251,11 @@ func (r *Resumption) close(delivered bool, warn io.Writer) (advice string) {
 	return fmt.Sprintf("step %d of %d is saved in %s\n  %s", r.kept.Step(), r.kept.Steps, r.kept.Dir(), next)
 }
 
-// drainOnInterrupt calls follow. If interrupt ends or the callback fails meanwhile, the workers finish their step and save it, and then
-// the job is cancelled, so that follow sees every step. running must derive from interrupt, so that it does not notice Ctrl-C first.
+// drainOnInterrupt calls follow, which watches the job, and handles an interruption gracefully. If the interrupt
+// context is cancelled or a client callback fails, the workers first finish their step and save a checkpoint. Only then
+// is the job cancelled, so that follow sees every step.
+//
+// The running context must be derived from interrupt, so that it is never cancelled by Ctrl-C before interrupt is.
 func (r *Resumption) drainOnInterrupt(interrupt, running context.Context, c *runner.Conn, id string, follow func(context.Context)) {
 	following, stop := context.WithCancel(context.WithoutCancel(running))
 	defer stop()
@@ -248,7 +270,8 @@ func (r *Resumption) drainOnInterrupt(interrupt, running context.Context, c *run
 			return
 		case <-running.Done():
 		}
-		if interrupt.Err() == nil && !errors.Is(context.Cause(running), errCallback) { // the cluster has failed
+		if interrupt.Err() == nil && !errors.Is(context.Cause(running), errCallback) {
+			// The context was cancelled because the cluster failed, so there is nothing to drain.
 			return
 		}
 		patient, end := r.Draining(following)
@@ -256,7 +279,7 @@ func (r *Resumption) drainOnInterrupt(interrupt, running context.Context, c *run
 		c.Local.Drain(patient)
 		last, cancel := context.WithTimeout(patient, connect.AnswerPatience)
 		defer cancel()
-		_, _ = c.Cancel(last, id) // the run's record can do without the last steps
+		_, _ = c.Cancel(last, id) // Ignore the error: at worst, the run history misses the last steps.
 		select {
 		case <-followed:
 		case <-last.Done():

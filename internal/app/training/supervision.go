@@ -10,21 +10,25 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Supervisor sees each epoch while the job waits; its fields are arguments of client.Client.Supervise.
+// Supervisor is a callback that runs after each epoch, while the job is paused, and may stop the job. File receives the
+// job's weights before each call of Decide. Both fields are passed to client.Client.Supervise.
 type Supervisor struct {
 	File   string
 	Decide func(context.Context, *pb.EpochResult) (stop bool, err error)
 
-	seen *pb.EpochResult // the last epoch that Decide has got
-	// sawStep means that one of them was partial, and skipped is the largest number of steps between two.
+	seen *pb.EpochResult // seen is the most recent result that was passed to Decide.
+	// sawStep is true if Decide was ever called in the middle of an epoch. skipped is the largest number of steps
+	// between two calls.
 	sawStep bool
 	skipped int64
 }
 
-// errCallback means that this program could not serve the callback or the loader of a job, which a repeated call may.
+// errCallback means that this client failed to run a job's callback or data loader. It wraps ErrDetached, so the job
+// stays on the cluster, where a repeated command can attach to it.
 var errCallback = fmt.Errorf("the callback has failed: %w", runner.ErrDetached)
 
-// beside supervises a job while await runs. A failure ends the context of await with the cause errCallback. s may be nil.
+// beside runs the supervisor's callbacks while await watches the job. If a callback fails, the context of await is
+// cancelled with the cause errCallback. A nil Supervisor just calls await.
 func (s *Supervisor) beside(ctx context.Context, c *runner.Conn, queued *pb.SubmitResponse, await awaitFunc) (*pb.Job, error) {
 	if s == nil || queued.GetFinished() {
 		return await(ctx)
@@ -39,19 +43,22 @@ func (s *Supervisor) beside(ctx context.Context, c *runner.Conn, queued *pb.Subm
 		})
 	})
 
-	called := s.seen != nil || queued.GetAttached() || j.GetReplaced() // another client may have seen the epochs
+	// If the job was shared with another client, that client may have received the callbacks.
+	called := s.seen != nil || queued.GetAttached() || j.GetReplaced()
 	if !called && c.Local == nil && j.GetState() == pb.JobState_JOB_STATE_SUCCEEDED {
 		return j, errors.New("the job has ended without waiting for its callback; upgrade all machines to lockstep 0.7 or newer")
 	}
 	return j, err
 }
 
-// missed reports whether a job that s has supervised from its start has ignored the callbacks within epochs. s may be nil.
+// missed reports whether the job ignored the requested callbacks within epochs, as older releases do. The result is
+// meaningful only if the job was supervised from its start. It is false for a nil Supervisor.
 func (s *Supervisor) missed(steps *pb.StepCallbacks) bool {
 	return s != nil && !s.sawStep && slices.ContainsFunc(steps.GetEvery(), func(every int64) bool { return every < s.skipped })
 }
 
-// sawEnd reports whether File has the last state of a job. s may be nil.
+// sawEnd reports whether the supervisor was called for the job's last step, so that File holds the job's final state.
+// It is false for a nil Supervisor.
 func (s *Supervisor) sawEnd(j *pb.Job) bool {
 	history := j.GetHistory()
 	return s != nil && s.seen != nil && len(history) > 0 && s.seen.GlobalStep == history[len(history)-1].GlobalStep

@@ -36,40 +36,49 @@ import (
 type Training struct {
 	File jobfile.File
 	On   runner.Target
-	Out  string // model file; "" means File.ModelName with .safetensors
-	// OutName is what messages call Out; "" means --out. Others are further files that the caller writes.
+	Out  string // Out is the path of the model file. If it is empty, the path is File.ModelName plus ".safetensors".
+	// OutName is the name by which error messages refer to Out, and defaults to "--out". Others lists the caller's
+	// other output files, which are also checked against the inputs.
 	OutName string
 	Others  []outfile.Output
-	// WithoutBase leaves the frozen weights out of the model file, and out of the run's copy.
+	// WithoutBase omits the frozen weights from the model file, and from its copy in the run history.
 	WithoutBase bool
 	Runs        runlog.Folder
-	Resume      Resumption // needs a temporary cluster of processes
-	Example     bool       // the job file is a temporary copy
-	// ExamineLater leaves the examination of a large job to the web UI. The data must outlast the command.
+	// Resume configures checkpoints. It works only with a temporary cluster whose nodes are separate processes.
+	Resume  Resumption
+	Example bool // Example is true if the job file is a temporary copy of a built-in example.
+	// ExamineLater postpones the analysis of a large job's predictions until the run is opened in the web UI. The data
+	// must still exist after the command exits.
 	ExamineLater bool
 
-	Notes   io.Writer       // for what the coordinator says of the job
-	Observe runner.Observer // may be nil
-	// Planned, if not nil, gets the resolved job if that has the field scale, before any batch is requested or any step reported.
+	Notes   io.Writer       // Notes receives the coordinator's remarks about the submitted job.
+	Observe runner.Observer // Observe, if not nil, receives the job's progress.
+	// Planned, if not nil, receives the resolved job if the job has a scale section. It is called before any batch is
+	// requested or any step is reported.
 	Planned func(spec *job.Spec, stepsPerEpoch int)
-	// Ended, if not nil, is called when the job has ended and its cluster still runs.
+	// Ended, if not nil, is called after the job has ended, while its cluster is still running.
 	Ended func(context.Context, *client.Client, *pb.Job)
-	// Confirm, if not nil, gets the result before a running cluster marks it as collected. After an error, the result goes on waiting.
+	// Confirm, if not nil, receives the result before it is marked as collected on a running cluster. If Confirm
+	// returns an error, the result stays available for a repeated command.
 	Confirm func(context.Context, *Result) error
-	// Supervisor may be nil.
+	// Supervisor, if not nil, is called after each epoch and may stop the job.
 	Supervisor *Supervisor
-	// Steps, unless it is nil, names the steps that Supervisor sees too.
+	// Steps, if not nil, lists step intervals at which the Supervisor is also called, within epochs.
 	Steps *pb.StepCallbacks
-	// OptimizerFile, unless it is empty, gets the optimizer's last state. If a Supervisor has seen the last epoch, its file has the state instead.
+	// OptimizerFile, if not empty, is the file that receives the final optimizer state. It is not written if a
+	// Supervisor saw the last epoch, because the Supervisor's own file then has that state.
 	OptimizerFile string
-	// Feeder sends the batches of a job with the field feed; it may be nil for others.
+	// Feeder uploads the batches of a job that sets the field feed. It may be nil for other jobs.
 	Feeder *feed.Feeder
-	// Follows names the job that this one continues, if any. Linked, if not nil, gets the name of this one.
+	// Follows identifies an earlier job whose training this job continues, if any. Linked, if not nil, receives the
+	// Link with which a later job can continue this one.
 	Follows Link
 	Linked  func(Link)
 
-	began   time.Time
-	derived *outfile.DerivedModel // nil if the command line has named Out or the job
+	began time.Time
+	// derived tracks which data a model file with the default name comes from. It is nil if the command line sets Out
+	// or the job's name.
+	derived *outfile.DerivedModel
 }
 
 // Result is the result of a training, with the last state of its job.
@@ -91,7 +100,8 @@ func (t *Training) Read(ctx context.Context) (*job.Spec, *pb.SubmitRequest, erro
 	return t.On.ReadToTrain(ctx, &t.File)
 }
 
-// guard refuses a model file, or another output, that is an input. spec is nil before the job is read.
+// guard returns an error if the model file or another output would overwrite one of the job's inputs. Before the job
+// has been loaded, spec is nil and only the inputs known so far are checked.
 func (t *Training) guard(ctx context.Context, model string, spec *job.Spec, root string) error {
 	outputs, tls := []outfile.Output{{Flag: cmp.Or(t.OutName, "--out"), Path: model, Successor: true}}, t.On.Session.Security
 	return outfile.Guard(ctx, append(outputs, t.Others...), outfile.Job(t.File.Path, spec, root), t.File.Folder(spec, root),
@@ -135,10 +145,13 @@ func (t *Training) Run(ctx context.Context, spec *job.Spec, request *pb.SubmitRe
 		}
 	}
 	if !t.On.Local.InProcess {
-		debug.FreeOSMemory() // this process allocates little from now on, so the garbage of reading the data would stay
+		// Return the memory from reading the data to the operating system. This process allocates little from here on,
+		// so the garbage collector would not run by itself.
+		debug.FreeOSMemory()
 	}
 	t.On.Local = t.Resume.configure(t.On.Local)
-	t.On.Local.BaseInPlace = true // the model is downloaded at once
+	// The coordinator needs no copy of the frozen weights, because the model is downloaded right after training.
+	t.On.Local.BaseInPlace = true
 	j, rescued, err := t.train(ctx, spec, request)
 	succeeded := err == nil && j.GetState() == pb.JobState_JOB_STATE_SUCCEEDED
 	if succeeded && t.WithoutBase {
@@ -179,7 +192,8 @@ func (t *Training) result(j *pb.Job) *Result {
 	return r
 }
 
-// checkOut says early that the model file cannot be written. resolved may be nil.
+// checkOut returns an error if the model file could not be written, so that the command fails before training. The
+// resolved job may be nil.
 func (t *Training) checkOut(ctx context.Context, spec *job.Spec, root string, resolved *prepare.Job) error {
 	if resolved != nil {
 		spec = resolved.Spec
@@ -192,10 +206,10 @@ func (t *Training) checkOut(ctx context.Context, spec *job.Spec, root string, re
 	return outfile.CheckModel(ctx, t.Out)
 }
 
-// train runs the job, records the run, and writes the model if the job succeeds.
-// Otherwise kept says where the model still is, if there is one.
+// train runs the job, records it in the run history, and writes the model if the job succeeds. If the model was trained
+// but not written, kept is a hint that says where it can still be found.
 func (t *Training) train(ctx context.Context, spec *job.Spec, request *pb.SubmitRequest) (j *pb.Job, kept string, err error) {
-	root := request.GetDataRoot() // an upload replaces it
+	root := request.GetDataRoot() // Save the local data root, because an upload replaces it in the request.
 	err = t.On.With(ctx, func(running context.Context, c *runner.Conn) error {
 		k := t.record(spec.Name)
 		if j, err = t.follow(ctx, running, c, spec, request, k); ctx.Err() != nil {
@@ -227,7 +241,8 @@ func (t *Training) train(ctx context.Context, spec *job.Spec, request *pb.Submit
 	return j, kept, err
 }
 
-// record begins the run of this training, or goes on with it.
+// record opens this training's entry in the run history. It continues the run of a linked job or of an interrupted
+// training, and otherwise starts a new run.
 func (t *Training) record(name string) *runlog.Log {
 	if k := t.Runs.Extend(runs.Follows{Run: t.Follows.Run, Epochs: t.Follows.Epochs, Steps: t.Follows.Steps}, t.On.Log); k != nil {
 		return k
@@ -242,7 +257,8 @@ func (t *Training) record(name string) *runlog.Log {
 	return t.Runs.Keep(name, path, t.File.Overrides, t.On.Log)
 }
 
-// follow submits the job and watches it until it ends. interrupt is the caller's context; ctx also ends if the cluster fails.
+// follow submits the job and watches it until it ends. The interrupt context is the caller's, and ctx is additionally
+// cancelled if the cluster fails.
 func (t *Training) follow(interrupt, ctx context.Context, c *runner.Conn, spec *job.Spec, request *pb.SubmitRequest, k *runlog.Log) (j *pb.Job, err error) {
 	request.Supervised, request.StepCallbacks = t.Supervisor != nil, t.Steps
 	request.WithOptimizer = t.OptimizerFile != ""
@@ -250,7 +266,9 @@ func (t *Training) follow(interrupt, ctx context.Context, c *runner.Conn, spec *
 	if c.Local == nil {
 		request.Follows = t.Follows.message()
 	}
-	request.WantsLease = request.WithOptimizer && !request.Supervised // the state must wait for this call, even if no other attaches
+	// Request a lease, which marks this client as the job's owner, even if attaching is disabled. The cluster then
+	// keeps the optimizer state until this client has fetched it.
+	request.WantsLease = request.WithOptimizer && !request.Supervised
 	answer, err := c.Queue(ctx, spec, request)
 	if err != nil {
 		return nil, err
@@ -291,13 +309,15 @@ func (t *Training) follow(interrupt, ctx context.Context, c *runner.Conn, spec *
 	return j, err
 }
 
-// rescueModel returns a hint that says where the model is after --out could not be written, or "".
-// If the run has no copy either, as on a full disk, it keeps the cluster's directory.
+// rescueModel returns a hint that says where the trained model can be found after --out could not be written, or "" if
+// it is not found. It prefers the copy in the run history. If there is none, as on a full disk, it looks in the
+// temporary cluster's directory and keeps that directory from being deleted.
 func rescueModel(runCopy string, cluster *localcluster.Cluster, digest string) (where string) {
 	if runCopy != "" {
 		return fmt.Sprintf("the model is still in %s; copy it from there%s", runCopy, needsBase(runCopy))
 	}
-	_ = filepath.WalkDir(cluster.Dir(), func(path string, _ fs.DirEntry, _ error) error { // skips what it cannot read
+	// Files that cannot be read are skipped.
+	_ = filepath.WalkDir(cluster.Dir(), func(path string, _ fs.DirEntry, _ error) error {
 		if !runlog.HasDigest(path, digest) {
 			return nil
 		}
@@ -308,7 +328,8 @@ func rescueModel(runCopy string, cluster *localcluster.Cluster, digest string) (
 	return where
 }
 
-// needsBase returns the rest of that hint for a model without its base, or "".
+// needsBase returns an addition to the rescue hint if the model file at path lacks its frozen base weights. It returns
+// "" for a self-contained model.
 func needsBase(path string) string {
 	d, _ := delta.Peek(nil, path)
 	if d == nil {

@@ -15,17 +15,18 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
-// Unfinished is the output of train --unfinished --json.
+// Unfinished describes a model that was written from the checkpoint of an interrupted training. It is the output of
+// `lockstep train --unfinished --json`.
 type Unfinished struct {
 	State         string `json:"state"`
 	Steps         int64  `json:"steps"`
-	Total         int64  `json:"-"` // steps of the job
+	Total         int64  `json:"-"` // total steps of the job
 	Model         string `json:"model"`
 	WeightsSHA256 string `json:"weights_sha256"`
 }
 
-// WriteUnfinished writes the model that the interrupted training of a job has reached. The training
-// can still be continued.
+// WriteUnfinished writes a model from the checkpoint of the job's interrupted training. The training can still be
+// resumed afterwards.
 func (t *Training) WriteUnfinished(ctx context.Context, spec *job.Spec, root string) (_ *Unfinished, err error) {
 	if t.Resume.Fresh || t.Resume.Dir == NoCheckpoints {
 		return nil, usererr.Usage(errors.New("--unfinished needs a checkpoint: leave out --fresh and --checkpoint-dir none"))
