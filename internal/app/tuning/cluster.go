@@ -28,13 +28,15 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// runOnCluster hands the search to the coordinators, and follows it unless the user detaches.
+// runOnCluster submits the search to the coordinators, which run its trials. It then watches the search until it ends,
+// unless Detach is set.
 func (t *Tuning) runOnCluster(ctx context.Context) (r *Result, err error) {
 	spec, request, err := t.prepare(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if _, err := t.job.Check(t.Plan); err != nil && spec.Auto == nil && len(spec.Pretrained) == 0 && spec.Scale == nil { // before any data is uploaded
+	// Validate the search locally, so that a mistake is reported before any data is uploaded.
+	if _, err := t.job.Check(t.Plan); err != nil && spec.Auto == nil && len(spec.Pretrained) == 0 && spec.Scale == nil {
 		return nil, usererr.Usage(err)
 	}
 	base, err := t.job.Trial(nil)
@@ -54,7 +56,9 @@ func (t *Tuning) runOnCluster(ctx context.Context) (r *Result, err error) {
 			return err
 		}
 		id := answer.GetSearchId()
-		if s, err := c.Search(ctx, id); err == nil { // only the resolved job says which split counts
+		// Get the objective from the cluster, because the split on which trials are ranked is known only once the job
+		// has been resolved.
+		if s, err := c.Search(ctx, id); err == nil {
 			t.Objective, _ = tune.FromProto(s)
 		}
 		if t.warn(answer.GetWarnings()); t.Detach {
@@ -70,20 +74,24 @@ func (t *Tuning) runOnCluster(ctx context.Context) (r *Result, err error) {
 	return r, err
 }
 
-// unresolve puts the job file into request as the user wrote it, with only the commits of its models
-// pinned. The defaults of each trial then follow from its own settings, as in a local search.
+// unresolve replaces the job in the request with the job file as the user wrote it, except that pretrained models stay
+// pinned to their commits. The cluster then derives each trial's defaults from that trial's own settings, as a local
+// search does.
 func (t *Tuning) unresolve(request *pb.SubmitRequest, base, pinned *job.Spec) {
 	written := t.File.Redacted(base, t.job.Text)
 	got, err := t.File.Reader.Decode(t.File.Path, written.JobYaml, written.Overrides)
 	commits, unique := commitsOf(pinned)
 	if err != nil || !bytes.Equal(resolve.Text(got), resolve.Text(base)) || !unique {
-		// It would be another job. The trials vary the resolved one, and so must the job file of the winner.
+		// The user's text would decode to a different job, so keep the resolved job in the request. The trials are then
+		// based on the resolved job, and the best job file must be too.
 		t.job.Text, t.job.Overrides, t.File.Overrides = request.JobYaml, request.Overrides, request.Overrides
 		return
 	}
-	pin := func(text string) string { // in the text, because a job file can name a model in several forms
+	// Pin the models by text replacement, because a job file can refer to a model in several forms.
+	pin := func(text string) string {
 		return hubRef.ReplaceAllStringFunc(text, func(model string) string {
-			ref, _ := hub.ParseRef(model) // an invalid one has no commit
+			// Ignore the error: an invalid reference has no pinned commit, so it stays unchanged.
+			ref, _ := hub.ParseRef(model)
 			return cmp.Or(commits[ref.Repo], model)
 		})
 	}
@@ -93,11 +101,11 @@ func (t *Tuning) unresolve(request *pb.SubmitRequest, base, pinned *job.Spec) {
 	}
 }
 
-// hubRef matches the name of a model on the hub in YAML.
+// hubRef matches an hf:// reference to a Hugging Face model in YAML text.
 var hubRef = regexp.MustCompile(`hf://[^\s,"'\]}]+`)
 
-// commitsOf maps each repository on the hub that a job uses to its pinned name. unique is false if
-// the job uses two commits of one.
+// commitsOf maps each Hugging Face repository that a job uses to its reference with the pinned commit. unique is false
+// if the job uses two different commits of the same repository.
 func commitsOf(pinned *job.Spec) (commits map[string]string, unique bool) {
 	commits = map[string]string{}
 	for _, model := range pinned.Models() {
@@ -111,8 +119,8 @@ func commitsOf(pinned *job.Spec) (commits map[string]string, unique bool) {
 	return commits, true
 }
 
-// checkModels refuses a search that chooses among pretrained models, because only those of the job
-// itself are uploaded.
+// checkModels returns an error if the search varies the pretrained model. That does not work on a cluster, because only
+// the base job's models are uploaded.
 func (t *Tuning) checkModels(base *job.Spec) error {
 	for _, f := range t.Plan.Fields {
 		for _, choice := range f.Choices() {
@@ -126,12 +134,13 @@ func (t *Tuning) checkModels(base *job.Spec) error {
 	return nil
 }
 
-// sameModels reports whether two jobs name the same pretrained models.
+// sameModels reports whether two jobs use the same pretrained models.
 func sameModels(a, b *job.Spec) bool {
 	return maps.Equal(maps.Collect(a.Models()), maps.Collect(b.Models())) && *cmp.Or(a.Auto, &job.Auto{}) == *cmp.Or(b.Auto, &job.Auto{})
 }
 
-// submit uploads the data if need be, and starts the search.
+// submit uploads the data if necessary, and starts the search on the cluster. It uploads again if the cluster reports
+// that data is missing.
 func (t *Tuning) submit(ctx context.Context, c *runner.Conn, spec *job.Spec, request *pb.SubmitRequest) (*pb.SubmitSearchResponse, error) {
 	root := request.GetDataRoot()
 	for sent := 0; ; sent++ {
@@ -148,7 +157,8 @@ func (t *Tuning) submit(ctx context.Context, c *runner.Conn, spec *job.Spec, req
 	}
 }
 
-// upload makes sure that the cluster has the files of all trials, and sets their data root in request.
+// upload makes sure that the cluster has the files that any trial may need, and sets the request's data root
+// accordingly.
 func (t *Tuning) upload(ctx context.Context, c *runner.Conn, spec *job.Spec, request *pb.SubmitRequest) error {
 	others, root := t.otherFiles(), request.GetDataRoot()
 	if len(others) == 0 {
@@ -172,7 +182,8 @@ func (t *Tuning) upload(ctx context.Context, c *runner.Conn, spec *job.Spec, req
 	if err != nil {
 		return usererr.Usage(err)
 	}
-	if paths = slices.Compact(slices.Sorted(slices.Values(paths))); len(paths)+len(models) == 0 { // all are in a named dataset
+	if paths = slices.Compact(slices.Sorted(slices.Values(paths))); len(paths)+len(models) == 0 {
+		// There is nothing to upload, because all files belong to a dataset that is stored on the cluster.
 		return nil
 	}
 	shown := display.NewTransfer(t.On.Log, "")
@@ -181,7 +192,8 @@ func (t *Tuning) upload(ctx context.Context, c *runner.Conn, spec *job.Spec, req
 	return err
 }
 
-// AttachTo follows a search that was started before, and writes the best job file.
+// AttachTo watches a search that is already running on the cluster until it ends, and writes the job file of the best
+// trial.
 func (t *Tuning) AttachTo(ctx context.Context, id string) (r *Result, err error) {
 	err = t.On.With(ctx, func(ctx context.Context, c *runner.Conn) error {
 		s, err := c.Search(ctx, id)
@@ -196,7 +208,7 @@ func (t *Tuning) AttachTo(ctx context.Context, id string) (r *Result, err error)
 	return r, err
 }
 
-// adopt takes the job file and the settings from a search on the cluster.
+// adopt loads the job file and the search settings from an existing search on the cluster.
 func (t *Tuning) adopt(ctx context.Context, s *pb.Search) (err error) {
 	r := s.GetRequest()
 	t.job = search.Job{File: r.GetJob().GetFileName(), Text: r.GetJob().GetJobYaml()}
@@ -210,7 +222,8 @@ func (t *Tuning) adopt(ctx context.Context, s *pb.Search) (err error) {
 	return t.checkOutputs(ctx)
 }
 
-// follow reports each trial that is done until the search has ended, and then concludes it.
+// follow watches a search on the cluster, and reports each trial when it finishes. When the search succeeds, it writes
+// the best job file and returns the result.
 func (t *Tuning) follow(ctx context.Context, c *runner.Conn, id string) (*Result, error) {
 	var last *pb.Search
 	var report tune.Report
@@ -246,7 +259,8 @@ func (t *Tuning) follow(ctx context.Context, c *runner.Conn, id string) (*Result
 	switch last.GetState() {
 	case pb.JobState_JOB_STATE_SUCCEEDED:
 		best := report.Best()
-		if winner, err := c.Job(ctx, best.Job); err == nil { // otherwise it was deleted, and its defaults are unknown
+		// The best trial's job may have been deleted. Its version of the defaults is then unknown.
+		if winner, err := c.Job(ctx, best.Job); err == nil {
 			versions := resolve.SearchVersions(defaults.MarkOf(winner.GetSpecYaml()).Version, false)
 			t.adoptVersion(versions[0])
 		}
@@ -257,17 +271,19 @@ func (t *Tuning) follow(ctx context.Context, c *runner.Conn, id string) (*Result
 	return nil, usererr.Hint(fmt.Errorf("search %s failed: %s", id, last.GetReason()), trials)
 }
 
-// adoptVersion gives the best job file the version of the winner. An older leader may have lowered the one that the job names.
+// adoptVersion makes the best job file use the same version of the defaults as the winning trial. An older leader may
+// have run the trials with a lower version than the job specifies.
 func (t *Tuning) adoptVersion(v defaults.Version) {
 	t.job = *t.job.WithDefaults(v)
-	spec, err := t.File.Reader.Decode(t.job.File, t.job.Text, t.File.Overrides) // conclude reports an error
+	// Ignore the error: conclude decodes the job again and reports it.
+	spec, err := t.File.Reader.Decode(t.job.File, t.job.Text, t.File.Overrides)
 	if err == nil && defaults.Of(spec).Version > v {
 		display.Warn(t.On.Log, fmt.Sprintf("lockstep: warning: the leader knows versions only up to %s, so the trials had that, and the best job names it", v.Release()))
 		t.File.Overrides = append(slices.Clip(t.File.Overrides), job.Setting{Path: "version", Value: v.Release()}.Override())
 	}
 }
 
-// cancelSearch cancels a search after ctx has ended.
+// cancelSearch cancels a search on the cluster. It works even though ctx is already cancelled.
 func cancelSearch(ctx context.Context, c *runner.Conn, id string) error {
 	ctx, done := context.WithTimeout(context.WithoutCancel(ctx), connect.AnswerTimeout)
 	defer done()

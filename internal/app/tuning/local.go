@@ -28,7 +28,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// runLocally searches on a cluster of its own, and writes the best job file.
+// runLocally drives the search from this process, on a temporary cluster, and writes the job file of the best trial.
 func (t *Tuning) runLocally(ctx context.Context) (*Result, error) {
 	if t.On.Local.Workers < 1 {
 		return nil, usererr.Usage(fmt.Errorf("--workers %d: a search needs at least one", t.On.Local.Workers))
@@ -41,7 +41,8 @@ func (t *Tuning) runLocally(ctx context.Context) (*Result, error) {
 	if err != nil {
 		return nil, usererr.Usage(err)
 	}
-	if _, err := jobfile.LocalFiles(ctx, spec, request.GetDataRoot()); err != nil && len(t.otherFiles()) == 0 { // every trial would fail
+	// Fail early if the job's files are missing, because every trial would fail.
+	if _, err := jobfile.LocalFiles(ctx, spec, request.GetDataRoot()); err != nil && len(t.otherFiles()) == 0 {
 		return nil, usererr.Usage(err)
 	}
 	if spec.Start.Weights != "" {
@@ -75,14 +76,15 @@ func (t *Tuning) runLocally(ctx context.Context) (*Result, error) {
 	return t.conclude(report, best, "")
 }
 
-// report passes on a trial that is done.
+// report passes a finished trial to the Finished callback, if there is one.
 func (t *Tuning) report(trial tune.Trial) {
 	if t.Finished != nil {
 		t.Finished(trial)
 	}
 }
 
-// runAsBegun is runStudy with the defaults that the search has begun with.
+// runAsBegun runs the search. If it resumes from a study file, it uses the version of the defaults with which that
+// search began.
 func (t *Tuning) runAsBegun(ctx context.Context, root string) (report *tune.Report, err error) {
 	given, current := t.job, defaults.Of(t.job.Resolved).Version
 	versions := []defaults.Version{current}
@@ -109,7 +111,7 @@ func (t *Tuning) runAsBegun(ctx context.Context, root string) (report *tune.Repo
 	return report, err
 }
 
-// resolve returns the job of a trial with its defaults.
+// resolve returns the job for a trial with the given settings, with all defaults filled in.
 func (t *Tuning) resolve(ctx context.Context, settings []string, root string) (*job.Spec, error) {
 	spec, err := t.job.Trial(settings)
 	if err != nil {
@@ -118,7 +120,7 @@ func (t *Tuning) resolve(ctx context.Context, settings []string, root string) (*
 	return jobfile.Resolve(ctx, spec, root, t.On.Log)
 }
 
-// runStudy starts the cluster and runs the trials that the study file lacks.
+// runStudy starts the cluster and runs the trials that are not yet recorded in the study file.
 func (t *Tuning) runStudy(ctx context.Context) (report *tune.Report, err error) {
 	s := t.job.Study(t.Plan, t.Parallel)
 	if s.Job, err = resolve.SearchKey(t.job.Resolved); err != nil {
@@ -136,8 +138,8 @@ func (t *Tuning) runStudy(ctx context.Context) (report *tune.Report, err error) 
 		s.Run = func(trialCtx context.Context, trial tune.Trial, epoch func(float64)) (tune.Outcome, error) {
 			outcome, err := t.train(trialCtx, c, trial, epoch)
 
-			// A search keeps no models. `lockstep run` would save that of a finished trial, and would take a trial that
-			// was stopped early for unfinished work.
+			// Delete the trial's job, because a search keeps no models. Otherwise `lockstep run` would save the model
+			// of a finished trial, and would treat a trial that was stopped early as unfinished work.
 			if t.On.Launch != nil && outcome.Job != "" && ctx.Err() == nil {
 				_ = c.Delete(ctx, outcome.Job)
 			}
@@ -149,7 +151,7 @@ func (t *Tuning) runStudy(ctx context.Context) (report *tune.Report, err error) 
 	return report, err
 }
 
-// digests hashes the files that the job reads, and those that the search lists as choices.
+// digests hashes the job's input files, including the files that only some choices in the search space refer to.
 func (t *Tuning) digests(ctx context.Context) (map[string]string, error) {
 	root, err := t.File.Root()
 	if err != nil {
@@ -160,7 +162,7 @@ func (t *Tuning) digests(ctx context.Context) (map[string]string, error) {
 		return nil, usererr.Usage(err)
 	}
 	for _, spec := range t.otherFiles() {
-		more, _ := prepare.Digests(ctx, spec, root) // the trial reports a file that it cannot read
+		more, _ := prepare.Digests(ctx, spec, root) // Ignore the error: a trial that needs an unreadable file reports it.
 		maps.Copy(digests, more)
 	}
 	return digests, nil
@@ -190,7 +192,7 @@ func (t *Tuning) train(ctx context.Context, c *runner.Conn, trial tune.Trial, ep
 	return delivered, runner.Outcome(last)
 }
 
-// submitTrial queues the job of a trial with its part of the workers.
+// submitTrial submits the job for a trial, limited to the number of workers that the study assigns to it.
 func (t *Tuning) submitTrial(ctx context.Context, c *runner.Conn, trial tune.Trial) (*pb.SubmitResponse, error) {
 	root, err := t.File.Root()
 	if err != nil {
@@ -203,19 +205,23 @@ func (t *Tuning) submitTrial(ctx context.Context, c *runner.Conn, trial tune.Tri
 	workers := t.study.WorkersFor(trial, t.On.Local.Workers)
 	limits := []string{"workers.min=1", "workers.labels=null", fmt.Sprintf("workers.max=%d", min(workers, spec.Workers.Max))}
 	request := &pb.SubmitRequest{JobYaml: t.job.Text, FileName: t.File.Path, DataRoot: root, Overrides: slices.Concat(t.File.Settings(), trial.Settings, limits)}
-	if len(spec.Pretrained) > 0 || spec.Scale != nil || spec.Workers.Min > 1 { // the default for lanes must see the job's own workers.min
+	if len(spec.Pretrained) > 0 || spec.Scale != nil || spec.Workers.Min > 1 {
+		// Submit the resolved job, because the default number of lanes (slices of the batch) depends on the original
+		// workers.min, which is overridden here.
 		request.JobYaml, request.Overrides = resolve.Text(spec), limits
 	}
 
-	if t.On.Launch != nil { // Queue uploads the data, and continues the trial of an interrupted launch
+	if t.On.Launch != nil {
+		// Inside `lockstep run`, use Queue. It uploads the data, and resumes the trial if an earlier launch was
+		// interrupted.
 		return c.Queue(ctx, spec, request)
 	}
 	return c.Submit(ctx, request)
 }
 
-// label writes the result of a trial to its run, unless that is gone.
+// label stores a trial's result in its entry in the run history, unless that entry has been deleted.
 func (t *Tuning) label(trial tune.Trial, best bool) {
-	s, ok, _ := t.Runs.Store() // keep has warned of an error
+	s, ok, _ := t.Runs.Store() // Ignore the error: Runs.Keep has already warned about it.
 	if !ok || trial.Run == "" {
 		return
 	}

@@ -1,5 +1,6 @@
-// Package tuning runs a hyperparameter search, for `lockstep tune` and pkg/lockstep. It drives the trials
-// on a temporary cluster itself, or hands the search to the coordinators of a running one.
+// Package tuning runs a hyperparameter search, for `lockstep tune` and pkg/lockstep. On a temporary cluster, it drives
+// the trials itself. On a running cluster, it submits the search to the coordinators. In both cases a tune.Study
+// chooses the trials.
 package tuning
 
 import (
@@ -30,29 +31,31 @@ import (
 // DefaultWorkers is the number of workers of a temporary cluster, unless the user sets it.
 const DefaultWorkers = 2
 
-// Tuning is a hyperparameter search: on a running cluster, or on a temporary one.
+// Tuning configures and runs a hyperparameter search, on a running cluster or on a temporary one.
 type Tuning struct {
 	File     jobfile.File
 	On       runner.Target
-	Search   string // file with the search section; "" is the job file
-	Out      string // for the best job file; "" writes none
-	Trials   int    // instead of search.trials, unless 0
-	Method   string // instead of search.method, unless ""
+	Search   string // Search is the path of the file with the search section. If it is empty, the job file is used.
+	Out      string // Out is the path to which the best job file is written. If it is empty, no file is written.
+	Trials   int    // Trials overrides search.trials, unless it is 0.
+	Method   string // Method overrides search.method, unless it is empty.
 	Parallel int    // maximum number of trials at a time; 0 selects the default
-	Rate     bool   // search for the learning rate alone
+	Rate     bool   // Rate selects a built-in search over only the learning rate.
 
-	// For a search on a temporary cluster.
+	// Runs, StudyFile and Observe apply only to a search on a temporary cluster.
 	Runs      runlog.Folder
-	StudyFile string          // stores the trials, so that the search can be resumed; may be ""
-	Observe   runner.Observer // may be nil; it is called concurrently
-	// Detach returns as soon as a running cluster has the search.
+	StudyFile string          // StudyFile, if not empty, stores the finished trials so that the search can be resumed.
+	Observe   runner.Observer // Observe, if not nil, receives the progress of the trials. It is called concurrently.
+	// Detach makes Run return as soon as a running cluster has accepted the search.
 	Detach bool
-	// Attended cancels a search on a running cluster when the context ends. Otherwise it continues.
+	// Attended makes cancelling the context also cancel the search on a running cluster. Otherwise the search continues
+	// there.
 	Attended bool
-	// Finished, if not nil, receives each trial that is done.
+	// Finished, if not nil, is called with each trial when it finishes.
 	Finished func(tune.Trial)
 
-	// Plan and Objective are set before the first trial.
+	// Plan is the parsed search section, and Objective is the metric that ranks the trials. Run sets both before the
+	// first trial.
 	Plan      *tune.Search
 	Objective tune.Objective
 
@@ -61,7 +64,8 @@ type Tuning struct {
 	study   *tune.Study
 }
 
-// Run searches, and writes the best job file. With Detach, the result has only the id of the search.
+// Run runs the search, and writes the job file of the best trial. If Detach is set, the result contains only the id of
+// the search.
 func (t *Tuning) Run(ctx context.Context) (*Result, error) {
 	if t.clusterSearches() {
 		return t.runOnCluster(ctx)
@@ -69,12 +73,11 @@ func (t *Tuning) Run(ctx context.Context) (*Result, error) {
 	return t.runLocally(ctx)
 }
 
-// clusterSearches reports whether the coordinators choose the trials. Inside `lockstep run` this process does, as in a
-// local search, because the study file then lets the next launch resume it.
+// clusterSearches reports whether the coordinators drive the search, instead of this process. Inside `lockstep run`,
+// this process drives it, so that the next launch can resume the search from the study file.
 func (t *Tuning) clusterSearches() bool { return t.On.Remote && t.On.Launch == nil }
 
-// prepare reads the job file and the search, and completes the settings. It returns the job with
-// the request that submits it.
+// prepare loads the job file and parses the search section. It returns the job and the request that submits it.
 func (t *Tuning) prepare(ctx context.Context) (spec *job.Spec, request *pb.SubmitRequest, err error) {
 	if t.Parallel < 0 {
 		return nil, nil, usererr.Usage(fmt.Errorf("--parallel %d: expected at least 1", t.Parallel))
@@ -86,7 +89,9 @@ func (t *Tuning) prepare(ctx context.Context) (spec *job.Spec, request *pb.Submi
 	if t.job.Text, err = t.File.Text(); err != nil {
 		return nil, nil, usererr.Usage(err)
 	}
-	if !t.clusterSearches() || t.Rate && spec.Data.Name == "" { // a cluster resolves the job itself, and may be the only one with the data
+	// Resolve the job locally only if necessary. A running cluster resolves it itself, and the data may exist only
+	// there.
+	if !t.clusterSearches() || t.Rate && spec.Data.Name == "" {
 		if t.job.Resolved, err = jobfile.Resolve(ctx, spec, request.GetDataRoot(), t.File.Warnings()); err != nil {
 			return nil, nil, err
 		}
@@ -116,7 +121,7 @@ func (t *Tuning) prepare(ctx context.Context) (spec *job.Spec, request *pb.Submi
 	return spec, request, nil
 }
 
-// inputs returns the files that the job or a choice of the search names.
+// inputs returns the input files of the job and of every choice in the search space, which outputs must not overwrite.
 func (t *Tuning) inputs(root string) []outfile.Input {
 	all := []outfile.Input{outfile.Job("", t.job.Resolved, root), t.File.Folder(t.job.Resolved, root)}
 	for _, spec := range t.choices() {
@@ -125,8 +130,9 @@ func (t *Tuning) inputs(root string) []outfile.Input {
 	return all
 }
 
-// checkOutputs says early that the best job file cannot be written, or that it or the study is an input.
-// The best job may replace a job file that has no search section to lose.
+// checkOutputs returns an error before the search starts if the best job file cannot be written, or if it or the study
+// file would overwrite an input. The best job file may overwrite the original job file only if that has no search
+// section, which would be lost.
 func (t *Tuning) checkOutputs(ctx context.Context, inputs ...outfile.Input) error {
 	outputs := []outfile.Output{{Flag: "--out", Path: t.Out}, {Flag: "--study", Path: t.StudyFile}}
 	others := outputs
@@ -139,7 +145,7 @@ func (t *Tuning) checkOutputs(ctx context.Context, inputs ...outfile.Input) erro
 	return outfile.Check(t.Out)
 }
 
-// warn prints the warnings about the fields of the search, and about its split.
+// warn prints the given warnings about the search. It adds a warning if the trials are not ranked on validation data.
 func (t *Tuning) warn(warnings []string) {
 	if t.Objective.Split != "validation" && !t.Rate {
 		warnings = append(warnings, fmt.Sprintf("trials are ranked on the %s data, which makes the best result optimistic; add data.validation, such as {fraction: 0.2}", t.Objective.Split))
@@ -149,7 +155,8 @@ func (t *Tuning) warn(warnings []string) {
 	}
 }
 
-// otherFiles returns the jobs of those choices of the search that read other files than the job.
+// otherFiles returns a job for each choice in the search space that reads different data files or initial weights than
+// the base job.
 func (t *Tuning) otherFiles() []*job.Spec {
 	base, err := t.job.Trial(nil)
 	if err != nil {
@@ -160,7 +167,8 @@ func (t *Tuning) otherFiles() []*job.Spec {
 	})
 }
 
-// choices returns a job for each valid value that the search lists.
+// choices returns one job for each value that the search space lists explicitly, skipping values that make the job
+// invalid.
 func (t *Tuning) choices() (specs []*job.Spec) {
 	if t.Plan == nil {
 		return nil
@@ -175,30 +183,31 @@ func (t *Tuning) choices() (specs []*job.Spec) {
 	return specs
 }
 
-// rateSteps is the length of a training that tries a learning rate.
+// rateSteps is the number of training steps in each trial of a learning-rate search.
 const rateSteps = 100
 
-// rateSearch returns the search of --lr: two learning rates per decade.
+// rateSearch returns the search section for --lr, a grid with two learning rates per decade.
 func rateSearch(optimizer string) string {
 	return fmt.Sprintf("search: {method: grid, halving: false, fields: {optimizer.%s.lr: [0.00001, 0.00003, 0.0001, 0.0003, 0.001, 0.003, 0.01, 0.03, 0.1, 0.3, 1]}}", optimizer)
 }
 
-// Result is the output of tune --json. Within trials lower is better: a metric that is maximized
-// appears negated there, but not in Result.
+// Result is the outcome of a search, as printed by `lockstep tune --json`. In the individual trials, lower scores are
+// always better, so a metric that is maximized appears negated there. The Result field has the metric's true sign.
 type Result struct {
 	Search     string            `json:"search,omitempty"` // the id of a search on a cluster
 	Metric     string            `json:"metric"`
 	Split      string            `json:"split"`
 	Best       *tune.Trial       `json:"best"`
 	Result     jobjson.Number    `json:"result"`
-	Job        string            `json:"job,omitempty"` // the file that was written
+	Job        string            `json:"job,omitempty"` // path of the best job file, if one was written
 	Importance []tune.Importance `json:"importance"`
 	Baseline   tune.Trial        `json:"baseline"`
 	Trials     []tune.Trial      `json:"trials"`
-	Text       []byte            `json:"-"` // the best job file
+	Text       []byte            `json:"-"` // content of the best job file
 }
 
-// conclude writes the best job file and returns the result. id is that of a search on a cluster, or "".
+// conclude writes the job file of the best trial, and returns the search's result. The id identifies a search on a
+// cluster, and is "" for a local search.
 func (t *Tuning) conclude(report *tune.Report, best *tune.Trial, id string) (*Result, error) {
 	spec, err := t.File.Reader.Decode(t.job.File, t.job.Text, slices.Concat(t.File.Overrides, best.Settings))
 	if err != nil {
