@@ -17,17 +17,18 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Comparison says how two model files differ.
+// Comparison describes how two model files differ.
 type Comparison struct {
 	Identical    bool `json:"identical"`
 	EqualTensors bool `json:"equal_tensors"`
 	// Tensors describes the tensors in which the second file differs from the first.
 	Tensors []string `json:"tensors,omitempty"`
-	// Settings has the fields in which their jobs differ. A value is empty if the job does not set it.
+	// Settings lists the job fields that differ between the two models. A value is empty if that job does not set the
+	// field.
 	Settings []runs.Difference `json:"settings,omitempty"`
-	// OnlySpelling means that the jobs have equal settings, but not the same text.
+	// OnlySpelling is true if the two jobs have the same settings but are written differently.
 	OnlySpelling bool `json:"only_spelling"`
-	// Notes name the other differences, and what could not be compared.
+	// Notes describes any other differences, and anything that could not be compared.
 	Notes []string `json:"notes,omitempty"`
 }
 
@@ -35,11 +36,12 @@ type Comparison struct {
 func Compare(r job.Reader, pathA, pathB string) (*Comparison, error) {
 	var files [2]*model.File
 	for i, path := range []string{pathA, pathB} {
-		file, err := model.ReadFileFor(path, "") // a model in int8 may be larger than memory
+		// Do not load the weights into memory, because a model that was trained in int8 may not fit.
+		file, err := model.ReadFileFor(path, "")
 		if err != nil {
 			return nil, usererr.Usage(err)
 		}
-		defer file.Close() // read only: nothing can be lost
+		defer file.Close() // The file is only read, so the error from Close does not matter.
 		files[i] = file
 	}
 
@@ -63,7 +65,7 @@ func tensorDifferences(got, want *model.File) []string {
 	return (&model.File{Weights: got.Weights}).Differences(&model.File{Weights: want.Weights})
 }
 
-// compareTraining compares the jobs and the data that two files record.
+// compareTraining compares the jobs and the data digests that are recorded in two model files.
 func (c *Comparison) compareTraining(r job.Reader, files [2]*model.File) (err error) {
 	var recorded [2]*model.Provenance
 	var normal [2]any
@@ -107,7 +109,8 @@ func (c *Comparison) compareTraining(r job.Reader, files [2]*model.File) (err er
 	return nil
 }
 
-// compareValues adds the smallest parts in which two values of a field differ to the settings.
+// compareValues recursively compares two values of the job field at path, and adds each innermost difference to
+// c.Settings.
 func (c *Comparison) compareValues(path string, a, b any) {
 	fieldsA, _ := a.(map[string]any)
 	fieldsB, _ := b.(map[string]any)

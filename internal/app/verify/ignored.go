@@ -9,14 +9,16 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
-// absentColumns returns the ignored columns of the recorded job that the job j has dropped, because its table lacks them.
+// absentColumns returns the ignored columns that are in the model's recorded job but missing from the current table.
+// They have been removed from the prepared job.
 func absentColumns(recorded *job.Spec, j *prepare.Job) []string {
 	kept := j.Spec.Keys("data.columns")
 	return slices.DeleteFunc(recorded.Keys("data.columns"), func(name string) bool { return slices.Contains(kept, name) })
 }
 
-// restoreColumns writes the model of j to path as the recorded job would have written it. The two jobs differ only
-// in ignored columns, which a model file names, but which change nothing else in it.
+// restoreColumns rewrites a retrained model with the recorded job's column list, and saves it to path. This is needed
+// when the current table lacks some ignored columns. Those columns appear in a model file's metadata, but affect
+// nothing else in it.
 func restoreColumns(path string, trained *model.File, j *prepare.Job, recorded *job.Spec, p *model.Provenance) error {
 	spec, err := j.Spec.With(recorded.Copy("data.columns"))
 	if err != nil {

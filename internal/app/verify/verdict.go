@@ -12,34 +12,37 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
-// ErrUndecided means that a known difference between releases can explain a mismatch. The release that
-// trained the model can decide. A build that fails its self-test cannot decide either.
+// ErrUndecided means that the retrained model differs, but that this does not prove the original wrong. Either a known
+// difference between releases can explain the mismatch, or this build fails its self-test. In the first case, verify
+// the model with the release that trained it.
 var ErrUndecided = errors.New("undecided")
 
-// The values of Verdict.Compared.
+// These are the values of Verdict.Compared, which states what was compared.
 const (
 	WholeFile = "file"
-	Tensors   = "tensors" // the metadata of editions before 9 cannot be reproduced
+	// Only tensors are compared for models from before edition 9 of the numerics, whose metadata cannot be reproduced.
+	Tensors = "tensors"
 )
 
-// Verdict is the output of verify --json.
+// Verdict is the result of a verification, as printed by `lockstep verify --json`.
 type Verdict struct {
-	Verified      bool              `json:"verified"`
-	Undecided     bool              `json:"undecided"`
-	Trained       bool              `json:"trained"` // the model was trained again
-	Compared      string            `json:"compared,omitempty"`
-	WeightsSHA256 string            `json:"weights_sha256"`
-	Edition       int               `json:"edition"`
-	Files         map[string]string `json:"files"` // by the field of the job
-	Differences   []string          `json:"differences"`
-	Reasons       []string          `json:"reasons,omitempty"` // why it is undecided
+	Verified      bool   `json:"verified"`
+	Undecided     bool   `json:"undecided"`
+	Trained       bool   `json:"trained"` // Trained is true if the model was retrained, and false if only its data was checked.
+	Compared      string `json:"compared,omitempty"`
+	WeightsSHA256 string `json:"weights_sha256"`
+	Edition       int    `json:"edition"`
+	// Files maps each job field, such as data.train, to the file that was used for it.
+	Files       map[string]string `json:"files"`
+	Differences []string          `json:"differences"`
+	Reasons     []string          `json:"reasons,omitempty"` // Reasons explains why the result is undecided.
 
-	changedField string // the first split whose records differ, if any do
-	continued    bool   // an earlier release may have begun the training
-	selfTest     error  // of this build
+	changedField string // changedField is the job field of the first split whose records differ, if any.
+	continued    bool   // continued is true if an earlier release may have begun the model's training.
+	selfTest     error  // selfTest is the error from this build's self-test, if it failed.
 }
 
-// compare records how a model differs from the one that its job has given again.
+// compare records the differences between the original model file and the retrained one.
 func (v *Verdict) compare(file, again *model.File, j *prepare.Job) {
 	v.Trained, v.Compared = true, Tensors
 	if v.Edition >= edition.First {
@@ -61,7 +64,8 @@ func (v *Verdict) compare(file, again *model.File, j *prepare.Job) {
 	}
 }
 
-// decide concludes from the differences, their reasons, and the result of this build's self-test.
+// decide sets Verified and Undecided, based on the recorded differences, their possible explanations, and the result of
+// this build's self-test.
 func (v *Verdict) decide(selfTest error) {
 	if selfTest != nil && len(v.Differences) > 0 {
 		v.selfTest = selfTest
@@ -71,10 +75,10 @@ func (v *Verdict) decide(selfTest error) {
 	v.Verified = v.Trained && len(v.Differences) == 0
 }
 
-// maxDifferences is the number of differences that an error lists.
+// maxDifferences is the maximum number of differences that an error message lists.
 const maxDifferences = 12
 
-// listed returns the first differences, each in an indented line after a line break.
+// listed formats up to maxDifferences differences as indented lines, for appending to an error message.
 func listed(differences []string) (text string) {
 	for i, d := range differences {
 		if i == maxDifferences {
@@ -85,7 +89,7 @@ func listed(differences []string) (text string) {
 	return text
 }
 
-// Err returns an error that lists the differences, or nil if there are none. path names the model.
+// Err returns an error that lists the differences, or nil if there are none. The model's path is used in the message.
 func (v *Verdict) Err(path string) error {
 	if len(v.Differences) == 0 {
 		return nil

@@ -1,5 +1,6 @@
-// Package verify trains a model again from its provenance and compares the two files, for
-// `lockstep verify` and pkg/lockstep. It finds the data by their content.
+// Package verify checks that a model is reproducible, for `lockstep verify` and pkg/lockstep. It retrains the model
+// from the job that is recorded in the model file, and compares the two files. The data files are found by their
+// content, because a model records no paths.
 package verify
 
 import (
@@ -30,30 +31,32 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Verification trains a model again and compares the result with it.
+// Verification retrains a model from its recorded job, and compares the result with the original.
 type Verification struct {
 	On       runner.Target
 	Sources  provenance.Sources
-	DataOnly bool            // only check the data and the base model
-	Labels   []string        // that the workers of a cluster must have
-	Observe  runner.Observer // may be nil
+	DataOnly bool            // DataOnly checks only the data and the base model, without retraining.
+	Labels   []string        // Labels lists the labels that a cluster's workers must have to run the job.
+	Observe  runner.Observer // Observe, if not nil, receives the progress of the retraining.
 }
 
 // Read reads a model file and its provenance. The caller closes the file.
 func Read(path string) (*model.File, *model.Provenance, error) {
-	file, err := model.ReadFileFor(path, "") // a model in int8 may be larger than memory
+	// Do not load the weights into memory, because a model that was trained in int8 may not fit.
+	file, err := model.ReadFileFor(path, "")
 	if err != nil {
 		return nil, nil, usererr.Usage(err)
 	}
 	p, err := file.Provenance()
 	if err != nil {
-		file.Close() // read only: nothing can be lost
+		file.Close() // The file was only read, so the error from Close does not matter.
 		return nil, nil, usererr.Usage(err)
 	}
 	return file, p, nil
 }
 
-// Run finds the data that p records and, if they are the same, trains the job of file again.
+// Run verifies a model file against its provenance. It locates the data that the model was trained on, and retrains the
+// model if that data is unchanged.
 func (v *Verification) Run(ctx context.Context, file *model.File, p *model.Provenance) (*Verdict, error) {
 	if p.BatchesSHA256 != "" {
 		return nil, usererr.Usage(usererr.Hint(
@@ -61,7 +64,7 @@ func (v *Verification) Run(ctx context.Context, file *model.File, p *model.Prove
 			"run the script again, and compare both: equal batches and settings give equal weights. A job of lockstep.torch.save keeps its batches, and needs no script"))
 	}
 
-	ctx = digest.Reread(ctx) // a verdict rests on no remembered digest
+	ctx = digest.Reread(ctx) // Hash every file again, so that the verdict does not depend on cached digests.
 	selfTest := selftest.Run()
 	if selfTest != nil {
 		fmt.Fprintln(v.On.Log, "warning:", selfTest)
@@ -112,7 +115,8 @@ func (v *Verification) Run(ctx context.Context, file *model.File, p *model.Prove
 	}
 
 	var fit *shard.Fit
-	if data, err := file.Data(); err == nil { // otherwise the new model will show the difference
+	// Ignore the error: if the model's data description is unreadable, comparing with the retrained model reveals that.
+	if data, err := file.Data(); err == nil {
 		fit = &data.Fit
 	}
 	result.Differences = provenance.Compare(j, p, fit)
@@ -129,7 +133,7 @@ func (v *Verification) Run(ctx context.Context, file *model.File, p *model.Prove
 		fmt.Fprintf(v.On.Log, "data.train lacks the column %q, which does not count, because the job ignores it\n", name)
 	}
 
-	if misfits { // there is no network to train
+	if misfits { // The recorded network does not fit the changed data, so it cannot be retrained.
 		result.decide(selfTest)
 		return result, nil
 	}
@@ -158,7 +162,8 @@ func (v *Verification) Run(ctx context.Context, file *model.File, p *model.Prove
 	return result, nil
 }
 
-// stateRules keeps a job from inheriting rules that it did not have in training.
+// stateRules sets the job's data.rules explicitly if it starts from initial weights. Otherwise it could inherit rules
+// from those weights that it did not have in the original training.
 func stateRules(spec *job.Spec) (*job.Spec, error) {
 	if spec.Start.Weights == "" || spec.Data.Rules() == 0 {
 		return spec, nil
@@ -166,7 +171,7 @@ func stateRules(spec *job.Spec) (*job.Spec, error) {
 	return spec.With(job.Setting{Path: "data.rules", Value: spec.Data.Rules()})
 }
 
-// retrain trains the job, and calls use with its model.
+// retrain trains the job, and passes the resulting model file to the callback.
 func (v *Verification) retrain(ctx context.Context, j *prepare.Job, use func(*model.File) error) error {
 	dir, err := os.MkdirTemp("", "lockstep-verify-")
 	if err != nil {
@@ -205,19 +210,19 @@ func (v *Verification) retrain(ctx context.Context, j *prepare.Job, use func(*mo
 	return withModel(path, use)
 }
 
-// withModel calls use with the model file at path.
+// withModel opens the model file at path, passes it to the callback, and closes it.
 func withModel(path string, use func(*model.File) error) error {
 	file, err := model.ReadFileFor(path, "")
 	if err != nil {
 		return err
 	}
-	defer file.Close() // read only: nothing can be lost
+	defer file.Close() // The file is only read, so the error from Close does not matter.
 
 	return use(file)
 }
 
-// checkLabels makes the user of a cluster whose workers have labels say which ones may get the data. A model does not
-// record what its job required.
+// checkLabels returns an error if the cluster's workers have labels but the user has not specified which are required.
+// Labels restrict which workers may receive the data, and a model does not record the labels that its job required.
 func (v *Verification) checkLabels(ctx context.Context, c *runner.Conn) error {
 	if !v.On.Remote || v.Labels != nil {
 		return nil
