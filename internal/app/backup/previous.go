@@ -94,12 +94,12 @@ func (p *previous) copy(to io.Writer, name, sum string) error {
 	return read(to)
 }
 
-// exceeds reports whether the old backup contains model data that the new backup lacks. Models of jobs that the cluster
-// recorded as deleted do not count.
+// hasModelsMissingFrom reports whether the old backup contains model data that the new backup lacks. Models of jobs
+// that the cluster recorded as deleted do not count.
 //
 // A job that is merely absent from the new backup still counts, because the cluster may have been restored from an even
 // older backup.
-func (p *previous) exceeds(next *archive) bool {
+func (p *previous) hasModelsMissingFrom(next *archive) bool {
 	models := map[string]string{}
 	for _, j := range next.index.Jobs {
 		models[j.ID] = j.WeightsSHA
@@ -116,10 +116,10 @@ func (p *previous) exceeds(next *archive) bool {
 	})
 }
 
-// giveWay closes the old file before the new backup replaces it. If replacing it could lose a model, cluster state or
-// unrelated content, giveWay preserves the file by renaming it to PATH.kept-N.
-func (p *previous) giveWay(next *archive, out io.Writer) error {
-	keep := p.unreadable || !next.index.Continues(p.index) || p.exceeds(next)
+// closeAndPreserve closes the old file before the new backup replaces it. If replacing it could lose a model, cluster
+// state or unrelated content, closeAndPreserve preserves the file by renaming it to PATH.kept-N.
+func (p *previous) closeAndPreserve(next *archive, out io.Writer) error {
+	keep := p.unreadable || !next.index.Continues(p.index) || p.hasModelsMissingFrom(next)
 	if p.close(); !keep {
 		return nil
 	}

@@ -17,9 +17,9 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// memoJobs is how many recent jobs, searches and dataset versions a worker remembers, of each kind. After a restore,
-// the cluster uses these lists to find out what it has lost. See cluster.State.Memo.
-const memoJobs = 100
+// maxRemembered is how many recent jobs, searches and dataset versions a worker remembers, of each kind. After a
+// restore, the cluster uses these lists to find out what it has lost. See cluster.State.Memo.
+const maxRemembered = 100
 
 // Report prints the outcome of a rollback of the cluster's state, such as a restore from a backup. It lists what was
 // restored, what the cluster has recovered since then, and what is lost.
@@ -48,8 +48,8 @@ func Report(ctx context.Context, c *client.Client, out io.Writer) error {
 	section("came back", findings(r.CameBack))
 	section("found since", found)
 	section("lost, as far as is known", lost)
-	if remembered >= memoJobs {
-		fmt.Fprintf(out, "workers remember only the last %d jobs, searches and versions of datasets: earlier ones may be lost too\n", memoJobs)
+	if remembered >= maxRemembered {
+		fmt.Fprintf(out, "workers remember only the last %d jobs, searches and versions of datasets: earlier ones may be lost too\n", maxRemembered)
 	}
 	if len(r.OldWorkers) > 0 {
 		fmt.Fprintf(out, "workers of release 0.6 (%s) may have more models: upgrade them\n", suggest.Shortened(r.OldWorkers))

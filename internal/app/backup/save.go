@@ -76,7 +76,7 @@ func Save(ctx context.Context, c *client.Client, out io.Writer, path string, mod
 		if err != nil {
 			return err
 		}
-		return a.old.giveWay(a, out)
+		return a.old.closeAndPreserve(a, out)
 	})
 	if err != nil {
 		return err

@@ -58,7 +58,7 @@ func (s Session) Resolve() (Session, error) {
 		return s, nil
 	case !addressed:
 		s.Coordinators = id.Record().Coordinators
-	case !s.names(id):
+	case !s.usesClusterOf(id):
 		return s, nil
 	}
 	if s.Security.Enabled() {
@@ -68,8 +68,9 @@ func (s Session) Resolve() (Session, error) {
 	return s, id.Check(time.Now())
 }
 
-// names reports whether any of the session's coordinator addresses belongs to the cluster that issued the identity.
-func (s Session) names(id *join.Identity) bool {
+// usesClusterOf reports whether any of the session's coordinator addresses belongs to the cluster that issued the
+// identity.
+func (s Session) usesClusterOf(id *join.Identity) bool {
 	return slices.ContainsFunc(s.Coordinators, func(a string) bool { return a == JoinedCluster || slices.Contains(id.Record().Coordinators, a) })
 }
 
@@ -81,7 +82,7 @@ func (s Session) workerHint() string {
 		return ""
 	}
 	id, _ := join.Load(join.NodeDir(h.Joined())) // Ignore the error: the worker itself reports a damaged identity.
-	if id == nil || s.Joined.Addressed() && !s.names(id) {
+	if id == nil || s.Joined.Addressed() && !s.usesClusterOf(id) {
 		return ""
 	}
 	return "this machine has joined only as a worker, and commands need a user's token: get one from an administrator " +
@@ -93,7 +94,7 @@ func (s Session) workerHint() string {
 //
 // The returned function waits up to renewGrace for the renewal to finish. If its argument is true, because the cluster
 // is unreachable, it cancels the renewal immediately.
-func (s Session) renew(ctx context.Context) (finish func(vain bool)) {
+func (s Session) renew(ctx context.Context) (finish func(unreachable bool)) {
 	if s.identity == nil || s.Joined.renewed.Swap(true) {
 		return func(bool) {}
 	}
@@ -104,8 +105,8 @@ func (s Session) renew(ctx context.Context) (finish func(vain bool)) {
 		// Ignore the error: the next command tries again, and warns the user in the certificate's last month.
 		_, _ = s.identity.Renew(ctx, s.Security)
 	}()
-	return func(vain bool) {
-		if !vain {
+	return func(unreachable bool) {
+		if !unreachable {
 			defer time.AfterFunc(renewGrace, cancel).Stop()
 			<-done
 		}

@@ -109,9 +109,9 @@ func (s *Session) withConfig(ctx context.Context, conf client.Config, do func(ct
 		return usererr.Usage(err)
 	}
 	defer c.Close()
-	if soon := secure.ExpiryWarning(to.Security.Ends(), time.Now()); soon != "" && !s.warned {
+	if warning := secure.ExpiryWarning(to.Security.Ends(), time.Now()); warning != "" && !s.warned {
 		s.warned = true
-		fmt.Fprintf(s.log(), "lockstep: warning: your certificate %s %s: ask for a new one\n", to.Security.Cert, soon)
+		fmt.Fprintf(s.log(), "lockstep: warning: your certificate %s %s: ask for a new one\n", to.Security.Cert, warning)
 	}
 	finish := to.renew(ctx)
 	err = do(ctx, c)

@@ -175,10 +175,10 @@ func (v *CrossValidation) train(ctx context.Context, c *runner.Conn, f *Fold, ro
 	if v.File.IsData() {
 		path = ""
 	}
-	k := v.Runs.Keep(f.Spec.Name, path, append(slices.Clone(v.File.Overrides), f.settings(f.Spec)...), v.On.Log)
-	k.Describe(ctx, c.Client, id)
-	j, err := c.Await(ctx, id, k.Update, v.Observe)
-	k.End(context.WithoutCancel(ctx), c.Client, j, "")
+	runLog := v.Runs.Keep(f.Spec.Name, path, append(slices.Clone(v.File.Overrides), f.settings(f.Spec)...), v.On.Log)
+	runLog.Describe(ctx, c.Client, id)
+	j, err := c.Await(ctx, id, runLog.Update, v.Observe)
+	runLog.End(context.WithoutCancel(ctx), c.Client, j, "")
 	if err != nil {
 		return err
 	}

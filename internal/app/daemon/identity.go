@@ -28,11 +28,11 @@ import (
 const (
 	// renewEvery is how often a worker checks with the cluster whether its certificate needs to be renewed.
 	renewEvery = time.Hour
-	// greetTimeout limits the certificate check with the cluster at startup. If the check times out, the worker starts
-	// anyway.
-	greetTimeout = 3 * time.Second
-	// tellAgain is how often a worker repeats the log message that it cannot join the cluster yet.
-	tellAgain = 30 * time.Second
+	// identityCheckTimeout limits the certificate check with the cluster at startup. If the check times out, the worker
+	// starts anyway.
+	identityCheckTimeout = 3 * time.Second
+	// joinLogInterval is how often a worker repeats the log message that it cannot join the cluster yet.
+	joinLogInterval = 30 * time.Second
 	// workerPort is the port that a worker tries first when it chooses its own listen address.
 	workerPort = "7500"
 )
@@ -68,10 +68,10 @@ func otherKind(t join.Token) error {
 	return usererr.Usage(fmt.Errorf("%v is for a %s, not for a %s: ask an administrator for another (`%s`)", t, join.Kind(t.Worker), join.Kind(!t.Worker), command))
 }
 
-// enter sets up a worker that has a join token or has joined before. It obtains or loads the worker's certificate,
-// fills in the worker's name and the coordinator addresses, and opens the worker's port. It does not join if TLS is
-// configured by flags.
-func (w *workerNode) enter(ctx context.Context, flags *pflag.FlagSet, log *zap.Logger) (err error) {
+// setUpIdentity sets up a worker that has a join token or has joined before. It obtains or loads the worker's
+// certificate, fills in the worker's name and the coordinator addresses, and opens the worker's port. It does not join
+// if TLS is configured by flags.
+func (w *workerNode) setUpIdentity(ctx context.Context, flags *pflag.FlagSet, log *zap.Logger) (err error) {
 	conf := &w.conf
 	// The default id is the host name, which may be empty or not valid UTF-8.
 	if conf.ID = strings.ToValidUTF8(conf.ID, "-"); conf.ID == "" && !flags.Changed("id") {
@@ -143,7 +143,7 @@ func (w *workerNode) identify(ctx context.Context, given []string, log *zap.Logg
 		// If the certificate is merely out of date, join again with the same key, so that the worker keeps its name. A
 		// worker that the cluster has revoked needs a new key.
 		if r.KeepKey = err != nil; err == nil {
-			err = greet(ctx, id, r.Way, given)
+			err = checkIdentity(ctx, id, r.Way, given)
 		}
 		switch {
 		case errors.Is(err, join.ErrOtherCluster) && noToken == nil:
@@ -187,11 +187,11 @@ func LockWorker(dataDir string) (io.Closer, error) {
 	return lock, nil
 }
 
-// greet checks that the cluster still accepts an identity. If the given addresses include any that the identity has not
-// saved, greet contacts the cluster at the given addresses. Every error that may be temporary is reported as
-// join.ErrUnreachable.
-func greet(ctx context.Context, id *join.Identity, way secure.Config, given []string) error {
-	ctx, cancel := context.WithTimeout(ctx, greetTimeout)
+// checkIdentity checks that the cluster still accepts an identity. If the given addresses include any that the identity
+// has not saved, checkIdentity contacts the cluster at the given addresses. Every error that may be temporary is
+// reported as join.ErrUnreachable.
+func checkIdentity(ctx context.Context, id *join.Identity, way secure.Config, given []string) error {
+	ctx, cancel := context.WithTimeout(ctx, identityCheckTimeout)
 	defer cancel()
 	if len(unknown(id.Record(), given)) == 0 {
 		given = nil
@@ -205,15 +205,15 @@ func greet(ctx context.Context, id *join.Identity, way secure.Config, given []st
 
 // retrying returns a retry policy for join.Request.Retry that gives up after the duration patience. If patience is 0,
 // the policy retries forever, and periodically passes the current error to the callback.
-func retrying(patience time.Duration, tell func(error)) func(error) bool {
-	began, told := time.Now(), time.Time{}
+func retrying(patience time.Duration, report func(error)) func(error) bool {
+	began, reportedAt := time.Now(), time.Time{}
 	return func(err error) bool {
 		if patience > 0 {
 			return time.Since(began) < patience
 		}
-		if time.Since(told) >= tellAgain {
-			told = time.Now()
-			tell(err)
+		if time.Since(reportedAt) >= joinLogInterval {
+			reportedAt = time.Now()
+			report(err)
 		}
 		return true
 	}

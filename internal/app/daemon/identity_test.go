@@ -111,7 +111,7 @@ func TestWorkerReturns(t *testing.T) {
 	enter := func(failure string, args ...string) (key string) {
 		t.Helper()
 		w, cmd := c.command("w", args...)
-		err := w.enter(t.Context(), cmd.Flags(), zap.NewNop())
+		err := w.setUpIdentity(t.Context(), cmd.Flags(), zap.NewNop())
 		if (err != nil) != (failure != "") || err != nil && !strings.Contains(err.Error(), failure) {
 			t.Fatalf("got %v, want the failure %q", err, failure)
 		}
@@ -173,7 +173,7 @@ func TestWorkerOnAHostWithAnyName(t *testing.T) {
 		w, cmd := &workerNode{}, &cobra.Command{}
 		w.addFlags(cmd.Flags())
 		w.conf.ID = host // the default of --id
-		if err := w.enter(t.Context(), cmd.Flags(), zap.NewNop()); err != nil || w.conf.ID != want {
+		if err := w.setUpIdentity(t.Context(), cmd.Flags(), zap.NewNop()); err != nil || w.conf.ID != want {
 			t.Errorf("on %q the worker is %q: %v", host, w.conf.ID, err)
 		}
 	}
@@ -199,7 +199,7 @@ func TestWorkerMovesWithoutItsRevocations(t *testing.T) {
 	old, c := newJoinable(t), newJoinable(t)
 	enter := func(to *joinable) *secure.RevocationList {
 		w, cmd := c.command("w", "--token", to.token.Text(), "--coordinators", to.address)
-		if err := w.enter(t.Context(), cmd.Flags(), zap.NewNop()); err != nil {
+		if err := w.setUpIdentity(t.Context(), cmd.Flags(), zap.NewNop()); err != nil {
 			t.Fatal(err)
 		}
 		list, err := secure.OpenRevocations(&w.conf.Secure, w.conf.DataDir)

@@ -200,7 +200,7 @@ func (w *workerNode) joinAsUser(cmd *cobra.Command) error {
 	switch {
 	case id != nil && (noToken != nil || token.ID == id.Record().TokenID):
 		if err = id.Check(time.Now()); err == nil {
-			err = greet(cmd.Context(), id, w.conf.Secure, given)
+			err = checkIdentity(cmd.Context(), id, w.conf.Secure, given)
 		}
 	case err == nil:
 		err = usererr.Usage(errors.New("--token is missing: an administrator gets one from `lockstep token create`"))

@@ -26,7 +26,7 @@ func (w *workerNode) install(cmd *cobra.Command, as string) error {
 		if _, err := w.chooseKind(cmd, join.Kind(true)); err != nil {
 			return usererr.Usage(err)
 		}
-		if err := w.enter(cmd.Context(), cmd.Flags(), zap.NewNop()); err != nil {
+		if err := w.setUpIdentity(cmd.Context(), cmd.Flags(), zap.NewNop()); err != nil {
 			return err
 		}
 		fmt.Fprintf(cmd.OutOrStdout(), "joined the cluster as the worker %s\n", w.conf.ID)

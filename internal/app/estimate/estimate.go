@@ -148,7 +148,7 @@ func ExtraSeconds(j *prepare.Job, c cost.Job, e Estimate) float64 {
 // local returns the estimate for running the job on this machine alone, with the given number of workers sharing its
 // cores.
 func (m Machine) local(c cost.Job, workers int) Estimate {
-	if !m.holds(c) {
+	if !m.fitsInMemory(c) {
 		return Estimate{Machines: 1}
 	}
 	all := slices.Repeat([]cost.Worker{m.Worker(workers)}, workers)
@@ -169,7 +169,7 @@ func (m Machine) cluster(spec *job.Spec, c cost.Job, machines int, link cost.Lin
 	return e
 }
 
-// holds reports whether the job fits into the memory of the machine.
-func (m Machine) holds(c cost.Job) bool {
+// fitsInMemory reports whether the job fits into the memory of the machine.
+func (m Machine) fitsInMemory(c cost.Job) bool {
 	return m.Memory == 0 || c.Memory.Need(c.Lanes, m.Threads) <= float64(m.Memory)
 }

@@ -46,10 +46,10 @@ func (m Machine) suggest(j *prepare.Job, workers int, seconds float64) (name, ad
 	counted := m.local(now, workers).Seconds
 	rest := max(seconds-counted, 0)
 	speedup := func(c cost.Job) float64 { return (counted + rest) / (m.local(c, workers).Seconds + rest) }
-	name, then := m.lowerPrecision(j, workers, func(c cost.Job) bool { return !m.holds(now) || speedup(c) >= minSpeedup })
+	name, then := m.lowerPrecision(j, workers, func(c cost.Job) bool { return !m.fitsInMemory(now) || speedup(c) >= minSpeedup })
 	switch {
-	case name == "" || !m.holds(then):
-	case !m.holds(now):
+	case name == "" || !m.fitsInMemory(then):
+	case !m.fitsInMemory(now):
 		return name, fmt.Sprintf("%s makes the job fit this machine: it then needs about %.1f GB instead of %.1f GB",
 			remedy.Set("precision", name), then.Memory.Need(then.Lanes, m.Threads)/1e9, now.Memory.Need(now.Lanes, m.Threads)/1e9)
 	case speedup(then) >= minSpeedup && seconds >= minSeconds && !resolve.RefusedMixed(j.Spec):
@@ -76,7 +76,7 @@ func (m Machine) lowerPrecision(j *prepare.Job, workers int, enough func(cost.Jo
 		return name, c
 	}
 	mixed := with(plan)
-	if mixed.Mixed+mixed.Int8Mixed == 0 || !m.holds(mixed) ||
+	if mixed.Mixed+mixed.Int8Mixed == 0 || !m.fitsInMemory(mixed) ||
 		name != "" && enough(c) && m.local(c, workers).Seconds < minMixedSpeedup*m.local(mixed, workers).Seconds {
 		return name, c
 	}

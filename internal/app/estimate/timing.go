@@ -93,9 +93,9 @@ func timeSteps(ctx context.Context, j *prepare.Job, m Machine) (_ factors, err e
 // timedLanes returns the lanes (fixed slices of the batch) to compute in a timed step. It returns none if even a single
 // lane would take too much time or memory.
 func timedLanes(j *prepare.Job, m Machine) (lanes []int) {
-	c, room := j.Cost(), float64(maxTimedBytes)
+	c, maxBytes := j.Cost(), float64(maxTimedBytes)
 	if m.Memory > 0 {
-		room = min(room, float64(m.Memory)/4)
+		maxBytes = min(maxBytes, float64(m.Memory)/4)
 	}
 	work := c.Forward + c.Backward
 	if c.Cached > 0 {
@@ -104,12 +104,12 @@ func timedLanes(j *prepare.Job, m Machine) (lanes []int) {
 		_, epochs := j.Length()
 		work += min(float64(c.Cached*float64(epochs)), float64(j.Plan.Cost(nil).Cached*float64(j.Spec.GlobalBatch)))
 	}
-	seconds, most := work/float64(c.Lanes)/m.Speed, c.Lanes
+	seconds, maxLanes := work/float64(c.Lanes)/m.Speed, c.Lanes
 	if c.LocalSteps > 0 { // With local steps, each lane trains on its own between all-reduces, so time a single lane.
-		most = 1
+		maxLanes = 1
 	}
-	n := int(min(max(batchSeconds/seconds, 1), float64(most)))
-	for n > 0 && j.Memory(n) > room {
+	n := int(min(max(batchSeconds/seconds, 1), float64(maxLanes)))
+	for n > 0 && j.Memory(n) > maxBytes {
 		n /= 2
 	}
 	for lane := 0; lane < n && seconds <= maxLaneSeconds; lane++ {

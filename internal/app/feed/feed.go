@@ -168,8 +168,8 @@ func (f *Feeder) enqueue(step int64, batch batchfile.Batch) error {
 // Run uploads batches to the job. It returns only after an error or when ctx is done, so run it concurrently with
 // client.Client.Watch.
 func (f *Feeder) Run(ctx context.Context, c Cluster, id string, spec *job.Spec) error {
-	flying := &uploads{ended: make(chan struct{}, 1)}
-	defer flying.cancel()
+	inFlight := &uploads{ended: make(chan struct{}, 1)}
+	defer inFlight.cancel()
 
 	failed := failures{warn: f.warn, job: id}
 	for ctx.Err() == nil {
@@ -177,7 +177,7 @@ func (f *Feeder) Run(ctx context.Context, c Cluster, id string, spec *job.Spec) 
 		if err := f.failure(); err != nil {
 			return err
 		}
-		if ended, err := flying.collect(); err != nil {
+		if ended, err := inFlight.collect(); err != nil {
 			if err := failed.add(err); err != nil {
 				return err
 			}
@@ -202,24 +202,24 @@ func (f *Feeder) Run(ctx context.Context, c Cluster, id string, spec *job.Spec) 
 		// in flight are obsolete.
 		if r := f.follow(wanted, spec); r != nil {
 			if r.From != nil {
-				flying.cancel()
+				inFlight.cancel()
 			}
 			f.ask(*r)
 		}
-		first, ok := flying.next(wanted)
+		first, ok := inFlight.next(wanted)
 		if !ok {
-			flying.await(ctx)
+			inFlight.await(ctx)
 			continue
 		}
 
-		batches, err := f.awaitShard(ctx, int(first-wanted.Next), int64(spec.FeedSteps), flying.ended)
+		batches, err := f.awaitShard(ctx, int(first-wanted.Next), int64(spec.FeedSteps), inFlight.ended)
 		if err != nil {
 			return err
 		}
 		if len(batches) > 0 {
 			shard := batchfile.Shard{First: first, Batches: batches}
 			shard.Chain = f.chain(wanted, shard.End())
-			flying.start(ctx, shard, func(ctx context.Context, sent func()) error {
+			inFlight.start(ctx, shard, func(ctx context.Context, sent func()) error {
 				return c.AppendFeed(ctx, id, shard, wanted.Packed, sent)
 			})
 		}
@@ -249,16 +249,16 @@ func (f *Feeder) follow(wanted *pb.PollFeedResponse, spec *job.Spec) *Request {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
-	room := 2 // The queue holds at least two batches.
+	capacity := 2 // The queue holds at least two batches.
 	if f.largest > 0 {
-		room = max(room, queueBytes/f.largest/spec.GlobalBatch)
+		capacity = max(capacity, queueBytes/f.largest/spec.GlobalBatch)
 	}
 	steps, _ := spec.Length(spec.FeedSteps)
 	if wanted.Next >= int64(steps) {
 		f.queue = nil
 		return nil
 	}
-	r := &Request{Until: min(wanted.Until, wanted.Next+int64(room), int64(steps))}
+	r := &Request{Until: min(wanted.Until, wanted.Next+int64(capacity), int64(steps))}
 
 	first := f.expected - int64(len(f.queue))
 	if f.repeated != "" {

@@ -135,7 +135,7 @@ func TestShardsInFlight(t *testing.T) {
 	for name, c := range map[string]struct {
 		freeBytes int64
 		faults    map[int64]error
-		flying    int
+		inFlight  int
 	}{
 		"a leader of release 0.8": {0, nil, 1},
 		"a nearly full window":    {1, nil, 1},
@@ -147,7 +147,7 @@ func TestShardsInFlight(t *testing.T) {
 			l := &fakeLeader{latency: time.Second, freeBytes: c.freeBytes, faults: c.faults}
 			feedFor(t, time.Minute, l, &job.Spec{Steps: steps, FeedSteps: steps, GlobalBatch: fedjob.GlobalBatch}, fedjob.Batch)
 
-			if l.next != steps || l.chain != want || l.wrongChains > 0 || l.maxInFlight != c.flying || l.inFlight > 0 {
+			if l.next != steps || l.chain != want || l.wrongChains > 0 || l.maxInFlight != c.inFlight || l.inFlight > 0 {
 				t.Errorf("%s: %d steps, %d wrong chains, up to %d shards in flight", name, l.next, l.wrongChains, l.maxInFlight)
 			}
 			if l.sharedLink {

@@ -68,7 +68,7 @@ func machine() string {
 		id, _ := os.ReadFile("/etc/machine-id") // Ignore the error: only some systems have this file.
 		return fmt.Sprintf("localhost-%.4x", sha256.Sum256(id))
 	}
-	return lasting(name)
+	return stableName(name)
 }
 
 // Anonymous reports whether a host name is a placeholder, such as "localhost", that does not identify a machine.
@@ -76,9 +76,9 @@ func Anonymous(host string) bool {
 	return slices.Contains([]string{"", "(none)", "localhost", "localhost.localdomain"}, host)
 }
 
-// lasting replaces the random host name that Docker gives each container with the fixed name "container". A recreated
-// container thus still owns the directories on its volume. Other host names are returned unchanged.
-func lasting(host string) string {
+// stableName replaces the random host name that Docker gives each container with the fixed name "container". A
+// recreated container thus still owns the directories on its volume. Other host names are returned unchanged.
+func stableName(host string) string {
 	return regexp.MustCompile(`^[0-9a-f]{12}$`).ReplaceAllString(strings.TrimSpace(host), "container")
 }
 
@@ -115,7 +115,7 @@ func (h Home) Find(kind string) string {
 			return further
 		}
 	}
-	if owner, named := h.owner(kind); named && owner != h.Machine || !named && !h.wrote(kind) {
+	if owner, named := h.owner(kind); named && owner != h.Machine || !named && !h.createdHere(kind) {
 		return further
 	}
 	return first
@@ -210,9 +210,9 @@ func (h Home) owner(folder string) (name string, named bool) {
 	return strings.TrimSpace(string(text)), err == nil
 }
 
-// wrote guesses whether this machine created the default directory of the given kind, when the directory records no
-// owner. It returns true if the directory contains no certificate, or a certificate that was issued to this machine.
-func (h Home) wrote(kind string) bool {
+// createdHere guesses whether this machine created the default directory of the given kind, when the directory records
+// no owner. It returns true if the directory contains no certificate, or a certificate that was issued to this machine.
+func (h Home) createdHere(kind string) bool {
 	dir := filepath.Join(h.Dir, kind)
 	if kind == Worker {
 		id := identity(dir)
@@ -232,7 +232,7 @@ func (h Home) wrote(kind string) bool {
 
 // isNamed reports whether a name from a certificate refers to this machine or to its worker.
 func (h Home) isNamed(name string) bool {
-	return lasting(name) == h.Machine || name == join.CleanName(h.Machine) || name == join.CleanName(h.WorkerName) ||
+	return stableName(name) == h.Machine || name == join.CleanName(h.Machine) || name == join.CleanName(h.WorkerName) ||
 		Anonymous(name) && strings.HasPrefix(h.Machine, "localhost-") || runtime.GOOS == "darwin"
 }
 

@@ -105,7 +105,7 @@ func TestLinkToAnotherMachinesDisk(t *testing.T) {
 }
 
 func TestContainersKeepTheirVolume(t *testing.T) {
-	if a, b := lasting("3f2a9c0d11be"), lasting("77c1e0aa4b02"); a != b || lasting("lab1") != "lab1" {
+	if a, b := stableName("3f2a9c0d11be"), stableName("77c1e0aa4b02"); a != b || stableName("lab1") != "lab1" {
 		t.Error(a, b)
 	}
 }

@@ -22,7 +22,7 @@ func From(c *client.Client, cache string, withoutBase bool) Downloader {
 		return deltas{c}
 	}
 	if cache != "" {
-		return nearby{c, datacache.Dir(cache)}
+		return localFirst{c, datacache.Dir(cache)}
 	}
 	return c
 }
@@ -49,8 +49,9 @@ func CheckBase(path string, sources delta.Sources) error {
 	return nil
 }
 
-// spareBase returns an error if the downloaded model would replace one of the base weight files that it depends on.
-func spareBase(model *os.File, path string) error {
+// checkNotOwnBase returns an error if the downloaded model would replace one of the base weight files that it depends
+// on.
+func checkNotOwnBase(model *os.File, path string) error {
 	info, err := model.Stat()
 	if err != nil {
 		return err

@@ -67,7 +67,7 @@ func DownloadAnd(ctx context.Context, c Downloader, id, path string, use func(mo
 			return fmt.Errorf("model of job %s: %w", id, err)
 		}
 		if written != nil && written.Mode().IsRegular() {
-			return spareBase(f, path)
+			return checkNotOwnBase(f, path)
 		}
 		return nil
 	})

@@ -20,10 +20,10 @@ type Changed struct {
 
 func (c *Changed) Error() string { return "the data have changed: " + cause(c.err) }
 
-// blameData checks whether a failure to prepare the recorded job was caused by changed data. If the data differs from
-// what the model recorded, it returns a *Changed error. Otherwise it returns err.
-func blameData(ctx context.Context, spec *job.Spec, root string, p *model.Provenance, err error) error {
-	if !hasItsBase(ctx, &spec.Start, root) {
+// asChangedError checks whether a failure to prepare the recorded job was caused by changed data. If the data differs
+// from what the model recorded, it returns a *Changed error. Otherwise it returns err.
+func asChangedError(ctx context.Context, spec *job.Spec, root string, p *model.Provenance, err error) error {
+	if !hasRecordedWeights(ctx, &spec.Start, root) {
 		// The wrong initial weights would also change how the records are encoded, so the data may not be at fault.
 		return err
 	}
@@ -46,9 +46,9 @@ func blameData(ctx context.Context, spec *job.Spec, root string, p *model.Proven
 	return &Changed{j, err}
 }
 
-// hasItsBase reports whether the job's initial weights are known to be the ones that the model recorded, by their
-// checksum. It also returns true if the job starts from neither weights nor a vocabulary.
-func hasItsBase(ctx context.Context, s *job.Start, root string) bool {
+// hasRecordedWeights reports whether the job's initial weights are known to be the ones that the model recorded, by
+// their checksum. It also returns true if the job starts from neither weights nor a vocabulary.
+func hasRecordedWeights(ctx context.Context, s *job.Start, root string) bool {
 	if s.Weights == "" {
 		return s.Vocabulary == ""
 	}

@@ -44,7 +44,7 @@ func Locate(ctx context.Context, spec *job.Spec, root string, p *model.Provenanc
 	}
 	j, err := prepare.Outline(ctx, spec, root)
 	if err != nil {
-		return nil, blameData(ctx, spec, root, p, err)
+		return nil, asChangedError(ctx, spec, root, p, err)
 	}
 	return j, nil
 }

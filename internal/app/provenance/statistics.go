@@ -111,7 +111,7 @@ func compareValues(j *prepare.Job, then *shard.Fit, s source) []string {
 func gather(j *prepare.Job, then *shard.Fit, holdsOut bool) (e evidence) {
 	now := &j.Train.Manifest.Fit
 	// Every class has a training record regardless of the row order, so a different set of classes proves a change.
-	if line := otherWords(now.Classes, then.Classes); line != "" {
+	if line := categoryChanges(now.Classes, then.Classes); line != "" {
 		e.certain = append(e.certain, changedValues+"its target "+line)
 	}
 
@@ -132,7 +132,7 @@ func gather(j *prepare.Job, then *shard.Fit, holdsOut bool) (e evidence) {
 		low, high, known := rangeInFile(j.Data, got.Name)
 		lost := want.Low < low || want.High > high // The recorded minimum or maximum no longer occurs in any row.
 		gained := !holdsOut && (low < want.Low || high > want.High)
-		switch words := otherWords(got.Categories, want.Categories); {
+		switch words := categoryChanges(got.Categories, want.Categories); {
 		case known && hasRange(want) && (lost || gained):
 			e.certain = append(e.certain, otherRange(low, high, want))
 		case !holdsOut && !want.Other && words != "":
@@ -142,8 +142,8 @@ func gather(j *prepare.Job, then *shard.Fit, holdsOut bool) (e evidence) {
 	return e
 }
 
-// otherWords describes how two sets of classes or categories differ. It returns "" if they are equal.
-func otherWords(got, want []string) string {
+// categoryChanges describes how two sets of classes or categories differ. It returns "" if they are equal.
+func categoryChanges(got, want []string) string {
 	switch missing, added := without(want, got), without(got, want); {
 	case len(missing) > 0 && len(added) > 0:
 		return fmt.Sprintf("has %s, and no longer %s", quoted(added), quoted(missing))
@@ -187,7 +187,7 @@ func sameStatistics(a, b shard.Column) bool {
 	}
 	tolerance := 1e-9 * (b.High - b.Low + math.Abs(b.Scale))
 	near := func(x, y float64) bool { return math.Abs(x-y) <= tolerance }
-	return slices.EqualFunc(numbers(a), numbers(b), near) && otherWords(a.Categories, b.Categories) == "" && a.Indicator == b.Indicator
+	return slices.EqualFunc(numbers(a), numbers(b), near) && categoryChanges(a.Categories, b.Categories) == "" && a.Indicator == b.Indicator
 }
 
 // isSensitive reports whether a column's statistics would change if different rows were selected for training. That

@@ -17,15 +17,16 @@ import (
 // compared after their defaults are resolved, so a default that depends on an edited field counts as a change too.
 // Changing any field that is not listed below would alter the steps that are already done.
 
-// placement lists the job fields that only control where and when a job runs. Changing them does not prevent resuming.
-func placement() []string {
+// placementFields lists the job fields that only control where and when a job runs. Changing them does not prevent
+// resuming.
+func placementFields() []string {
 	return []string{"name", "priority", "workers.min", "workers.max", "workers.prefer", "workers.labels", "workers.records", "workers.features", "workers.verify",
 		"checkpoint.every", "checkpoint.keep"}
 }
 
-// future lists the job fields whose change might affect only the remaining steps. sameSteps decides whether a
-// particular change does.
-func future() []string {
+// remainingStepFields lists the job fields whose change might affect only the remaining steps. sameSteps decides
+// whether a particular change does.
+func remainingStepFields() []string {
 	return []string{"epochs", "steps", "schedule", "early_stop.patience", "calibrate", "score_answers"}
 }
 
@@ -48,7 +49,7 @@ func changedFields(a, b *job.Spec) (changed []string) {
 		}
 	}
 	for _, field := range slices.Compact(slices.Sorted(slices.Values(fields))) {
-		if !slices.Contains(placement(), field) && a.Copy(field).Override() != b.Copy(field).Override() {
+		if !slices.Contains(placementFields(), field) && a.Copy(field).Override() != b.Copy(field).Override() {
 			changed = append(changed, field)
 		}
 	}
@@ -58,7 +59,7 @@ func changedFields(a, b *job.Spec) (changed []string) {
 // otherFields returns an error if two jobs differ in a field that affects every training step.
 func otherFields(old, next *job.Spec) error {
 	for _, field := range changedFields(old, next) {
-		if !slices.Contains(future(), field) {
+		if !slices.Contains(remainingStepFields(), field) {
 			return fmt.Errorf("the finished steps were computed with another value of %s", field)
 		}
 	}

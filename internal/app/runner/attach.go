@@ -30,8 +30,8 @@ const (
 	AttachFresh
 )
 
-// mark sets the request fields by which the cluster recognizes a repetition of the same command.
-func (t *Target) mark(r *pb.SubmitRequest) {
+// identifyCall sets the request fields by which the cluster recognizes a repetition of the same command.
+func (t *Target) identifyCall(r *pb.SubmitRequest) {
 	if t.Attach != AttachNever {
 		r.AttachKey, r.ResumeCancelled, r.WantsLease = account(), t.Attach == AttachCancelled, true
 		r.CallDigest, r.ScaleOverride = t.expansion.Digest, t.expansion.Override

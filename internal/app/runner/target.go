@@ -60,7 +60,7 @@ func (t *Target) Read(ctx context.Context, f *jobfile.File) (*job.Spec, *pb.Subm
 	if t.Remote {
 		f.Survey, f.EarlierScale = t.Session.Survey, t.earlierScale
 		f.Permit = func(ctx context.Context, r *pb.SubmitRequest) error {
-			t.mark(r)
+			t.identifyCall(r)
 			return t.Session.Ask(ctx, func(ctx context.Context, c *client.Client) error { return c.MaySubmit(ctx, r) })
 		}
 	}
@@ -231,7 +231,7 @@ func (c *Conn) Queue(ctx context.Context, spec *job.Spec, request *pb.SubmitRequ
 			return nil, err
 		}
 	}
-	c.on.mark(request)
+	c.on.identifyCall(request)
 	request.Detach = true
 	if c.on.Attach == AttachFresh {
 		return c.submitFresh(ctx, spec, request)

@@ -67,7 +67,7 @@ func checkWorkers(spec *job.Spec, workers int) error {
 		fmt.Sprintf("use --workers %d, or %s", spec.Workers.Min, remedy.Set("workers.min", workers))))
 }
 
-// localWorkers is the part of a temporary cluster that the type waits needs to inspect and restart workers.
+// localWorkers is the part of a temporary cluster that a waitMonitor needs to inspect and restart workers.
 type localWorkers interface {
 	// states reports whether each worker is running, by worker name.
 	states() map[string]bool
@@ -92,9 +92,9 @@ func (c processes) states() map[string]bool {
 	return running
 }
 
-// waits monitors a temporary cluster for jobs that are stuck waiting for workers. If a job is waiting after workers
-// have died, it restarts each dead worker once.
-type waits struct {
+// waitMonitor monitors a temporary cluster for jobs that are stuck waiting for workers. If a job is waiting after
+// workers have died, it restarts each dead worker once.
+type waitMonitor struct {
 	workers localWorkers
 	jobs    func(context.Context) ([]*pb.Job, error)
 	warn    io.Writer
@@ -107,7 +107,7 @@ type waits struct {
 
 // await polls the cluster's jobs. It returns an error as soon as a job is waiting for workers that will never be
 // available, or nil when ctx is done.
-func (w *waits) await(ctx context.Context) error {
+func (w *waitMonitor) await(ctx context.Context) error {
 	for ctxtime.Sleep(ctx, waitCheckEvery) == nil {
 		jobs, _ := w.jobs(ctx) // Ignore the error: the command's own requests to the cluster report it.
 		for _, j := range jobs {
@@ -123,7 +123,7 @@ func (w *waits) await(ctx context.Context) error {
 }
 
 // check restarts dead workers for a waiting job, and returns an error if the job can never run.
-func (w *waits) check(j *pb.Job) error {
+func (w *waitMonitor) check(j *pb.Job) error {
 	alive, states := 0, w.workers.states()
 	for _, name := range slices.Sorted(maps.Keys(states)) {
 		if !states[name] && w.restarts && !slices.Contains(w.restarted, name) {

@@ -49,7 +49,7 @@ func TestWaits(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 			defer cancel()
 			workers, began := &fakeWorkers{running: map[string]bool{"w1": true, "w2": !c.dead}, doomed: c.doomed}, time.Now()
-			w := &waits{workers: workers, warn: io.Discard, restarts: true, jobs: func(context.Context) ([]*pb.Job, error) {
+			w := &waitMonitor{workers: workers, warn: io.Discard, restarts: true, jobs: func(context.Context) ([]*pb.Job, error) {
 				return []*pb.Job{{State: pb.JobState_JOB_STATE_SUCCEEDED, WorkersMin: 9}, c.job}, nil
 			}}
 			err := w.await(ctx)

@@ -22,7 +22,7 @@ func withCluster(ctx context.Context, config localcluster.Config, warn io.Writer
 		var lack error
 		var checking sync.WaitGroup
 		checking.Go(func() {
-			lack = (&waits{workers: processes{cluster}, jobs: c.Jobs, warn: warn, restarts: !config.InProcess}).await(ctx)
+			lack = (&waitMonitor{workers: processes{cluster}, jobs: c.Jobs, warn: warn, restarts: !config.InProcess}).await(ctx)
 			cancel()
 		})
 		err := do(ctx, c, cluster)

@@ -47,8 +47,8 @@ func (s *Server) guard(next http.Handler) http.Handler {
 	})
 }
 
-// private is middleware that checks the bearer token, and attaches the current model to the request.
-func (s *Server) private(next handler) handler {
+// authenticate is middleware that checks the bearer token, and attaches the current model to the request.
+func (s *Server) authenticate(next handler) handler {
 	want := sha256.Sum256([]byte(s.conf.Token))
 	return func(c *call) error {
 		if s.conf.Token != "" {

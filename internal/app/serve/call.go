@@ -24,7 +24,7 @@ type call struct {
 	http.ResponseWriter
 	request *http.Request
 	body    []byte    // body is the request body. The admit middleware reads it.
-	model   *instance // model is the model that serves this request. The private middleware sets it.
+	model   *instance // model is the model that serves this request. The authenticate middleware sets it.
 	status  int       // status is the HTTP status that was sent, or 0 before the response has started.
 }
 

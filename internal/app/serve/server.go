@@ -99,24 +99,24 @@ func (s *Server) routes() (http.Handler, error) {
 	handle := func(method, path string, h handler) { mux.Handle(method+" "+path, s.endpoint(path, h)) }
 	handle("GET", "/healthz", status("live"))
 	handle("GET", "/readyz", status("ready"))
-	handle("GET", "/metrics", s.private(func(c *call) error { scrape.ServeHTTP(c, c.request); return nil }))
-	handle("GET", "/model", s.private(describe))
-	handle("POST", "/predict", s.private(s.admit(s.predict)))
+	handle("GET", "/metrics", s.authenticate(func(c *call) error { scrape.ServeHTTP(c, c.request); return nil }))
+	handle("GET", "/model", s.authenticate(describe))
+	handle("POST", "/predict", s.authenticate(s.admit(s.predict)))
 
-	handle("GET", "/v2", s.private(serverMetadata))
+	handle("GET", "/v2", s.authenticate(serverMetadata))
 	handle("GET", "/v2/health/live", status("live"))
 	handle("GET", "/v2/health/ready", status("ready"))
 	for _, path := range []string{"/v2/models/{name}", "/v2/models/{name}/versions/{version}"} {
-		handle("GET", path, s.private(named(modelMetadata)))
-		handle("GET", path+"/ready", s.private(named(modelReady)))
-		handle("POST", path+"/infer", s.private(s.admit(named(infer))))
+		handle("GET", path, s.authenticate(checkModelPath(modelMetadata)))
+		handle("GET", path+"/ready", s.authenticate(checkModelPath(modelReady)))
+		handle("POST", path+"/infer", s.authenticate(s.admit(checkModelPath(infer))))
 	}
 
-	handle("GET", "/v1/models", s.private(listModels))
-	handle("GET", "/v1/models/{name}", s.private(named(retrieveModel)))
-	handle("POST", "/v1/embeddings", s.private(s.admit(embeddings)))
-	handle("POST", "/v1/chat/completions", s.private(s.admit(s.chatCompletions)))
-	handle("POST", "/v1/completions", s.private(s.admit(s.completions)))
+	handle("GET", "/v1/models", s.authenticate(listModels))
+	handle("GET", "/v1/models/{name}", s.authenticate(checkModelPath(retrieveModel)))
+	handle("POST", "/v1/embeddings", s.authenticate(s.admit(embeddings)))
+	handle("POST", "/v1/chat/completions", s.authenticate(s.admit(s.chatCompletions)))
+	handle("POST", "/v1/completions", s.authenticate(s.admit(s.completions)))
 
 	page := web.Page(files)
 	for _, path := range []string{"{$}", "page.js", "page.css", "style.css", "dom.js", "icon.svg"} {

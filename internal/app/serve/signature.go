@@ -91,9 +91,9 @@ func describe(c *call) error {
 	}{m.conf.Name, m.SHA256(), string(m.kind), m.Chats(), m.columns})
 }
 
-// named is middleware that responds with 404 if the URL path specifies a different model name or version than the one
-// being served.
-func named(next handler) handler {
+// checkModelPath is middleware that responds with 404 if the URL path specifies a different model name or version than
+// the one being served.
+func checkModelPath(next handler) handler {
 	return func(c *call) error {
 		if err := c.model.checkName(c.request.PathValue("name")); err != nil {
 			return err

@@ -30,13 +30,13 @@ func (t *Training) derivedModel(spec *job.Spec, root string) *outfile.DerivedMod
 //
 // An existing model that was trained on different data is moved aside only at this point, so that a failed training
 // leaves it in place.
-func (t *Training) download(ctx context.Context, c *runner.Conn, id string, k *runlog.Log) (runCopy string, err error) {
+func (t *Training) download(ctx context.Context, c *runner.Conn, id string, runLog *runlog.Log) (runCopy string, err error) {
 	if t.derived != nil {
 		if err := t.derived.MoveOtherAside(t.On.Log); err != nil {
 			return "", err
 		}
 	}
-	runCopy, err = k.Download(ctx, outfile.From(c.Client, t.File.Reader.Decoding.Cache, t.WithoutBase), id, t.Out)
+	runCopy, err = runLog.Download(ctx, outfile.From(c.Client, t.File.Reader.Decoding.Cache, t.WithoutBase), id, t.Out)
 	if err == nil && t.derived != nil {
 		t.derived.Remember()
 	}

@@ -42,8 +42,8 @@ func (l Link) discardCheckpoints(ctx context.Context) {
 
 // link passes the [Link] for a newly queued job to the Linked callback. It also warns if the cluster is too old to
 // support continuing a job or scaling callback intervals.
-func (t *Training) link(c *runner.Conn, answer *pb.SubmitResponse, k *runlog.Log) {
-	link := Link{Run: k.ID()}
+func (t *Training) link(c *runner.Conn, answer *pb.SubmitResponse, runLog *runlog.Log) {
+	link := Link{Run: runLog.ID()}
 	if t.Resume.kept != nil {
 		link.Checkpoints = t.Resume.kept.Dir()
 	}

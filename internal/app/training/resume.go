@@ -42,10 +42,10 @@ type Resumption struct {
 	// the context that it returns is cancelled, the workers are killed.
 	Draining func(context.Context) (context.Context, context.CancelFunc)
 
-	kept    *resume.Training // kept is the folder that holds this training's checkpoints. It is nil if none are kept.
-	earlier []string         // earlier lists files with earlier versions of the job, whose checkpoints the workers may resume from.
-	trouble error            // trouble is the reason why no checkpoints are kept. It is nil if the user disabled them.
-	from    int64            // from is the step from which this command resumes, or 0.
+	kept     *resume.Training // kept is the folder that holds this training's checkpoints. It is nil if none are kept.
+	earlier  []string         // earlier lists files with earlier versions of the job, whose checkpoints the workers may resume from.
+	storeErr error            // storeErr is the reason why no checkpoints are kept. It is nil if the user disabled them.
+	from     int64            // from is the step from which this command resumes, or 0.
 }
 
 // identify returns the store of interrupted trainings, and the description by which the current job is looked up in
@@ -97,7 +97,7 @@ func commandDigest(file *jobfile.File, written *job.Spec) string {
 }
 
 // open finds the job's interrupted training, or creates the folder for a new one. Being unable to keep checkpoints is
-// not an error. The began method warns about it later.
+// not an error. recordSubmission warns about it later.
 func (r *Resumption) open(ctx context.Context, file *jobfile.File, runs runlog.Folder, spec *job.Spec, root string, warn io.Writer) error {
 	if r.Dir == NoCheckpoints {
 		return nil
@@ -119,7 +119,7 @@ func (r *Resumption) open(ctx context.Context, file *jobfile.File, runs runlog.F
 		r.kept, err = store.Create(spec.Name, next.Job)
 	}
 	// Postpone the warning. If the job's data is the cause, the coordinator gives a better error on submission.
-	r.trouble = err
+	r.storeErr = err
 	return ctx.Err()
 }
 
@@ -137,7 +137,7 @@ func (r *Resumption) find(ctx context.Context, store resume.Store, next *resume.
 			return errors.Join(err, r.kept.Release())
 		}
 	} else if err == nil {
-		store.MentionChanged(next, func(jobFile string) string { return r.ways(jobFile, next) })
+		store.MentionChanged(next, func(jobFile string) string { return r.salvageAdvice(jobFile, next) })
 	}
 	if errors.Is(err, resume.ErrRunning) {
 		store.Say(err.Error() + "; this one starts from the beginning, with checkpoints of its own")
@@ -146,9 +146,9 @@ func (r *Resumption) find(ctx context.Context, store resume.Store, next *resume.
 	return err
 }
 
-// ways returns advice with the commands that salvage an interrupted training which the current job cannot resume. The
-// jobFile argument is the path of that training's original job.
-func (r *Resumption) ways(jobFile string, next *resume.Successor) string {
+// salvageAdvice returns advice with the commands that salvage an interrupted training which the current job cannot
+// resume. The jobFile argument is the path of that training's original job.
+func (r *Resumption) salvageAdvice(jobFile string, next *resume.Successor) string {
 	command := "lockstep train " + remedy.ShellWord(jobFile) + " --data-root " + remedy.ShellWord(next.Root)
 	if r.Dir != "" {
 		command += " --checkpoint-dir " + remedy.ShellWord(r.Dir)
@@ -182,11 +182,11 @@ func (r *Resumption) run() string {
 	return r.kept.Run
 }
 
-// began is called after the job has been submitted. It saves the information that the next command needs to resume the
-// training if this command is killed.
-func (r *Resumption) began(ctx context.Context, c *runner.Conn, reader job.Reader, id, run string, warn io.Writer) error {
-	if r.trouble != nil {
-		display.Warn(warn, fmt.Sprintf("lockstep: warning: this training cannot be continued if it is interrupted: %v; name a folder with --checkpoint-dir", r.trouble))
+// recordSubmission is called after the job has been submitted. It saves the information that the next command needs to
+// resume the training if this command is killed.
+func (r *Resumption) recordSubmission(ctx context.Context, c *runner.Conn, reader job.Reader, id, run string, warn io.Writer) error {
+	if r.storeErr != nil {
+		display.Warn(warn, fmt.Sprintf("lockstep: warning: this training cannot be continued if it is interrupted: %v; name a folder with --checkpoint-dir", r.storeErr))
 	}
 	if r.kept == nil {
 		return nil

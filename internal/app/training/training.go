@@ -211,28 +211,28 @@ func (t *Training) checkOut(ctx context.Context, spec *job.Spec, root string, re
 func (t *Training) train(ctx context.Context, spec *job.Spec, request *pb.SubmitRequest) (j *pb.Job, kept string, err error) {
 	root := request.GetDataRoot() // Save the local data root, because an upload replaces it in the request.
 	err = t.On.With(ctx, func(running context.Context, c *runner.Conn) error {
-		k := t.record(spec.Name)
-		if j, err = t.follow(ctx, running, c, spec, request, k); ctx.Err() != nil {
+		runLog := t.record(spec.Name)
+		if j, err = t.follow(ctx, running, c, spec, request, runLog); ctx.Err() != nil {
 			if t.Resume.lacksLastStep(j) {
 				kept = rescueModel("", c.Local, j.GetWeightsSha256())
 			}
-			k.Interrupt(ctx, c.Client, j)
+			runLog.Interrupt(ctx, c.Client, j)
 			return ctx.Err()
 		}
 		if err != nil || j.GetState() != pb.JobState_JOB_STATE_SUCCEEDED {
-			k.End(running, c.Client, j, "")
+			runLog.End(running, c.Client, j, "")
 			return err
 		}
-		model, err := t.download(running, c, j.GetId(), k)
+		model, err := t.download(running, c, j.GetId(), runLog)
 		if err == nil {
 			model = cmp.Or(model, t.Out)
 		} else if c.Local != nil && (ctx.Err() == nil || t.Resume.lacksLastStep(j)) {
 			kept = rescueModel(model, c.Local, j.GetWeightsSha256())
 		}
 		if err == nil && t.examinesLater(ctx, spec, root, j, model) {
-			k.ExamineLater(root)
+			runLog.ExamineLater(root)
 		}
-		k.End(running, c.Client, j, model)
+		runLog.End(running, c.Client, j, model)
 		if err != nil {
 			return err
 		}
@@ -244,11 +244,11 @@ func (t *Training) train(ctx context.Context, spec *job.Spec, request *pb.Submit
 // record opens this training's entry in the run history. It continues the run of a linked job or of an interrupted
 // training, and otherwise starts a new run.
 func (t *Training) record(name string) *runlog.Log {
-	if k := t.Runs.Extend(runs.Follows{Run: t.Follows.Run, Epochs: t.Follows.Epochs, Steps: t.Follows.Steps}, t.On.Log); k != nil {
-		return k
+	if runLog := t.Runs.Extend(runs.Follows{Run: t.Follows.Run, Epochs: t.Follows.Epochs, Steps: t.Follows.Steps}, t.On.Log); runLog != nil {
+		return runLog
 	}
-	if k := t.Runs.Resume(t.Resume.run(), t.On.Log); k != nil {
-		return k
+	if runLog := t.Runs.Resume(t.Resume.run(), t.On.Log); runLog != nil {
+		return runLog
 	}
 	path := t.File.Path
 	if t.Example || t.File.IsData() {
@@ -259,7 +259,7 @@ func (t *Training) record(name string) *runlog.Log {
 
 // follow submits the job and watches it until it ends. The interrupt context is the caller's, and ctx is additionally
 // cancelled if the cluster fails.
-func (t *Training) follow(interrupt, ctx context.Context, c *runner.Conn, spec *job.Spec, request *pb.SubmitRequest, k *runlog.Log) (j *pb.Job, err error) {
+func (t *Training) follow(interrupt, ctx context.Context, c *runner.Conn, spec *job.Spec, request *pb.SubmitRequest, runLog *runlog.Log) (j *pb.Job, err error) {
 	request.Supervised, request.StepCallbacks = t.Supervisor != nil, t.Steps
 	request.WithOptimizer = t.OptimizerFile != ""
 	request.Feeds = t.Feeder != nil
@@ -277,22 +277,22 @@ func (t *Training) follow(interrupt, ctx context.Context, c *runner.Conn, spec *
 		display.Warn(t.Notes, display.OneLine(display.SpellOut(ctx, note)))
 	}
 	id := answer.GetJobId()
-	if err := t.Resume.began(ctx, c, t.File.Reader, id, k.ID(), t.On.Log); err != nil {
+	if err := t.Resume.recordSubmission(ctx, c, t.File.Reader, id, runLog.ID(), t.On.Log); err != nil {
 		return nil, err
 	}
-	t.link(c, answer, k)
+	t.link(c, answer, runLog)
 	if spec, err = t.planned(ctx, c, id, spec); err != nil {
 		return nil, err
 	}
 	defer t.receiveOptimizer(ctx, c, id)()
-	k.Describe(ctx, c.Client, id)
+	runLog.Describe(ctx, c.Client, id)
 	await := t.feeding(c, id, spec, func(ctx context.Context) (j *pb.Job, err error) {
 		if t.Resume.kept == nil {
-			return c.Await(ctx, id, t.Observe, k.Update, c.ReportIdle(ctx, spec))
+			return c.Await(ctx, id, t.Observe, runLog.Update, c.ReportIdle(ctx, spec))
 		}
 		check := func(_ *pb.Job, points []*pb.StepPoint) { t.Resume.check(t.On.Log, points) }
 		t.Resume.drainOnInterrupt(interrupt, ctx, c, id, func(ctx context.Context) {
-			j, err = runner.Follow(ctx, c.Client, id, t.Observe, k.Update, check)
+			j, err = runner.Follow(ctx, c.Client, id, t.Observe, runLog.Update, check)
 		})
 		return j, err
 	})

@@ -176,14 +176,14 @@ func (t *Tuning) train(ctx context.Context, c *runner.Conn, trial tune.Trial, ep
 		return o, err
 	}
 	o.Job = answer.GetJobId()
-	k := t.Runs.Keep(t.job.Resolved.Name, t.File.Path, settings, t.On.Log)
-	if trial.Done = false; k.Recorder != nil {
-		o.Run = k.Recorder.ID()
-		k.Recorder.JoinSearch(t.Objective.Label(t.study.ID, trial, false))
+	runLog := t.Runs.Keep(t.job.Resolved.Name, t.File.Path, settings, t.On.Log)
+	if trial.Done = false; runLog.Recorder != nil {
+		o.Run = runLog.Recorder.ID()
+		runLog.Recorder.JoinSearch(t.Objective.Label(t.study.ID, trial, false))
 	}
 	follow := t.Objective.Follow(epoch)
-	last, err := c.Await(ctx, o.Job, k.Update, t.Observe, func(j *pb.Job, _ []*pb.StepPoint) { follow(j) })
-	k.End(context.WithoutCancel(ctx), c.Client, last, "")
+	last, err := c.Await(ctx, o.Job, runLog.Update, t.Observe, func(j *pb.Job, _ []*pb.StepPoint) { follow(j) })
+	runLog.End(context.WithoutCancel(ctx), c.Client, last, "")
 	if err != nil {
 		return o, err
 	}

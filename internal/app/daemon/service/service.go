@@ -177,7 +177,7 @@ func (s *Service) dir() string {
 // then saves the flags to the settings file, starts the service and waits until ready returns. If any step fails,
 // Install restores the previous settings and the previous owner of the data directory.
 func (s *Service) Install(ctx context.Context, prepare func() error, ready func(context.Context) error) (err error) {
-	if err := s.enroll(ctx); err != nil {
+	if err := s.prepareAccount(ctx); err != nil {
 		return err
 	}
 	restore, started := s.snapshot(context.WithoutCancel(ctx)), false

@@ -63,10 +63,10 @@ func (s *Service) journal() []string {
 	return []string{"journalctl", "--user-unit", s.name}
 }
 
-// enroll prepares the account that the service runs as. For a system service, it creates the lockstep user. For a user
-// service, it enables lingering, so that the service keeps running after logout, and waits for the user's systemd
-// instance.
-func (s *Service) enroll(ctx context.Context) error {
+// prepareAccount prepares the account that the service runs as. For a system service, it creates the lockstep user. For
+// a user service, it enables lingering, so that the service keeps running after logout, and waits for the user's
+// systemd instance.
+func (s *Service) prepareAccount(ctx context.Context) error {
 	if s.system {
 		_, err := s.run(ctx, "systemd-sysusers", "--inline", "u "+account+` - "lockstep coordinators and workers" /var/lib/lockstep`)
 		return err

@@ -13,14 +13,14 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/client"
 )
 
-// nearby is a Downloader that avoids the network if it can. If a worker on this machine has advertised the model in the
-// shared data cache, nearby copies the worker's file. Otherwise it downloads the model from the cluster.
-type nearby struct {
+// localFirst is a Downloader that avoids the network if it can. If a worker on this machine has advertised the model in
+// the shared data cache, localFirst copies the worker's file. Otherwise it downloads the model from the cluster.
+type localFirst struct {
 	client *client.Client
 	cache  datacache.Dir
 }
 
-func (n nearby) Download(ctx context.Context, id string, w io.Writer) error {
+func (n localFirst) Download(ctx context.Context, id string, w io.Writer) error {
 	f, _ := w.(*os.File)
 	// Try the local copy only if the destination is an empty regular file. Otherwise a corrupt copy could not be
 	// undone.
