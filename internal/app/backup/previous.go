@@ -120,7 +120,8 @@ func (p *previous) hasModelsMissingFrom(next *archive) bool {
 // state or unrelated content, closeAndPreserve preserves the file by renaming it to PATH.kept-N.
 func (p *previous) closeAndPreserve(next *archive, out io.Writer) error {
 	keep := p.unreadable || !next.index.Continues(p.index) || p.hasModelsMissingFrom(next)
-	if p.close(); !keep {
+	p.close()
+	if !keep {
 		return nil
 	}
 	why := "the old backup may have models, jobs or revocations that the new one lacks"

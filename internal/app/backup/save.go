@@ -104,7 +104,8 @@ func noteDatasets(ctx context.Context, c *client.Client, out io.Writer, remedy s
 	for _, v := range versions {
 		names = append(names, v.Name)
 	}
-	if names = slices.Compact(names); len(names) > 0 {
+	names = slices.Compact(names)
+	if len(names) > 0 {
 		fmt.Fprintf(out, "the backup has only the names of the datasets (%s): %s\n", suggest.Shortened(names), remedy)
 	}
 }

@@ -47,7 +47,8 @@ func (s Session) Resolve() (Session, error) {
 		_, err = os.Stat(dir)
 	}
 	if err == nil {
-		if id, err = join.Load(dir); err != nil && !addressed {
+		id, err = join.Load(dir)
+		if err != nil && !addressed {
 			return s, usererr.Usage(err)
 		}
 	}

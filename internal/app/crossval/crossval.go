@@ -74,7 +74,8 @@ func (v *CrossValidation) Plan(ctx context.Context, spec *job.Spec, root string)
 		if f.Spec, err = v.jobOf(ctx, f, spec, root); err != nil {
 			return nil, usererr.Usage(err)
 		}
-		if folds = append(folds, f); !local {
+		folds = append(folds, f)
+		if !local {
 			continue
 		}
 		j, err := prepare.Resolve(ctx, f.Spec, root)
@@ -127,7 +128,8 @@ func foldFields(data dataset.Spec, folds int) (map[string]any, error) {
 	if len(split) == 0 && (classes || data.Test.Stratify) {
 		split["stratify"] = true
 	}
-	if split["folds"] = folds; data.Test.Seed != 0 {
+	split["folds"] = folds
+	if data.Test.Seed != 0 {
 		split["seed"] = data.Test.Seed
 	}
 	return split, nil

@@ -27,7 +27,8 @@ func (g gibibytes) Set(text string) error {
 	if err != nil || !(n >= 0 && n <= 1<<30) {
 		return errors.New("give a number of GiB, such as 50")
 	}
-	if *g.bytes = int64(n * (1 << 30)); *g.bytes == 0 {
+	*g.bytes = int64(n * (1 << 30))
+	if *g.bytes == 0 {
 		*g.bytes = -1
 	}
 	return nil

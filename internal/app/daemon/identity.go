@@ -74,7 +74,8 @@ func otherKind(t join.Token) error {
 func (w *workerNode) setUpIdentity(ctx context.Context, flags *pflag.FlagSet, log *zap.Logger) (err error) {
 	conf := &w.conf
 	// The default id is the host name, which may be empty or not valid UTF-8.
-	if conf.ID = strings.ToValidUTF8(conf.ID, "-"); conf.ID == "" && !flags.Changed("id") {
+	conf.ID = strings.ToValidUTF8(conf.ID, "-")
+	if conf.ID == "" && !flags.Changed("id") {
 		conf.ID = "worker"
 	}
 	switch own := conf.Secure.Enabled() || conf.Secure.Insecure; {
@@ -90,7 +91,8 @@ func (w *workerNode) setUpIdentity(ctx context.Context, flags *pflag.FlagSet, lo
 		return nil // worker.Run reports the missing data directory.
 	}
 	// A worker with neither a token nor a saved identity does not join.
-	if w.identity, err = join.Load(join.NodeDir(conf.DataDir)); w.token == "" && (w.identity == nil || err != nil) {
+	w.identity, err = join.Load(join.NodeDir(conf.DataDir))
+	if w.token == "" && (w.identity == nil || err != nil) {
 		return err
 	}
 	var given []string
@@ -132,7 +134,8 @@ func (w *workerNode) identify(ctx context.Context, given []string, log *zap.Logg
 	r := join.Request{Dir: join.NodeDir(w.conf.DataDir), Coordinators: given, Name: join.WorkerName(w.conf.ID), Way: w.conf.Secure}
 	noToken, mayWait := errors.New("no token"), false
 	if w.token != "" {
-		if r.Token, noToken = readToken(w.token); noToken == nil && !r.Token.Worker {
+		r.Token, noToken = readToken(w.token)
+		if noToken == nil && !r.Token.Worker {
 			return otherKind(r.Token)
 		}
 	}
@@ -142,7 +145,8 @@ func (w *workerNode) identify(ctx context.Context, given []string, log *zap.Logg
 		err := id.Check(time.Now())
 		// If the certificate is merely out of date, join again with the same key, so that the worker keeps its name. A
 		// worker that the cluster has revoked needs a new key.
-		if r.KeepKey = err != nil; err == nil {
+		r.KeepKey = err != nil
+		if err == nil {
 			err = checkIdentity(ctx, id, r.Way, given)
 		}
 		switch {

@@ -144,7 +144,8 @@ func (w *workerNode) chooseKind(cmd *cobra.Command, as string) (asWorker bool, e
 	// Find does not reserve the directory, so another machine that shares this home directory may take it before the
 	// Claim below.
 	found := h.Find(home.Worker)
-	if w.conf.DataDir = found; w.token == "" {
+	w.conf.DataDir = found
+	if w.token == "" {
 		w.conf.DataDir = h.Joined()
 	}
 	asWorker, err = w.isWorker(as, cmd.Flags().Changed("coordinators"))

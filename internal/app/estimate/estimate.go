@@ -162,7 +162,8 @@ func (m Machine) cluster(spec *job.Spec, c cost.Job, machines int, link cost.Lin
 	j := placement.Job{Cost: c, Prefer: spec.Workers.Prefer, Link: link,
 		Limits: placement.Limits{Lanes: c.Lanes, Min: min(spec.Workers.Min, len(all)), Max: min(len(all), c.Lanes), Verifies: spec.Workers.Verify > 0}}
 	e := Estimate{Machines: machines, LinkGbit: link.BitsPerSecond / 1e9}
-	if e.Workers, e.Seconds = j.Predict(all[0], placement.Capacity(c.Memory, c.Lanes, m.Memory, m.Threads), machines); e.Workers > 0 {
+	e.Workers, e.Seconds = j.Predict(all[0], placement.Capacity(c.Memory, c.Lanes, m.Memory, m.Threads), machines)
+	if e.Workers > 0 {
 		e.StepSeconds = c.Step(all[:e.Workers], link).Seconds()
 		e.Limit, e.Advice = limit(spec, c, machines, all, link)
 	}

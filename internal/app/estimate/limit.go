@@ -61,7 +61,8 @@ func overheadLimit(spec *job.Spec, c cost.Job, workers []cost.Worker, link cost.
 	// sending returns the cost of a step if each gradient element were quantized to the given number of bits.
 	sending := func(bits float64) cost.Step {
 		fewer := c
-		if fewer.Bytes, fewer.Packed = elements*bits/8, 0; bits > 0 {
+		fewer.Bytes, fewer.Packed = elements*bits/8, 0
+		if bits > 0 {
 			fewer.Packed = elements
 		}
 		return fewer.Step(workers, link)

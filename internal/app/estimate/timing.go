@@ -192,7 +192,8 @@ type timer struct {
 func (t *timer) run(ctx context.Context, whole int) (factors, error) {
 	begin := machine.CPUTime()
 	for i := 0; i < maxSteps && t.err == nil && (i < minSteps || machine.CPUTime()-begin < budget); i++ {
-		if t.err = ctx.Err(); t.err == nil {
+		t.err = ctx.Err()
+		if t.err == nil {
 			t.step(i % whole)
 		}
 		if i == 0 { // Discard the measurements of the first step, which is slow because it faults in the memory.
@@ -253,7 +254,8 @@ func (t *timer) train(b *nn.Batch, cached float64) (pass, update float64) {
 		defer lap()
 		return errors.Join(err, l.Gradient(b, nil))
 	})
-	if _, t.err = loop.Update(2); t.err != nil {
+	_, t.err = loop.Update(2)
+	if t.err != nil {
 		return 0, 0
 	}
 	lap()

@@ -43,7 +43,8 @@ func repack(folders ...string) func([][]byte) ([]byte, error) {
 			}
 			// Limit the unpacked sizes too, because a sparse file can be much larger than the space it takes in the
 			// archive.
-			if room -= h.Size; room < 0 {
+			room -= h.Size
+			if room < 0 {
 				return nil, errors.New("the archive is too large")
 			}
 			_, name, _ := strings.Cut(h.Name, "/") // Strip the top-level directory, which GitHub names REPOSITORY-COMMIT.
@@ -120,7 +121,8 @@ func questionPairs(perIntent int) func([][]byte) ([]byte, error) {
 		for _, row := range rows {
 			intent := row[1]
 			all := append(questions[intent], strings.TrimSpace(row[0]))
-			if questions[intent] = all; len(all)%2 == 0 && len(all) <= 2*perIntent {
+			questions[intent] = all
+			if len(all)%2 == 0 && len(all) <= 2*perIntent {
 				pairs = append(pairs, []string{all[len(all)-2], all[len(all)-1], intent})
 			}
 		}

@@ -166,7 +166,8 @@ func (f Fetcher) download(ctx context.Context, url, name string, size int64) err
 	t := display.NewTransfer(f.Log, "downloading "+name)
 	defer t.End()
 	copies := &remote.Copies{Dir: f.Cache, Update: func(done, all int64) {
-		if t.Update(done, all); done > 4*size {
+		t.Update(done, all)
+		if done > 4*size {
 			stop(fmt.Errorf("%s: the server sends much more than the size of the file", pathscope.RedactURL(url)))
 		}
 	}}
@@ -185,7 +186,8 @@ func (file File) read(copies []string) (content []byte, err error) {
 			return nil, err
 		}
 	}
-	if content = downloads[0]; file.convert != nil {
+	content = downloads[0]
+	if file.convert != nil {
 		if content, err = file.convert(downloads); err != nil {
 			return nil, err
 		}

@@ -174,7 +174,8 @@ func (h Home) Claim(kind string) (string, error) {
 		return h.Claim(kind)
 	}
 	if err == nil {
-		if _, err = fmt.Fprintln(f, h.Machine); errors.Join(err, f.Close()) != nil {
+		_, err = fmt.Fprintln(f, h.Machine)
+		if errors.Join(err, f.Close()) != nil {
 			_ = os.Remove(path) // Remove the incomplete file, but do not fail: a node must be able to start on a full disk.
 		}
 	}

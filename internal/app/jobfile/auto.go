@@ -146,7 +146,8 @@ func (f *File) WithoutPlaces(err error) error {
 	if refusal, ok := errors.AsType[*client.Error](err); ok && f.IsData() {
 		places := regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(f.Path) + `:\d+:\d+: |\n *\d+ \| .*\n +\| [ \t]*\^`)
 		plain := *refusal
-		if plain.Message = places.ReplaceAllString(refusal.Message, ""); plain != *refusal {
+		plain.Message = places.ReplaceAllString(refusal.Message, "")
+		if plain != *refusal {
 			return &plain
 		}
 	}
@@ -156,7 +157,8 @@ func (f *File) WithoutPlaces(err error) error {
 	}
 	var lines []string
 	for _, p := range problems {
-		if lines = append(lines, p.Message); p.Set != "" {
+		lines = append(lines, p.Message)
+		if p.Set != "" {
 			lines[len(lines)-1] = p.String()
 		}
 	}

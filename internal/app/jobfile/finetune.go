@@ -56,7 +56,8 @@ func (f *File) completeWithModel(ctx context.Context, spec *job.Spec, root strin
 	}
 	downloads, end := f.downloads()
 	kind, err := prepare.ModelKind(ctx, bare, root, downloads)
-	if end(); err != nil {
+	end()
+	if err != nil {
 		return nil, fmt.Errorf("--model: %w", err)
 	}
 	given := bare.Pretrained[0]

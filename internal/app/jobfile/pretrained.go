@@ -46,7 +46,8 @@ func Resolve(ctx context.Context, spec *job.Spec, root string, warn io.Writer) (
 	if err != nil {
 		return nil, usererr.Usage(err)
 	}
-	if spec, err = Pin(ctx, spec, root, warn); err != nil || !resolve.NeedsData(spec) {
+	spec, err = Pin(ctx, spec, root, warn)
+	if err != nil || !resolve.NeedsData(spec) {
 		return spec, err
 	}
 	j, err := prepare.Resolve(ctx, spec, root)

@@ -73,7 +73,8 @@ func (b *backoff) next(ran time.Duration, killed bool) (time.Duration, bool) {
 	if ran >= stableAfter {
 		b.pause, b.failures = 0, 0
 	}
-	if b.failures++; killed {
+	b.failures++
+	if killed {
 		b.failures = 0
 	}
 	b.pause = min(max(2*b.pause, minPause), maxPause)

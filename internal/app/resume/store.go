@@ -209,7 +209,8 @@ func (s Store) tidy(now time.Time, limit func(used int64) int64) {
 
 		why := fmt.Sprintf("it was not continued for %d days", maxAge/(24*time.Hour))
 		if now.Sub(t.used) <= maxAge {
-			if why = "newer ones need the space"; kept == 0 || kept+t.bytes <= limit(used) {
+			why = "newer ones need the space"
+			if kept == 0 || kept+t.bytes <= limit(used) {
 				kept += t.bytes
 				continue
 			}

@@ -98,7 +98,8 @@ func (n *Successor) takeOver(ctx context.Context, t *Training, collect func() er
 	}
 	if len(changedFields(spec, next.Spec)) > 0 {
 		steps, _ := next.Length()
-		if t.Steps = int64(steps); next.Refit != nil {
+		t.Steps = int64(steps)
+		if next.Refit != nil {
 			t.Steps *= 2
 		}
 	}

@@ -158,7 +158,8 @@ func (t *Training) measure() {
 	t.bytes = 0
 	_ = filepath.WalkDir(t.dir, func(path string, _ fs.DirEntry, _ error) error { // Files that cannot be read are skipped.
 		if info, err := os.Lstat(path); err == nil && info.Mode().IsRegular() && !slices.Contains([]string{mentionedFile, lockFile, jobFile}, info.Name()) {
-			if t.bytes += info.Size(); info.ModTime().After(t.used) {
+			t.bytes += info.Size()
+			if info.ModTime().After(t.used) {
 				t.used = info.ModTime()
 			}
 		}

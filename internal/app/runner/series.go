@@ -76,7 +76,8 @@ func (r *SeriesReport) BeforeRefit(m *model.Model) {
 			return
 		}
 		was := stored[slices.Index(columns, e.Column)]
-		if e.RMSE, e.MAE = jobjson.Number(was.RMSE), jobjson.Number(was.MAE); e.Coverage != nil {
+		e.RMSE, e.MAE = jobjson.Number(was.RMSE), jobjson.Number(was.MAE)
+		if e.Coverage != nil {
 			*e.Coverage = jobjson.Number(was.Coverage)
 		}
 	}

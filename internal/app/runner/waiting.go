@@ -128,7 +128,8 @@ func (w *waitMonitor) check(j *pb.Job) error {
 	for _, name := range slices.Sorted(maps.Keys(states)) {
 		if !states[name] && w.restarts && !slices.Contains(w.restarted, name) {
 			w.restarted, w.restartedAt = append(w.restarted, name), time.Now()
-			if states[name] = w.workers.Restart(name) == nil; states[name] {
+			states[name] = w.workers.Restart(name) == nil
+			if states[name] {
 				fmt.Fprintf(w.warn, "lockstep: restarting %s, because the job waits for workers\n", name)
 			}
 		}

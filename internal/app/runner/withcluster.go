@@ -27,7 +27,8 @@ func withCluster(ctx context.Context, config localcluster.Config, warn io.Writer
 		})
 		err := do(ctx, c, cluster)
 		cancel()
-		if checking.Wait(); err != nil && lack != nil {
+		checking.Wait()
+		if err != nil && lack != nil {
 			return lack
 		}
 		return err

@@ -58,7 +58,8 @@ func (s *Server) authenticate(next handler) handler {
 				return refuse(http.StatusUnauthorized, "Authorization", "the token is missing or wrong; send Bearer TOKEN")
 			}
 		}
-		if c.model = s.acquire(); c.model == nil {
+		c.model = s.acquire()
+		if c.model == nil {
 			return refuse(http.StatusServiceUnavailable, "", "the server is shutting down")
 		}
 		defer c.model.users.Done()
@@ -132,7 +133,8 @@ type meteredBody struct {
 // Read implements io.Reader.
 func (b *meteredBody) Read(p []byte) (int, error) {
 	n, err := b.body.Read(p)
-	if b.read += int64(n); n > 0 && b.server.buffered.Add(int64(n))+b.read > bodyMemory*b.server.conf.Body {
+	b.read += int64(n)
+	if n > 0 && b.server.buffered.Add(int64(n))+b.read > bodyMemory*b.server.conf.Body {
 		return n, errOverloaded
 	}
 	return n, err

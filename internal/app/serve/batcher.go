@@ -78,7 +78,8 @@ func (b *batcher) take(first *submission, limit int) []*submission {
 	b.waiting = slices.Delete(b.waiting, at, at+1)
 	batch, records := []*submission{first}, len(first.records)
 	for _, t := range b.waiting {
-		if records += len(t.records); records > limit {
+		records += len(t.records)
+		if records > limit {
 			break
 		}
 		close(t.taken)

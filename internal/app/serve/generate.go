@@ -116,11 +116,13 @@ func (g *generation) startChat(r *chatRequest, choice model.Choice) error {
 	if err := cmp.Or(badMessages, badOptions); err != nil {
 		return err
 	}
-	if g.id = "chat" + g.id; options.Tools != "" {
+	g.id = "chat" + g.id
+	if options.Tools != "" {
 		g.tools = &callFilter{tools: options.Tools, single: !*cmp.Or(r.ParallelCalls, new(true))}
 	}
 	var err error
-	switch g.text, err = g.model.ChatWith(messages, options, choice); {
+	g.text, err = g.model.ChatWith(messages, options, choice)
+	switch {
 	case errors.Is(err, model.ErrNoChat):
 		return badField("messages", "%v; use /v1/completions", err)
 	case errors.Is(err, tokenizer.ErrToolsDropped) && options.Tools != "":
@@ -136,7 +138,8 @@ func (g *generation) startChat(r *chatRequest, choice model.Choice) error {
 func (g *generation) each(f func(string) error) error {
 	for ended := false; !ended; {
 		next, err := g.text.NextContext(g.request.Context())
-		switch ended = errors.Is(err, io.EOF); {
+		ended = errors.Is(err, io.EOF)
+		switch {
 		case err != nil && !ended:
 			return err
 		case g.tools == nil:
@@ -216,7 +219,8 @@ func (g *generation) choice(text string, reason any) map[string]any {
 	choice := map[string]any{"index": 0, "finish_reason": reason, "logprobs": nil}
 	message := map[string]any{"role": "assistant", "content": text}
 	if reason != nil && len(g.calls) > 0 {
-		if message["tool_calls"] = g.calls; text == "" {
+		message["tool_calls"] = g.calls
+		if text == "" {
 			message["content"] = nil
 		}
 	}
@@ -226,8 +230,9 @@ func (g *generation) choice(text string, reason any) map[string]any {
 	case !g.options.Stream:
 		choice["message"] = message
 	default:
+		choice["delta"] = message
 		// Clients concatenate the deltas, so only the first may include the role.
-		if choice["delta"] = message; g.status != 0 {
+		if g.status != 0 {
 			delete(message, "role")
 		}
 	}

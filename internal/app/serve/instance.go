@@ -147,13 +147,15 @@ func (in *instance) encode(ctx context.Context, parse func() (input, error), r *
 		if grows := len(r.errors) == maxBatch; grows || len(batch) >= in.batcher.limit() {
 			// Give up the encoder slot while waiting for the predictions, so that other requests can use it.
 			in.encoders.release()
-			if failed, batch = in.flush(ctx, batch, r), nil; grows && failed == nil {
+			failed, batch = in.flush(ctx, batch, r), nil
+			if grows && failed == nil {
 				failed = in.large.acquire(ctx)
 				r.large = failed == nil
 			}
 			in.encoders <- struct{}{}
 		}
-		if r.errors = append(r.errors, record.Err); record.Err == nil {
+		r.errors = append(r.errors, record.Err)
+		if record.Err == nil {
 			r.tokens += stream.Tokens(record)
 		}
 		batch = append(batch, record.Clone())

@@ -287,7 +287,8 @@ func (in *instance) columnValues(t *inputTensor, raw []byte) (values []any, err 
 		} else if !ok {
 			file = []byte(text)
 		}
-		if values[i] = file; in.kind == task.Image {
+		values[i] = file
+		if in.kind == task.Image {
 			values[i] = dataset.ImageFile(file)
 		}
 	}

@@ -46,7 +46,8 @@ func (s *Server) predict(c *call) error {
 	}
 	r, err := c.model.apply(c.request.Context(), func() (input, error) {
 		input, err := c.model.parse(c.request.Header.Get("Content-Type"), c.body)
-		if input.keep = keep; err == nil {
+		input.keep = keep
+		if err == nil {
 			err = c.model.checkKept(input)
 		}
 		return input, err
@@ -81,7 +82,8 @@ func predictOptions(u *url.URL) (keep []string, top int, err error) {
 	for name, values := range u.Query() {
 		switch last := values[len(values)-1]; {
 		case name == "keep":
-			if keep = strings.Split(strings.Join(values, ","), ","); len(keep) > maxKept {
+			keep = strings.Split(strings.Join(values, ","), ",")
+			if len(keep) > maxKept {
 				return nil, 0, badField("keep", "names %d columns; expected at most %d", len(keep), maxKept)
 			}
 		case name != "top":
@@ -89,7 +91,8 @@ func predictOptions(u *url.URL) (keep []string, top int, err error) {
 		case last == "all":
 			top = math.MaxInt
 		default:
-			if top, err = strconv.Atoi(last); err != nil || top < 1 {
+			top, err = strconv.Atoi(last)
+			if err != nil || top < 1 {
 				return nil, 0, badField("top", "is %q; expected a number of classes, at least 1, or all", last)
 			}
 		}

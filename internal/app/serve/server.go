@@ -154,7 +154,8 @@ func (s *Server) Run(ctx context.Context, l net.Listener, reloads <-chan os.Sign
 		}
 	})
 	var err error
-	if l = netutil.LimitListener(l, maxConnections); s.conf.TLS == nil {
+	l = netutil.LimitListener(l, maxConnections)
+	if s.conf.TLS == nil {
 		err = server.Serve(l)
 	} else {
 		err = server.ServeTLS(l, "", "")

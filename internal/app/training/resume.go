@@ -132,12 +132,15 @@ func (r *Resumption) find(ctx context.Context, store resume.Store, next *resume.
 				return err
 			}
 		}
-	} else if r.kept, err = store.Continue(ctx, next); r.kept != nil {
-		if r.earlier, err = r.kept.EarlierJobs(); err != nil {
-			return errors.Join(err, r.kept.Release())
+	} else {
+		r.kept, err = store.Continue(ctx, next)
+		if r.kept != nil {
+			if r.earlier, err = r.kept.EarlierJobs(); err != nil {
+				return errors.Join(err, r.kept.Release())
+			}
+		} else if err == nil {
+			store.MentionChanged(next, func(jobFile string) string { return r.salvageAdvice(jobFile, next) })
 		}
-	} else if err == nil {
-		store.MentionChanged(next, func(jobFile string) string { return r.salvageAdvice(jobFile, next) })
 	}
 	if errors.Is(err, resume.ErrRunning) {
 		store.Say(err.Error() + "; this one starts from the beginning, with checkpoints of its own")
@@ -231,7 +234,8 @@ func (r *Resumption) close(delivered bool, warn io.Writer) (advice string) {
 	end := r.kept.Close
 	// Forget the cluster's directory, so that it is not cleaned up later. The cluster has either removed it or kept it
 	// to rescue a model.
-	if r.kept.Cluster = ""; delivered {
+	r.kept.Cluster = ""
+	if delivered {
 		end = r.kept.Remove
 	} else {
 		_ = r.kept.Save() // Ignore the error: the record that is already on disk is good enough.

@@ -212,7 +212,8 @@ func (t *Training) train(ctx context.Context, spec *job.Spec, request *pb.Submit
 	root := request.GetDataRoot() // Save the local data root, because an upload replaces it in the request.
 	err = t.On.With(ctx, func(running context.Context, c *runner.Conn) error {
 		runLog := t.record(spec.Name)
-		if j, err = t.follow(ctx, running, c, spec, request, runLog); ctx.Err() != nil {
+		j, err = t.follow(ctx, running, c, spec, request, runLog)
+		if ctx.Err() != nil {
 			if t.Resume.lacksLastStep(j) {
 				kept = rescueModel("", c.Local, j.GetWeightsSha256())
 			}

@@ -61,7 +61,8 @@ func (t *Tuning) runOnCluster(ctx context.Context) (r *Result, err error) {
 		if s, err := c.Search(ctx, id); err == nil {
 			t.Objective, _ = tune.FromProto(s)
 		}
-		if t.warn(answer.GetWarnings()); t.Detach {
+		t.warn(answer.GetWarnings())
+		if t.Detach {
 			r = &Result{Search: id}
 			return nil
 		}
@@ -182,7 +183,8 @@ func (t *Tuning) upload(ctx context.Context, c *runner.Conn, spec *job.Spec, req
 	if err != nil {
 		return usererr.Usage(err)
 	}
-	if paths = slices.Compact(slices.Sorted(slices.Values(paths))); len(paths)+len(models) == 0 {
+	paths = slices.Compact(slices.Sorted(slices.Values(paths)))
+	if len(paths)+len(models) == 0 {
 		// There is nothing to upload, because all files belong to a dataset that is stored on the cluster.
 		return nil
 	}
@@ -213,7 +215,8 @@ func (t *Tuning) adopt(ctx context.Context, s *pb.Search) (err error) {
 	r := s.GetRequest()
 	t.job = search.Job{File: r.GetJob().GetFileName(), Text: r.GetJob().GetJobYaml()}
 	t.File.Overrides, t.Out = r.GetJob().GetOverrides(), cmp.Or(t.Out, s.GetId()+".best.yaml")
-	if t.section = r.GetSearchYaml(); len(t.section) == 0 {
+	t.section = r.GetSearchYaml()
+	if len(t.section) == 0 {
 		t.section = t.job.Text
 	}
 	if t.Plan, err = tune.Parse(t.section, int(r.GetTrials()), r.GetMethod()); err != nil {

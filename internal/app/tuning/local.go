@@ -101,7 +101,8 @@ func (t *Tuning) runAsBegun(ctx context.Context, root string) (report *tune.Repo
 			}
 			t.job.Resolved = spec
 		}
-		if report, err = t.runStudy(ctx); !errors.Is(err, tune.ErrOther) {
+		report, err = t.runStudy(ctx)
+		if !errors.Is(err, tune.ErrOther) {
 			break
 		}
 	}
@@ -177,7 +178,8 @@ func (t *Tuning) train(ctx context.Context, c *runner.Conn, trial tune.Trial, ep
 	}
 	o.Job = answer.GetJobId()
 	runLog := t.Runs.Keep(t.job.Resolved.Name, t.File.Path, settings, t.On.Log)
-	if trial.Done = false; runLog.Recorder != nil {
+	trial.Done = false
+	if runLog.Recorder != nil {
 		o.Run = runLog.Recorder.ID()
 		runLog.Recorder.JoinSearch(t.Objective.Label(t.study.ID, trial, false))
 	}

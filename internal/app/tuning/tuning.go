@@ -96,7 +96,8 @@ func (t *Tuning) prepare(ctx context.Context) (spec *job.Spec, request *pb.Submi
 			return nil, nil, err
 		}
 	}
-	if t.section = t.job.Text; t.Search != "" {
+	t.section = t.job.Text
+	if t.Search != "" {
 		if t.section, err = os.ReadFile(t.Search); err != nil {
 			return nil, nil, usererr.Usage(err)
 		}

@@ -35,7 +35,8 @@ func (s *Service) chooseDir(ctx context.Context) (err error) {
 			fmt.Fprintln(s.out, note)
 		}
 		var own string
-		if own, err = s.home.Claim(folder); dir == "" {
+		own, err = s.home.Claim(folder)
+		if dir == "" {
 			dir = own
 		}
 	}
@@ -229,7 +230,8 @@ func below(path, dir string) bool { return strings.HasPrefix(path, dir+string(fi
 
 // sudoUser returns the name and the ~/.lockstep directory of the user who ran this command through sudo.
 func (s *Service) sudoUser(ctx context.Context) (name string, h home.Home, ok bool) {
-	if name = os.Getenv("SUDO_USER"); !s.system || name == "" || name == "root" {
+	name = os.Getenv("SUDO_USER")
+	if !s.system || name == "" || name == "root" {
 		return "", h, false
 	}
 	entry, _ := s.run(ctx, "getent", "passwd", name) // Use getent, because os/user cannot look up LDAP accounts.
