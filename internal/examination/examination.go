@@ -1,8 +1,9 @@
-// Package examination applies the model of a finished job to its data, for the record of its run.
+// Package examination runs the model of a finished job on the job's data, to produce a report that is stored with the
+// run.
 //
-// An examination has the confusion matrix, the worst predictions or samples that the web UI shows. A worker makes it
-// when a coordinator asks; `lockstep ui` makes it for a large job of `lockstep train`. It holds the whole model in
-// memory, and predicts as many records as fit into a time budget.
+// The report, called an examination, holds the confusion matrix, the worst predictions or the samples that the web UI
+// shows. A worker computes it when a coordinator asks, and `lockstep ui` computes it for a large job of `lockstep
+// train`. An examination loads the whole model into memory, and predicts as many records as fit into a time budget.
 package examination
 
 import (
@@ -16,13 +17,14 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Memory returns the bytes that the examination of a job's model needs.
+// Memory returns the number of bytes of memory needed to examine a job's model.
 func Memory(j *prepare.Job) float64 { return j.Plan.Memory(min(j.Spec.GlobalBatch, 256), 1) }
 
-// Split returns the split on which a job's model is examined, and its name: the test set if there is one.
+// Split returns the manifest and the name of the split on which a job's model is examined. It prefers the test set,
+// then the validation set, and then the training set.
 func Split(j *prepare.Job) (m *shard.Manifest, name string) {
 	switch {
-	case j.Refit != nil: // the model has learned the held-out records
+	case j.Refit != nil: // A refitted model was trained on the held-out records too, so they are no longer a fair test.
 	case j.Test != nil:
 		return j.Test.Manifest, "test"
 	case j.Validation != nil:
@@ -31,7 +33,8 @@ func Split(j *prepare.Job) (m *shard.Manifest, name string) {
 	return j.Train.Manifest, "training"
 }
 
-// Run examines a model on the records of Split for about the given time, and returns a [model.Examination] as JSON.
+// Run examines a model for about the given time budget, and returns a [model.Examination] as JSON. records must stream
+// the split that [Split] returns.
 func Run(ctx context.Context, j *prepare.Job, file *model.File, o model.Options, records *dataset.Stream, budget time.Duration) ([]byte, error) {
 	m, err := model.New(model.Parts{Name: j.Spec.Name, Job: j.Spec, Data: j.Train.Manifest, Plan: j.Plan, Weights: file.Weights, SHA256: file.SHA256, ShareWeights: true}, o)
 	if err != nil {

@@ -15,7 +15,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
-// openBase finds the base model of s, if that is a PEFT adapter. given, unless it is "", replaces the adapter's name for it.
+// openBase locates the base model if the source is a PEFT adapter, and adds the base model's files to the source. If
+// given is not empty, it overrides the name of the base model in the adapter's configuration.
 func (p *pinner) openBase(ctx context.Context, s *source, given string) error {
 	name, revision, err := pretrained.BaseOf(s.own)
 	switch {
@@ -25,7 +26,7 @@ func (p *pinner) openBase(ctx context.Context, s *source, given string) error {
 		return err
 	case given != "":
 		name = given
-	case hub.IsRef(s.name) || !p.isFolder(name): // an adapter from the hub does not choose among local files
+	case hub.IsRef(s.name) || !p.isFolder(name): // An adapter from the Hub must not select a local folder as its base model.
 		onHub := strings.TrimSuffix("hf://"+name+"@"+revision, "@")
 		if _, err := hub.ParseRef(onHub); err != nil {
 			return fmt.Errorf("the base model %q of the adapter is not a folder here, nor owner/name on the Hugging Face Hub; use %s",
@@ -45,7 +46,8 @@ func (p *pinner) isFolder(name string) bool {
 	return err == nil && info.IsDir()
 }
 
-// withTokenizer returns the model whose tokenizer s uses: an adapter need not have one.
+// withTokenizer returns the source that provides the tokenizer. That is the base model if s is an adapter without a
+// tokenizer of its own, and otherwise s itself.
 func (s *source) withTokenizer() *source {
 	if s.base == nil || hub.HasVocabulary(s.own) {
 		return s
@@ -53,7 +55,8 @@ func (s *source) withTokenizer() *source {
 	return s.base
 }
 
-// continueAdapter gives an entry the options of its folder's adapter, where the job has none.
+// continueAdapter handles a pretrained entry whose folder contains a PEFT adapter. It copies the adapter's LoRA options
+// to the entry, except for options that the job specifies.
 func (p *pinner) continueAdapter(e *finetune.Entry) {
 	o, ok := e.Folder.AdapterOptions()
 	if !ok || e.Tie != "" {
@@ -70,15 +73,15 @@ func (p *pinner) continueAdapter(e *finetune.Entry) {
 	}
 }
 
-// loraFields returns the fields of a pretrained entry that only LoRA has.
+// loraFields returns the fields of a pretrained entry that apply only to LoRA.
 func loraFields() []string { return []string{"rank", "alpha", "target_modules", "lora_dropout"} }
 
-// asksForLoRA reports whether the entry at a path has one of them.
+// asksForLoRA reports whether the job specifies any LoRA option for the pretrained entry at the given path.
 func asksForLoRA(spec *job.Spec, path string) bool {
 	return slices.ContainsFunc(loraFields(), func(field string) bool { return spec.Has(path + "." + field) })
 }
 
-// LoRAWarnings warns of the options of LoRA in entries of another mode.
+// LoRAWarnings returns a warning for each pretrained entry that has LoRA options although its mode is not lora.
 func LoRAWarnings(spec *job.Spec) (warnings []dataset.Warning) {
 	for _, p := range spec.Pretrained {
 		given := slices.DeleteFunc(loraFields(), func(field string) bool { return !spec.Has(p.Path + "." + field) })
@@ -90,7 +93,7 @@ func LoRAWarnings(spec *job.Spec) (warnings []dataset.Warning) {
 	return warnings
 }
 
-// setLoRA writes the options of LoRA into the job.
+// setLoRA writes the entry's LoRA options into the job.
 func (p *pinner) setLoRA(e *finetune.Entry) {
 	p.Set(e.Path+".rank", e.Rank)
 	p.Set(e.Path+".alpha", e.Alpha)

@@ -19,8 +19,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// adopt returns the job with the whole network of its start model, for "model: FILE". It takes its
-// splits and its training from another job, which may be nil.
+// adopt implements "model: FILE". It returns the job with the whole network and the data settings of its start model.
+// The splits and the training settings are copied from the job passed as training, which may be nil.
 func (h *heir) adopt(training *job.Spec) (*job.Spec, error) {
 	old := h.old.Job
 	if old == nil {
@@ -30,6 +30,7 @@ func (h *heir) adopt(training *job.Spec) (*job.Spec, error) {
 	if given := h.Value("data.format"); given != nil && given != old.Data.Format && (given != "table" || old.Data.Format != "csv") {
 		return nil, h.Explain(nn.Error{Path: "data.format", Msg: fmt.Sprintf("is %v, but %s reads data of format %s; remove format", given, h.Start.Weights, old.Data.Format)})
 	}
+	// Copy all data settings, so that the new data are encoded as the old weights expect.
 	var fields []nn.Field
 	for _, key := range old.Keys("data") {
 		fields = append(fields, flattenKeys(old, "data."+key)...)
@@ -49,7 +50,8 @@ func (h *heir) adopt(training *job.Spec) (*job.Spec, error) {
 	return h.Apply()
 }
 
-// adoptPrecision copies the precision, unless it is int8 and the job may train the weights that it was for.
+// adoptPrecision copies the start model's precision. The exception is int8, which applies to frozen weights: it is not
+// copied if the new job may train those weights.
 func (h *heir) adoptPrecision() {
 	old := h.old.Job
 	frozen := len(old.Pretrained) == 0 && !h.Has("groups")
@@ -61,17 +63,20 @@ func (h *heir) adoptPrecision() {
 	}
 }
 
-// adoptColumns adds the types of the start model's columns to those that the job gives. Named inputs
-// leave out all other columns, so new data need not have those that were ignored.
+// adoptColumns merges the start model's column types with the types that the job specifies.
+//
+// If the start model lists its input columns, all other columns are left out anyway. The entries of type "ignore" are
+// then dropped, so that the new data need not contain those columns.
 func (h *heir) adoptColumns() {
 	old := h.old.Job
 	types, _ := old.Value("data.columns").(object)
 	own, given := h.Value("data.columns").(object)
 	named := old.Has("data.inputs")
 	if old.Has("data.other_columns") {
-		named = len(h.Start.Skip) == 0 // see readData
+		named = len(h.Start.Skip) == 0 // readData uses the start model's columns unless the job skips some tensors.
 	}
-	dropsIgnored := types != nil && named && !old.Contrastive() // there, ignore silences a warning
+	// A contrastive job keeps its "ignore" entries, because they silence a warning.
+	dropsIgnored := types != nil && named && !old.Contrastive()
 	if dropsIgnored {
 		maps.DeleteFunc(types, func(_ string, kind any) bool { return kind == "ignore" })
 	}
@@ -80,7 +85,8 @@ func (h *heir) adoptColumns() {
 	}
 }
 
-// flattenKeys returns a field of the data section, or each option of its image columns.
+// flattenKeys returns the field at a path in the data section. For data.image, it returns each of the job's image
+// options as a separate field instead.
 func flattenKeys(spec *job.Spec, path string) (all []nn.Field) {
 	if path != "data.image" {
 		return []nn.Field{{Name: path}}
@@ -91,14 +97,14 @@ func flattenKeys(spec *job.Spec, path string) (all []nn.Field) {
 	return all
 }
 
-// adoptStart replaces the layers that were chosen for an automatic job by those of its start model, if
-// the job is for the same task. Other layers would not fit the weights, as they depend on the data.
+// adoptStart replaces the layers that were chosen for an automatic job with the layers of its start model, if both
+// solve the same task. Automatically chosen layers depend on the data, so they might not match the start weights.
 func (r *resolver) adoptStart(ctx context.Context) (*job.Spec, error) {
 	spec, completed := r.automatic, r.spec
 	if spec == nil || spec.Start.Weights == "" {
 		return completed, nil
 	}
-	old, _ := startmodel.Read(spec, r.root) // loading the weights reports an error
+	old, _ := startmodel.Read(spec, r.root) // Ignore the error: it is reported later, when the weights are loaded.
 	h := &heir{draft.Draft{Spec: draft.WithRecord(spec, defaults.Of(completed))}, old}
 	if !h.sameFormat() || len(spec.Start.Skip)+len(spec.Start.Rename) > 0 {
 		return completed, nil
@@ -114,28 +120,34 @@ func (r *resolver) adoptStart(ctx context.Context) (*job.Spec, error) {
 	if err != nil {
 		return nil, err
 	}
+	// Keep the settings that the task chose for the new data, and take everything else from the start model.
 	h.copy(completed, "checkpoint", "calibrate", "data.refit")
-	for _, key := range []string{"header", "separator", "decimal", "dates", "coerce"} { // the new file may be written otherwise
+	// The new file may use a different CSV dialect or date format than the old one.
+	for _, key := range []string{"header", "separator", "decimal", "dates", "coerce"} {
 		h.Settings = append(h.Settings, completed.Copy("data."+key))
 	}
 	oldTypes, _ := old.Job.Value("data.columns").(object)
 	ownTypes, _ := spec.Value("data.columns").(object)
 	types := draft.Overlay(oldTypes, ownTypes)
-	if coerce := draft.Texts(completed.Value("data.coerce")); len(coerce) > 0 { // what are numbers now may be the model's categories
+	// A column that looks numeric in the new data may be categorical in the start model, so do not coerce it.
+	if coerce := draft.Texts(completed.Value("data.coerce")); len(coerce) > 0 {
 		h.Replace("data.coerce", slices.DeleteFunc(coerce, func(name string) bool {
 			return !slices.Contains([]any{nil, "number", "date", "ignore"}, types[name])
 		}))
 	}
-	if spec.Has("data.horizon") { // it stands for all steps up to the given one
+	// Use the completed horizon, in which a single number has been expanded to all steps up to that number.
+	if spec.Has("data.horizon") {
 		h.Settings = append(h.Settings, completed.Copy("data.horizon"))
 	}
 	if levels := completed.Net.Quantiles(); len(levels) > 0 && slices.Equal(levels, old.Job.Net.Quantiles()) && spec.Net.Loss.Fields["mean"] == nil {
-		h.Settings = append(h.Settings, old.Job.Copy("loss")) // with the median and the mean, if the layers predict those
+		// Use the old loss, which also includes the median and the mean if the adopted layers predict them.
+		h.Settings = append(h.Settings, old.Job.Copy("loss"))
 	}
 	return h.adopt(completed)
 }
 
-// checkStartEncoders refuses an encoder that is not the start model's, whose weights would replace it.
+// checkStartEncoders returns an error if the job names a different pretrained encoder than the start model was trained
+// with. The start weights would otherwise silently replace that encoder.
 func (r *resolver) checkStartEncoders(ctx context.Context, old *job.Spec) error {
 	p := newPinner(r.spec, r.root, Downloads{})
 	for _, now := range r.spec.Pretrained {
@@ -154,8 +166,9 @@ func (r *resolver) checkStartEncoders(ctx context.Context, old *job.Spec) error 
 	return nil
 }
 
-// isModelOf reports whether name is the model of a pinned entry. Model files do not record the names of
-// folders, and a branch may have moved, so then the weights decide.
+// isModelOf reports whether name refers to the same model as a pinned pretrained entry. If the names cannot settle the
+// question, it compares the checksums of the weights. That is needed because model files do not record folder names,
+// and because a branch on the Hub may have moved.
 func (p *pinner) isModelOf(ctx context.Context, name string, entry job.Pretrained) (bool, error) {
 	repo, _, _ := strings.Cut(name, "@")
 	if pinned, _, _ := strings.Cut(entry.Model, "@"); hub.IsRef(name) && hub.IsRef(entry.Model) && (repo != pinned || name == repo || name == entry.Model) {
@@ -168,7 +181,8 @@ func (p *pinner) isModelOf(ctx context.Context, name string, entry job.Pretraine
 	return err == nil && s.sha256 == entry.SHA256, err
 }
 
-// adoptLayers copies the layers. The options of "model: {pretrained: FILE, …}" apply to all pretrained entries.
+// adoptLayers copies the start model's layers into the job. Options that the job gives in "model: {pretrained: FILE,
+// …}" are applied to every pretrained entry of the start model.
 func (h *heir) adoptLayers() error {
 	old := h.old.Job
 	h.Settings = append(h.Settings, old.Copy("model"))
@@ -201,7 +215,8 @@ func (h *heir) adoptLayers() error {
 	return h.adoptTokenizers()
 }
 
-// adoptTokenizers names the pretrained tokenizers, which the file records in its fit.
+// adoptTokenizers sets data.tokenizers to the pretrained tokenizers that the start model's file records with its
+// preprocessing.
 func (h *heir) adoptTokenizers() error {
 	entries := h.old.Job.Pretrained
 	var all list
@@ -220,7 +235,8 @@ func (h *heir) adoptTokenizers() error {
 	return nil
 }
 
-// adoptSplits copies the splits that are held out of the training file.
+// adoptSplits copies the test and validation splits of another job, which may be nil. It copies only splits that are
+// held out of the training file, and not splits with files of their own.
 func (h *heir) adoptSplits(from *job.Spec) {
 	if from == nil {
 		return
@@ -236,20 +252,25 @@ func (h *heir) adoptSplits(from *job.Spec) {
 	}
 }
 
-// adoptTraining copies how the model was trained. Pretrained models keep their defaults for the optimizer,
-// the batch and the length, which depend on the mode and the data.
+// adoptTraining copies the training settings of another job, which may be nil. A job with pretrained models does not
+// inherit the optimizer, batch size and length, because their defaults depend on the fine-tuning mode and the data.
 func (h *heir) adoptTraining(from *job.Spec) {
 	old := h.old.Job
-	if len(old.Pretrained) == 0 || draft.BatchDefinesLoss(old) || draft.TrainsBatchNorm(old) { // these depend on the batch
+	// With a batch-wide loss or batch normalization, the batch size affects what the model computes, so it is always
+	// kept.
+	if len(old.Pretrained) == 0 || draft.BatchDefinesLoss(old) || draft.TrainsBatchNorm(old) {
 		h.adoptBatch(from)
 	}
 	if from != nil {
 		h.copy(from, "augment")
-		if h.MinimizesLogLoss() || nn.BaseLoss(from.Net.Loss) != "cross_entropy" { // a temperature would undo label smoothing
+		// Temperature scaling would undo label smoothing, so a job with a modified cross-entropy loss does not get it.
+		if h.MinimizesLogLoss() || nn.BaseLoss(from.Net.Loss) != "cross_entropy" {
 			h.copy(from, "calibrate")
 		}
 		h.copy(from, "drop_last")
-		if from.InOrder && from.Draws <= 1 { // see resolver.draws
+		// If the old data held several epochs back to back (draws), resolver.draws decides whether the order is
+		// inherited.
+		if from.InOrder && from.Draws <= 1 {
 			h.copy(from, "shuffle")
 		}
 		if h.Sets("data.validation") || h.Sets("data.test") && !from.Has("data.validation") {
@@ -265,12 +286,14 @@ func (h *heir) adoptTraining(from *job.Spec) {
 			h.adoptLength(from)
 		}
 	}
-	if h.Set("optimizer", "adam"); !h.Sets("steps") { // the file has no provenance
+	// These fallbacks apply if the model file does not record how the model was trained.
+	if h.Set("optimizer", "adam"); !h.Sets("steps") {
 		h.Set("epochs", 10)
 	}
 }
 
-// adoptSchedules copies the schedule and the groups. Another optimizer does not get the settings in them that were for the old one.
+// adoptSchedules copies the learning rate schedule and the parameter groups of another job. If this job uses a
+// different optimizer, settings that were specific to the old optimizer are dropped.
 func (h *heir) adoptSchedules(from *job.Spec) {
 	h.copy(from, "schedule")
 	ofWords := h.adoptWordGroups(from)
@@ -299,7 +322,9 @@ func (h *heir) adoptSchedules(from *job.Spec) {
 	}
 }
 
-// adoptLength copies epochs and steps. The steps of a plan stand for a fraction of epochs, so they become epochs of the new data.
+// adoptLength copies the training length (epochs or steps) of another job. A step count that a cluster plan chose
+// represents a fractional number of epochs of the old data. It is therefore converted to epochs, which carry over to
+// new data.
 func (h *heir) adoptLength(from *job.Spec) {
 	records := h.old.Splits[shard.Train].Records
 	if from != h.old.Training || from.Scale == nil || from.Has("epochs") || records == 0 {
@@ -315,7 +340,8 @@ func (h *heir) adoptLength(from *job.Spec) {
 	h.Set("epochs", epochs)
 }
 
-// adoptBatch copies global_batch and lanes, and keeps batch_norm over each lane where workers.records made it so.
+// adoptBatch copies global_batch and lanes (the number of slices of a batch). If the old job set workers.records, this
+// job gets it too, because that field makes batch_norm compute its statistics per lane.
 func (h *heir) adoptBatch(from *job.Spec) {
 	batch := h.old.Job
 	if from != nil && from.Has("global_batch") {
@@ -334,7 +360,8 @@ func (h *heir) adoptBatch(from *job.Spec) {
 	}
 }
 
-// adoptOptimizer copies the optimizer, or the fields that the job's own of the same kind leaves open.
+// adoptOptimizer copies the optimizer of another job, unless this job specifies one. If both jobs use the same kind of
+// optimizer, their fields are merged, and this job's values win.
 func (h *heir) adoptOptimizer(from *job.Spec) {
 	own, old := h.Net.Optimizer, from.Net.Optimizer
 	if own.Kind != old.Kind {

@@ -10,8 +10,11 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// adoptWordGroups fits the groups of a table's texts to the adopted layers and the optimizer. Only the embeddings that had a
-// group get one: that of the job whose training is adopted, or else their old one. It reports whether it has set the groups.
+// adoptWordGroups sets the parameter groups for the word embeddings of a table's text columns, so that they match the
+// adopted layers and the job's optimizer. It reports whether it has handled the job's groups.
+//
+// Only embeddings that had a group in the start model get one. The group is taken from the job whose training is
+// adopted (from) if that job has one, and otherwise from the start model.
 func (h *heir) adoptWordGroups(from *job.Spec) bool {
 	trained := cmp.Or(h.old.Training, h.old.Job)
 	if h.Has("groups") || !h.Defaults().RegularizesTexts || !hasOnlyWordGroups(from) && !hasOnlyWordGroups(trained) {
@@ -35,7 +38,8 @@ func (h *heir) adoptWordGroups(from *job.Spec) bool {
 	return true
 }
 
-// fitWordGroup returns a group for the job's optimizer, which replaces the adopted one.
+// fitWordGroup adjusts the parameter group of a word embedding to the optimizer that the job will use. That is the
+// job's own optimizer if it specifies one, and otherwise the adopted optimizer.
 func (h *heir) fitWordGroup(group object, adopted nn.Node) object {
 	optimizer := adopted
 	if h.Has("optimizer") {
@@ -48,7 +52,7 @@ func (h *heir) fitWordGroup(group object, adopted nn.Node) object {
 		return group
 	case !draft.SuitsWordGroups(optimizer):
 		return object{"match": group["match"], "lr_factor": draft.SlowWords}
-	case factor*rate > 2*draft.MaxWordStep: // with room for rounding
+	case factor*rate > 2*draft.MaxWordStep: // The factor 2 allows for rounding.
 		return draft.Overlay(group, object{"lr_factor": draft.ScaleRate(draft.MaxWordStep, 1/rate)})
 	}
 	return group

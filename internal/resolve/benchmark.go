@@ -5,11 +5,13 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// minBenchmarkRounds leaves some rounds of local steps to measure after the first, slow ones.
+// minBenchmarkRounds is the minimum number of rounds in the benchmark of a job with local steps. The first rounds are
+// slow, so some more are needed for the measurement.
 const minBenchmarkRounds = 4
 
-// Benchmark returns the first steps of a resolved job that has a plan and a length, without what would
-// interrupt or follow them. It runs on exactly that many workers; 0 keeps the job's own bounds.
+// Benchmark returns a variant of a resolved job that runs only its first steps, without checkpoints, verification,
+// early stopping, calibration or scoring. length is the total number of steps of the original job. The variant runs on
+// exactly the given number of workers, or within the job's own bounds if workers is 0.
 func Benchmark(spec *job.Spec, plan *nn.Plan, length, steps, workers int) (*job.Spec, error) {
 	if round := plan.LocalSteps(); round > 0 {
 		steps = round * max(steps/round, minBenchmarkRounds)
@@ -18,7 +20,8 @@ func Benchmark(spec *job.Spec, plan *nn.Plan, length, steps, workers int) (*job.
 
 	const never = 1_000_000_000
 	settings := []job.Setting{
-		// The job's own schedule would be compressed into these steps, or wait for evaluations.
+		// Replace the schedule with a table of its first rates. The original schedule would be compressed into the few
+		// steps of the benchmark, or would wait for evaluations.
 		{Path: "schedule", Value: firstRates(plan, steps)},
 		{Path: "steps", Value: steps}, {Path: "checkpoint.every", Value: never},
 		{Path: "workers.verify", Value: 0}, {Path: "early_stop"}, {Path: "calibrate"}, {Path: "score_answers"},
@@ -31,9 +34,9 @@ func Benchmark(spec *job.Spec, plan *nn.Plan, length, steps, workers int) (*job.
 	return spec.With(settings...)
 }
 
-// firstRates returns a schedule with the learning rates of a plan's first steps.
+// firstRates returns a table schedule that reproduces the learning rates of the first steps of the original job.
 func firstRates(plan *nn.Plan, steps int) object {
-	const maxParts, minFactor = 1000, 1e-9 // a table of zeros is refused
+	const maxParts, minFactor = 1000, 1e-9 // The factors must be positive, because a table of zeros is invalid.
 	factors := make(list, min(steps, maxParts))
 	for i := range factors {
 		factors[i] = max(plan.RateFactor(i*steps/len(factors)), minFactor)

@@ -9,7 +9,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
-// Summary describes the data of a job as resolving reads them, without fitting its network.
+// Summary reads and describes the data of a job in the same way as resolving does, but without building the network.
 func Summary(ctx context.Context, spec *job.Spec, root string) (*dataset.Summary, error) {
 	spec, err := withReadingSettings(ctx, spec, root)
 	if err != nil {
@@ -28,8 +28,9 @@ func Summary(ctx context.Context, spec *job.Spec, root string) (*dataset.Summary
 	return Summary(ctx, measured, root)
 }
 
-// withBitDepth returns a job with the range of its dim or offset 16-bit images, whose data must then be read again.
-// It returns spec itself if there are none, or if the job does not leave that open.
+// withBitDepth sets bit_depth and black_level for a job whose 16-bit images use only part of the 16-bit range. The
+// caller must then read the data again. It returns spec itself if the job has no such images, or if these fields may
+// not be changed.
 func withBitDepth(spec *job.Spec, seen *dataset.Summary) (*job.Spec, error) {
 	within := "data.image."
 	if dataset.Has(spec.Data.Format, "bit_depth") {
@@ -58,8 +59,11 @@ func withBitDepth(spec *job.Spec, seen *dataset.Summary) (*job.Spec, error) {
 	return stage{origin: defaults.Default, reason: "the 16-bit training images use no more bits"}.record(spec, next), nil
 }
 
-// labels gives a job of images the settings without which its classes are misread. A job file keeps its records and its split,
-// so for it only a class in two forms counts.
+// labels sets the fields that an image classification job needs to read its class labels correctly: data.decoder, which
+// normalizes the Unicode form of class names, and data.skip_unlabeled.
+//
+// The one-line command gets both fields. A job file must keep its records and its split, so it gets only the decoder,
+// and only if a class name occurs in two Unicode forms.
 func (r *resolver) labels(ctx context.Context) (*job.Spec, error) {
 	d := r.draft()
 	if !d.Defaults().ChecksLabels || !d.LeavesReadingOpen() {

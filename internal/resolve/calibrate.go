@@ -10,7 +10,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
-// calibrate calibrates a classifier that is a pretrained model with a new head.
+// calibrate turns on temperature calibration for a classifier that consists of a pretrained model and a new head.
 func (r *resolver) calibrate(context.Context) (*job.Spec, error) {
 	if len(r.spec.Pretrained) == 0 || defaults.Of(r.spec).EndsDefaults() || !r.defaults().CalibratesClasses {
 		return r.spec, nil
@@ -22,8 +22,8 @@ func (r *resolver) calibrate(context.Context) (*job.Spec, error) {
 	return d.Apply()
 }
 
-// calibrationForLoss returns a completed automatic job without its default calibration, if the job inherits a loss
-// such as label smoothing from its start model.
+// calibrationForLoss removes the default calibration from a completed automatic job that inherits a modified
+// cross-entropy loss, such as label smoothing, from its start model. Calibration would undo the effect of that loss.
 func (h *heir) calibrationForLoss(completed *job.Spec) (*job.Spec, error) {
 	old := draft.Draft{Spec: h.old.Job}
 	if h.Has("loss") || old.MinimizesLogLoss() || nn.BaseLoss(completed.Net.Loss) != "cross_entropy" {

@@ -15,14 +15,17 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// maxChatLength bounds the default length. Memory grows with the longest record, and the time of attention with its square.
-// For LoRA on SmolLM2-135M, validate estimates that a token costs 2.1 times as much at 4,096 as at 1,024, and 3.1 times at 8,192.
+// maxChatLength is the upper limit for the default length of a conversation, in tokens. Memory grows with the longest
+// record, and the time of attention grows with its square. For LoRA on SmolLM2-135M, `lockstep validate` estimates that
+// a token costs 2.1 times as much at length 4,096 as at 1,024, and 3.1 times as much at 8,192.
 const maxChatLength = 4096
 
-// pinnedLength is the field into which pinning copies data.length.
+// pinnedLength is the field that holds the effective token limit. Pinning a pretrained model copies data.length into
+// it.
 const pinnedLength = "data.tokenizers[0].length"
 
-// chats gives a job the rules and the length that its conversations need. A job that continues a model keeps the length of that.
+// chats sets the version of the parsing rules (data.rules) and the token limit (data.length) that the conversations of
+// a language model job need. A job that continues a trained model keeps that model's limit.
 func (r *resolver) chats(ctx context.Context) (*job.Spec, error) {
 	d := r.draft()
 	data, ok := d.Data.Options.(*dataset.Language)
@@ -41,7 +44,9 @@ func (r *resolver) chats(ctx context.Context) (*job.Spec, error) {
 
 	version, length := dataset.NeededByChats(ctx, d.Data, r.root, maxRules, maxLength)
 	if version != d.Data.Rules() {
-		if d.Has("edition") && d.Edition == edition.First { // the job states its rules, since the normal form may leave out the edition
+		// A job that asks for the first edition cannot use the new rules. Write its rules into the job explicitly,
+		// because the normal form may drop the field edition.
+		if d.Has("edition") && d.Edition == edition.First {
 			version, length = dataset.NeededByChats(ctx, d.Data, r.root, 0, maxLength)
 		}
 		d.Set("data.rules", version)
@@ -57,7 +62,8 @@ func (r *resolver) chats(ctx context.Context) (*job.Spec, error) {
 	return d.Apply()
 }
 
-// namedLength applies a data.length that was added to a pinned job, as warnings advise it. Earlier versions ignore it.
+// namedLength applies a data.length that the user added to an already pinned job, as our warnings advise. Jobs of
+// versions before 0.9 ignore the field, and only get a note.
 func namedLength(d *draft.Draft, data *dataset.Language) (*job.Spec, error) {
 	length, _ := d.Value("data.length").(int64)
 	switch {
@@ -73,7 +79,8 @@ func namedLength(d *draft.Draft, data *dataset.Language) (*job.Spec, error) {
 	return d.Apply()
 }
 
-// withPinnedLength completes the warnings that advise data.length, if that has no effect on the job.
+// withPinnedLength extends warnings that advise changing data.length. In a resolved job of an old version that field
+// has no effect, so the warning also gives the field that does.
 func withPinnedLength(given *job.Spec, warnings []dataset.Warning) []dataset.Warning {
 	mark := markOf(given)
 	if _, ok := given.Data.Options.(*dataset.Language); !ok || !mark.Resolved || mark.Version.Table().MeasuresChats {
@@ -89,7 +96,8 @@ func withPinnedLength(given *job.Spec, warnings []dataset.Warning) []dataset.War
 	return warnings
 }
 
-// withReadingSettings returns a pinned job with the settings that its conversations or the classes of its images need. Other jobs stay as they are.
+// withReadingSettings adds the settings that a pinned job needs to read its conversations or its image labels. Jobs
+// with other data formats are returned unchanged.
 func withReadingSettings(ctx context.Context, spec *job.Spec, root string) (*job.Spec, error) {
 	if spec.Data.Format != "language" && spec.Data.Format != "images" {
 		return spec, nil

@@ -14,11 +14,12 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// A job inherits from its start model before its data are read, and some of what it inherits holds only
-// for that model's classes. If the job then does not fit its data, it is tried without those settings.
+// A job inherits settings from its start model before its own data are read. Some inherited settings are valid only for
+// the start model's set of classes. If the job turns out not to match its data, it is resolved again without those
+// settings.
 
-// resolveGrowing returns the job that resolve makes of spec or, for data with new classes, of spec without
-// the settings that rule them out.
+// resolveGrowing calls resolve on the job. If that fails, it retries without the inherited settings that depend on the
+// number of classes. A successful retry counts only if the data really have more classes than the start model.
 func resolveGrowing(spec *job.Spec, start *startmodel.Model, resolve func(*job.Spec) (*Result, error)) (*Result, error) {
 	j, err := resolve(spec)
 	if err == nil || start.Job == nil {
@@ -46,7 +47,8 @@ func countClasses(m *shard.Manifest) (n int) {
 	return n
 }
 
-// forMoreClasses returns the settings that undo what a job shares with its start model and depends on the number of classes.
+// forMoreClasses returns the changes that remove or replace each setting which the job inherited from its start model
+// and which depends on the number of classes.
 func forMoreClasses(spec *job.Spec, start *startmodel.Model) (settings []job.Setting) {
 	if _, output := start.Keeps(&spec.Start); !output {
 		return nil
@@ -61,7 +63,8 @@ func forMoreClasses(spec *job.Spec, start *startmodel.Model) (settings []job.Set
 		}
 	}
 	for _, p := range spec.Pretrained {
-		if p.Output == pretrained.Labels && inherited(p.Path+".output") { // the same layers, without the published labels
+		// Switch to a new head, which has the same layers as the published classifier but no fixed list of labels.
+		if p.Output == pretrained.Labels && inherited(p.Path+".output") {
 			settings = append(settings, job.Setting{Path: p.Path + ".output", Value: string(pretrained.Head)})
 		}
 	}
@@ -80,7 +83,8 @@ func forMoreClasses(spec *job.Spec, start *startmodel.Model) (settings []job.Set
 	return settings
 }
 
-// withoutAUC replaces roc_auc, which needs two classes, by f1 in a list of metrics, and reports whether there was one.
+// withoutAUC replaces roc_auc with f1 in a list of metrics, because roc_auc requires exactly two classes. It reports
+// whether the list contained roc_auc.
 func withoutAUC(value any) (metrics []any, found bool) {
 	is := func(kind string) func(any) bool {
 		return func(metric any) bool {
@@ -96,8 +100,8 @@ func withoutAUC(value any) (metrics []any, found bool) {
 	return slices.DeleteFunc(metrics, is("roc_auc")), found
 }
 
-// openLastLayers returns the settings that leave the sizes of a model's last layers to the data, where they
-// have a unit for each class, label or tag.
+// openLastLayers returns the changes that remove the fixed size from each of a model's output layers that has one unit
+// per class, label or tag. The size is then derived from the new data.
 func openLastLayers(old *startmodel.Model) (settings []job.Setting) {
 	layers := old.Job.Net.Model
 	for _, o := range old.Plan.Outputs() {

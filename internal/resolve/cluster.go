@@ -19,10 +19,12 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
-// A job and a real cluster. Only "machines: all" lets the cluster change a job, and it does so before the first
-// stage, by an override that the user can repeat. Everything else here only writes notes.
+// This file compares a job with the cluster that will run it. A cluster may change a job only through "machines: all".
+// That value is replaced before the first stage of resolving, by an override that the user can repeat elsewhere. All
+// other code in this file only produces notes for the user.
 
-// RefuseAllMachines returns an error for a job whose "machines: all" no cluster has replaced.
+// RefuseAllMachines returns an error if the job still has "scale.machines: all". Only a running cluster can replace
+// that value with a number.
 func RefuseAllMachines(spec *job.Spec) error {
 	if !spec.AllMachines() {
 		return nil
@@ -30,8 +32,8 @@ func RefuseAllMachines(spec *job.Spec) error {
 	return spec.Explain(nn.Error{Path: "scale.machines", Msg: "is all, which needs a running cluster: submit or validate it there as a single job, or name a number of machines"})
 }
 
-// ExpandMachines returns the override that replaces "machines: all" by a cluster, and a note for the user.
-// The cores, speeds, network and latency that the job names stay.
+// ExpandMachines returns an override that replaces "scale.machines: all" with a description of the given cluster, and a
+// note for the user. If the job specifies cores, speeds, network or latency, those values are kept.
 func ExpandMachines(spec *job.Spec, c survey.Cluster) (override, note string) {
 	s := scaleOf(spec, c)
 	if spec.Has("scale.cores") {
@@ -59,7 +61,7 @@ func ExpandMachines(spec *job.Spec, c survey.Cluster) (override, note string) {
 	return "scale=" + value, fmt.Sprintf("the job may use %s; instead of all machines, %s gives the same hash anywhere", found, remedy.Set("scale", remedy.Verbatim(value)))
 }
 
-// formatScale returns the value of the field scale in one line.
+// formatScale formats a value for the job's field scale as one line of YAML.
 func formatScale(s job.Scale) string {
 	value := fmt.Sprintf("{machines: %d, network: %s, cores: %d", s.Machines, bitrate.Rate(s.BitsPerSecond), s.Cores)
 	if len(s.Speeds) > 0 {
@@ -74,17 +76,21 @@ func formatScale(s job.Scale) string {
 	return value + "}"
 }
 
-// scaleOf returns the field scale for as much of a cluster as a job allows.
+// scaleOf describes a cluster as a value for the job's field scale. It includes only as many machines as the job
+// allows.
 func scaleOf(given *job.Spec, c survey.Cluster) job.Scale {
 	s := job.Scale{Cores: c.Cores, BitsPerSecond: c.BitsPerSecond, Latency: cmp.Or(c.Latency, job.DefaultLatency)}
 	most := min(c.Workers(), draft.MaxLanes)
-	if limit, ok := given.Value("workers.max").(int64); ok { // Workers.Max is also bounded by the lanes, which a plan changes
+	// Read the field directly: Workers.Max is also capped by the number of lanes, which a plan may change.
+	if limit, ok := given.Value("workers.max").(int64); ok {
 		most = min(most, int(limit))
 	}
 	s.Machines = min(max(c.Useful(), given.Workers.Min), most)
 
 	version := defaults.Of(given).Version
-	if given.Scale != nil { // without it, a job may only seem resolved
+	// Guess the version only for a job with scale. An unmarked job without it could be mistaken for a resolved job of
+	// an old release.
+	if given.Scale != nil {
 		version = markOf(given).Version
 	}
 	if speeds := measuredSpeeds(c, most); survey.Uneven(speeds) && version.Table().PlansSpeeds {
@@ -93,21 +99,22 @@ func scaleOf(given *job.Spec, c survey.Cluster) job.Scale {
 	return s
 }
 
-// Resolution is what [ClusterNotes] needs of a Result.
+// Resolution is the part of a [Result] that [ClusterNotes] needs.
 type Resolution struct {
 	job  *Fitted
 	plan Scaling
 }
 
-// Resolution returns the part of the result that a Resolved embeds.
+// Resolution returns the part of the result that [ClusterNotes] needs. A type implements [Resolved] by embedding it.
 func (r *Result) Resolution() Resolution { return Resolution{r.Fitted, r.Scaling} }
 
-// Resolved is a type that embeds a Resolution, as prepare.Job does.
+// Resolved is implemented by types that embed a [Resolution], such as prepare.Job.
 type Resolved interface {
 	clusterNotes(given *job.Spec, c survey.Cluster) []string
 }
 
-// ClusterNotes compares a job and its plan with the workers that it may use, which may be nil. given is the job as the user wrote it.
+// ClusterNotes returns notes for the user on how well a resolved job suits the workers that may run it, including
+// estimated training times. given is the job as the user wrote it. There are no notes if workers is nil.
 func ClusterNotes(j Resolved, given *job.Spec, workers *survey.Cluster) []string {
 	if workers == nil {
 		return nil
@@ -120,13 +127,16 @@ func (r Resolution) clusterNotes(given *job.Spec, c survey.Cluster) []string {
 	s := scaleOf(given, c)
 	s.Adjust = openSettings(given)
 	notes := slices.Concat(j.differenceNotes(given, c, s), j.memoryWarnings(c))
-	if c.Source == survey.OneMachine { // its workers share the cores and the memory bus, which plans do not model
+	// Skip the time estimates: workers on one machine share cores and memory bandwidth, which the planner does not
+	// model.
+	if c.Source == survey.OneMachine {
 		return notes
 	}
 	return append(notes, j.timeNotes(r.plan, c, s)...)
 }
 
-// differenceNotes says that the field scale describes other machines than c, whose own scale is actual.
+// differenceNotes returns a note if the job's field scale does not match the real cluster. actual is the value of scale
+// that would describe that cluster.
 func (j *Fitted) differenceNotes(given *job.Spec, c survey.Cluster, actual job.Scale) []string {
 	s := j.Spec.Scale
 	if s == nil {
@@ -157,7 +167,8 @@ func (j *Fitted) differenceNotes(given *job.Spec, c survey.Cluster, actual job.S
 		strings.Join(differences, ", "), c, remedy.Set("scale", remedy.Verbatim("{machines: all}")))}
 }
 
-// memoryWarnings says that a plan counts on workers that cannot hold their lanes.
+// memoryWarnings returns a warning if too few workers of the cluster have the memory that the job's plan needs on each
+// machine.
 func (j *Fitted) memoryWarnings(c survey.Cluster) []string {
 	if j.Spec.Scale == nil {
 		return nil
@@ -177,8 +188,9 @@ func (j *Fitted) memoryWarnings(c survey.Cluster) []string {
 		machines(planned), need/1e9, enough, c.Workers())}
 }
 
-// timeNotes gives the machines and the time of a job with and without a plan, and with LoRA if that is much sooner.
-// The times count on the measured speeds, while a plan gets those of planned.
+// timeNotes returns notes with the job's estimated training time and number of machines, both with and without a plan
+// for the cluster. It also suggests LoRA if that would be much faster. The estimates use the workers' measured speeds,
+// whereas a suggested plan is searched with the speeds in planned.
 func (j *Fitted) timeNotes(plan Scaling, c survey.Cluster, planned job.Scale) []string {
 	const hardlySooner = 0.95
 	s := planned
@@ -190,7 +202,8 @@ func (j *Fitted) timeNotes(plan Scaling, c survey.Cluster, planned job.Scale) []
 	case plan.choice != nil:
 		base = plan.choice.base
 		note += "; without scale, " + base.asItIs(s).duration() + j.earlyStopNote()
-	case j.Spec.Scale != nil || now.seconds < minSuggestedSeconds: // there is no plan to compare, or little to gain
+	// Either the job was planned earlier, so there is nothing to compare, or it is too short to gain much from a plan.
+	case j.Spec.Scale != nil || now.seconds < minSuggestedSeconds:
 		return []string{note}
 	default:
 		all := newPlanner(j, planned).search()
@@ -216,10 +229,11 @@ func (j *Fitted) timeNotes(plan Scaling, c survey.Cluster, planned job.Scale) []
 	return append([]string{note}, base.loraNotes(s, soonest)...)
 }
 
-// asItIs estimates the job on some machines without a new plan.
+// asItIs estimates how many of the given machines the unchanged job would use, and how long it would take on them.
 func (j *Fitted) asItIs(s job.Scale) (best choice) {
 	least, most := max(j.Spec.Workers.Min, j.Spec.Workers.Prefer, 1), min(s.Machines, j.Spec.Workers.Max)
-	if planned := j.Spec.Scale; planned != nil && planned.BitsPerSecond <= 2*s.BitsPerSecond { // the scheduler trusts such a plan
+	// The scheduler uses the planned number of machines if the plan assumed at most twice the real bandwidth.
+	if planned := j.Spec.Scale; planned != nil && planned.BitsPerSecond <= 2*s.BitsPerSecond {
 		least = max(least, planned.Planned)
 	}
 
@@ -237,8 +251,9 @@ func (c choice) duration() string {
 	return numberfmt.Roughly(c.seconds) + " on " + machines(c.machines)
 }
 
-// loraNotes recommends LoRA if it would finish much sooner than full fine-tuning, which takes some seconds.
-// Its quality is measured only for language models; a plan with it cost a small text classifier 8 points.
+// loraNotes recommends LoRA if it would finish much sooner than full fine-tuning, whose estimated time is given in
+// seconds. It does so only for language models, because LoRA's quality was measured only for them. A plan with LoRA
+// cost a small text classifier 8 points.
 func (j *Fitted) loraNotes(s job.Scale, seconds float64) []string {
 	models := j.Spec.Pretrained
 	if len(models) != 1 || models[0].Mode != pretrained.Full || j.Spec.Data.Format != "language" || seconds < minSuggestedSeconds {
@@ -246,9 +261,9 @@ func (j *Fitted) loraNotes(s job.Scale, seconds float64) []string {
 	}
 	d := &draft.Draft{Spec: j.Spec}
 	d.Replace(models[0].Path+".mode", "lora")
-	d.Replace("groups", nil) // they may name parameters that LoRA freezes
+	d.Replace("groups", nil) // The groups may refer to parameters that LoRA freezes.
 	lora, err := j.variant(d)
-	if err != nil { // not every model takes adapters
+	if err != nil { // Not every model supports adapters.
 		return nil
 	}
 

@@ -13,7 +13,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
-// complete has the task of an automatic job choose its columns, splits, layers and training.
+// complete fills in a job with "model: auto". It calls the job's task to choose the columns, splits, layers and
+// training settings.
 func (r *resolver) complete(ctx context.Context) (*job.Spec, error) {
 	if r.spec.Auto == nil {
 		return r.spec, nil
@@ -46,7 +47,8 @@ func (r *resolver) complete(ctx context.Context) (*job.Spec, error) {
 	return a.Spec, checkUnfrozen(spec, a.Spec)
 }
 
-// placeFinetuned makes the model of model.auto.finetune the encoder of texts or of images, by its kind.
+// placeFinetuned opens the pretrained model in model.auto.finetune, and makes it the job's text encoder or image
+// encoder, depending on the kind of model.
 func (r *resolver) placeFinetuned(ctx context.Context) error {
 	a := r.spec.Auto
 	if a.Finetune == "" || a.Finetune == a.TextEncoder || a.Finetune == a.ImageEncoder {
@@ -68,7 +70,8 @@ func (r *resolver) placeFinetuned(ctx context.Context) error {
 	return err
 }
 
-// attributeEncoders records that the pretrained models of a completed job, and overrides such as model.mode, are the user's.
+// attributeEncoders records the user as the origin of a completed job's pretrained models, and of overrides such as
+// model.mode. They would otherwise be reported as defaults.
 func attributeEncoders(d *draft.Draft, given *job.Spec) {
 	for _, p := range d.Pretrained {
 		d.Attribute(p.Path+".model", defaults.User, "named as the encoder")
@@ -80,10 +83,11 @@ func attributeEncoders(d *draft.Draft, given *job.Spec) {
 	}
 }
 
-// maxExplainedColumns is the number of columns that get a reason of their own.
+// maxExplainedColumns limits the number of columns for which the reason for the inferred type is recorded.
 const maxExplainedColumns = 200
 
-// claim lets the tasks recognize a job by its data. One may refuse layers that misread them.
+// claim lets each task inspect the job's data and take the job over. A task may also reject a job whose layers would
+// misinterpret the data.
 func (r *resolver) claim(ctx context.Context) (*job.Spec, error) {
 	return tasks.Claim(ctx, r.spec, r.root)
 }

@@ -16,7 +16,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/weights"
 )
 
-// ReadData returns the manifests of a pinned job, with the classes, words and scales that it keeps from its start model.
+// ReadData reads the data of a pinned job and returns their manifests. If the job continues a model, the manifests keep
+// that model's classes, vocabulary and scales.
 func ReadData(ctx context.Context, spec *job.Spec, root string) (dataset.Manifests, error) {
 	read, err := readData(ctx, spec, root)
 	return read.manifests, err
@@ -26,8 +27,8 @@ func ReadData(ctx context.Context, spec *job.Spec, root string) (dataset.Manifes
 type reading struct {
 	manifests dataset.Manifests
 	summary   *dataset.Summary
-	origin    *weights.Origin // of the start weights, or nil
-	classes   int             // of the data alone
+	origin    *weights.Origin // describes the start weights; nil if the job has none
+	classes   int             // number of classes in the data, before those of the start model are added
 	newValues newValues
 }
 
@@ -48,17 +49,20 @@ func readData(ctx context.Context, spec *job.Spec, root string) (read reading, e
 	return read, spec.Explain(err)
 }
 
-// adapt changes the fit of the training data to suit the model that the job starts from.
+// adapt changes the preprocessing in the training manifest to match the pretrained or trained model that the job starts
+// from.
 func adapt(spec *job.Spec, old *weights.Origin, m *shard.Manifest) error {
 	return errors.Join(finetune.UsePublishedLabels(spec, m), continueFrom(spec, old, m))
 }
 
-// anySteps stands in for the steps of an epoch in a network whose schedule does not matter.
+// anySteps is a placeholder for the steps per epoch. It is used when a network is built only to look at its layers, so
+// that its schedule does not matter.
 const anySteps = 1000
 
-// continueFrom codes the data of m as those were that the start weights were trained on, as
-// far as layers that read the input or make the output start from them: their numbers are
-// for those words, classes and scales.
+// continueFrom changes the training manifest m so that the new data are encoded like the data on which the start
+// weights were trained. This is needed because those weights are valid only for the old vocabulary, classes and scales.
+// Inputs keep the old encoding only if the input layers are loaded from the start weights, and targets only if the
+// output layers are.
 func continueFrom(spec *job.Spec, old *weights.Origin, m *shard.Manifest) error {
 	if old == nil {
 		return nil
@@ -75,15 +79,16 @@ func continueFrom(spec *job.Spec, old *weights.Origin, m *shard.Manifest) error 
 	}
 	both := *m
 	bothErr := spec.Data.Continue(&both, old.Data, true, true)
-	// The names of the layers are those of any network that fits: one for the classes of
-	// both datasets, of the new one alone, or of the old one.
+	// Finding out which layers are loaded requires their names, and any network that can be built provides them. Try
+	// the classes of both datasets, then of the new dataset alone, and then of the old one.
 	for _, data := range []*shard.Manifest{&both, m, old.Data} {
 		if data == &both && bothErr != nil {
 			continue
 		}
 		if plan, err := withAnyTraining(spec, m).CheckInput(dataset.InputOf(data), anySteps); err == nil {
 			inputs, outputs := old.Ends(plan)
-			if n := len(m.Input.Features); n > 0 && n == len(m.Fit.Tokenizers) { // no weight depends on the columns
+			// All inputs go through pretrained tokenizers, so no weight depends on the columns.
+			if n := len(m.Input.Features); n > 0 && n == len(m.Fit.Tokenizers) {
 				inputs = false
 			} else if inputs && spec.Start.Grow {
 				return spec.Data.Grow(m, old.Data, outputs)
@@ -93,11 +98,11 @@ func continueFrom(spec *job.Spec, old *weights.Origin, m *shard.Manifest) error 
 			return spec.Data.Continue(m, old.Data, inputs, outputs)
 		}
 	}
-	return nil // Fit says why
+	return nil // No network could be built. Building the real one reports the reason later.
 }
 
-// withAnyTraining fills in the loss and the optimizer that a job with pretrained models may still lack,
-// so that its network can be fitted.
+// withAnyTraining adds a placeholder optimizer, and the default loss if needed, to a job with pretrained models. Its
+// network can then be built before those settings are resolved.
 func withAnyTraining(spec *job.Spec, m *shard.Manifest) *job.Spec {
 	if len(spec.Pretrained) == 0 {
 		return spec
@@ -106,12 +111,12 @@ func withAnyTraining(spec *job.Spec, m *shard.Manifest) *job.Spec {
 	if !spec.Has("loss") && !spec.Has("outputs") {
 		settings = append(settings, job.Setting{Path: "loss", Value: tasks.Of(spec).Finetune(spec.Pretrained[0].Network.Kind).Objective(spec, m).Loss})
 	}
-	complete, _ := spec.With(settings...) // resolving reports a mistake
+	complete, _ := spec.With(settings...) // Ignore the error: resolving reports it later.
 	return cmp.Or(complete, spec)
 }
 
-// dropCategories leaves the input columns only the categories of the start model, because the layers
-// that read named inputs grow only with start.grow.
+// dropCategories removes the categories found in the new data from the input columns, so that only the start model's
+// categories remain. Layers that read named inputs can take new categories only with start.grow.
 func dropCategories(m *shard.Manifest) {
 	m.Fit.Columns = slices.Clone(m.Fit.Columns)
 	for i := range m.Fit.Columns {
@@ -119,8 +124,8 @@ func dropCategories(m *shard.Manifest) {
 	}
 }
 
-// explainClasses adds to the error of a network that does not fit where its classes are
-// from, if they are more than the data's own.
+// explainClasses extends the error of a network that does not match its data. If the start model has contributed
+// classes that the new data lack, it adds a problem that explains where the classes come from and what to do.
 func (read reading) explainClasses(spec *job.Spec, err error) error {
 	old, classes := read.origin, read.manifests.Train.ClassNames()
 	var problems, more job.Problems

@@ -13,13 +13,15 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
-// deferred returns the paths of the overrides that wait for a default. Package job applies each when a stage writes that default.
+// deferred returns the paths of the job's deferred overrides. Such an override changes a part of a setting that does
+// not exist yet. Package job applies it when a stage writes the default for that setting.
 func deferred(spec *job.Spec) []string {
 	return slices.DeleteFunc(spec.Keys(""), func(key string) bool { return !strings.ContainsAny(key, ".[") })
 }
 
-// splitByColumn gives a fraction to a split that names only its group or time. That cannot wait for the task, which
-// must not take the column as an input, or stratify the split.
+// splitByColumn sets the default fraction of a test or validation split for which the user gave only a group or time
+// column. This must happen before the task completes the job, because the task must neither use that column as an input
+// nor stratify the split.
 func (r *resolver) splitByColumn(context.Context) (*job.Spec, error) {
 	d := r.draft()
 	for _, path := range deferred(r.spec) {
@@ -36,7 +38,8 @@ func (r *resolver) splitByColumn(context.Context) (*job.Spec, error) {
 	return d.Apply()
 }
 
-// checkDeferred refuses a resolved job with overrides whose default has never come.
+// checkDeferred returns an error if a resolved job still has deferred overrides. This happens if no stage has written
+// the setting that an override was meant to change.
 func checkDeferred(spec *job.Spec) (err error) {
 	for _, path := range deferred(spec) {
 		section, _, isList := strings.Cut(path, "[")
@@ -53,7 +56,8 @@ func checkDeferred(spec *job.Spec) (err error) {
 	return spec.Explain(err)
 }
 
-// checkUnfrozen refuses an override that trains an encoder at the rate which the task has chosen for the new layers.
+// checkUnfrozen returns an error if an override unfreezes a pretrained encoder while the job uses the default learning
+// rate. The task chose that rate for new layers on a frozen encoder, and it is too high for fine-tuning.
 func checkUnfrozen(given, completed *job.Spec) error {
 	optimizer := completed.Net.Optimizer
 	choseRate := given.Net.Optimizer.Fields["lr"] == nil && optimizer.Fields["lr"] != nil
@@ -71,7 +75,8 @@ func checkUnfrozen(given, completed *job.Spec) error {
 	return nil
 }
 
-// changedElements returns the end of the reason for a default list that overrides of the job change, or "".
+// changedElements returns a suffix for the recorded reason of a default list. The suffix lists the elements that the
+// user has overridden, and is empty if there are none.
 func changedElements(spec *job.Spec, list string) string {
 	paths := slices.DeleteFunc(deferred(spec), func(path string) bool { return !strings.HasPrefix(path, list+"[") })
 	if len(paths) == 0 {

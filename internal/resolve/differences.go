@@ -16,7 +16,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// differences returns a warning for each setting by which a resolved job computes something else than its start model.
+// differences returns a warning for each setting that makes a resolved job compute something different from its start
+// model.
 func differences(spec *job.Spec, old *startmodel.Model) (all []dataset.Warning) {
 	h := &heir{draft.Draft{Spec: spec}, old}
 	compare := func(path string, now, then any) {
@@ -30,7 +31,8 @@ func differences(spec *job.Spec, old *startmodel.Model) (all []dataset.Warning) 
 			if f.Name == "data.rules" && mayRaiseRules(old.Job) && spec.Data.Rules() > old.Job.Data.Rules() {
 				continue
 			}
-			if !slices.Contains([]string{"data.length", "data.vocabulary", "data.unknown", "data.missing"}, f.Name) { // the same records stay the same
+			// Skip the fields that do not change how the old records are encoded.
+			if !slices.Contains([]string{"data.length", "data.vocabulary", "data.unknown", "data.missing"}, f.Name) {
 				compare(f.Name, valueOr(spec, f), valueOr(old.Job, f))
 			}
 		}
@@ -56,12 +58,13 @@ func differences(spec *job.Spec, old *startmodel.Model) (all []dataset.Warning) 
 	return all
 }
 
-// unreadColumns warns of the columns of the training table that a job leaves out because it has the named
-// inputs of its start model. A model file does not tell new columns from those that its job did not mention.
+// unreadColumns warns about columns of the training table that the job does not read because it inherited the start
+// model's list of inputs. The warning is not limited to new columns, because a model file cannot distinguish them from
+// columns that the old job did not mention.
 func unreadColumns(spec *job.Spec, old *startmodel.Model, train *dataset.Part) []dataset.Warning {
 	now, ok := spec.Data.Options.(*dataset.CSV)
 	if !ok || old.Job == nil || len(now.Inputs) == 0 || now.Target == "" || len(spec.Pretrained) > 0 && !spec.Start.Standalone {
-		return nil // without a target, the data have their own warning
+		return nil // A job without a target already gets a warning when its data are read.
 	}
 	then, ok := old.Job.Data.Options.(*dataset.CSV)
 	if !ok || !maps.EqualFunc(now.Inputs, then.Inputs, slices.Equal) {
@@ -81,7 +84,8 @@ func unreadColumns(spec *job.Spec, old *startmodel.Model, train *dataset.Part) [
 		"the columns %s are not read, because the start model has other inputs; to learn from them, train a new model, or else set them to ignore", someNames(unread))}}
 }
 
-// swappedColumns warns of targets, and of the texts of a pair, that are those of the start model in another order.
+// swappedColumns warns if the job lists the same target columns, or the same two texts of a pair, as its start model
+// but in a different order.
 func (h *heir) swappedColumns() (all []dataset.Warning) {
 	paths := []string{"data.target"}
 	for _, t := range h.Data.Tokenizers() {
@@ -96,7 +100,7 @@ func (h *heir) swappedColumns() (all []dataset.Warning) {
 	return all
 }
 
-// valueOr returns the value of a field, or its default.
+// valueOr returns the value of a field, or the field's default if the job does not specify it.
 func valueOr(spec *job.Spec, f nn.Field) any {
 	if spec.Has(f.Name) {
 		return spec.Value(f.Name)
@@ -104,7 +108,8 @@ func valueOr(spec *job.Spec, f nn.Field) any {
 	return f.Default
 }
 
-// brief returns a value as short text that is the same for all ways to write it.
+// brief formats a value as a short string for comparisons and warnings. Equivalent spellings, such as 3 and [3, 3],
+// give the same string.
 func brief(value any) string {
 	if items, ok := value.(list); ok && len(items) > 0 && !slices.ContainsFunc(items, func(v any) bool { return brief(v) != brief(items[0]) }) {
 		value = items[0]

@@ -20,12 +20,14 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// ModelFiles maps the paths within an upload to the files that a pinned job starts from.
+// ModelFiles lists the model files that must be uploaded with a pinned job: the files of its pretrained models, and the
+// base files of start weights that are stored as a delta. It maps each file's path in the upload to its local path.
 func ModelFiles(spec *job.Spec, root string) (map[string]string, error) {
 	all := map[string]string{}
 	if start := spec.Start; start.Weights != "" {
 		base, err := delta.Locate(start.Scope, start.Scope.Path(root, start.Weights))
-		if err != nil && !errors.Is(err, fs.ErrNotExist) { // only the cluster may have the start weights
+		// A missing file is not an error, because the start weights may exist only on the cluster.
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, spec.Explain(fieldError{"start.weights", fmt.Errorf("%s: %w", start.Weights, err)})
 		}
 		for _, b := range base {
@@ -47,7 +49,8 @@ func ModelFiles(spec *job.Spec, root string) (map[string]string, error) {
 			dir = ref.UploadDir()
 		}
 		for _, name := range names {
-			if _, err := fs.Stat(folder, name); err == nil { // or else the base model has it
+			// A file that is missing here belongs to the adapter's base model.
+			if _, err := fs.Stat(folder, name); err == nil {
 				all[path.Join(dir, name)] = filepath.Join(folder.Dir, name)
 			}
 		}
@@ -55,7 +58,8 @@ func ModelFiles(spec *job.Spec, root string) (map[string]string, error) {
 	return all, nil
 }
 
-// modelFiles returns the names of the files of a model that training reads. own has its tokenizer.
+// modelFiles returns the names of a pretrained model's files that training reads. If text is true, the tokenizer files
+// are included. own is the folder that provides the tokenizer.
 func modelFiles(files, own fs.FS, text bool) ([]string, error) {
 	folder, err := pretrained.Open(files)
 	if err != nil {
@@ -83,8 +87,8 @@ func modelFiles(files, own fs.FS, text bool) ([]string, error) {
 	return found, nil
 }
 
-// AnnounceWeights reports that the files which a job starts from are about to be read. It names each
-// model or file once, without its revision or credentials.
+// AnnounceWeights reports as progress that the job's pretrained models and start weights are about to be read. The
+// message lists each model or file once, without its revision or credentials.
 func AnnounceWeights(ctx context.Context, spec *job.Spec) {
 	var names []string
 	for _, fields := range []iter.Seq2[string, string]{spec.Models(), spec.Start.Fields()} {

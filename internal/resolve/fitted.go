@@ -9,29 +9,30 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Fit fits the network of a job to its data, without reading a file. Package prepare provides it.
+// Fit builds the network of a job for the shapes in the data's manifests, without reading any file. Package prepare
+// provides the implementation.
 type Fit func(*job.Spec, dataset.Manifests) (*Fitted, error)
 
-// Fitted is what the stages need to know of a job whose network fits its data.
+// Fitted is a job whose network has been built for its data, with the facts about it that the stages of resolving need.
 type Fitted struct {
 	Spec    *job.Spec
 	Plan    *nn.Plan
 	Data    dataset.Manifests
-	Sampler *shard.Sampler // of the training records
+	Sampler *shard.Sampler // samples the training records
 	Estimates
-	// FeatureBytes is the size of the frozen layers' output for all records that are read in every epoch.
+	// FeatureBytes is the size of the frozen layers' outputs, summed over all records that are read in every epoch.
 	FeatureBytes int64
-	// CanScale means that the job is a classifier that can get a temperature.
+	// CanScale is true if the job is a classifier that supports temperature scaling.
 	CanScale bool
-	// MeanLengths has the mean number of positions of each input of variable length.
+	// MeanLengths maps each variable-length input to its mean sequence length.
 	MeanLengths map[string]float64
-	// Uneven means that the training records differ in length.
+	// Uneven is true if the training records differ in length.
 	Uneven bool
-	// Fit fits variants of the job.
+	// Fit builds the networks of variants of the job.
 	Fit Fit
 }
 
-// Estimates are those of prepare.Job.
+// Estimates provides the estimated cost and memory use of a job. prepare.Job implements it.
 type Estimates interface {
 	Cost() cost.Job
 	MinMemory(lanes int) float64
@@ -39,7 +40,7 @@ type Estimates interface {
 
 func (r *resolver) fitted() (*Fitted, error) { return r.fit(r.spec, r.data) }
 
-// variant fits a draft to the same data.
+// variant applies the settings of a draft, and builds the resulting job's network for the same data.
 func (j *Fitted) variant(d *draft.Draft) (*Fitted, error) {
 	spec, err := d.Apply()
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
-// groups gives a job with pretrained models its parameter groups.
+// groups sets the default parameter groups of a job with pretrained models.
 func (r *resolver) groups(context.Context) (_ *job.Spec, err error) {
 	if len(r.spec.Pretrained) == 0 {
 		return r.spec, nil
@@ -37,7 +37,7 @@ func (r *resolver) groups(context.Context) (_ *job.Spec, err error) {
 	return d.Apply()
 }
 
-// raisesSomeRate reports whether one of the job's groups learns faster than the rest.
+// raisesSomeRate reports whether any of the job's parameter groups has a learning rate factor above 1.
 func raisesSomeRate(spec *job.Spec) bool {
 	return slices.ContainsFunc(spec.Net.Groups, func(g nn.Group) bool { return g.LRFactor > 1 })
 }
@@ -51,21 +51,24 @@ func (r *resolver) hasNewLayers() bool {
 	return false
 }
 
-// headFactor returns the factor of the learning rate of new layers.
+// headFactor returns the factor by which the learning rate of new layers exceeds the rate of pretrained layers.
 func (r *resolver) headFactor() float64 {
 	usual, head := r.batch.Rate(r.usual.LR), r.batch.Rate(r.usual.HeadLR)
 	lr, _ := r.spec.Net.Optimizer.Fields["lr"].(float64)
 	if !hasAdamsRates(r.spec.Net.Optimizer.Kind) || lr == 0 || head == usual {
 		return 1
 	}
-	if (&heir{*r.draft(), r.start}).sameTask() { // a lower rate is meant to preserve the trained head too
+	// The head is already trained. If the user lowers the rate, that is meant to protect the head too, so the factor
+	// must not rise.
+	if (&heir{*r.draft(), r.start}).sameTask() {
 		lr = max(lr, usual)
 	}
 	return max(math.Round(head/lr), 1)
 }
 
-// groups returns the parameter groups: new layers learn faster by a factor, and vectors (biases
-// and the scales of norms) have no weight decay. Small batches freeze pretrained batch normalization.
+// groups returns the default parameter groups for fine-tuning. New layers get headFactor times the learning rate.
+// Vectors (biases and the scales of norms) get no weight decay. Pretrained batch normalization is frozen if the batch
+// is too small for reliable statistics.
 func groups(spec *job.Spec, plan *nn.Plan, headFactor float64) []any {
 	var newVectors, newMatrices, vectors, frozen []string
 	numbers, norms := regexp.MustCompile(`\b\d+\b`), frozenNorms(spec, plan)
@@ -77,7 +80,7 @@ func groups(spec *job.Spec, plan *nn.Plan, headFactor float64) []any {
 	for _, t := range plan.Tensors() {
 		pattern, vector := regexp.QuoteMeta(t.Name), len(t.Shape) == 1
 		switch mode, isNew := origin(spec, t.Name); {
-		case slices.Contains(buffers, t.Name): // statistics, not parameters
+		case slices.Contains(buffers, t.Name): // Buffers hold running statistics, which the optimizer does not update.
 		case isNew && vector:
 			newVectors = append(newVectors, pattern)
 		case isNew:
@@ -103,8 +106,8 @@ func groups(spec *job.Spec, plan *nn.Plan, headFactor float64) []any {
 	return all
 }
 
-// origin returns the mode of the pretrained model that a tensor belongs to, and whether the
-// tensor is of a new layer: a new head, or a layer of the job's own.
+// origin returns the fine-tuning mode of the pretrained model that a tensor belongs to. It also reports whether the
+// tensor belongs to a new layer, which is a new head or a layer that the job defines itself.
 func origin(spec *job.Spec, tensor string) (mode pretrained.Mode, isNew bool) {
 	for _, p := range spec.Pretrained {
 		if s, ok := p.Network.Source(tensor); ok {
@@ -114,14 +117,16 @@ func origin(spec *job.Spec, tensor string) (mode pretrained.Mode, isNew bool) {
 	return "", true
 }
 
-// minNormRecords is the smallest number of records whose statistics can replace the pretrained ones.
+// minNormRecords is the smallest batch whose normalization statistics are good enough to replace the pretrained
+// statistics.
 const minNormRecords = 16
 
-// frozenNorms returns the parameters of batch normalization if its statistics would cover too few
-// records, and else none.
+// frozenNorms returns the names of the batch normalization parameters that should be frozen, because their statistics
+// would be computed from fewer than minNormRecords records.
 func frozenNorms(spec *job.Spec, plan *nn.Plan) (names []string) {
 	records := spec.GlobalBatch
-	if spec.Net.InTurns || spec.Net.LocalSteps != nil { // every lane has statistics of its own
+	// In these modes, each lane (slice of the batch) computes its own statistics.
+	if spec.Net.InTurns || spec.Net.LocalSteps != nil {
 		records /= spec.Lanes
 	}
 	for _, t := range plan.Tensors() {

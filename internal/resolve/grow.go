@@ -13,20 +13,24 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/weights"
 )
 
-// newValues are the columns of a table whose new values a job learns only with start.grow.
+// newValues lists the table columns that contain values unknown to the start model, such as new categories. A job
+// learns from those values only if it sets start.grow.
 type newValues struct {
 	columns []string
-	canGrow bool // the network can take them
+	canGrow bool // true if the network can take additional input features
 }
 
-// newValuesOf compares m, the fit of the data alone, with the start model of a job that does not name start.grow.
+// newValuesOf finds the columns with values that are new to the start model. m is the manifest of the new data, before
+// it is adapted to that model. The result is empty if the job already specifies start.grow.
 func newValuesOf(spec *job.Spec, old *weights.Origin, m *shard.Manifest) newValues {
 	if old == nil || spec.Has("start.grow") || spec.Start.Vocabulary != "" {
 		return newValues{}
 	}
 	columns := spec.Data.NewValues(m, old.Data)
 	hasGrown := slices.ContainsFunc(old.Data.Fit.Columns, func(c shard.Column) bool { return len(c.Extensions) > 0 })
-	if len(columns) == 0 && !hasGrown { // older releases cannot read a model that has
+	// A model whose inputs have grown before needs start.grow even without new values, because older releases cannot
+	// read it.
+	if len(columns) == 0 && !hasGrown {
 		return newValues{}
 	}
 
@@ -47,8 +51,8 @@ func newValuesOf(spec *job.Spec, old *weights.Origin, m *shard.Manifest) newValu
 	return newValues{columns: columns}
 }
 
-// withGrowth returns a job with start.grow, whose data must then be read again. It returns spec itself if the job has no use for
-// that field, and so stays within reach of older workers, or if it does not leave the field open.
+// withGrowth sets start.grow if the job needs it. The caller must then read the data again. It returns spec itself if
+// the field may not be changed, or if it is not needed, so that older workers can still run the job.
 func (n newValues) withGrowth(spec *job.Spec) (*job.Spec, error) {
 	mark := markOf(spec)
 	if !n.canGrow || !mark.Version.Table().GrowsInputs || mark.EndsDefaults() || spec.Has("edition") && spec.Edition == edition.First {
@@ -62,7 +66,8 @@ func (n newValues) withGrowth(spec *job.Spec) (*job.Spec, error) {
 	return stage{origin: defaults.Default, reason: "the data have values that are new to the start model, or its inputs have grown before"}.record(spec, next), nil
 }
 
-// warnings names the columns whose new values are lost. A job with start.grow has none.
+// warnings returns a warning about the columns whose new values the job will not learn. A job with start.grow gets no
+// warning.
 func (n newValues) warnings() []dataset.Warning {
 	if len(n.columns) == 0 {
 		return nil
@@ -76,7 +81,7 @@ func (n newValues) warnings() []dataset.Warning {
 		"the columns %s have values that are new to the start model, such as other categories, or numbers beyond its range; %s", someNames(n.columns), advice)}}
 }
 
-// someNames lists the first ten names.
+// someNames formats up to ten names for a message, and adds the number of omitted names.
 func someNames(names []string) string {
 	const most = 10
 	if len(names) > most {

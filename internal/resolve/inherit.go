@@ -17,14 +17,15 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
-// heir fills in what a job leaves open from the model that it starts from, so that it starts as that
-// model ended. docs/guides/continuing.md states the rules.
+// heir fills in a job's unspecified settings from the model that the job continues, so that training resumes with the
+// same preprocessing and loss. docs/guides/continuing.md states the rules.
 type heir struct {
 	draft.Draft
 	old *startmodel.Model
 }
 
-// inherit gives the job the settings of its start model. Pinning inherits the options of pretrained entries.
+// inherit copies the settings of the start model (start.weights) into the job. The options of pretrained entries are
+// inherited later, by the pin stage.
 func (r *resolver) inherit(context.Context) (*job.Spec, error) {
 	spec := r.spec
 	old, err := startmodel.Read(spec, r.root)
@@ -40,7 +41,7 @@ func (r *resolver) inherit(context.Context) (*job.Spec, error) {
 		return listAdjustable(spec)
 	}
 
-	if old.Data == nil { // loading the weights reports a file that cannot be read
+	if old.Data == nil { // If the file cannot be read, loading the weights reports that later.
 		return spec, nil
 	}
 	h.inheritVersions()
@@ -51,17 +52,21 @@ func (r *resolver) inherit(context.Context) (*job.Spec, error) {
 		h.inheritLoss()
 	}
 	if len(h.Settings) > 0 {
-		if with, err := h.Apply(); err == nil { // otherwise the job contradicts them, and differences names them
+		// If the job contradicts the inherited settings, leave it unchanged. The function differences warns about them
+		// later.
+		if with, err := h.Apply(); err == nil {
 			spec = with
 		}
 	}
 	return spec, nil
 }
 
-// sameFormat reports whether the start model has a job, with data of this job's format.
+// sameFormat reports whether the start model records the job that trained it, and that job has the same data format as
+// the current job.
 func (h *heir) sameFormat() bool {
 	format := func(s *job.Spec) string {
-		if len(s.Pretrained) > 0 && finetune.PredictsTokens(s) { // as pinning decides
+		// Pinning will change the format of such a job to "language".
+		if len(s.Pretrained) > 0 && finetune.PredictsTokens(s) {
 			return "language"
 		}
 		return s.Data.Format
@@ -69,19 +74,24 @@ func (h *heir) sameFormat() bool {
 	return h.old.Job != nil && format(h.old.Job) == format(h.Spec)
 }
 
-// sameTask reports whether the job keeps the output of its start model.
+// sameTask reports whether the job solves the same task as its start model, which means that it keeps the model's
+// output layers and data format.
 func (h *heir) sameTask() bool {
 	_, output := h.old.Keeps(&h.Start)
 	return output && h.sameFormat() && h.Contrastive() == h.old.Job.Contrastive()
 }
 
-// encodingFields returns the fields of the data section that say how records become numbers, as far as
-// the start weights depend on them. All fields that are not listed here are such.
+// encodingFields returns the fields of the data section that control how records are encoded as numbers, and on which
+// the loaded start weights depend. Every field counts as an encoding field unless the list below excludes it.
 func (h *heir) encodingFields() (fields []nn.Field) {
-	ofJob := []string{"name", "train", "test", "validation", "refit", "splitter", "stride", "season", "broken", // which records there are
-		"header", "names", "separator", "quotes", "encoding", "table", "sheet", "decimal", "dates", "missing_words", "coerce", // how files are written
-		"target", "columns", "inputs", "other_columns", "other_type", "compact", "weight", "time", "by", "regular", "negatives", "max_negatives", "prompt", "answer", // which columns they have
-		"positive", "normalise_target", "tokenizer", "decoder", "tokenizers"} // what the fit or pinning keeps
+	// selection of records
+	ofJob := []string{"name", "train", "test", "validation", "refit", "splitter", "stride", "season", "broken",
+		// file syntax
+		"header", "names", "separator", "quotes", "encoding", "table", "sheet", "decimal", "dates", "missing_words", "coerce",
+		// choice of columns
+		"target", "columns", "inputs", "other_columns", "other_type", "compact", "weight", "time", "by", "regular", "negatives", "max_negatives", "prompt", "answer",
+		// kept by the fitted preprocessing or by pinning
+		"positive", "normalise_target", "tokenizer", "decoder", "tokenizers"}
 	input, _ := h.old.Keeps(&h.Start)
 	for _, e := range dataset.Catalogue() {
 		if e.Class != "format" || e.Name != h.old.Job.Data.Format {
@@ -98,7 +108,7 @@ func (h *heir) encodingFields() (fields []nn.Field) {
 	return fields
 }
 
-// flatten returns a field, or the parts of a mapping, named by their paths.
+// flatten returns the leaf fields of a possibly nested field, each with its full path as its name.
 func flatten(parent string, f nn.Field) (all []nn.Field) {
 	if f.Name = parent + "." + f.Name; f.Type != nn.TypeMapping {
 		return []nn.Field{f}
@@ -109,7 +119,7 @@ func flatten(parent string, f nn.Field) (all []nn.Field) {
 	return all
 }
 
-// copy gives a field the value that it has in another job, unless the job has its own.
+// copy copies the fields at the given paths from another job, except for fields that this job already sets.
 func (h *heir) copy(from *job.Spec, paths ...string) {
 	for _, path := range paths {
 		h.NoteReplaced(path, from.Value(path))
@@ -119,7 +129,8 @@ func (h *heir) copy(from *job.Spec, paths ...string) {
 	}
 }
 
-// inheritData copies fields of the data section. Pixels are normalized in only one of two ways.
+// inheritData copies the given fields of the data section from the start model. data.normalise and data.mean/std are
+// alternative ways to normalize pixels, so a job that specifies one does not inherit the other.
 func (h *heir) inheritData(fields []nn.Field) {
 	for _, f := range fields {
 		switch f.Name {
@@ -140,12 +151,13 @@ func (h *heir) inheritData(fields []nn.Field) {
 	}
 }
 
-// mayRaiseRules reports whether a model can continue with the newest rules. They only correct what its chats train.
+// mayRaiseRules reports whether a model can be continued with the newest parsing rules (data.rules). That is safe for a
+// language model with the default rules, because the newer rules only correct what is trained from its conversations.
 func mayRaiseRules(old *job.Spec) bool {
 	return old.Data.Format == "language" && old.Data.Rules() == int(rules.Default)
 }
 
-// inheritVersions keeps the first versions of the tokenizer and the image decoder for a model that had them.
+// inheritVersions keeps the old version of the tokenizer or the image decoder if the start model was trained with it.
 func (h *heir) inheritVersions() {
 	if input, _ := h.old.Keeps(&h.Start); !input || h.Start.Vocabulary != "" {
 		return
@@ -162,7 +174,8 @@ func (h *heir) inheritVersions() {
 	}
 }
 
-// inheritLoss copies the loss, and the metrics that go with it.
+// inheritLoss copies the start model's loss and metrics, unless the job specifies its own loss. A job that repeats the
+// old loss still inherits the metrics.
 func (h *heir) inheritLoss() {
 	old := h.old.Job
 	if !h.Has("loss") && !h.Has("outputs") {
@@ -172,8 +185,8 @@ func (h *heir) inheritLoss() {
 	}
 }
 
-// inheritOptions gives an entry the options that it had in the start model, where the job has none.
-// The mode is not one of them: it says how the job trains, not what the model computes.
+// inheritOptions fills in the unspecified options of a pretrained entry from the same entry in the start model. The
+// fine-tuning mode is not inherited, because it controls how the job trains and not what the model computes.
 func (p *pinner) inheritOptions(e *finetune.Entry) {
 	h := &heir{p.Draft, p.Old}
 	old := h.entryOf(e.Pretrained)
@@ -214,7 +227,8 @@ func (p *pinner) inheritOptions(e *finetune.Entry) {
 	}
 }
 
-// asHead returns Head for a published classifier, whose layers are the same.
+// asHead maps the output Labels (a published classifier) to Head, because both have the same layers. Other outputs are
+// returned unchanged.
 func asHead(o pretrained.Output) pretrained.Output {
 	if o == pretrained.Labels {
 		return pretrained.Head
@@ -222,7 +236,7 @@ func asHead(o pretrained.Output) pretrained.Output {
 	return o
 }
 
-// entryOf returns the pretrained entry of the start model that has the same name, or nil.
+// entryOf returns the start model's pretrained entry with the same name as p, or nil if there is none.
 func (h *heir) entryOf(p job.Pretrained) *job.Pretrained {
 	if h.old == nil || h.old.Job == nil {
 		return nil
@@ -234,7 +248,8 @@ func (h *heir) entryOf(p job.Pretrained) *job.Pretrained {
 	return nil
 }
 
-// sameEnd reports whether the layers that read an entry's backbone come from the start model too.
+// sameEnd reports whether the layers on top of a pretrained entry's backbone are also loaded from the start model. old
+// is the matching entry of that model.
 func (h *heir) sameEnd(p, old job.Pretrained) bool {
 	return p.Last == old.Last && (!p.Last || h.sameTask())
 }

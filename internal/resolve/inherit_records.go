@@ -10,8 +10,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// splitter returns the job with the first splitter if its start model had that, so that the same
-// data are split as they were.
+// splitter selects version 1 of the algorithm that splits off held-out records if the start model was trained with that
+// version. The same data are then split in the same way as before.
 func (r *resolver) splitter(context.Context) (*job.Spec, error) {
 	spec, old := r.spec, r.start
 	drawn := spec.Data.Test.Fraction+spec.Data.Validation.Fraction > 0
@@ -19,14 +19,15 @@ func (r *resolver) splitter(context.Context) (*job.Spec, error) {
 	if !drawn || !first || spec.Data.Splitter != 0 || spec.Has("data.splitter") || !dataset.Has(spec.Data.Format, "splitter") {
 		return spec, nil
 	}
-	if with, err := spec.With(job.Setting{Path: "data.splitter", Value: 1}); err == nil { // it lacks some kinds of split
+	// Version 1 does not support every kind of split. In that case, leave the job unchanged.
+	if with, err := spec.With(job.Setting{Path: "data.splitter", Value: 1}); err == nil {
 		return with, nil
 	}
 	return spec, nil
 }
 
-// draws gives a job the draws of its start model and their order, if it has the same training records.
-// Other records need not consist of draws.
+// draws inherits the fields draws and shuffle from the start model if the job has the same training records. The field
+// draws is the number of epochs of data that the training set holds back to back, so it need not apply to other data.
 func (r *resolver) draws(context.Context) (*job.Spec, error) {
 	spec, start := r.spec, r.start
 	old := start.Training
@@ -38,8 +39,10 @@ func (r *resolver) draws(context.Context) (*job.Spec, error) {
 	return h.Apply()
 }
 
-// drawRecords returns how many of a job's training records belong to one epoch.
+// drawRecords returns the number of training records per epoch. That is less than all records if the training set holds
+// several epochs back to back (the field draws).
 func drawRecords(spec *job.Spec, all int64) int { return max(int(all)/max(spec.Draws, 1), 1) }
 
-// InTrainingFile reports whether a split has no files of its own.
+// InTrainingFile reports whether a split has no files of its own, so that any records it has are held out of the
+// training file.
 func InTrainingFile(f dataset.Files) bool { return f.Path == "" && f.Images == "" }

@@ -13,31 +13,34 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// Muon's settings for new jobs, with or without a plan. Resolving writes them into the job, so the defaults of
-// package nn stay those of stored jobs.
+// These are the default settings of the Muon optimizer for new jobs, with or without a cluster plan. Resolving writes
+// them into the job, so that the defaults of package nn, on which stored jobs rely, need not change.
 const (
-	// A job of fewer than shortRun steps gets shortMomentum.
+	// A job with fewer than shortRun steps gets shortMomentum as its momentum.
 	shortRun, shortMomentum = 5000, 0.8
-	// muonWidth is the largest network width at which maxMuonRate was measured. The spectral norm of an update
-	// grows with the root of the width, so the default rate of wider ones falls with it.
+	// muonWidth is the largest network width at which maxMuonRate was measured. The spectral norm of an update grows
+	// with the square root of the width, so the default learning rate of wider networks is reduced by the same factor.
 	muonWidth = 128
 )
 
-// measuredWithMuon reports whether a job learns from images or predicts the next token, from scratch.
+// measuredWithMuon reports whether the job is of a kind for which Muon's settings were measured: training from scratch
+// on images or on next-token prediction.
 func measuredWithMuon(s *job.Spec) bool {
 	return slices.Contains([]string{"images", "idx", "text", "language"}, s.Data.Format) && draft.SuitsMuon(s) &&
 		!s.Has("recipe") && !s.Has("local_steps") &&
 		!slices.ContainsFunc(s.Net.Groups, hasOwnRules)
 }
 
-// leavesMuonOpen reports whether a job gets Muon's settings. A named rate was tuned with the other settings as they are.
+// leavesMuonOpen reports whether the job should get Muon's tuned default settings. A job that specifies a learning rate
+// does not, because the user tuned that rate together with the other settings as they are.
 func leavesMuonOpen(s *job.Spec) bool {
 	return s.Net.Optimizer.Kind == "muon" && s.Net.Optimizer.Fields["lr"] == nil && measuredWithMuon(s)
 }
 
-// muon gives the settings of plans to a job that names Muon, but no learning rate.
+// muon fills in the tuned settings for a job that selects the Muon optimizer without a learning rate. Cluster plans use
+// the same settings.
 func (r *resolver) muon(context.Context) (*job.Spec, error) {
-	if r.spec.Scale != nil && !leavesMuonOpen(r.spec) { // the plan has a note of its own
+	if r.spec.Scale != nil && !leavesMuonOpen(r.spec) { // A job with a cluster plan gets the plan's note instead.
 		return r.spec, nil
 	}
 	if r.spec.Net.Optimizer.Kind != "muon" || !measuredWithMuon(r.spec) || !r.defaults().TunesMuon {
@@ -60,7 +63,7 @@ func (r *resolver) muon(context.Context) (*job.Spec, error) {
 	return d.Apply()
 }
 
-// defaultMuon is tunedMuon with a warm-up, unless the job names a schedule.
+// defaultMuon is like tunedMuon, but also adds a warm-up if the job does not specify a schedule.
 func (j *Fitted) defaultMuon(fields object) *draft.Draft {
 	d := j.tunedMuon(fields)
 	if !j.Spec.Has("schedule") {
@@ -70,7 +73,8 @@ func (j *Fitted) defaultMuon(fields object) *draft.Draft {
 	return d
 }
 
-// noteUntunedMuon says what a job lacks because it names Muon's rate. One with betas and a schedule is tuned by hand.
+// noteUntunedMuon adds a note that lists the tuned settings which the job misses because it specifies Muon's learning
+// rate. A job that also specifies both betas and a schedule counts as tuned by its user, and gets no note.
 func (j *Fitted) noteUntunedMuon() *job.Spec {
 	d := &draft.Draft{Spec: j.Spec}
 	lost := slices.DeleteFunc([]string{"beta1", "beta2"}, func(name string) bool { return d.Net.Optimizer.Fields[name] != nil })
@@ -88,7 +92,7 @@ func (j *Fitted) noteUntunedMuon() *job.Spec {
 	}
 
 	tuned, err := j.defaultMuon(d.Net.Optimizer.Fields).Apply()
-	if err != nil { // the job's other settings rule them out
+	if err != nil { // The tuned settings conflict with the job's other settings, so do not suggest them.
 		return j.Spec
 	}
 	d.Note("optimizer.muon.lr is named, so the job does not get Muon's tuned " + strings.Join(lost, ", ") +
@@ -96,7 +100,8 @@ func (j *Fitted) noteUntunedMuon() *job.Spec {
 	return d.Spec
 }
 
-// tunedMuon returns the job with Muon of some fields. It adds short running means, and a rate that is held and then falls.
+// tunedMuon returns a draft of the job that uses Muon with the given optimizer fields. It adds lower betas, a lower
+// momentum for short jobs, and a schedule that holds the learning rate before decaying it.
 func (j *Fitted) tunedMuon(fields object) *draft.Draft {
 	d, tuned := &draft.Draft{Spec: j.Spec}, object{"beta1": scaledBeta1, "beta2": scaledBeta2}
 	if steps, _ := j.Length(); steps < shortRun {
@@ -109,7 +114,8 @@ func (j *Fitted) tunedMuon(fields object) *draft.Draft {
 	return d
 }
 
-// width returns the highest rank that a matrix of the network can have, with flattened filters.
+// width returns the highest rank that any weight matrix of the network can have. Convolution filters count as matrices
+// with one row per output channel.
 func (j *Fitted) width() int {
 	widest := 1
 	for _, t := range j.Plan.Tensors() {

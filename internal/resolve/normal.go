@@ -17,16 +17,20 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
-// From version 0.9 on, a job is normalized twice: before the stages, so that its spelling decides none of their
-// choices, and after them, for the model file. The result is an ordinary resolved job of release 0.8, whose
-// coordinators and workers give it the same hash, unless it has a field of a later edition.
+// The normal form gives all jobs with equal settings the same text, and therefore the same hash. From version 0.9 on, a
+// job is normalized twice. The first time is before the stages, so that the job's spelling does not affect their
+// choices. The second time is after the stages, for the model file.
+//
+// The result is a valid resolved job for release 0.8 too, whose coordinators and workers give it the same hash, unless
+// it uses a field of a later edition.
 
 func (r *resolver) normalizes() bool {
 	return r.defaults().NormalForm && !defaults.Of(r.spec).EndsDefaults()
 }
 
-// respell gives the job one spelling. Defaults that it states stay, since a stage might choose otherwise, except
-// those that would only make it look unusual to the rules for Muon and for calibration.
+// respell rewrites the job in the canonical spelling. Fields that the user set to their default value are kept, because
+// a stage might otherwise choose a different value. The exceptions are the default recipe and the default options of
+// cross_entropy, which would only make the rules for Muon and for calibration treat the job as unusual.
 func (r *resolver) respell() error {
 	if !r.normalizes() {
 		return nil
@@ -44,7 +48,7 @@ func (r *resolver) respell() error {
 	for _, s := range Settings(r.spec) {
 		chosen[s.Path] = s == record.Chosen[s.Path]
 	}
-	for _, field := range fieldsOf(spec) { // a new spelling keeps its origin
+	for _, field := range fieldsOf(spec) { // A setting keeps its recorded origin even if its spelling has changed.
 		if s := record.Chosen[field.Path]; chosen[field.Path] {
 			s.Value = field.Value
 			record.Chosen[field.Path] = s
@@ -54,8 +58,8 @@ func (r *resolver) respell() error {
 	return nil
 }
 
-// normalize gives a resolved job its normal form. That leaves out every default, unless resolving the job again would
-// fill the gap: with the value of the start model, say. To find those, it runs the stages on the job without them.
+// normalize converts a resolved job to its normal form. The normal form omits every field that has its default value,
+// unless resolving the job again would then fill in that field, for example from the start model.
 func (r *resolver) normalize(ctx context.Context, training []stage, seen *dataset.Summary) error {
 	if !r.normalizes() {
 		return nil
@@ -68,6 +72,7 @@ func (r *resolver) normalize(ctx context.Context, training []stage, seen *datase
 		return err
 	}
 
+	// To find the fields that must stay, remove the defaults from a copy of the job, and run the stages on that copy.
 	trial := resolver{root: r.root, fit: r.fit, data: r.data}
 	if trial.spec, err = full.Normalized(isStated); err != nil {
 		return err
@@ -93,17 +98,20 @@ func (r *resolver) normalize(ctx context.Context, training []stage, seen *datase
 
 	record := defaults.Of(normal)
 	record.Settings = Settings(r.spec)
-	if bytes.Equal(File(normal), File(r.given)) { // it was resolved before, so it misses no default
+	// The job was already resolved, so drop the new notes about defaults that it misses.
+	if bytes.Equal(File(normal), File(r.given)) {
 		record.Notes = defaults.Of(r.given).Notes
 	}
 	r.spec = draft.WithRecord(normal, record)
 	return nil
 }
 
-// withNeededEdition returns a job that states its edition only if that has an effect. trial is the job, resolved without one.
+// withNeededEdition returns the job with the field edition (the version of the numerics) only if that field has an
+// effect. trial is the same job, resolved without the field.
 func withNeededEdition(spec, trial *job.Spec) (*job.Spec, error) {
 	switch {
-	case spec.Edition == edition.First && trial.Edition > edition.First: // it declines something
+	// The job opts out of a newer edition that it would otherwise get.
+	case spec.Edition == edition.First && trial.Edition > edition.First:
 		return spec, nil
 	case trial.Has("edition"):
 		return spec.With(trial.Copy("edition"))
@@ -111,8 +119,9 @@ func withNeededEdition(spec, trial *job.Spec) (*job.Spec, error) {
 	return without(spec, "edition")
 }
 
-// stateEssentials adds the fields that a resolved job states even if they have their default, and tells their paths.
-// Readers look for them, and several other choices follow from their absence.
+// stateEssentials adds the fields that a resolved job always states, even if they have their default value. People who
+// read a job look for these fields, and their absence would trigger several other defaults. The returned function
+// reports whether a path is one of them.
 func stateEssentials(spec *job.Spec) (full *job.Spec, isStated func(path string) bool, err error) {
 	optimizer := spec.Net.Optimizer
 	values := object{"lanes": spec.Lanes, "optimizer." + optimizer.Kind + ".lr": learningRate(optimizer)}
@@ -135,8 +144,9 @@ func stateEssentials(spec *job.Spec) (full *job.Spec, isStated func(path string)
 	return full, func(path string) bool { return values[path] != nil }, err
 }
 
-// preprocessing returns the fields of the data that a pretrained model chooses if they are absent, with their fixed
-// defaults. A job that continues the model inherits only those that are stated.
+// preprocessing returns the data fields that a pretrained model would choose if they were absent, together with their
+// schema defaults. They must be stated explicitly, because a job that later continues the model inherits only stated
+// fields.
 func preprocessing(spec *job.Spec) object {
 	values := object{}
 	for _, section := range []string{"data.", "data.image."} {
@@ -153,7 +163,7 @@ func preprocessing(spec *job.Spec) object {
 	return values
 }
 
-// without returns a job that lacks a field.
+// without returns the job with the field at the given path removed.
 func without(spec *job.Spec, path string) (*job.Spec, error) {
 	d := &draft.Draft{Spec: spec}
 	if d.Has(path) {
@@ -162,7 +172,8 @@ func without(spec *job.Spec, path string) (*job.Spec, error) {
 	return d.Apply()
 }
 
-// sameSetting reports whether a job has the value that another has at a path. With a normal form, their spellings may differ.
+// sameSetting reports whether spec specifies the field at a path, and has the same value there as the other job. If
+// spec's version has a normal form, different spellings of a value count as equal.
 func sameSetting(spec, other *job.Spec, path string) bool {
 	value := func(s *job.Spec) any {
 		if defaults.Of(spec).Version.Table().NormalForm {
@@ -173,22 +184,24 @@ func sameSetting(spec, other *job.Spec, path string) bool {
 	return spec.Has(path) && reflect.DeepEqual(value(spec), value(other))
 }
 
-// Comparable returns a job in normal form and without defaults, to compare its fields with those of another. It is not for training.
+// Comparable returns the job in normal form and without default values, so that its fields can be compared with another
+// job's. The result must not be used for training.
 func Comparable(spec *job.Spec) *job.Spec {
-	normal, _ := spec.Normalized(nil) // at worst, equal values differ
+	normal, _ := spec.Normalized(nil) // Ignore the error: at worst, two spellings of a value compare as different.
 	return cmp.Or(normal, spec)
 }
 
-// Respelled is Comparable with the defaults that the job states.
+// Respelled is like [Comparable], but keeps the fields that the job explicitly sets to their default value.
 func Respelled(spec *job.Spec) *job.Spec {
 	normal, _ := spec.Normalized(func(string) bool { return true })
 	return cmp.Or(normal, spec)
 }
 
-// OnAnyWorkers returns a resolved job without its bounds on the number of workers, which change no result. It is for comparisons.
+// OnAnyWorkers returns a resolved job without its bounds on the number of workers. Those bounds do not affect the
+// trained model, so this is useful for comparing jobs.
 func OnAnyWorkers(spec *job.Spec) (*job.Spec, error) {
 	return spec.With(
-		job.Setting{Path: "lanes", Value: spec.Lanes}, // its default depends on the bounds
+		job.Setting{Path: "lanes", Value: spec.Lanes}, // Fix the lanes, because their default depends on the bounds.
 		job.Setting{Path: "workers.min", Value: 1},
 		job.Setting{Path: "workers.max", Value: spec.Lanes},
 		job.Setting{Path: "workers.prefer", Value: 1},

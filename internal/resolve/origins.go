@@ -28,13 +28,14 @@ func Settings(spec *job.Spec) []defaults.Setting {
 	return all
 }
 
-// chose reports whether a stage has set a field.
+// chose reports whether a stage of resolving, and not the user, has set the field at a path.
 func chose(spec *job.Spec, path string) bool {
 	_, ok := defaults.Of(spec).Chosen[path]
 	return ok
 }
 
-// record returns the job after a stage, with the origins of the fields that the stage has changed.
+// record compares a job before and after the stage. It returns the later job, with the origin and reason of each
+// changed field added to its record.
 func (s stage) record(before, after *job.Spec) *job.Spec {
 	old := map[string]string{}
 	for _, field := range fieldsOf(before) {
@@ -59,7 +60,8 @@ func (s stage) record(before, after *job.Spec) *job.Spec {
 	return draft.WithRecord(after, record)
 }
 
-// reasonFor returns the reason of a path or of its nearest parent, if there is one.
+// reasonFor returns the reason recorded for a path or, failing that, for its nearest parent. It returns the zero value
+// if there is none.
 func reasonFor(path string, reasons map[string]defaults.Setting) defaults.Setting {
 	for path != "" && reasons[path].Reason == "" {
 		path = path[:max(strings.LastIndexAny(path, ".["), 0)]
@@ -67,10 +69,11 @@ func reasonFor(path string, reasons map[string]defaults.Setting) defaults.Settin
 	return reasons[path]
 }
 
-// fields collects the fields of a job as settings of the user.
+// fields is a flat list of a job's fields. Each is initially attributed to the user.
 type fields []defaults.Setting
 
-// fieldsOf lists the fields of a job. Short forms are written out, and layers are only counted.
+// fieldsOf lists the fields of a job. Short forms such as "optimizer: adam" are expanded, and the list of layers is
+// summarized by its length.
 func fieldsOf(spec *job.Spec) (all fields) {
 	kinds := map[string]nn.Node{"optimizer": spec.Net.Optimizer, "schedule": spec.Net.Schedule}
 	for _, key := range spec.Keys("") {
@@ -94,7 +97,7 @@ func fieldsOf(spec *job.Spec) (all fields) {
 
 func (f *fields) add(path string, value any) {
 	mapping, ok := value.(object)
-	if !ok || path == "data.inputs" { // naming one input leaves out the others
+	if !ok || path == "data.inputs" { // data.inputs counts as one field, because specifying one input excludes all others.
 		text := strings.TrimPrefix(job.Setting{Value: value}.Override(), "=")
 		*f = append(*f, defaults.Setting{Path: path, Value: text, Origin: defaults.User})
 		return

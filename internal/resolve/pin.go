@@ -23,13 +23,14 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
-// Downloads is prepare.Downloads.
+// Downloads holds the callbacks that report on downloads from the Hugging Face Hub. It mirrors prepare.Downloads.
 type Downloads struct {
 	Progress func(file string, done, total int64)
 	Notice   func(string)
 }
 
-// pin downloads the pretrained models, and sets their commit, checksum, configuration, output, mode and preprocessing.
+// pin downloads the job's pretrained models. For each, it writes the commit, checksum, configuration, output,
+// fine-tuning mode and preprocessing into the job.
 func (r *resolver) pin(ctx context.Context) (spec *job.Spec, err error) {
 	spec = r.spec
 	switch {
@@ -80,12 +81,13 @@ type fieldError struct {
 // FieldPath implements job.FieldError.
 func (e fieldError) FieldPath() (path, message string) { return e.path, e.Error() }
 
-// pinner pins the entries of one job.
+// pinner pins the pretrained models of one job: it downloads them, and writes their exact version and options into the
+// job.
 type pinner struct {
 	finetune.Pinner
 	downloads Downloads
-	opened    map[string]*source   // by the name in the job
-	chosen    []pretrained.Options // of the entries so far
+	opened    map[string]*source   // keyed by the names of the model and its base model
+	chosen    []pretrained.Options // options of the entries that have been pinned so far
 }
 
 func newPinner(spec *job.Spec, root string, downloads Downloads) *pinner {
@@ -95,11 +97,11 @@ func newPinner(spec *job.Spec, root string, downloads Downloads) *pinner {
 // source is an open pretrained model.
 type source struct {
 	*pretrained.Folder
-	files  fs.FS   // downloads a file when it is opened
-	own    fs.FS   // files without those of base
-	base   *source // of a PEFT adapter, or nil
-	name   string  // with the commit
-	sha256 string  // of the weights, once they were read
+	files  fs.FS   // all files of the model; opening a file downloads it if needed
+	own    fs.FS   // like files, but without the base model's files
+	base   *source // base model of a PEFT adapter; nil for other models
+	name   string  // name of the model, including the commit if it is from the Hub
+	sha256 string  // checksum of the weights; empty until hashWeights has run
 }
 
 func (p *pinner) pin(ctx context.Context, given job.Pretrained) error {
@@ -112,6 +114,7 @@ func (p *pinner) pin(ctx context.Context, given job.Pretrained) error {
 	if s.base != nil {
 		p.Replace(given.Path+".base", s.base.name)
 	}
+	// An entry that is already pinned only needs its files to be present.
 	if given.Network != nil {
 		p.chosen = append(p.chosen, given.Options)
 		return s.fetch(given.Network.Kind)
@@ -124,7 +127,8 @@ func (p *pinner) pin(ctx context.Context, given job.Pretrained) error {
 	if err := p.chooseOptions(ctx, e); err != nil {
 		return err
 	}
-	if e.Network, err = pretrained.Build(s.Folder.Config, e.Options); err != nil { // refuses a model before its weights are downloaded
+	// Build the network first, so that an unsupported model is rejected before its weights are downloaded.
+	if e.Network, err = pretrained.Build(s.Folder.Config, e.Options); err != nil {
 		return fmt.Errorf("%s: %w", given.Model, err)
 	}
 	if err := tasks.Of(p.Spec).Finetune(e.Network.Kind).Data(&p.Pinner, e); err != nil {
@@ -145,7 +149,7 @@ func (p *pinner) pin(ctx context.Context, given job.Pretrained) error {
 	return err
 }
 
-// chooseOptions fills in the options of an entry that the job leaves open.
+// chooseOptions fills in the options of a pretrained entry that the job does not specify.
 func (p *pinner) chooseOptions(ctx context.Context, e *finetune.Entry) error {
 	kind, err := pretrained.KindOf(e.Folder.Config)
 	if err != nil {
@@ -187,7 +191,8 @@ func (p *pinner) chooseOptions(ctx context.Context, e *finetune.Entry) error {
 	return nil
 }
 
-// open reads the configuration of a model. base is the job's name for the base model of an adapter, or "".
+// open reads the configuration of a pretrained model, and caches the result. If the model is an adapter, a non-empty
+// base overrides the name of its base model.
 func (p *pinner) open(ctx context.Context, model, base string) (s *source, err error) {
 	key := model + "\x00" + base
 	if s = p.opened[key]; s != nil {
@@ -222,7 +227,8 @@ func (p *pinner) locate(ctx context.Context, model string) (*source, error) {
 	return s, nil
 }
 
-// findOnHub pins the name of s to a commit.
+// findOnHub resolves the source's name to a fixed commit on the Hugging Face Hub, and points the source at that
+// commit's files.
 func (p *pinner) findOnHub(ctx context.Context, s *source) error {
 	ref, err := hub.ParseRef(s.name)
 	switch {
@@ -254,13 +260,14 @@ func (s *source) fetch(kind pretrained.Kind) error {
 	return err
 }
 
-// hashWeights computes the digest that Folder.Weights returns.
+// hashWeights sets s.sha256 to the checksum of the weight files. It is the same digest that Folder.Weights returns.
 func (s *source) hashWeights(ctx context.Context) error {
 	names, err := s.WeightFiles()
 	if err != nil || s.sha256 != "" {
 		return err
 	}
-	if folder, ok := s.files.(hub.Folder); ok { // of an upload, perhaps
+	// The checksum may already be known, for example if the files were uploaded to a cluster.
+	if folder, ok := s.files.(hub.Folder); ok {
 		if s.sha256 = folder.KnownHash(names...); s.sha256 != "" {
 			return nil
 		}
@@ -272,8 +279,8 @@ func (s *source) hashWeights(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		defer f.Close()         // opened for reading only
-		files[i] = f.(*os.File) // as all of package hub are
+		defer f.Close()         // The file is only read, so the error does not matter.
+		files[i] = f.(*os.File) // All file systems of package hub return an *os.File.
 	}
 
 	d, err := digest.Of(ctx, files...)
@@ -284,8 +291,8 @@ func (s *source) hashWeights(ctx context.Context) error {
 	return nil
 }
 
-// essentials returns a configuration without the lists of labels that the network does not use.
-// They can fill half of the size that a job may have.
+// essentials returns a model configuration without the label lists that the network does not use. The configuration is
+// stored in the job, and those lists can take up half of a job's maximum size.
 func essentials(c pretrained.Config, output pretrained.Output) pretrained.Config {
 	c = maps.Clone(c)
 	delete(c, "label_descriptions")
@@ -296,13 +303,14 @@ func essentials(c pretrained.Config, output pretrained.Output) pretrained.Config
 	return c
 }
 
-// trainsLanguageModel reports whether the job predicts text with a decoder, whatever other columns its data have.
+// trainsLanguageModel reports whether the job trains a decoder to predict text. If so, other columns in the data do not
+// affect which task the job has.
 func (p *pinner) trainsLanguageModel(ctx context.Context) bool {
 	if !finetune.PredictsTokens(p.Spec) {
 		return false
 	}
 	s, err := p.open(ctx, p.Pretrained[0].Model, p.Pretrained[0].Base)
-	if err != nil { // pinning reports it
+	if err != nil { // The error is reported when the entry is pinned.
 		return true
 	}
 	kind, _ := pretrained.KindOf(s.Config)

@@ -13,18 +13,20 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
-// The default precision does not depend on the machine, so it is mixed only where that gains on CPUs without int8
-// instructions too. bench/results/mixed.md has the measurements.
+// The default precision must not depend on the machine. It is therefore mixed only for networks that gain from it even
+// on CPUs without int8 instructions. bench/results/mixed.md has the measurements.
 const (
-	minMixedWidth = 384 // of attention
-	// maxGradientError lies between the results of the probe for ModernBERT and for all other measured models.
+	minMixedWidth = 384 // minimum width of the attention layers
+	// maxGradientError is the largest relative gradient error (see package mixedprobe) at which mixed precision is
+	// still the default. ModernBERT lies above this limit, and all other measured models lie below it.
 	maxGradientError = 0.3
 )
 
-// leavesPrecisionOpen reports whether resolving chooses the precision of a pinned job.
+// leavesPrecisionOpen reports whether resolving may choose the precision of a pinned job.
 func leavesPrecisionOpen(spec *job.Spec) bool {
 	switch {
-	case spec.Has("precision"), spec.Start.Weights != "": // it continues a model, or a PyTorch module
+	// A job with start weights continues a trained model or a PyTorch module, so its precision is left alone.
+	case spec.Has("precision"), spec.Start.Weights != "":
 		return false
 	case len(spec.Pretrained) == 0:
 		return spec.NeedsPlan() && len(spec.Scale.Adjust) > 0
@@ -32,7 +34,8 @@ func leavesPrecisionOpen(spec *job.Spec) bool {
 	return !defaults.Of(spec).EndsDefaults()
 }
 
-// precision chooses mixed precision for a wide transformer, unless that distorts the gradient of its pretrained weights.
+// precision chooses mixed precision for a wide transformer, unless int8 products would distort the gradient of its
+// pretrained weights.
 func (r *resolver) precision(ctx context.Context) (*job.Spec, error) {
 	if !leavesPrecisionOpen(r.spec) || !r.defaults().Mixed {
 		return r.spec, nil
@@ -61,7 +64,7 @@ func (r *resolver) precision(ctx context.Context) (*job.Spec, error) {
 	return d.Apply()
 }
 
-// percentOff formats a result of the probe, which ends at 1.
+// percentOff formats a relative gradient error as a percentage. The measurement is capped at 1.
 func percentOff(fraction float64) string {
 	if fraction >= 1 {
 		return "100 % or more"
@@ -69,7 +72,8 @@ func percentOff(fraction float64) string {
 	return fmt.Sprintf("%.1f %%", 100*fraction)
 }
 
-// suitsMixed reports whether the job trains the dense layers of a wide transformer, or adapters for them.
+// suitsMixed reports whether the job can gain from mixed precision, which is the case if it trains the dense layers of
+// a wide transformer, or LoRA adapters for them.
 func (j *Fitted) suitsMixed() bool {
 	if width, _ := j.attention(); width < minMixedWidth || hasMode(j.Spec, pretrained.Frozen) {
 		return false
@@ -79,7 +83,7 @@ func (j *Fitted) suitsMixed() bool {
 	d.Set("precision", "mixed")
 	mixed, err := j.variant(d)
 	switch {
-	case err != nil: // another setting rules it out
+	case err != nil: // Another setting of the job does not allow mixed precision.
 		return false
 	case limitsMixed(j.Spec):
 		return j.withinLimitsOf07(mixed)
@@ -91,13 +95,15 @@ func hasMode(spec *job.Spec, mode pretrained.Mode) bool {
 	return slices.ContainsFunc(spec.Pretrained, func(p job.Pretrained) bool { return p.Mode == mode })
 }
 
-// convolutional reports whether the network has more convolutions than the one that cuts an image into patches.
-// Mixed precision would apply to them too, and is less accurate there.
+// convolutional reports whether the network has more than one convolution. A single one is allowed, because a vision
+// transformer uses it to cut an image into patches. Mixed precision would apply to convolutions too, and is less
+// accurate there.
 func (j *Fitted) convolutional() bool {
 	return len(slices.DeleteFunc(j.Plan.Table(), func(layer nn.Row) bool { return layer.Kind != "conv2d" })) > 1
 }
 
-// attention returns the width of the narrowest attention layer, or 0, and the mean number of tokens in a record.
+// attention returns the width of the narrowest attention layer and the mean number of tokens in a record. The width is
+// 0 if the network has no attention layer.
 func (j *Fitted) attention() (width int, tokens float64) {
 	for _, layer := range j.Plan.Table() {
 		if slices.Contains([]string{"attention", "dot_product_attention"}, layer.Kind) && len(layer.Output) == 2 && (width == 0 || layer.Output[1] < width) {
@@ -110,13 +116,14 @@ func (j *Fitted) attention() (width int, tokens float64) {
 	return width, tokens
 }
 
-// RefusedMixed reports whether resolving has kept float32, because int8 products distort the job's gradient.
+// RefusedMixed reports whether resolving chose float32 because int8 products would distort the job's gradient.
 func RefusedMixed(spec *job.Spec) bool {
 	chosen := defaults.Of(spec).Chosen["precision"]
 	return chosen.Origin == defaults.Default && chosen.Value == "float32"
 }
 
-// PrecisionNote says that resolving has chosen mixed precision, or has refused it; otherwise it is "".
+// PrecisionNote returns a note for the user if resolving has chosen or rejected mixed precision, and otherwise an empty
+// string.
 func PrecisionNote(spec *job.Spec, plan *nn.Plan) string {
 	if RefusedMixed(spec) {
 		return "precision: float32, because " + defaults.Of(spec).Chosen["precision"].Reason

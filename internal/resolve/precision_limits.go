@@ -10,21 +10,25 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
-// Release 0.7 gave mixed precision to fewer jobs.
+// Release 0.7 chose mixed precision only within the following limits. Jobs of that version still follow them.
 const (
-	// Every worker quantizes all trained weights in each step. One of mixedWorkers needs mixedTokens to repay that.
+	// Every worker quantizes all trained weights in each step. That pays off only if each worker gets at least
+	// mixedTokens tokens per step, assuming mixedWorkers workers.
 	mixedWorkers, mixedTokens = 8, 200
-	// A step must gain minMixedGain where int8 products are only leastSpeedup times as fast.
+	// A step must become minMixedGain times as fast, even on a CPU where int8 products are only leastSpeedup times as
+	// fast as float32.
 	leastSpeedup, minMixedGain = 1.5, 1.1
 )
 
-// limitsMixed reports whether a job keeps those limits: it has the defaults of that release, or asks for its edition,
-// which lacks the outlier channels that the probe assumes.
+// limitsMixed reports whether the job chooses its precision by the limits of release 0.7. That is the case if it has
+// that release's defaults. It is also the case if it asks for that release's numerics, which lack the handling of
+// outlier channels that the gradient probe assumes.
 func limitsMixed(spec *job.Spec) bool {
 	return defaults.Of(spec).Version.Table().LimitsMixed || spec.Has("edition") && !edition.OutlierChannels.In(spec.Edition)
 }
 
-// withinLimitsOf07 reports whether release 0.7 chose the mixed variant of a job.
+// withinLimitsOf07 reports whether release 0.7 would have chosen mixed precision for the job. mixed is the same job
+// with mixed precision.
 func (j *Fitted) withinLimitsOf07(mixed *Fitted) bool {
 	models := j.Spec.Pretrained
 	families := []string{"bert", "distilbert", "roberta", "gpt2", "llama", "vit"}
@@ -33,19 +37,21 @@ func (j *Fitted) withinLimitsOf07(mixed *Fitted) bool {
 		return false
 	case len(models) == 1 && !slices.Contains(families, models[0].Network.Family):
 		return false
-	case !hasMode(j.Spec, pretrained.LoRA) && mixed.Plan.Int8Weights() > 0: // the job itself freezes layers
+	// The job freezes some layers by other means than LoRA.
+	case !hasMode(j.Spec, pretrained.LoRA) && mixed.Plan.Int8Weights() > 0:
 		return false
 	}
 	return j.slowestStep() >= minMixedGain*mixed.slowestStep() && mixed.repaysQuantizing()
 }
 
-// repaysQuantizing reports whether each of the job's workers has enough tokens in a step.
+// repaysQuantizing reports whether each worker processes enough tokens per step to make up for the cost of quantizing
+// the weights.
 func (j *Fitted) repaysQuantizing() bool {
 	if j.Plan.MixedWeights() == 0 {
 		return true
 	}
 	workers := mixedWorkers
-	if s := j.Spec.Scale; j.Spec.NeedsPlan() { // the plan decides the batch
+	if s := j.Spec.Scale; j.Spec.NeedsPlan() { // The cluster plan will change the batch size, so use the planned job.
 		c := newPlanner(j, *s).best()
 		j, workers = c.job, max(workers, c.machines)
 	} else if s != nil {
@@ -56,7 +62,7 @@ func (j *Fitted) repaysQuantizing() bool {
 	return records*tokens >= mixedTokens
 }
 
-// slowestStep returns the time of a step on a CPU that gains least from int8.
+// slowestStep returns the estimated seconds per step on a CPU that gains the least from int8 products.
 func (j *Fitted) slowestStep() float64 {
 	return j.Cost().Step([]cost.Worker{{Int8MixedSpeedup: leastSpeedup, MixedSpeedup: leastSpeedup}}, cost.Link{}).Seconds()
 }

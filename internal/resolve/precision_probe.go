@@ -13,7 +13,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/weights"
 )
 
-// gradientError returns the greatest error that mixed precision causes in one of the job's pretrained models.
+// gradientError returns the largest relative gradient error that mixed precision causes in any of the job's pretrained
+// models.
 func (r *resolver) gradientError(ctx context.Context, j *Fitted) (worst float64, err error) {
 	for _, p := range r.spec.Pretrained {
 		if p.Tie != "" {
@@ -24,7 +25,8 @@ func (r *resolver) gradientError(ctx context.Context, j *Fitted) (worst float64,
 			return 0, context.Cause(ctx)
 		}
 		if err != nil {
-			if _, _, damaged := weights.Outline(j.Spec, r.root, j.Plan, j.Data.Train); damaged != nil { // it knows the remedies
+			// If the weight files are damaged, prefer the error from Outline, which includes a remedy.
+			if _, _, damaged := weights.Outline(j.Spec, r.root, j.Plan, j.Data.Train); damaged != nil {
 				return 0, r.spec.Explain(damaged)
 			}
 			return 0, r.spec.Explain(fieldError{p.Path, fmt.Errorf("%s: cannot test mixed precision: %w; name a precision to skip the test", p.Model, err)})
@@ -34,7 +36,8 @@ func (r *resolver) gradientError(ctx context.Context, j *Fitted) (worst float64,
 	return worst, nil
 }
 
-// probe measures a model, unless the data cache has the result for its weights.
+// probe measures the gradient error that mixed precision causes in one pretrained model. The result is cached by the
+// checksum of the weights.
 func (r *resolver) probe(ctx context.Context, p job.Pretrained) (measured mixedprobe.Result, err error) {
 	decoding := r.spec.Data.Decoding
 	scope := r.spec.Start.Scope.WithIndex(digest.Index(decoding.Cache))
@@ -55,11 +58,11 @@ func (r *resolver) probe(ctx context.Context, p job.Pretrained) (measured mixedp
 		return measured, fmt.Errorf("the weights have changed to the checksum %s", measured.SHA256)
 	}
 
-	_ = cache.Put(key(measured.SHA256), measured) // otherwise the next job measures again
+	_ = cache.Put(key(measured.SHA256), measured) // Ignore the error: at worst, the next job measures again.
 	return measured, nil
 }
 
-// tokenizerOf returns the tokenizer of the input that a model reads, or the zero value.
+// tokenizerOf returns the tokenizer of the input that a pretrained model reads, or the zero value if there is none.
 func (r *resolver) tokenizerOf(p job.Pretrained) shard.Tokenizer {
 	for _, t := range r.data.Train.Fit.Tokenizers {
 		if t.Input == p.From || p.From == "" {

@@ -10,18 +10,21 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Whether a job is preshuffled depends on the size of its encoded records. So package dataset decides while it writes
-// the shards, and a stage then records that in the job.
+// Preshuffling shuffles the training records once, before they are stored. Whether a job needs it depends on the size
+// of its encoded records. Package dataset therefore decides while it writes the shards, and a later stage records the
+// decision in the job.
 
-// Data returns the data section of a job as resolving reads it.
+// Data returns the job's data section as resolving reads it. If the job leaves the field preshuffle to its default, the
+// result lets package dataset preshuffle large datasets.
 func Data(spec *job.Spec, root string) dataset.Spec {
 	data := spec.Data
 	if !leavesPreshuffleOpen(spec) {
 		return data
 	}
 
-	// A job keeps the order of its start model, whose records are recognized by a digest that depends on it.
-	start, _ := startmodel.Read(spec, root) // loading the weights reports the error
+	// A job keeps the record order of its start model, because that model's training records are recognized by a digest
+	// that depends on the order.
+	start, _ := startmodel.Read(spec, root) // Ignore the error: it is reported later, when the weights are loaded.
 	if start.Training == nil || start.Training.Data.Preshuffle == dataset.PreshuffleAlways {
 		data.Preshuffle = dataset.PreshuffleLarge
 	}
@@ -35,8 +38,8 @@ func leavesPreshuffleOpen(spec *job.Spec) bool {
 	return mark.Version.Table().Preshuffles && !mark.EndsDefaults() && !needsOrder && !declines
 }
 
-// preshuffle states the field where it is true by default. It writes false only in the trial of normalize, so that
-// a job that declines the default keeps saying so.
+// preshuffle writes "preshuffle: true" into a job whose training records were preshuffled by default. It writes false
+// only during the trial run in normalize. That makes the normal form keep an explicit "preshuffle: false".
 func (r *resolver) preshuffle(context.Context) (*job.Spec, error) {
 	d, m := r.draft(), r.data.Train
 	if m.Records > shard.WindowFor(m.RecordBytes()) && Data(r.spec, r.root).Preshuffle == dataset.PreshuffleLarge {

@@ -13,7 +13,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
-// Published returns the job that applies a model as it was published. It fills in the Folder and the Kind of the use.
+// Published returns a job that runs a pretrained model as it was published, without fine-tuning. It opens the model to
+// fill in u.Folder and u.Kind, so the caller need not set them.
 func Published(ctx context.Context, u finetune.Use, overrides []string, downloads Downloads) (*job.Spec, error) {
 	base := ""
 	for _, override := range overrides {
@@ -36,14 +37,16 @@ func Published(ctx context.Context, u finetune.Use, overrides []string, download
 	if p.Loss != "" {
 		text += "loss: " + p.Loss + "\n"
 	}
-	if p.Output == pretrained.Tokens { // a lane of one record needs the least memory
+	// Use as many lanes (batch slices) as records, because one record per lane needs the least memory.
+	if p.Output == pretrained.Tokens {
 		overrides = slices.Concat([]string{"metrics=[perplexity]", "lanes=16"}, overrides)
 	}
 	spec, err := job.Decode(u.Model, []byte(text), overrides)
 	switch {
 	case err != nil || nn.BaseLoss(spec.Net.Loss) != "cross_entropy" || len(spec.Pretrained) == 0:
 		return spec, err
-	case spec.Pretrained[0].Output == pretrained.Embedding: // of a classifier, by an override
+	// An override has asked for a classifier's embeddings, to which cross_entropy does not apply.
+	case spec.Pretrained[0].Output == pretrained.Embedding:
 		return spec.With(job.Setting{Path: "loss", Value: "mse"})
 	case spec.Has("metrics"):
 		return spec, nil

@@ -15,15 +15,17 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
-// A stage fills in some settings. run returns the resolver's own job if it has nothing to add.
+// A stage is one step of resolving a job, which fills in some settings. Its run function returns the resolver's current
+// job unchanged if it has nothing to add. origin and reason are recorded for each setting that the stage changes.
 type stage struct {
 	run    func(*resolver, context.Context) (*job.Spec, error)
 	origin defaults.Origin
 	reason string
 }
 
-// stages returns all stages in their order. Each adds its fields at the end of the job. Up to version 0.8 that text is
-// part of the model file, so another order gives other hashes.
+// stages returns all stages of resolving, in the order in which they run. Each stage appends its fields to the job's
+// text. Up to version 0.8 that text goes into the model file as it is, so reordering the stages would change model
+// hashes.
 func stages() (completing, pinning, reading, training []stage) {
 	labels := stage{(*resolver).labels, defaults.Default, "the classes of the images need it"}
 	completing = []stage{
@@ -58,30 +60,30 @@ func stages() (completing, pinning, reading, training []stage) {
 		{(*resolver).calibrate, defaults.Default, "a new head on a pretrained model tends to be overconfident"},
 		{(*resolver).muon, defaults.Default, "tuned for Muon, where the job names no rate"},
 		{(*resolver).precision, defaults.Default, "this network is wide enough to gain from int8 products"},
-		edition, // the costs of a plan depend on it
+		edition, // The edition must be known first, because it affects a plan's cost estimates.
 		{(*resolver).plan, defaults.Plan, "reaches the quality of the one-machine job soonest on the machines of scale"},
-		edition, // a larger batch may quantize more layers
+		edition, // Check again: with the planned, larger batch, more layers may be quantized.
 		{(*resolver).unnameFirstEdition, defaults.Default, "a job without an edition has the first one"},
 	}
 	return completing, pinning, reading, training
 }
 
-// resolver holds a job on its way through the stages, and what they pass on.
+// resolver holds the job that is being resolved, and the results that earlier stages pass on to later ones.
 type resolver struct {
 	spec      *job.Spec
 	root      string
 	downloads Downloads
 	fit       Fit
 
-	given     *job.Spec         // the job before all stages
-	automatic *job.Spec         // the job before complete, if it had "model: auto"
-	table     *profile.Table    // from complete
-	start     *startmodel.Model // from inherit
-	data      dataset.Manifests // for the stages of training
-	usual     draft.Training    // from objective
-	batch     draft.Size        // from size
-	ungrouped *Fitted           // from groups; nil without pretrained models
-	choice    *choice           // from plan
+	given     *job.Spec         // the job before any stage has run
+	automatic *job.Spec         // the job before the complete stage; nil unless it had "model: auto"
+	table     *profile.Table    // inferred column types; set by the complete stage
+	start     *startmodel.Model // the model to continue from; set by the inherit stage
+	data      dataset.Manifests // set by finish, before the training stages run
+	usual     draft.Training    // training defaults; set by the objective stage
+	batch     draft.Size        // batch size and lanes; set by the size stage
+	ungrouped *Fitted           // the job before its default parameter groups are added; nil without pretrained models
+	choice    *choice           // the chosen cluster plan; set by the plan stage
 }
 
 func newResolver(spec *job.Spec, root string) *resolver {
@@ -98,7 +100,7 @@ func newResolver(spec *job.Spec, root string) *resolver {
 	return &resolver{spec: d.Spec, root: root}
 }
 
-// run runs stages, and records what each has chosen.
+// run runs the given stages in order, and records which settings each has chosen.
 func (r *resolver) run(ctx context.Context, stages []stage) error {
 	for _, s := range stages {
 		next, err := s.run(r, ctx)
@@ -112,7 +114,8 @@ func (r *resolver) run(ctx context.Context, stages []stage) error {
 	return nil
 }
 
-// runEarly is run on the user's machine. A job that has its layers keeps its spelling, so that a coordinator can get its file.
+// runEarly runs stages on the user's machine, before the job is submitted. It does not respell a job whose layers are
+// already known, so that the user's file can be sent to a coordinator unchanged.
 func (r *resolver) runEarly(ctx context.Context, stages []stage) error {
 	if err := RefuseAllMachines(r.spec); err != nil {
 		return err
@@ -129,7 +132,8 @@ func (r *resolver) draft() *draft.Draft { return &draft.Draft{Spec: r.spec} }
 
 func (r *resolver) defaults() defaults.Table { return r.draft().Defaults() }
 
-// Complete turns a job with "model: auto" into an ordinary one. The table is nil unless one was read.
+// Complete turns a job with "model: auto" into an ordinary job with explicit layers. It also returns the inferred
+// column types if it has read a table, and otherwise nil.
 func Complete(ctx context.Context, spec *job.Spec, root string) (*job.Spec, *profile.Table, error) {
 	ctx, end := parsecache.With(ctx)
 	defer end()
@@ -142,8 +146,8 @@ func Complete(ctx context.Context, spec *job.Spec, root string) (*job.Spec, *pro
 	return r.spec, r.table, nil
 }
 
-// Pin returns a job with what it inherits from its start model, and what follows from its pretrained models,
-// which it downloads.
+// Pin downloads the job's pretrained models. It returns the job with the settings that follow from those models, and
+// with the settings that it inherits from the model in start.weights.
 func Pin(ctx context.Context, spec *job.Spec, root string, downloads Downloads) (*job.Spec, error) {
 	_, pinning, _, _ := stages()
 	r := newResolver(spec, root)
@@ -154,18 +158,18 @@ func Pin(ctx context.Context, spec *job.Spec, root string, downloads Downloads) 
 	return r.spec, nil
 }
 
-// Result is a resolved job, with what was read on the way.
+// Result is a resolved job, together with what resolving has learned about its data and its start model.
 type Result struct {
 	*Fitted
 	Summary *dataset.Summary
-	// Table has the inferred columns of an automatic job for a table; otherwise it is nil.
+	// Table holds the inferred column types if the job had "model: auto" and reads a table. Otherwise it is nil.
 	Table *profile.Table
 	Start *startmodel.Model
-	// Scaling says what the field scale has chosen.
+	// Scaling describes the cluster plan that was chosen for the job's field scale.
 	Scaling Scaling
 }
 
-// Job fills in every setting that a job leaves open.
+// Job resolves a job: it fills in every setting that the job does not specify.
 func Job(ctx context.Context, spec *job.Spec, root string, fit Fit) (*Result, error) {
 	if err := RefuseAllMachines(spec); err != nil {
 		return nil, err
@@ -205,6 +209,8 @@ func (r *resolver) finish(ctx context.Context, training []stage) (*Result, error
 	if err != nil {
 		return nil, err
 	}
+	// Reading the data may reveal that the job needs settings which change how the data are encoded. If so, add them
+	// and start over.
 	measured, err := withBitDepth(r.spec, read.summary)
 	if err == nil {
 		measured, err = read.newValues.withGrowth(measured)
@@ -245,7 +251,8 @@ func (r *resolver) finish(ctx context.Context, training []stage) (*Result, error
 	return &Result{Fitted: j, Summary: seen, Table: r.table, Start: r.start, Scaling: Scaling{j, r.choice}}, nil
 }
 
-// NeedsData reports whether a complete and pinned job may still get settings from its data.
+// NeedsData reports whether a completed and pinned job may still have settings that can only be chosen by reading its
+// data.
 func NeedsData(spec *job.Spec) bool {
 	return len(spec.Pretrained) > 0 || spec.Scale != nil || leavesMuonOpen(spec)
 }

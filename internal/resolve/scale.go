@@ -13,17 +13,20 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// The field scale. The job is resolved as for one machine; scale_search.go compares variants of it with larger
-// batches and less communication, scale_quality.go, scale_muon.go and scale_finetune.go say what they need to learn as
-// well, and this file turns a variant into settings. docs/reference/defaults.md states the rules.
+// The files scale*.go implement the job's field scale, which asks for a plan for a cluster. The job is first resolved
+// as if for one machine. scale_search.go then compares variants of that job with larger batches and less communication.
+// scale_quality.go, scale_muon.go and scale_finetune.go estimate what a variant needs to reach the same model quality.
+// This file turns a variant into job settings. docs/reference/defaults.md states the rules.
 
-// namedSettings says which of job.AdjustableSettings a job names.
+// namedSettings reports, for each setting that a plan can adjust (job.AdjustableSettings), whether the job specifies
+// it.
 func namedSettings(spec *job.Spec) map[string]bool {
 	return map[string]bool{"global_batch": spec.Has("global_batch"), "lanes": spec.Has("lanes"), "epochs": spec.Has("epochs") || spec.Has("steps"),
 		"lr": spec.Net.Optimizer.Fields["lr"] != nil, "warmup": spec.Net.Schedule.Fields["warmup"] != nil, "optimizer": spec.Has("optimizer")}
 }
 
-// openSettings returns those of job.AdjustableSettings that a job does not name, or lists in scale.adjust.
+// openSettings returns the settings that a plan may change. These are the adjustable settings that the job either does
+// not specify or lists in scale.adjust.
 func openSettings(spec *job.Spec) []string {
 	named := namedSettings(spec)
 	return slices.DeleteFunc(job.AdjustableSettings(), func(name string) bool {
@@ -33,8 +36,9 @@ func openSettings(spec *job.Spec) []string {
 
 func (r *resolver) adjustable(context.Context) (*job.Spec, error) { return listAdjustable(r.spec) }
 
-// listAdjustable lists the open settings in scale.adjust, for the coordinator that plans a completed job. What a
-// job takes from the model that it continues counts as named, since it may be the result of a plan.
+// listAdjustable writes the settings that a plan may change into scale.adjust. A coordinator needs this list, because
+// it sees only the completed job, where defaults look like the user's values. Settings that a job takes from the model
+// that it continues are not listed, because they may already be the result of a plan.
 func listAdjustable(spec *job.Spec) (*job.Spec, error) {
 	open := openSettings(spec)
 	if !spec.NeedsPlan() || spec.TakesStartModel() || len(open) == 0 {
@@ -45,8 +49,8 @@ func listAdjustable(spec *job.Spec) (*job.Spec, error) {
 	return d.Apply()
 }
 
-// TrimAdjust leaves in scale.adjust only the settings that a completed job names. Its plan stays the same, and a setting
-// that a user adds to its file is kept.
+// TrimAdjust removes from scale.adjust all settings that a completed job does not specify. This does not change the
+// job's plan. It ensures that the plan will respect such a setting if the user later adds it to the job file.
 func TrimAdjust(spec *job.Spec) (*job.Spec, error) {
 	if !spec.Has("scale.adjust") {
 		return spec, nil
@@ -61,20 +65,24 @@ func TrimAdjust(spec *job.Spec) (*job.Spec, error) {
 // variant is one way to train a job on several machines.
 type variant struct {
 	machines, lanes int
-	// growth multiplies the batch of the one-machine job.
+	// growth is the factor by which the batch is larger than in the one-machine job.
 	growth int
-	// gradients is the value of that field; "" keeps that of the one-machine job.
+	// gradients is the value of the job's field gradients, such as "int8". If it is empty, the field is left unchanged.
 	gradients string
-	// local adds local steps.
+	// local is true if the variant uses local steps, in which workers take several optimizer steps between
+	// synchronizations.
 	local bool
 }
 
-// settings returns what changes the one-machine job into a variant, or false if its open settings do not allow that.
+// settings returns a draft with the changes that turn the one-machine job into the given variant. It returns false if
+// the variant is not possible with the settings that the plan may change.
 func (p *planner) settings(v variant) (d *draft.Draft, ok bool) {
 	base := p.base.Spec
 	d = &draft.Draft{Spec: base}
 	batch := base.GlobalBatch * v.growth
-	if p.open("global_batch") && base.FeedSteps == 0 { // a loader's batches are joined whole
+	// Round the batch to a multiple of the lanes, unless a client's data loader sends the batches, which can only be
+	// joined whole.
+	if p.open("global_batch") && base.FeedSteps == 0 {
 		batch = max(batch/v.lanes, 1) * v.lanes
 	}
 	if batch < v.lanes || batch > base.GlobalBatch*v.growth {
@@ -88,9 +96,11 @@ func (p *planner) settings(v variant) (d *draft.Draft, ok bool) {
 	if base.Has("workers.max") && base.Workers.Max > v.lanes {
 		d.Replace("workers.max", v.lanes)
 	}
+	// A larger batch must train on more records to reach the same quality. stretch is that factor.
 	growth := max(float64(batch)/float64(base.GlobalBatch), 1)
 	stretch, rateGrowth, lane := p.stretch(growth), growth, (batch+v.lanes-1)/v.lanes
-	if v.local { // each lane updates with its own records
+	// With local steps, each lane updates its parameters from its own records only, so the learning rate does not grow.
+	if v.local {
 		stretch, rateGrowth = stretch*(1+float64(float64(v.lanes)/lanesPerStretch)), 1
 	}
 	steps, ok := p.setLength(d, batch, stretch)
@@ -111,23 +121,28 @@ func (p *planner) settings(v variant) (d *draft.Draft, ok bool) {
 	return d, p.setNorm(d, lane) && ok
 }
 
-// setNorm lets batch_norm use the records of a lane if they are enough. It returns false if it must, and they are not.
+// setNorm makes batch_norm compute its statistics per lane (slice of the batch) if a lane has enough records, which
+// avoids communication. It returns false if the job already normalizes per lane, and the variant's lanes are too small
+// for that.
 func (p *planner) setNorm(d *draft.Draft, lane int) bool {
 	base := p.base.Spec
 	if !p.base.normalizesBatch() {
 		if limit := base.Workers.Records; base.Start.Weights != "" && draft.TrainsBatchNorm(base) && limit == (base.GlobalBatch+base.Lanes-1)/base.Lanes {
-			d.Replace("workers.records", lane) // a continued model has it for its batch_norm, not as a limit
+			// A continued job inherited this field to make batch_norm work per lane, and not as a limit.
+			d.Replace("workers.records", lane)
 		}
 		return !draft.TrainsBatchNorm(base) || lane >= min(normRecords, base.GlobalBatch/base.Lanes)
 	}
 	named := slices.ContainsFunc(base.Net.Model, func(n nn.Node) bool { return n.Kind == "batch_norm" && n.Fields["over"] == "batch" })
 	if !named && lane >= min(normRecords, base.GlobalBatch) {
-		d.Set("workers.records", lane) // makes over: lane the default, also in a pretrained model
+		// This makes per-lane statistics the default for batch_norm, even inside a pretrained model.
+		d.Set("workers.records", lane)
 	}
 	return true
 }
 
-// epochRecords returns the training records of an epoch. A fed job has only a sample of them, and its batches count as full.
+// epochRecords returns the number of training records in an epoch. If a client sends the batches during training, only
+// a sample of the records is known, so the number is computed by assuming full batches.
 func (p *planner) epochRecords() int {
 	spec := p.base.Spec
 	if spec.FeedSteps > 0 {
@@ -136,7 +151,7 @@ func (p *planner) epochRecords() int {
 	return drawRecords(spec, p.base.Data.Train.Records)
 }
 
-// stepsPerEpoch returns the steps of an epoch with another batch.
+// stepsPerEpoch returns the number of steps in an epoch for the given batch size.
 func (p *planner) stepsPerEpoch(batch int) int {
 	records := p.epochRecords()
 	if p.base.Spec.DropLast {
@@ -145,7 +160,9 @@ func (p *planner) stepsPerEpoch(batch int) int {
 	return (records + batch - 1) / batch
 }
 
-// setLength changes the length of the training by a factor, in records, and returns its steps.
+// setLength sets the variant's epochs or steps so that it trains on stretch times as many records as the one-machine
+// job. It returns the total number of steps, and false if the length would have to change but the plan may not change
+// it.
 func (p *planner) setLength(d *draft.Draft, batch int, stretch float64) (steps int, ok bool) {
 	perEpoch := p.stepsPerEpoch(batch)
 	if !p.open("epochs") || max(stretch, 1/stretch) <= freeStretch && !d.Has("steps") {
@@ -165,14 +182,16 @@ func (p *planner) setLength(d *draft.Draft, batch int, stretch float64) (steps i
 	return steps, true
 }
 
-// normalizesBatch reports whether the job has a batch_norm over the batch, for which workers communicate.
+// normalizesBatch reports whether the job has a batch_norm layer that computes its statistics over the global batch,
+// which makes the workers communicate.
 func (j *Fitted) normalizesBatch() bool { return strings.HasPrefix(j.Plan.WholeBatch(), "batch_norm") }
 
-// isRecipe reports whether an adjustable setting is part of a training's recipe. A job that names all of those, as a
-// PyTorch script does, leaves the plan nothing to trade. The lanes and the warm-up only follow from them.
+// isRecipe reports whether an adjustable setting is a primary hyperparameter. The lanes and the warm-up are not,
+// because they follow from the others. A job that specifies all primary hyperparameters, as a PyTorch script does,
+// leaves the plan no trade-off to make.
 func isRecipe(setting string) bool { return setting != "lanes" && setting != "warmup" }
 
-// plan changes the one-machine job into the variant that its field scale asks for.
+// plan replaces the one-machine job with the variant that trains fastest on the cluster described by its field scale.
 func (r *resolver) plan(context.Context) (*job.Spec, error) {
 	if r.spec.Has("scale.planned") && r.spec.Has("scale.speeds") {
 		return r.spec.With(job.Setting{Path: "scale.speeds"})

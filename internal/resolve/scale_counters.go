@@ -8,26 +8,32 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// A larger batch leaves fewer steps in an epoch and in the job, which changes the meaning of every field that counts
-// them. scale_rate.go adjusts the warm-up, the schedule and the moving average; this file has the others.
-// TestEveryCounterHasARule lists all of them.
+// A larger batch leaves fewer steps per epoch and in total, which changes the meaning of every field that counts steps
+// or epochs. scale_rate.go adjusts the warm-up, the schedule and the moving average, and this file adjusts the other
+// fields. TestEveryCounterHasARule lists all of them.
 
-// A plan keeps minNormSpans/momentum steps, because the running statistics of a batch_norm average about 1/momentum.
+// minNormSpans sets the minimum length of a plan with batch_norm, which is minNormSpans/momentum steps. The running
+// statistics average over about 1/momentum steps, so they are then renewed this many times.
 const minNormSpans = 10
 
-// setCounters fits those fields to a larger batch and its steps. It returns false if one cannot follow.
+// setCounters adjusts the fields that count steps or epochs, such as patience and lr_decay, to a larger batch and the
+// new number of steps. It returns false if the job has such a field that cannot be adjusted.
 func (p *planner) setCounters(d *draft.Draft, batch, steps int) bool {
 	net := p.base.Spec.Net
 	oldSteps, oldEpochs := p.base.Length()
 	perEpoch := p.stepsPerEpoch(batch)
 	epochs := (steps + perEpoch - 1) / perEpoch
 
-	if net.EarlyStop != nil { // evaluations are erratic for a number of steps, whatever the batch
+	// Evaluations are noisy for a certain number of steps, whatever the batch size, so keep the patience the same in
+	// steps.
+	if net.EarlyStop != nil {
 		patience := nn.Args(net.EarlyStop.Fields).Int("patience")
 		sameSteps := (patience*p.base.StepsPerEpoch() + perEpoch - 1) / perEpoch
 		d.Replace("early_stop.patience", max(min(sameSteps, epochs), patience))
 	}
-	if net.Schedule.Kind == "plateau" && epochs > oldEpochs { // with as many steps, the rate might never fall
+	// Keep the patience at the same fraction of the epochs. If it were kept the same in steps, the rate might never
+	// fall.
+	if net.Schedule.Kind == "plateau" && epochs > oldEpochs {
 		patience := number("schedule", net.Schedule, "patience")
 		d.Replace("schedule.plateau.patience", int(math.Ceil(patience*float64(epochs)/float64(oldEpochs))))
 	}
@@ -36,13 +42,16 @@ func (p *planner) setCounters(d *draft.Draft, batch, steps int) bool {
 		d.Replace("optimizer."+net.Optimizer.Kind+".lr_decay", decay*float64(oldSteps)/float64(steps))
 	}
 
-	startsInEpoch := p.base.Spec.Start.Step > 0 // which counts steps of the written batch
+	startsInEpoch := p.base.Spec.Start.Step > 0 // start.step counts steps of the original batch size.
 	return !startsInEpoch && !slices.ContainsFunc(net.Groups, countsByItself) && p.renewsStatistics(steps)
 }
 
-// setLastEpoch lets a job with batch_norm train until its raised learning rate has fallen. Before that, a single update can
-// outdate the running statistics, whatever their momentum: an evaluation then says little about the weights, and must not end the job.
-// It still delivers its best epoch. Other schedules do not aim at the last step, so such a job may rely on early_stop, and keeps it.
+// setLastEpoch prevents a planned job with batch_norm from stopping early, by raising the patience to the number of
+// epochs. The job still delivers its best epoch.
+//
+// While the raised learning rate is high, a single update can make the running statistics stale, whatever their
+// momentum. An evaluation then reveals little about the weights, and must not end the job. This applies only to
+// schedules that decay towards the last step. A job with another schedule may rely on early stopping, and keeps it.
 func (p *planner) setLastEpoch(d *draft.Draft, batch, steps int) {
 	net := p.base.Spec.Net
 	if net.EarlyStop == nil || len(p.normMomenta()) == 0 || !slices.Contains([]string{"cosine", "one_cycle"}, net.Schedule.Kind) {
@@ -54,14 +63,15 @@ func (p *planner) setLastEpoch(d *draft.Draft, batch, steps int) {
 	d.Replace("early_stop.patience", max(epochs, nn.Args(net.EarlyStop.Fields).Int("patience")))
 }
 
-// countsByItself reports whether a group has a schedule that counts steps or epochs.
+// countsByItself reports whether a parameter group has its own schedule that counts steps or epochs.
 func countsByItself(g nn.Group) bool {
 	kind := g.Schedule.Kind
 	return kind == "step" || kind == "exponential" || kind == "plateau" || number("schedule", g.Schedule, "warmup") > 0
 }
 
-// renewsStatistics reports whether some steps suffice for the running statistics of every batch_norm that is trained.
-// A plan cannot raise their momentum, because pretrained models have no field for it.
+// renewsStatistics reports whether the given number of steps is enough for the running statistics of every trained
+// batch_norm layer to converge. A plan cannot raise their momentum instead, because pretrained models have no field for
+// it.
 func (p *planner) renewsStatistics(steps int) bool {
 	return !slices.ContainsFunc(p.normMomenta(), func(momentum float64) bool { return float64(steps)*momentum < minNormSpans })
 }

@@ -9,17 +9,20 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
-// Full fine-tuning sends all parameters in every step, so its plans take few, large steps with 4-bit gradients. Muon
-// needs no more epochs for those, but it can make a model forget. A kind of job gets it only after its rows in
-// bench/results/plans.md have passed.
+// Full fine-tuning sends the gradients of all parameters in every step, so its plans use few, large steps with 4-bit
+// gradients. Muon needs no additional epochs for such large batches, but it can make a model forget its pretraining. A
+// kind of job therefore gets Muon only after its benchmarks in bench/results/plans.md have passed.
 const (
-	// With Muon the batch grows by at most maxTuningGrowth, and the job keeps minMuonTuningSteps.
+	// When fine-tuning with Muon, the batch grows by a factor of at most maxTuningGrowth, and the job keeps at least
+	// minMuonTuningSteps steps.
 	maxTuningGrowth, minMuonTuningSteps = 16, 100
-	// muonOverTuning is Muon's learning rate over that of Adam. The parameters that stay with AdamW keep their rate.
+	// muonOverTuning is the ratio of Muon's learning rate to Adam's in fine-tuning. Parameters that Muon leaves to
+	// AdamW keep their original rate.
 	muonOverTuning = 2
 )
 
-// fullyTuned returns the pretrained model of a job whose version has these plans, or nil unless there is one, in full mode.
+// fullyTuned returns the job's pretrained model if the job has exactly one and fine-tunes all of its weights.
+// Otherwise, or if the job's version has no special plans for fine-tuning, it returns nil.
 func fullyTuned(s *job.Spec) *job.Pretrained {
 	if !markOf(s).Version.Table().PlansFineTuning || len(s.Pretrained) != 1 || s.Pretrained[0].Mode != pretrained.Full {
 		return nil
@@ -27,11 +30,12 @@ func fullyTuned(s *job.Spec) *job.Pretrained {
 	return &s.Pretrained[0]
 }
 
-// suitsInt4 reports whether single steps may have 4-bit gradients. Those harm the rare tokens of a language model.
+// suitsInt4 reports whether the job may use 4-bit gradients without local steps. Language models may not, because such
+// coarse gradients harm their rare tokens.
 func suitsInt4(s *job.Spec) bool { return fullyTuned(s) != nil && s.Data.Format != "language" }
 
-// tunesWellWithMuon reports whether a job is of a kind that has kept its quality with Muon: a text encoder that classifies or tags.
-// ResNet-18 lost two points with it.
+// tunesWellWithMuon reports whether the job is of a kind that kept its quality when fine-tuned with Muon in our
+// benchmarks: a text encoder for classification or tagging. In contrast, ResNet-18 lost two points.
 func tunesWellWithMuon(s *job.Spec) bool {
 	model := fullyTuned(s)
 	if model == nil || model.Network == nil || model.Network.Kind != pretrained.TextEncoder {
@@ -43,10 +47,11 @@ func tunesWellWithMuon(s *job.Spec) bool {
 	return s.Net.Loss.Kind == "cross_entropy" && s.Data.Format != "language"
 }
 
-// hasOwnRules reports whether a group has settings that a change of the optimizer would not reach.
+// hasOwnRules reports whether a parameter group has its own optimizer settings or schedule, which replacing the job's
+// optimizer would not update.
 func hasOwnRules(g nn.Group) bool { return len(g.Optimizer) > 0 || g.Schedule.Kind != "" }
 
-// withMuonForTuning is withMuon for a pretrained model.
+// withMuonForTuning implements withMuon for a job that fine-tunes a pretrained model.
 func (p *planner) withMuonForTuning() (*planner, bool) {
 	old := p.base.Spec.Net.Optimizer
 	if !tunesWellWithMuon(p.base.Spec) || !p.suitsLargeBatches() || p.hasMuon() || !p.open("optimizer") {
@@ -60,5 +65,5 @@ func (p *planner) withMuonForTuning() (*planner, bool) {
 	return p.switchToMuon(fields, 1)
 }
 
-// tunesWithMuon reports whether the plan has given Muon to a pretrained model.
+// tunesWithMuon reports whether the planner has switched a fine-tuning job to Muon.
 func (p *planner) tunesWithMuon() bool { return p.switched && p.fineTunes() }

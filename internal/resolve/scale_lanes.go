@@ -2,20 +2,23 @@ package resolve
 
 import "github.com/lockstep-ml/lockstep/internal/task/draft"
 
-// The scheduler moves whole lanes. With one lane on each of eight machines, the loss of a machine doubles the time of
-// a step; with four, it adds a quarter. But every lane converts its own gradient, and quantized sums need more bits.
+// These constants decide how many lanes (slices of the batch) a plan gives each machine. The scheduler can only move
+// whole lanes. With one lane on each of eight machines, losing a machine doubles the time of a step. With four lanes
+// each, it adds only a quarter. More lanes have a cost, however: every lane converts its own gradient to integers, and
+// the sums of quantized gradients need more bits.
 const (
 	// absence is the fraction of its steps in which a plan expects that one machine is missing.
 	absence = 0.25
-	// maxLanesEach bounds the lanes of a machine. More gain little.
+	// maxLanesEach is the maximum number of lanes per machine. More lanes gain little.
 	maxLanesEach = 4
-	// Lanes may differ by a record if they have at least minUnequalLane.
+	// minUnequalLane is the smallest lane size, in records, at which lanes may differ in size by one record.
 	minUnequalLane = 4
 )
 
-// withMoreLanes returns a choice with as many lanes for each machine as shorten its expected time.
-// Its machines and gradients stay, and the batch is only rounded. A batch_norm over each lane stays so: it covers
-// fewer records then, but no fewer than setNorm allows.
+// withMoreLanes gives each machine of a plan more lanes (slices of the batch) if that shortens the expected time, given
+// that a machine is sometimes missing. The number of machines and the gradient format stay the same, and the batch size
+// is only rounded. A per-lane batch_norm stays per lane. It then covers fewer records, but no fewer than setNorm
+// allows.
 func (p *planner) withMoreLanes(c choice) choice {
 	if !p.open("lanes") || c.machines == 1 || c.local || !markOf(p.base.Spec).Version.Table().PlansLanes {
 		return c
@@ -38,13 +41,14 @@ func (p *planner) withMoreLanes(c choice) choice {
 	return best
 }
 
-// hasEvenLanes reports whether the lanes of a job have about as many records each, as the cost model assumes.
+// hasEvenLanes reports whether the batch divides into lanes of nearly equal size, as the cost model assumes.
 func hasEvenLanes(j *Fitted) bool {
 	batch, lanes := j.Spec.GlobalBatch, j.Spec.Lanes
 	return batch%lanes == 0 || batch >= minUnequalLane*lanes
 }
 
-// expectedSeconds returns the time of a choice if a machine is sometimes missing.
+// expectedSeconds returns the expected training time of a plan if one of its machines is missing for a fraction of the
+// steps (see absence).
 func (p *planner) expectedSeconds(c choice) float64 {
 	return float64((1-absence)*c.seconds) + float64(absence*p.seconds(c.job.Cost(), c.machines-1))
 }

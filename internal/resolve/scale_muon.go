@@ -5,20 +5,26 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// What plans expect of Muon, and of local steps with it. bench/quality/README.md has the runs that chose these numbers.
+// These constants describe what the planner expects from the Muon optimizer, with and without local steps.
+// bench/quality/README.md has the runs from which they were chosen.
 const (
-	// muonRecords is the fraction of the records with which Muon reaches the quality of Adam or SGD, at their batch.
+	// muonRecords is the fraction of the training that Muon needs, counted in records, to reach the quality of Adam or
+	// SGD at the same batch size.
 	muonRecords = 0.6
-	// muonOverAdam and muonOverSGD convert a job's learning rate to Muon's, which maxMuonRate caps.
+	// muonOverAdam and muonOverSGD are the factors that convert a learning rate for Adam or SGD to one for Muon. The
+	// result is capped at maxMuonRate.
 	muonOverAdam, muonOverSGD, maxMuonRate = 4, 0.1, 0.02
-	// A plan with local steps has at least minRounds rounds of localSteps.
+	// In a plan with local steps, workers synchronize once every localSteps steps. The job must have at least minRounds
+	// such rounds.
 	localSteps, minRounds = 16, 40
 	outerMomentum         = 0.6
-	// lanesPerStretch is the number of lanes for which local steps need the records once more.
+	// lanesPerStretch sets how much longer a job with local steps must train: it needs 1 + lanes/lanesPerStretch times
+	// as many records.
 	lanesPerStretch = 8
 )
 
-// withMuon returns a planner for the one-machine job with Muon in place of its optimizer, or false if the job does not allow that.
+// withMuon returns a planner for the one-machine job with its optimizer replaced by Muon. It returns false if the job
+// does not allow that.
 func (p *planner) withMuon() (*planner, bool) {
 	if p.fineTunes() {
 		return p.withMuonForTuning()
@@ -30,7 +36,8 @@ func (p *planner) withMuon() (*planner, bool) {
 	if !known || !p.open("optimizer") || !p.open("lr") || !p.open("warmup") || !p.suitsMuon() {
 		return nil, false
 	}
-	if old.Kind == "sgd" && p.sumsLoss() && markOf(base).Version.Table().PlansCounters { // its rate tells nothing about Muon's
+	// With a summed loss, SGD's learning rate is no guide to Muon's.
+	if old.Kind == "sgd" && p.sumsLoss() && markOf(base).Version.Table().PlansCounters {
 		return nil, false
 	}
 	fields := fieldsForMuon(old)
@@ -38,7 +45,7 @@ func (p *planner) withMuon() (*planner, bool) {
 	return p.switchToMuon(fields, muonRecords)
 }
 
-// fieldsForMuon returns the fields of another optimizer that carry over.
+// fieldsForMuon returns the settings of the job's original optimizer that remain valid when it is replaced by Muon.
 func fieldsForMuon(old nn.Node) object {
 	fields := object{}
 	for _, name := range []string{"lazy", "l1", "clip_norm", "clip_value", "max_norm", "ema"} {
@@ -46,14 +53,16 @@ func fieldsForMuon(old nn.Node) object {
 			fields[name] = value
 		}
 	}
-	if old.Kind == "adamw" { // the others add their decay to the gradient
+	// Only AdamW's weight decay is decoupled like Muon's. The other optimizers add it to the gradient.
+	if old.Kind == "adamw" {
 		fields["weight_decay"] = number("optimizer", old, "weight_decay")
 	}
 	return fields
 }
 
-// switchToMuon returns a planner for the job with Muon of some fields, which needs a fraction of the records.
-// It returns false if the network has no matrix for Muon.
+// switchToMuon returns a planner for the job with Muon and the given optimizer fields. records is the fraction of the
+// original training that Muon is expected to need. It returns false if the network has no weight matrix that Muon would
+// update.
 func (p *planner) switchToMuon(fields object, records float64) (*planner, bool) {
 	j, err := p.base.variant(p.base.tunedMuon(fields))
 	return &planner{base: j, scale: p.scale, records: records, switched: true}, err == nil && j.Cost().Divided > 0
@@ -63,9 +72,10 @@ func (p *planner) suitsMuon() bool { return measuredWithMuon(p.base.Spec) }
 
 func (p *planner) hasMuon() bool { return p.base.Spec.Net.Optimizer.Kind == "muon" }
 
-// setLocalSteps gives local steps to a variant with some steps, and records in each lane. It returns false if those are too few.
+// setLocalSteps turns on local steps for a variant. steps is the variant's total number of steps, and lane is its
+// number of records per lane. It returns false if either is too small for local steps.
 func (p *planner) setLocalSteps(d *draft.Draft, steps, lane int) bool {
 	d.Set("local_steps", object{"steps": localSteps, "optimizer_state": "restart", "outer_momentum": outerMomentum})
-	batch := p.base.Spec.GlobalBatch // the learning rate is that for it
+	batch := p.base.Spec.GlobalBatch // The learning rate was chosen for this batch size.
 	return steps >= minRounds*localSteps && 2*lane >= batch && (!p.base.normalizesBatch() || lane >= min(normRecords, batch))
 }

@@ -16,13 +16,14 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// Scaling describes the plan of a job to its user. The zero value has no plan.
+// Scaling produces the messages that explain a job's cluster plan to the user. The zero value represents a job without
+// a plan.
 type Scaling struct {
 	job    *Fitted
 	choice *choice
 }
 
-// Warnings says what holds the plan back, and what it risks.
+// Warnings returns warnings about what limits the plan's speed-up, and about risks to the model's quality.
 func (p Scaling) Warnings() []dataset.Warning {
 	if p.choice == nil {
 		return nil
@@ -30,7 +31,8 @@ func (p Scaling) Warnings() []dataset.Warning {
 	return slices.Concat(p.choice.limitWarnings(p.job), p.choice.qualityWarnings())
 }
 
-// Note says what the field scale has chosen; "" if the job has none, or was planned before.
+// Note returns a line that describes the settings which the plan has chosen. It is empty if the job has no plan, was
+// planned earlier, or is left unchanged on one machine.
 func (p Scaling) Note() string {
 	c, j := p.choice, p.job
 	if c == nil || c.job == c.base && c.machines == 1 {
@@ -39,7 +41,7 @@ func (p Scaling) Note() string {
 	s := j.Spec
 	steps, _ := j.Length()
 	epochs := float64(steps) / float64(j.StepsPerEpoch())
-	digits := max(3, len(fmt.Sprintf("%.0f", epochs))) // fewer would print an exponent
+	digits := max(3, len(fmt.Sprintf("%.0f", epochs))) // With fewer digits, %g would print an exponent.
 	chosen := []string{fmt.Sprint("global_batch ", s.GlobalBatch), fmt.Sprint("lanes ", s.Lanes), fmt.Sprint("lr ", learningRate(s.Net.Optimizer)),
 		fmt.Sprintf("%d steps (%.*g epochs)", steps, digits, epochs), fmt.Sprint("warmup ", int(number("schedule", s.Net.Schedule, "warmup"))),
 		fmt.Sprintf("gradients int%d", cmp.Or(s.Net.GradientBits, 32))}
@@ -66,7 +68,8 @@ func (p Scaling) Note() string {
 		machines(c.machines), s.Scale.Cores, bitrate.Rate(s.Scale.BitsPerSecond), c.speedup, c.unevenNote()+c.muonNote()+j.earlyStopNote(), strings.Join(chosen, ", "))
 }
 
-// earlyStopNote qualifies the estimated times of a job and its plans, which count all steps.
+// earlyStopNote returns a caveat for time estimates if the job has early stopping, because the estimates assume that
+// all steps run.
 func (j *Fitted) earlyStopNote() string {
 	if j.Spec.Net.EarlyStop == nil {
 		return ""
@@ -74,7 +77,8 @@ func (j *Fitted) earlyStopNote() string {
 	return " if neither stops early"
 }
 
-// unevenNote says which machine the speed-up refers to, if they differ.
+// unevenNote returns a phrase that says that the speed-up is relative to the fastest machine. It is empty if the
+// machines are about equally fast.
 func (c *choice) unevenNote() string {
 	if !survey.Uneven(c.base.Spec.Scale.Speeds) {
 		return ""
@@ -82,7 +86,8 @@ func (c *choice) unevenNote() string {
 	return " on the fastest"
 }
 
-// muonNote names the part of the speed-up that needs no cluster, if there is one.
+// muonNote returns a phrase with the part of the speed-up that comes from switching to Muon, and not from the cluster.
+// It is empty if that part is negligible.
 func (c *choice) muonNote() string {
 	if c.muonSpeedup < minGain || c.machines == 1 {
 		return ""
@@ -90,7 +95,7 @@ func (c *choice) muonNote() string {
 	return fmt.Sprintf(" (%.1f by Muon alone)", c.muonSpeedup)
 }
 
-// caveat follows the speed-up of a choice that is only suggested.
+// caveat returns a phrase to print after the speed-up of a plan that is suggested but not applied.
 func (c *choice) caveat() string {
 	if c.qualityRisk() != "" {
 		return ", at a risk to the quality"
@@ -98,7 +103,7 @@ func (c *choice) caveat() string {
 	return c.muonNote()
 }
 
-// changedFields returns those of some fields that a plan has changed, each with its new value.
+// changedFields returns "name value" for each of the given fields whose value the plan has changed.
 func changedFields(old, planned nn.Node, names ...string) (changed []string) {
 	for _, name := range names {
 		if value := planned.Fields[name]; value != old.Fields[name] {
@@ -108,7 +113,8 @@ func changedFields(old, planned nn.Node, names ...string) (changed []string) {
 	return changed
 }
 
-// limitWarnings says why a plan uses fewer machines than the job names, and which named settings hold it back.
+// limitWarnings explains why a plan uses fewer machines than the job offers, or that settings specified by the user
+// prevent a faster plan.
 func (c *choice) limitWarnings(j *Fitted) []dataset.Warning {
 	s, why := j.Spec.Scale, ""
 	switch most := j.Spec.Workers.Max; {
@@ -129,7 +135,7 @@ func (c *choice) limitWarnings(j *Fitted) []dataset.Warning {
 	return []dataset.Warning{{Field: "scale", Message: fmt.Sprintf("plans for %d of %s; %s", c.machines, machines(s.Machines), why)}}
 }
 
-// batchLimit says why no larger batch makes up for slow links.
+// batchLimit returns the part of a warning that explains why a larger batch cannot make up for a slow network.
 func (c *choice) batchLimit() string {
 	base, batch := c.base.Spec, c.job.Spec.GlobalBatch
 	steps, _ := c.job.Length()
@@ -154,8 +160,8 @@ func machines(n int) string {
 	return fmt.Sprint(n, " machines")
 }
 
-// SuggestScale returns a note with the value of scale that would finish the job much sooner on a cluster, or
-// nil. given is the job as the user wrote it; cluster may be nil.
+// SuggestScale returns a note that suggests a value for the field scale, if a plan would finish the job much sooner on
+// the cluster. Otherwise it returns nil. given is the job as the user wrote it, and cluster may be nil.
 func (j *Fitted) SuggestScale(given *job.Spec, cluster *job.Scale) []string {
 	if cluster == nil || j.Spec.Scale != nil {
 		return nil

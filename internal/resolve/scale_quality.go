@@ -12,30 +12,42 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
-// What a variant needs to reach the quality of the one-machine job. bench/results/plans.md and scaling.md have the evidence:
-// train their rows again after a change. Only Muon gets local steps, because Adam and SGD missed that quality with them. Only
-// their rounds and full fine-tuning get 4 bits: from scratch, the small gradients of a single step underflow in them.
+// These constants describe what a variant with a larger batch needs to reach the model quality of the one-machine job.
+// The evidence is in bench/results/plans.md and scaling.md. Run those benchmarks again after a change.
+//
+// Only Muon gets local steps, because Adam and SGD missed the quality with them. 4-bit gradients are used only with
+// local steps and in full fine-tuning. When training from scratch, the small gradients of a single step would underflow
+// in 4 bits.
 const (
-	// A job of S steps needs at least √S times one of these at any batch.
+	// A job that takes S steps on one machine needs at least c·√S steps however large its batch becomes. These are the
+	// values of c for the different kinds of training.
 	criticalScratch, criticalSGD, criticalAdam, criticalMuon, criticalFineTuning = 9, 7, 4, 3, 2
-	// Adam's betas and the held part of a cosine schedule, for a batch that has grown. criticalAdam needs them.
+	// A job whose batch has grown gets these values for Adam's betas, and for the fraction of a cosine schedule that
+	// stays at the full learning rate. criticalAdam is valid only with them.
 	scaledBeta1, scaledBeta2, scaledHold = 0.8, 0.95, draft.Hold
-	// freeStretch is the stretch up to which a job loses too little to need more records.
+	// freeStretch is the largest required increase in training length that may be ignored, because the job loses very
+	// little quality without it.
 	freeStretch = 1.05
-	// maxGrowth bounds the factor of the batch.
+	// maxGrowth is the largest factor by which a plan may increase the batch size.
 	maxGrowth = 64
-	// minScaledWarmup times the root of the batch's factor is the least fraction of the steps that the warm-up takes.
+	// minScaledWarmup sets the minimum warm-up. If the batch has grown by a factor g, the warm-up takes at least
+	// minScaledWarmup·√g of the steps.
 	minScaledWarmup = 0.025
-	// normRecords is the number of records in a lane that suffice for the statistics of batch_norm.
+	// normRecords is the number of records that is enough for reliable batch_norm statistics within one lane (slice of
+	// the batch).
 	normRecords = 32
-	// Below these steps, more epochs do not make up for a larger batch: in fine-tuning, in a job that has Muon,
-	// and for models of tables and heads on frozen models.
+	// A plan with a larger batch must keep at least this many steps, because below that, more epochs do not restore the
+	// quality. The three limits apply to fine-tuning, to jobs that use Muon, and to models for tables or heads on
+	// frozen models.
 	minTuningSteps, minMuonSteps, minShallowSteps = 250, 400, 4000
 )
 
-// stretch is size.stretch for a variant whose batch has grown by a factor. Steps and records trade against each
-// other as in McCandlish et al. (2018): steps = fewest + (those of the small batch - fewest) / growth. The critical
-// batch, at which the records double, grows with the root of the job's length, as in Zhang et al. (2024).
+// stretch returns the factor by which a variant must train on more records if its batch is growth times as large. It is
+// the planner's counterpart of draft.Size.stretch.
+//
+// Steps and records trade off as in McCandlish et al. (2018): steps = minSteps + (smallBatchSteps - minSteps) / growth.
+// The critical batch size, at which twice as many records are needed, grows with the square root of the job's length,
+// as in Zhang et al. (2024).
 func (p *planner) stretch(growth float64) float64 {
 	if p.tunesWithMuon() {
 		return 1
@@ -48,19 +60,21 @@ func (p *planner) stretch(growth float64) float64 {
 		critical = criticalFineTuning
 	case p.hasMuon() && p.suitsMuon():
 		critical = criticalMuon
-	case p.suitsLargeBatches() && p.base.Spec.Net.Schedule.Fields["hold"] == nil: // a job that holds its rate has that gain already
+	// A job that already holds its learning rate has nothing more to gain from the large-batch settings.
+	case p.suitsLargeBatches() && p.base.Spec.Net.Schedule.Fields["hold"] == nil:
 		critical = criticalAdam
 	case p.base.Spec.Net.Optimizer.Kind == "sgd":
 		critical = criticalSGD
 	}
-	if !p.raisesRate() { // without a higher rate, fewer steps learn less
+	if !p.raisesRate() { // If the learning rate cannot be raised, fewer steps make less progress.
 		critical *= 4
 	}
 	return p.records * (1 + float64((growth-1)*min(critical/math.Sqrt(p.records*float64(steps)), 1)))
 }
 
-// maxRateGrowth returns the factor of the batch up to which the learning rate follows it. A held rate is higher
-// on average, and a job from scratch is often tuned to nearly the highest rate that is stable.
+// maxRateGrowth returns the largest batch growth factor for which the learning rate is still scaled up. The limit is
+// lower for jobs that train from scratch and hold their rate. A held rate is higher on average, and such jobs are often
+// tuned close to the highest stable rate.
 func (p *planner) maxRateGrowth() float64 {
 	if p.tunesWithMuon() {
 		return maxTuningGrowth
@@ -71,8 +85,9 @@ func (p *planner) maxRateGrowth() float64 {
 	return 8
 }
 
-// suitsLargeBatches reports whether the job has Adam or Muon with a cosine schedule, and lets the plan give them lower
-// betas and a held rate. Values that the job names stay, so they must be as good.
+// suitsLargeBatches reports whether the plan can apply the settings for large batches: lower betas and a held learning
+// rate. That requires Adam or Muon with a cosine schedule. Values that the job specifies are kept, so they must be at
+// least as suitable as the plan's.
 func (p *planner) suitsLargeBatches() bool {
 	optimizer, schedule := p.base.Spec.Net.Optimizer, p.base.Spec.Net.Schedule
 	atMost := func(beta string, limit float64) bool {
@@ -83,13 +98,13 @@ func (p *planner) suitsLargeBatches() bool {
 		(schedule.Fields["hold"] == nil || number("schedule", schedule, "hold") >= scaledHold)
 }
 
-// fineTunes reports whether the job changes a pretrained model.
+// fineTunes reports whether the job has a pretrained model that is not frozen.
 func (p *planner) fineTunes() bool {
 	return slices.ContainsFunc(p.base.Spec.Pretrained, func(m job.Pretrained) bool { return m.Mode != pretrained.Frozen })
 }
 
-// fewestSteps returns the steps that a variant needs with a batch. After a switch to Muon, a job from scratch has only
-// to reach the quality of its own optimizer.
+// fewestSteps returns the minimum number of steps for a variant with the given batch size. A job from scratch that the
+// plan has switched to Muon has no minimum, because it only has to match the quality of its original optimizer.
 func (p *planner) fewestSteps(batch int) int {
 	switch {
 	case p.tunesWithMuon():
@@ -100,7 +115,8 @@ func (p *planner) fewestSteps(batch int) int {
 	return fewestSteps(p.base.Spec, batch)
 }
 
-// fewestSteps returns the steps that a job needs with its own optimizer and another batch, however many epochs it gets.
+// fewestSteps returns the minimum number of steps that a job needs with its own optimizer and the given batch size,
+// regardless of the number of epochs. It returns 0 if there is no minimum.
 func fewestSteps(base *job.Spec, batch int) int {
 	has := func(mode pretrained.Mode) bool {
 		return slices.ContainsFunc(base.Pretrained, func(m job.Pretrained) bool { return m.Mode == mode })
@@ -122,7 +138,8 @@ func fewestSteps(base *job.Spec, batch int) int {
 	return 0
 }
 
-// qualityRisk says what the batch of a choice risks by the rules of versions before 0.9, or "".
+// qualityRisk describes how a plan's larger batch may harm the model's quality. Only plans of versions before 0.9,
+// which lack a minimum number of steps, have this risk. For others the result is empty.
 func (c *choice) qualityRisk() string {
 	from, to := c.base.Spec.GlobalBatch, c.job.Spec.GlobalBatch
 	steps, _ := c.job.Length()
@@ -133,7 +150,7 @@ func (c *choice) qualityRisk() string {
 	return fmt.Sprintf("it raises global_batch from %d to %d and leaves %d steps, without the limits of version 0.9", from, to, steps)
 }
 
-// qualityWarnings says what a plan risks.
+// qualityWarnings returns a warning if the plan may harm the model's quality.
 func (c *choice) qualityWarnings() []dataset.Warning {
 	if c.qualityRisk() == "" {
 		return nil

@@ -11,8 +11,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// setOptimizer raises the learning rate for a batch that has grown, and shortens Adam's running means. A moving
-// average of the parameters keeps its fraction of the steps.
+// setOptimizer adapts the optimizer to a batch that is growth times as large. It raises the learning rate and lowers
+// Adam's betas. It also adjusts the moving average of the parameters (ema) to cover the same fraction of the steps as
+// before.
 func (p *planner) setOptimizer(d *draft.Draft, growth float64, steps int) {
 	optimizer, changed := d.Net.Optimizer, object{}
 	if p.raisesRate() {
@@ -34,19 +35,22 @@ func (p *planner) setOptimizer(d *draft.Draft, growth float64, steps int) {
 // sumsLoss reports whether the loss is a sum over the batch, so that its gradient grows with the batch.
 func (p *planner) sumsLoss() bool { return p.base.Spec.Net.Loss.Fields["reduction"] == "sum" }
 
-// followsSum reports whether the updates keep their size if the gradient of a summed loss grows. SGD needs another rate for that.
+// followsSum reports whether the plan can keep the size of the updates right when the batch grows. That fails only for
+// SGD with a summed loss and a fixed learning rate, because the gradient then grows with the batch.
 func (p *planner) followsSum(growth float64) bool {
 	return growth == 1 || !p.sumsLoss() || p.base.Spec.Net.Optimizer.Kind != "sgd" || p.raisesRate()
 }
 
-// undoGrowthOfSum changes the fields of an optimizer so that it updates as if the gradient had not grown.
+// undoGrowthOfSum compensates for a summed loss, whose gradient grows with the batch. It adds values to changed that
+// make the optimizer behave as if the gradient had not grown.
 func undoGrowthOfSum(optimizer nn.Node, changed object, growth float64) {
 	if rate, ok := changed["lr"].(float64); ok && optimizer.Kind == "sgd" {
 		changed["lr"] = rate / growth
 	}
 
 	likeGradients := []string{"clip_norm", "clip_value", "l1"}
-	if !slices.Contains([]string{"adamw", "muon", "lamb", "lion"}, optimizer.Kind) { // their decay is decoupled
+	// The listed optimizers decouple weight decay from the gradient, so their decay needs no scaling.
+	if !slices.Contains([]string{"adamw", "muon", "lamb", "lion"}, optimizer.Kind) {
 		likeGradients = append(likeGradients, "weight_decay")
 	}
 	for _, name := range likeGradients {
@@ -56,15 +60,17 @@ func undoGrowthOfSum(optimizer nn.Node, changed object, growth float64) {
 	}
 }
 
-// raisesRate reports whether the learning rate follows the batch. No rule is known for adadelta, and a group
-// with its own schedule would get no warm-up.
+// raisesRate reports whether the plan may scale the learning rate with the batch size. It may not for adadelta, for
+// which no scaling rule is known. It also may not if a parameter group has its own schedule, because that group would
+// get no warm-up.
 func (p *planner) raisesRate() bool {
 	net := p.base.Spec.Net
 	return p.open("lr") && net.Optimizer.Kind != "adadelta" && !slices.ContainsFunc(net.Groups, func(g nn.Group) bool { return g.Schedule.Kind != "" })
 }
 
-// setSchedule fits the schedule to a new batch and number of steps: the rate falls at the same fractions of the
-// training. It returns false if a warm-up that the job names would take too many of the steps.
+// setSchedule adapts the learning rate schedule to a new batch size and number of steps, so that the rate falls at the
+// same fractions of the training. It returns false if the job specifies a warm-up that would take too large a part of
+// the steps.
 func (p *planner) setSchedule(d *draft.Draft, growth float64, batch, steps int) bool {
 	schedule, changed, ok := d.Net.Schedule, object{}, true
 	schedule.Kind = cmp.Or(schedule.Kind, "constant")
@@ -83,7 +89,8 @@ func (p *planner) setSchedule(d *draft.Draft, growth float64, batch, steps int) 
 	case growth == 1 && !p.switched:
 	case !p.open("warmup"):
 		ok = min(warmup/float64(steps), number("schedule", schedule, "max_warmup")) <= max(draft.MaxWarmup, warmup/float64(old))
-	case schedule.Kind == "one_cycle", schedule.Kind == "table" && warmup == 0 && p.base.Plan.RateFactor(0) < 0.5: // it rises by itself
+	// These schedules start with a rising rate, so they need no warm-up.
+	case schedule.Kind == "one_cycle", schedule.Kind == "table" && warmup == 0 && p.base.Plan.RateFactor(0) < 0.5:
 	default:
 		fraction := max(warmup/float64(old), minScaledWarmup*math.Sqrt(growth))
 		changed["warmup"] = int(min(fraction, draft.MaxWarmup) * float64(steps))
@@ -95,7 +102,8 @@ func (p *planner) setSchedule(d *draft.Draft, growth float64, batch, steps int) 
 	return ok
 }
 
-// replaceFields gives some fields of the optimizer or the schedule new values.
+// replaceFields overwrites some fields of the job's optimizer or schedule, and keeps its other fields. n is the current
+// value at the path.
 func replaceFields(d *draft.Draft, path string, n nn.Node, changed object) {
 	if len(changed) > 0 {
 		fields := object{}
@@ -112,7 +120,8 @@ func roundedPower(x, y float64) float64 {
 
 func learningRate(optimizer nn.Node) float64 { return number("optimizer", optimizer, "lr") }
 
-// number returns a field that an optimizer or a schedule names, or else its default.
+// number returns the value of a numeric field of an optimizer or a schedule, or the field's default if it is not set.
+// class is "optimizer" or "schedule".
 func number(class string, n nn.Node, name string) float64 {
 	if value := n.Fields[name]; value != nil {
 		return draft.Number(value)

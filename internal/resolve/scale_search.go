@@ -10,46 +10,53 @@ import (
 )
 
 const (
-	// coreSpeed is the operations per second that plans assume for a core: about those of one with AVX-512.
+	// coreSpeed is the speed that plans assume for one CPU core, in operations per second. It is about the speed of a
+	// core with AVX-512.
 	coreSpeed = 90e9
-	// mixedSpeedup is the speed that they assume for products in mixed precision, over that of float32.
+	// mixedSpeedup is how many times faster than float32 the planner assumes matrix products in mixed precision to be.
 	mixedSpeedup = 2
-	// minGain is the factor by which a variant must beat a simpler one.
+	// minGain is the speed-up that a variant needs in order to be preferred over a simpler variant.
 	minGain = 1.03
-	// minLocalGain is that for local steps on as many machines, whose quality is less certain.
+	// minLocalGain is the speed-up that local steps need in order to be preferred on the same number of machines. It is
+	// higher than minGain, because their model quality is less certain.
 	minLocalGain = 1.25
-	// muchSooner is the speed-up that is worth telling the user of, if the job takes minSuggestedSeconds.
+	// A faster alternative is suggested to the user only if it is at least muchSooner times as fast, and the job takes
+	// at least minSuggestedSeconds.
 	muchSooner, minSuggestedSeconds = 1.5, 60
-	// A variant must still run on one machine: in 1.1 times the memory of the one-machine job, or in smallMemory bytes.
+	// A variant must still be able to run on one machine. It may use 1.1 times the memory of the one-machine job, or
+	// smallMemory bytes if that is more.
 	smallMemory = 4 << 30
 )
 
-// planner finds the variant of a one-machine job that reaches its quality soonest on a cluster. It reads
-// nothing of the machine that it runs on.
+// planner searches for the variant of a one-machine job that reaches the same model quality in the least time on a
+// cluster. Its result does not depend on the machine that it runs on.
 type planner struct {
 	base  *Fitted
 	scale job.Scale
-	// switched means that the plan has given Muon to the base.
+	// switched is true if the planner has replaced the base job's optimizer with Muon.
 	switched bool
-	// records is the fraction of the base's records that then reaches the quality; otherwise 1.
+	// records is the fraction of the original training, counted in records, that is needed after the switch to Muon. It
+	// is 1 without a switch.
 	records float64
 }
 
-// choice is a variant with its estimated time.
+// choice is a candidate plan: a variant of the job, with its estimated training time.
 type choice struct {
 	variant
 	job, base        *Fitted
 	seconds, speedup float64
-	// muonSpeedup is the speed-up on one machine, if the choice switches to Muon.
+	// muonSpeedup is the speed-up that switching to Muon gives on a single machine. It is 0 if the plan does not
+	// switch.
 	muonSpeedup float64
-	// tunesWithMuon means that it does so for a pretrained model.
+	// tunesWithMuon is true if the plan switches a fine-tuning job to Muon.
 	tunesWithMuon bool
-	// adjusted is a much faster choice that changes the named settings too; nil if there is none.
+	// adjusted is a much faster plan that would also change settings which the user has specified. It is nil if there
+	// is none.
 	adjusted *choice
 	named    []string
 }
 
-// beats reports whether c is better than a simpler choice, or than none.
+// beats reports whether c is sufficiently better than a simpler plan to be preferred. Any plan beats the zero value.
 func (c choice) beats(simpler choice) bool {
 	return simpler.job == nil || minGain*placement.Score(c.seconds, c.machines) < placement.Score(simpler.seconds, simpler.machines)
 }
@@ -60,18 +67,21 @@ func newPlanner(base *Fitted, s job.Scale) *planner {
 
 func (p *planner) open(setting string) bool { return slices.Contains(p.scale.Adjust, setting) }
 
-// seconds returns the time of a job on a number of the machines.
+// seconds returns the estimated training time of a job on the given number of the cluster's machines.
 func (p *planner) seconds(c cost.Job, machines int) float64 {
 	link := cost.Link{BitsPerSecond: float64(p.scale.BitsPerSecond), Latency: p.scale.Latency}
 	link.IgnoreStripes = !(&draft.Draft{Spec: p.base.Spec}).Defaults().PlansStripes
 	link.AsRelease09 = !(&draft.Draft{Spec: p.base.Spec}).Defaults().PlansStages
-	if p.scale.Machines <= 1 { // in a cluster, even one machine fetches the records
+	// A local job needs no network. In a cluster, by contrast, even a plan for one machine fetches its records over the
+	// network.
+	if p.scale.Machines <= 1 {
 		link = cost.Link{}
 	}
 	return c.Seconds(p.workers(machines), link) + c.Start(machines, link)
 }
 
-// search returns the best choice, and what the settings that the job names cost it.
+// search returns the best plan. If changing the settings that the user has specified would allow a much faster plan,
+// the result includes that plan too, as a suggestion.
 func (p *planner) search() choice {
 	c, free := p.best(), *p
 	free.scale.Adjust = job.AdjustableSettings()
@@ -83,7 +93,7 @@ func (p *planner) search() choice {
 	return c
 }
 
-// best returns the best choice with the job's optimizer or with Muon.
+// best returns the fastest plan, trying both the job's own optimizer and Muon.
 func (p *planner) best() choice {
 	one := choice{variant: variant{machines: 1}, job: p.base, seconds: p.seconds(p.base.Cost(), 1)}
 	best, by, muonSpeedup := p.bestMachines(one), p, 0.0
@@ -104,7 +114,8 @@ func (p *planner) best() choice {
 	return best
 }
 
-// bestMachines tries ever fewer machines, as long as so few could be better than the choice for one.
+// bestMachines returns the best plan over all numbers of machines, given the plan for one machine. It tries the numbers
+// in descending order, and stops when even a linear speed-up could not beat the best plan so far.
 func (p *planner) bestMachines(one choice) choice {
 	best := one
 	for _, n := range slices.Backward(p.machineCounts()) {
@@ -120,8 +131,9 @@ func (p *planner) bestMachines(one choice) choice {
 	return best
 }
 
-// machineCounts returns the numbers of machines to try, in rising order: all, half of them and so on, and the powers
-// of two, which divide the usual batches and lanes evenly.
+// machineCounts returns the numbers of machines to try, in ascending order. They are the full number and its repeated
+// halves, the numbers after which the machines get slower, and the powers of two, which divide the usual batch sizes
+// evenly.
 func (p *planner) machineCounts() []int {
 	counts := p.speedDrops()
 	for n := p.scale.Machines; n > 1; n /= 2 {
@@ -137,8 +149,9 @@ func (p *planner) machineCounts() []int {
 	return slices.Compact(counts)
 }
 
-// lanes returns the numbers of lanes to try on some machines: one each, four each to balance records of unequal
-// length, and as many as the one-machine job has, whose lanes may fill the memory.
+// lanes returns the numbers of lanes (slices of the batch) to try for a number of machines. The first is one lane per
+// machine. Four per machine help to balance records of unequal length. The one-machine job's number is tried too,
+// because fewer and larger lanes may not fit in memory.
 func (p *planner) lanes(machines int) []int {
 	base := p.base.Spec
 	if !p.open("lanes") {
@@ -154,7 +167,8 @@ func (p *planner) lanes(machines int) []int {
 	return append(all, p.proportionalLanes(machines)...)
 }
 
-// bestTraffic returns the best choice with the machines and lanes of a variant. It has no job if there is none.
+// bestTraffic returns the best plan for the variant's machines and lanes. It tries the ways to reduce network traffic:
+// quantized gradients and local steps. The result's job is nil if no plan is valid.
 func (p *planner) bestTraffic(v variant) (best choice) {
 	try := func(gradients string, local bool) {
 		v.gradients, v.local = gradients, local
@@ -175,8 +189,9 @@ func (p *planner) bestTraffic(v variant) (best choice) {
 	return best
 }
 
-// bestGrowth doubles the batch of a variant for as long as that saves time. The two players of a GAN are tuned
-// to each other, and the batch defines some losses, so those keep theirs.
+// bestGrowth returns the variant with its best batch size, which it finds by doubling the batch for as long as that
+// saves time. A GAN keeps its batch size, because its two networks are tuned to each other. So does a job whose loss
+// depends on the whole batch.
 func (p *planner) bestGrowth(v variant) (best choice) {
 	most := maxGrowth
 	if p.tunesWithMuon() {
@@ -191,7 +206,8 @@ func (p *planner) bestGrowth(v variant) (best choice) {
 			continue
 		}
 		c := choice{variant: v, job: j, seconds: p.seconds(j.Cost(), v.machines)}
-		if best.job != nil && c.seconds > 1.25*best.seconds { // a little slower may precede a batch_norm without communication
+		// Tolerate a small slowdown, because the next doubling may allow a batch_norm that needs no communication.
+		if best.job != nil && c.seconds > 1.25*best.seconds {
 			break
 		}
 		if c.beats(best) {
@@ -201,7 +217,7 @@ func (p *planner) bestGrowth(v variant) (best choice) {
 	return best
 }
 
-// fit returns the job of a variant, or false if it is not valid or needs too much memory.
+// fit builds the job for a variant. It returns false if the variant is not valid or needs too much memory.
 func (p *planner) fit(v variant) (*Fitted, bool) {
 	d, ok := p.settings(v)
 	if !ok {

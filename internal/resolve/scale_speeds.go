@@ -13,14 +13,16 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
-// Plans for uneven machines. A plan for n of them takes the fastest n, and its speed-up is over the fastest alone.
-// The resolved job leaves scale.speeds out, so that workers of release 0.9 can read it.
+// This file handles plans for machines of different speeds. A plan for n machines uses the n fastest, and its speed-up
+// is relative to the fastest machine alone. The resolved job omits scale.speeds, so that workers of release 0.9 can
+// read it.
 
-// minUnevenGain is the factor by which a plan for uneven machines must beat the unchanged job on them. Estimates for
-// those are less certain, because the slowest machine decides.
+// minUnevenGain is the speed-up over the unchanged job that a plan needs on machines of different speeds. Estimates for
+// such machines are less certain, because the slowest machine determines the time of a step.
 const minUnevenGain = 1.15
 
-// orUnchanged returns a choice, or on uneven machines the one-machine job if that is about as fast there.
+// orUnchanged returns the given plan, unless the machines differ in speed and the unchanged job would be about as fast
+// on them. In that case it returns the unchanged job.
 func (p *planner) orUnchanged(c choice) choice {
 	if !survey.Uneven(speedsOf(p.scale)) {
 		return c
@@ -31,7 +33,7 @@ func (p *planner) orUnchanged(c choice) choice {
 	return c
 }
 
-// speedsOf returns the speed of each machine of a scale, the fastest first.
+// speedsOf returns the relative speed of each machine that the field scale describes, in descending order.
 func speedsOf(s job.Scale) []float64 {
 	speeds := slices.Repeat([]float64{1}, max(s.Machines, len(s.Speeds)))
 	for i := 0; i < len(speeds) && len(s.Speeds) > 0; i++ {
@@ -42,7 +44,7 @@ func speedsOf(s job.Scale) []float64 {
 	return speeds[:s.Machines]
 }
 
-// workers returns the fastest n machines.
+// workers describes the n fastest machines for the cost model.
 func (p *planner) workers(n int) (all []cost.Worker) {
 	s := p.scale
 	s.Machines = max(s.Machines, n)
@@ -52,7 +54,7 @@ func (p *planner) workers(n int) (all []cost.Worker) {
 	return all
 }
 
-// speedDrops returns the numbers of machines, from 2 on, after which only slower ones follow.
+// speedDrops returns each number n ≥ 2 for which the n fastest machines are clearly faster than all the others.
 func (p *planner) speedDrops() (counts []int) {
 	speeds := speedsOf(p.scale)
 	for n := 2; n < len(speeds); n++ {
@@ -63,7 +65,9 @@ func (p *planner) speedDrops() (counts []int) {
 	return counts
 }
 
-// proportionalLanes returns numbers of lanes that uneven machines can divide by their speeds, so that the slowest gets one or two.
+// proportionalLanes returns numbers of lanes (slices of the batch) that can be divided among the machines in proportion
+// to their speeds, with one or two lanes for the slowest machine. It returns nil if the machines are about equally
+// fast.
 func (p *planner) proportionalLanes(machines int) (counts []int) {
 	speeds := speedsOf(p.scale)[:machines]
 	if !survey.Uneven(speeds) {
@@ -82,7 +86,8 @@ func (p *planner) proportionalLanes(machines int) (counts []int) {
 	return counts
 }
 
-// measuredSpeeds returns scale.speeds for the fastest n workers of a cluster, or nil if those are unknown.
+// measuredSpeeds returns the speeds of a cluster's n fastest workers in the unit of scale.speeds, or nil if the speeds
+// are unknown.
 func measuredSpeeds(c survey.Cluster, n int) (speeds []float64) {
 	for _, speed := range c.Speeds[:min(n, len(c.Speeds))] {
 		speeds = append(speeds, speed/coreSpeed)
@@ -90,16 +95,20 @@ func measuredSpeeds(c survey.Cluster, n int) (speeds []float64) {
 	return speeds
 }
 
-// roundSpeeds rounds the first speed to a power of √2, and the ratios to it to four steps per halving, so that noise
-// changes few plans. It leaves out the repetitions of the last. Ratios are lowered by 8 to 23 %: the ring takes more of a
-// slow machine's time, and too much work for it delays all, while too little costs only its own part.
+// roundSpeeds rounds measured speeds, so that measurement noise rarely changes a plan. The first speed is rounded to a
+// power of √2, and the ratios of the others to it are rounded to quarter powers of two. Repetitions of the last speed
+// are omitted.
+//
+// The ratios are also lowered by 8 to 23 %, for two reasons. The all-reduce takes more of a slow machine's time. And
+// too much work for a slow machine delays all machines, whereas too little wastes only its own capacity.
 func roundSpeeds(speeds []float64) (rounded []float64) {
 	for _, speed := range speeds {
 		exponent := float64(math.Round(2*math.Log2(speeds[0])) / 2)
 		if ratio := speed / speeds[0]; ratio < placement.SimilarSpeed {
 			exponent += float64((math.Round(4*math.Log2(ratio)) - 1) / 4)
 		}
-		short, _ := strconv.ParseFloat(strconv.FormatFloat(math.Exp2(exponent), 'g', 2, 64), 64) // any formatted number parses
+		// Parsing a formatted number cannot fail.
+		short, _ := strconv.ParseFloat(strconv.FormatFloat(math.Exp2(exponent), 'g', 2, 64), 64)
 		rounded = append(rounded, min(max(short, defaults.MinSpeed), defaults.MaxSpeed))
 	}
 	return rounded[:1+slices.Index(rounded, rounded[len(rounded)-1])]

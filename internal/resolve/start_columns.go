@@ -15,10 +15,12 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// A continued model keeps the input columns of its start model. This file warns where the new data would suggest others.
+// A job that continues a model keeps that model's input columns. This file produces warnings for cases in which the new
+// data would call for different columns.
 
-// stillIgnored warns of the columns that the start model ignores, but that a new model would learn from, such as one that
-// used to be constant. A model file does not record why it ignores a column, so a job silences the warning by naming the column itself.
+// stillIgnored warns about columns that the start model ignores but a new model would learn from, such as a column that
+// used to be constant. A model file does not record why a column is ignored. If it is intentional, the user silences
+// the warning by listing the column in the job.
 func (r *resolver) stillIgnored(ctx context.Context, train *dataset.Part) []dataset.Warning {
 	old := r.start
 	if old.Job == nil || !r.spec.Has("data.target") || old.Splits[shard.Train].SHA256 == startmodel.Digest(r.data.Train) {
@@ -41,7 +43,7 @@ func (r *resolver) stillIgnored(ctx context.Context, train *dataset.Part) []data
 	}
 
 	table, err := dataset.Profile(ctx, withoutTypes(Data(r.spec, r.root), ignored), r.root)
-	if err != nil { // the job itself can be read, and must not fail for the sake of a warning
+	if err != nil { // The job's data are readable, so do not fail the job for the sake of a warning.
 		return nil
 	}
 	useful := slices.DeleteFunc(ignored, func(name string) bool {
@@ -56,7 +58,8 @@ func (r *resolver) stillIgnored(ctx context.Context, train *dataset.Part) []data
 		someNames(useful), remedy.Column(useful[0], profile.Ignore))}}
 }
 
-// withoutTypes returns a copy of a table's spec in which some columns have no type, so that a profile infers it.
+// withoutTypes returns a copy of a table's data spec without the declared types of the given columns, so that profiling
+// infers their types from the data.
 func withoutTypes(data dataset.Spec, columns []string) dataset.Spec {
 	untype := func(o *dataset.CSV) {
 		o.Columns = maps.Clone(o.Columns)
@@ -75,8 +78,9 @@ func withoutTypes(data dataset.Spec, columns []string) dataset.Spec {
 	return data
 }
 
-// forKeptInputs adapts the warnings that advise to ignore an input, which fails if the start weights read it.
-// A column that is constant only in the new data does no harm, so it gets no warning at all.
+// forKeptInputs rewrites warnings that advise ignoring an input column, because that advice would fail if the start
+// weights read the column. Warnings about constant columns are dropped, since a column that is constant only in the new
+// data does no harm.
 func (r *resolver) forKeptInputs(warnings []dataset.Warning) (adapted []dataset.Warning) {
 	if input, _ := r.start.Keeps(&r.spec.Start); !input || r.start.Data == nil || len(r.start.Data.Fit.Columns) == 0 {
 		return warnings

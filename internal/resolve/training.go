@@ -13,10 +13,12 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
-// The training of pretrained models, and of the user's own layers, which may leave it open only with the field
-// scale. An automatic job has got its training from its task.
+// The stages in this file choose the training settings for jobs with pretrained models. They also apply to jobs with
+// the user's own layers, which may omit those settings only if they have the field scale. A job with "model: auto" has
+// already received its training settings from its task.
 
-// objective asks the task how its pretrained models are usually trained, and sets the loss and the metrics.
+// objective gets the usual training settings for the job's pretrained models from its task, and sets the default loss
+// and metrics.
 func (r *resolver) objective(context.Context) (*job.Spec, error) {
 	if len(r.spec.Pretrained) == 0 {
 		r.usual = draft.Training{LR: 1e-3, Epochs: 5, MaxEpochs: 60, MinSteps: 3000}
@@ -35,12 +37,12 @@ func (r *resolver) objective(context.Context) (*job.Spec, error) {
 			d.Set("metrics", o.Metrics)
 		}
 	}
-	d.Set("optimizer", "adamw") // here, for its place in the job
+	d.Set("optimizer", "adamw") // Set the optimizer already here, to fix its position in the job's text.
 	d.Because("optimizer", "usual for fine-tuning")
 	return d.Apply()
 }
 
-// firstTrained returns the first pretrained model that is not frozen, or else the first.
+// firstTrained returns the first pretrained model that is not frozen. If all are frozen, it returns the first one.
 func firstTrained(spec *job.Spec) job.Pretrained {
 	i := slices.IndexFunc(spec.Pretrained, func(p job.Pretrained) bool { return p.Mode != pretrained.Frozen })
 	return spec.Pretrained[max(i, 0)]
@@ -49,7 +51,7 @@ func firstTrained(spec *job.Spec) job.Pretrained {
 // records returns the number of training records in an epoch.
 func (r *resolver) records() int { return drawRecords(r.spec, r.data.Train.Records) }
 
-// size sets the batch and its lanes.
+// size sets the global batch size and the number of lanes into which a batch is split.
 func (r *resolver) size(context.Context) (*job.Spec, error) {
 	d := r.draft()
 	switch {
@@ -57,12 +59,14 @@ func (r *resolver) size(context.Context) (*job.Spec, error) {
 		r.batch = d.SetSize(r.usual, r.records())
 	case d.Scale != nil:
 		r.batch = draft.Size{Batch: d.GlobalBatch, Usual: d.GlobalBatch, RateFactor: 1}
-		d.Set("lanes", min(max(8, d.Workers.Min), d.GlobalBatch)) // workers.max changes no result
+		// Do not consider workers.max, which must not change the trained model.
+		d.Set("lanes", min(max(8, d.Workers.Min), d.GlobalBatch))
 	}
 	return d.Apply()
 }
 
-// optimizer completes the optimizer of pretrained models, and chooses one for other layers that have none.
+// optimizer fills in the default learning rate and gradient clipping for a job with pretrained models. For a job with
+// its own layers, it chooses an optimizer only if the job has none.
 func (r *resolver) optimizer(context.Context) (*job.Spec, error) {
 	d := r.draft()
 	kind := cmp.Or(d.Net.Optimizer.Kind, "adamw")
@@ -82,10 +86,11 @@ func (r *resolver) optimizer(context.Context) (*job.Spec, error) {
 	return d.Apply()
 }
 
-// hasAdamsRates reports whether the usual rates suit an optimizer. Muon scales its updates to those of Adam.
+// hasAdamsRates reports whether the default learning rates, which were chosen for Adam, suit an optimizer. They suit
+// Muon too, because it scales its updates to match Adam's.
 func hasAdamsRates(kind string) bool { return kind == "adam" || kind == "adamw" || kind == "muon" }
 
-// length sets the epochs or the steps, and the schedule.
+// length sets the number of epochs or steps, and the learning rate schedule.
 func (r *resolver) length(context.Context) (*job.Spec, error) {
 	d := r.draft()
 	if len(d.Pretrained) > 0 || !d.Has("epochs") && !d.Has("steps") {
@@ -96,15 +101,17 @@ func (r *resolver) length(context.Context) (*job.Spec, error) {
 	return d.Apply()
 }
 
-// sizedOwnLayers reports whether a job without pretrained models has left its batch to the field scale. One that
-// names it is taken as tuned for one machine, and misses no default.
+// sizedOwnLayers reports whether resolving has chosen the batch size of a job without pretrained models, which it does
+// only if the job has the field scale. A job that specifies its batch size is assumed to be tuned for one machine, and
+// gets no notes about defaults that it misses.
 func (r *resolver) sizedOwnLayers() bool { return r.batch.Lanes > 0 }
 
-// maxFeatureCache bounds the default of workers.features, in MiB.
+// maxFeatureCache is the largest default size of the feature cache (workers.features), in MiB.
 const maxFeatureCache = 4 << 10
 
-// featureCache has frozen pretrained layers compute each record once: the cache has room for all, and
-// a record stays in its lane, and so with its worker.
+// featureCache configures the job so that frozen pretrained layers compute each record only once. It makes the cache
+// for their outputs large enough for all records. It also keeps each record in the same lane (slice of the batch) in
+// every epoch, so that the record stays with the worker that has cached it.
 func (r *resolver) featureCache(context.Context) (*job.Spec, error) {
 	d, j := r.draft(), r.ungrouped
 	if j == nil {

@@ -8,11 +8,12 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
-// Releases up to 0.7 marked neither resolved jobs nor searches, and the job in a model file never has a mark.
-// This file has all guesses at those.
+// A mark records a job's version of the defaults, and whether the job is already resolved. Releases up to 0.7 wrote no
+// marks for jobs or hyperparameter searches, and the job inside a model file never has one. This file contains all code
+// that guesses a missing mark.
 
-// guessMark returns the mark of an unmarked job. One that leaves nothing open counts as resolved, whoever wrote
-// it, so that no later default changes its model.
+// guessMark guesses the version of a job that states none, and whether it is resolved. A job that specifies all
+// settings counts as resolved, no matter who wrote it, so that newer defaults cannot change its model.
 func guessMark(spec *job.Spec) defaults.Mark {
 	switch {
 	case !looksResolved(spec):
@@ -30,12 +31,14 @@ func looksResolved(spec *job.Spec) bool {
 	return spec.Auto == nil && !spec.NeedsPlan() && !leavesMuonOpen(spec)
 }
 
-// namesTraining reports whether a job has the fields that every release has given to pretrained models.
+// namesTraining reports whether the job specifies all training fields that every release has written into a resolved
+// job with pretrained models.
 func namesTraining(spec *job.Spec) bool {
 	return spec.Has("groups") && spec.Has("optimizer") && spec.Has("global_batch") && spec.Has("lanes")
 }
 
-// recognizeByGroups repeats the guess of release 0.7, which it made after pinning, for the trials of its searches.
+// recognizeByGroups marks a pinned job as resolved if it specifies its groups, optimizer, batch size and lanes. Release
+// 0.7 made this guess, and the trials of its hyperparameter searches must still resolve in the same way.
 func recognizeByGroups(spec *job.Spec) *job.Spec {
 	record := defaults.Of(spec)
 	if record.Version.Table().GroupsEndDefaults && namesTraining(spec) {
@@ -44,8 +47,9 @@ func recognizeByGroups(spec *job.Spec) *job.Spec {
 	return draft.WithRecord(spec, record)
 }
 
-// SearchVersions returns the defaults that a stored search may have begun with, the likeliest first. stated is 0
-// if it names none, and before07 says that it is known to be older than release 0.7.
+// SearchVersions returns the versions of the defaults with which a stored hyperparameter search may have started, the
+// most likely first. stated is the version that the search records, or 0. before07 is true if the search is known to be
+// older than release 0.7.
 func SearchVersions(stated defaults.Version, before07 bool) []defaults.Version {
 	switch {
 	case stated != 0:
@@ -53,10 +57,12 @@ func SearchVersions(stated defaults.Version, before07 bool) []defaults.Version {
 	case before07:
 		return []defaults.Version{defaults.Release06}
 	}
-	return []defaults.Version{defaults.Release07, defaults.Release06} // 0.7 may have trained the trials of 0.6 again
+	// Release 0.7 may have retrained the trials of a search that 0.6 started.
+	return []defaults.Version{defaults.Release07, defaults.Release06}
 }
 
-// SearchKey returns the text of a resolved job by which a study file recognizes it. It lacks what release 0.6 did not write.
+// SearchKey returns the text that identifies a resolved job in the study file of a hyperparameter search. It omits
+// fields that release 0.6 did not write, so that old study files still match.
 func SearchKey(spec *job.Spec) ([]byte, error) {
 	d := &draft.Draft{Spec: spec}
 	if defaults.Of(spec).Version == defaults.Release06 && chose(spec, "data.rules") && spec.Data.Rules() == int(d.Defaults().DataRules) {

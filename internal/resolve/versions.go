@@ -15,61 +15,67 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// Text returns a job as a cluster gets and stores it, with a mark that has its version and says whether it is resolved.
-// Hashes are taken of Spec.Canonical, which lacks that mark.
+// Text returns the YAML text of a job as it is sent to a cluster and stored there. The text ends with a comment that
+// gives the job's version of the defaults, and says whether the job is resolved. Hashes are computed from
+// Spec.Canonical, which lacks this comment.
 func Text(spec *job.Spec) []byte {
 	return defaults.Of(spec).AddTo(withoutVersionField(spec).Canonical())
 }
 
-// File returns a job as a file for users.
+// File returns the YAML text of a job as it is written to a file for users.
 func File(spec *job.Spec) []byte { return jobtext.File(Text(spec)) }
 
-// Versioned returns a job whose record has the version that resolving gives it.
+// Versioned returns the job, annotated with the version of the defaults that resolving would use for it.
 func Versioned(spec *job.Spec) *job.Spec { return newResolver(spec, "").spec }
 
-// withoutVersionField returns a job that has its version only in its record.
+// withoutVersionField removes the field version from the job's text. The version remains in the job's defaults.Record.
 func withoutVersionField(spec *job.Spec) *job.Spec {
-	spec, _ = without(spec, "version") // no other field depends on it
+	spec, _ = without(spec, "version") // This cannot fail, because no other field depends on it.
 	return spec
 }
 
-// WithVersion returns a job that gets a version of the defaults for what it still leaves open.
+// WithVersion returns the job, annotated so that its unspecified settings get the given version of the defaults.
 func WithVersion(spec *job.Spec, v defaults.Version) *job.Spec {
 	record := defaults.Of(spec)
 	record.Version = v
 	return draft.WithRecord(spec, record)
 }
 
-// markOf returns the mark by which a job is resolved.
+// markOf returns the version of the defaults that applies to a job, and whether the job counts as already resolved. If
+// the job states no version, both are guessed.
 func markOf(spec *job.Spec) defaults.Mark {
 	mark := defaults.Of(spec).Mark
 	if mark.Version == 0 {
 		return guessMark(spec)
 	}
-	if !spec.Pinned() { // the user has given a resolved job another model
+	if !spec.Pinned() { // The user has replaced the model in a resolved job, so it must be resolved again.
 		mark.Resolved = false
 	}
-	if !mark.Resolved { // the client may be of a later release
+	if !mark.Resolved { // The client may be newer than this program, and ask for a version that is unknown here.
 		mark.Version = min(mark.Version, defaults.Newest)
 	}
 	return mark
 }
 
-// dataRules names the rules of the job's defaults, unless it has those anyway. It runs before any data are read, and
-// again once the job has inherited its rules and has its final format.
+// dataRules sets data.rules, the version of the parsing rules, to the value for the job's version of the defaults. It
+// omits the field if the job would get those rules anyway. The stage runs twice: before any data are read, and again
+// when the job has inherited from its start model and has its final data format.
 func (r *resolver) dataRules(ctx context.Context) (*job.Spec, error) {
 	d := r.draft()
 	implied, wanted := d.Data.Rules(), int(d.Defaults().DataRules)
-	if d.Start.Weights != "" && (r.start == nil || wanted > implied) { // those weights were not fitted to newer rules
+	// Do not raise the rules of a continued model, whose weights were trained on data parsed by the older rules.
+	if d.Start.Weights != "" && (r.start == nil || wanted > implied) {
 		return r.spec, nil
 	}
 	if implied == 0 || d.Has("data.rules") || defaults.Of(r.spec).EndsDefaults() {
 		return r.spec, nil
 	}
 
-	if wanted > int(rules.Default) { // workers of release 0.7 refuse such a job
+	// Workers of release 0.7 reject jobs with newer rules, so use those rules only if the data need them.
+	if wanted > int(rules.Default) {
 		needed := dataset.NeededRules(ctx, d.Data, r.root)
-		if needed > wanted { // the rules between change nothing for these data
+		// The data need rules that are too new for this job, and the versions in between would change nothing.
+		if needed > wanted {
 			needed = int(rules.Default)
 		}
 		wanted = needed
@@ -78,13 +84,15 @@ func (r *resolver) dataRules(ctx context.Context) (*job.Spec, error) {
 	if limited {
 		wanted = int(rules.Default)
 	}
-	if implied != wanted || limited && d.Defaults().NormalForm { // that form may leave out the edition
+	// If the edition has limited the rules, state them explicitly, because the normal form may drop the field edition.
+	if implied != wanted || limited && d.Defaults().NormalForm {
 		d.Set("data.rules", wanted)
 	}
 	return d.Apply()
 }
 
-// edition gives a job the edition of its version, if a lower one would compute it differently.
+// edition sets the job's edition (the version of the numerics) to the default for its version. It does so only if an
+// older edition would compute a different result, so that other jobs can still run on older workers.
 func (r *resolver) edition(context.Context) (*job.Spec, error) {
 	if r.spec.Has("edition") || r.spec.Edition > edition.OutlierChannels.Since() || !r.spec.Net.Int8 && !r.spec.Net.Mixed {
 		return r.spec, nil
@@ -112,7 +120,8 @@ func (r *resolver) fitInEdition(edition int) (*Fitted, error) {
 	return r.fit(spec, r.data)
 }
 
-// noteOldNumerics warns a job that keeps the first edition, if a later one would give it outlier channels.
+// noteOldNumerics adds a note to a job that keeps the first edition of the numerics, if a later edition would make its
+// int8 products more accurate by treating outlier channels separately.
 func (r *resolver) noteOldNumerics() *job.Spec {
 	d := r.draft()
 	if d.Edition != edition.First {
@@ -126,7 +135,8 @@ func (r *resolver) noteOldNumerics() *job.Spec {
 	return d.Spec
 }
 
-// unnameFirstEdition removes the field if it names the first edition, as release 0.8 did. The normal form keeps it where it has an effect.
+// unnameFirstEdition removes the field edition if it selects the first edition, as release 0.8 did. Jobs of later
+// versions are left to normalize, which keeps the field where it has an effect.
 func (r *resolver) unnameFirstEdition(context.Context) (*job.Spec, error) {
 	d := r.draft()
 	if !d.Has("edition") || d.Edition != edition.First || r.defaults().NormalForm {

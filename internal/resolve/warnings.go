@@ -6,7 +6,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 )
 
-// SameWarning reports whether a warning of a table's profile says the same as one of the job's data.
+// SameWarning reports whether a warning from profiling a table describes the same problem as a warning from reading the
+// job's data.
 func SameWarning(w profile.Warning, d dataset.Warning) bool {
 	return w.Kind != "" && w.Kind == d.Kind && (w.Column == "" || finding.At(d.Field).Column == w.Column)
 }

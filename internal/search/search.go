@@ -1,6 +1,6 @@
-// Package search binds a hyperparameter search to a job file: it checks that the two fit, and makes
-// the jobs of the trials. lockstep tune and the coordinators both use it, so that a search is the
-// same on one machine and on a cluster. Package tune chooses and ranks the trials.
+// Package search connects a hyperparameter search to a job file. It checks that the search is valid for the job, and
+// creates the job of each trial. `lockstep tune` and the coordinators both use it, so that a search behaves the same on
+// one machine and on a cluster. Package tune chooses and ranks the trials.
 package search
 
 import (
@@ -22,29 +22,31 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// Job is the job file that the trials of a search vary.
+// Job is the job file from which the trials of a search are derived.
 type Job struct {
 	Reader    job.Reader
 	File      string // for error messages
 	Text      []byte
 	Overrides []string
-	// Resolved is the job as it is, with the defaults that depend on its data and models.
+	// Resolved is the job without any trial's settings, and with the defaults that depend on its data and models filled
+	// in.
 	Resolved *job.Spec
 }
 
-// Trial returns the job of a trial.
+// Trial returns the job with one trial's settings applied as overrides.
 func (j *Job) Trial(settings []string) (*job.Spec, error) {
 	return j.Reader.Decode(j.File, j.Text, slices.Concat(j.Overrides, settings))
 }
 
-// WithDefaults returns the job with trials that get a version of the defaults, unless its file names one.
+// WithDefaults returns a copy of the job whose trials use the given version of the defaults, unless the job file states
+// a version itself.
 func (j *Job) WithDefaults(v defaults.Version) *Job {
 	marked := *j
 	marked.Text = defaults.Mark{Version: v}.AddTo(yamltext.Clean(j.Text))
 	return &marked
 }
 
-// IsBaseline reports whether settings leave the job as it is.
+// IsBaseline reports whether a trial's settings leave the job unchanged.
 func (j *Job) IsBaseline(settings []string) bool {
 	baseline, err := j.Trial(nil)
 	if err != nil {
@@ -54,14 +56,14 @@ func (j *Job) IsBaseline(settings []string) bool {
 	return err == nil && bytes.Equal(trial.Canonical(), baseline.Canonical())
 }
 
-// Study returns a study of the job, whose caller says how trials are run and stored.
+// Study returns a tune.Study for this job. The caller must still set the fields that run and store trials.
 func (j *Job) Study(s *tune.Search, parallel int) *tune.Study {
 	return &tune.Study{Search: s, Parallel: parallel, Job: j.Resolved.Canonical(), Epochs: j.Resolved.Epochs,
 		EarlyStop: j.Resolved.Net.EarlyStop != nil, IsBaseline: j.IsBaseline}
 }
 
-// Objective returns what a search ranks trials by: its metric on the validation data, or else on
-// the test data, or else on the training data.
+// Objective returns the metric and the split by which the search ranks its trials. It uses the validation set if there
+// is one, then the test set, and otherwise the training set.
 func (j *Job) Objective(s *tune.Search) tune.Objective {
 	o := tune.Objective{Metric: s.Metric, Split: "training", Maximize: nn.HigherIsBetter(s.Metric)}
 	switch data := &j.Resolved.Data; {
@@ -73,7 +75,8 @@ func (j *Job) Objective(s *tune.Search) tune.Objective {
 	return o
 }
 
-// task describes what the trials are scored on.
+// task describes the data and the loss on which trials are scored, so that the search's fields can be checked against
+// them.
 func (j *Job) task() tune.Task {
 	data := &j.Resolved.Data
 	scored := cmp.Or(data.Validation, data.Test)
@@ -81,8 +84,8 @@ func (j *Job) task() tune.Task {
 		HeldOut: scored.Path == "" && scored.Images == ""}
 }
 
-// StartWarnings returns those warnings of a job that are about its start model, such as
-// that it may have been trained on the records that rank the trials.
+// StartWarnings selects the warnings about a job's start model, for example that the model may have been trained on the
+// records that rank the trials.
 func StartWarnings(all []dataset.Warning) (lines []string) {
 	for _, w := range all {
 		if w.Kind == finding.StartModel {
@@ -92,8 +95,8 @@ func StartWarnings(all []dataset.Warning) (lines []string) {
 	return lines
 }
 
-// Check refuses a search whose fields or metric do not fit the job. It returns warnings about
-// fields that may make trials incomparable.
+// Check returns an error if the search's fields or metric are not valid for the job. It also returns warnings about
+// settings that may make the trials incomparable.
 func (j *Job) Check(s *tune.Search) (warnings []string, err error) {
 	names := append([]string{"loss"}, j.Resolved.Net.MetricNames()...)
 	if !slices.Contains(names, s.Metric) {
@@ -123,7 +126,8 @@ func (j *Job) Check(s *tune.Search) (warnings []string, err error) {
 	return append(warnings, j.muonWarnings(trial)...), nil
 }
 
-// muonWarnings warns of trials that name a rate, and so lack the settings that Muon gets without one.
+// muonWarnings warns if the trials set Muon's learning rate while the job itself does not. Muon gets tuned default
+// settings only without an explicit rate, so the trials would lack them.
 func (j *Job) muonWarnings(trial *job.Spec) []string {
 	baseline, err := j.Trial(nil)
 	if err != nil || baseline.Net.Optimizer.Kind != "muon" || baseline.Net.Optimizer.Fields["lr"] != nil || !trial.Has("optimizer.muon") || trial.Net.Optimizer.Fields["lr"] == nil {

@@ -12,20 +12,22 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
-// watchedFiles is a folder whose reads report progress, and end with the context.
+// watchedFiles wraps a model's folder so that reading its files reports progress, and fails once the context is
+// canceled.
 type watchedFiles struct {
 	ctx    context.Context
 	folder fs.FS
 	opened []fs.File
 }
 
-// hashes is a folder that may know the digests of its files.
+// hashes is an optional interface of a folder that caches the digests of its files.
 type hashes interface {
 	Hasher(names ...string) (content io.Writer, sum func() (string, error))
 	KnownHash(names ...string) string
 }
 
-// streams implements [pretrained.Folder.Streams] for the backbone. They are valid until close.
+// streams calls [pretrained.Folder.Streams] for the model's backbone, and returns the requested tensors and the
+// checksum of the weights. The tensors' streams are valid until close is called.
 func (w *watchedFiles) streams(config pretrained.Config, want []nn.Tensor) ([]nn.Tensor, string, error) {
 	var files fs.FS = w
 	if known, ok := w.folder.(hashes); ok {
@@ -39,7 +41,8 @@ func (w *watchedFiles) streams(config pretrained.Config, want []nn.Tensor) ([]nn
 		return nil, "", err
 	}
 
-	// With its own options, an adapter is not merged into the weights. That would load each whole matrix in every pass.
+	// If the model is an adapter, build it with the adapter's own options, so that it is not merged into the base
+	// weights. Merging would load each whole matrix in every pass.
 	options, _ := folder.AdapterOptions()
 	options.Output, options.Mode = pretrained.Hidden, cmp.Or(options.Mode, pretrained.Full)
 	n, err := pretrained.Build(config, options)
@@ -65,7 +68,7 @@ func (w *watchedFiles) Open(name string) (fs.File, error) {
 
 func (w *watchedFiles) close() {
 	for _, file := range w.opened {
-		_ = file.Close() // read only, and perhaps closed before
+		_ = file.Close() // Ignore the error: the file was only read, and may already be closed.
 	}
 }
 

@@ -9,13 +9,16 @@ import (
 )
 
 const (
-	// As in nn.Spec.OutlierChannels.
+	// A layer with at least minOutlierInputs inputs excludes its outlierChannels largest input channels from
+	// quantization. The values are the same as for nn.Spec.OutlierChannels.
 	outlierChannels, minOutlierInputs = 16, 256
-	// Weight gradients are compared in this many random directions, as an adapter of LoRA sees them.
+	// Weight gradients are compared after projecting them onto this many random directions, which is how a LoRA adapter
+	// sees them.
 	directions = 8
 )
 
-// dense is a dense layer that compares its weight gradient between the phases:
+// dense is a dense layer that streams its weight from a file, and compares its weight gradient in float32 with the
+// gradient in mixed precision. With input x, output y and output gradient dy, the shapes are:
 //
 //	x  (rows, in)      weight  (out, in)      y, dy  (rows, out)
 type dense struct {
@@ -24,8 +27,8 @@ type dense struct {
 	weight  *nn.Tensor
 	in, out int
 
-	channels []int     // from the phase choosing
-	gradient []float32 // (out, directions), from the phase exact
+	channels []int     // outlier channels of the input; set in the phase choosing
+	gradient []float32 // projected float32 weight gradient, of shape (out, directions); set in the phase exact
 }
 
 func (d *dense) fit(s *nn.Site) nn.Fitted {
@@ -82,7 +85,8 @@ func (d *dense) Backward(p *nn.Pass) {
 	})
 }
 
-// multiply is Engine.Gemm with some rows of the weight, in the precision of the phase.
+// multiply computes a matrix product as Engine.Gemm does, where w holds some rows of the weight. It uses int8 products
+// in the phase quantized, and float32 otherwise.
 func (d *dense) multiply(eng *tensor.Engine, c, a, w []float32, g tensor.Gemm) {
 	if d.net.phase != quantized || min(d.in, d.out) < tensor.Int8Block {
 		eng.Gemm(c, a, w, g)
@@ -117,7 +121,7 @@ func largestChannels(x []float32, columns int) []int {
 	return slices.Sorted(slices.Values(order[:outlierChannels]))
 }
 
-// embedding looks up the tokens of a text.
+// embedding is a token embedding layer that streams its table from a file.
 type embedding struct {
 	net    *network
 	fields nn.Args
@@ -146,7 +150,8 @@ func (e *embedding) Forward(p *nn.Pass) {
 // Backward implements nn.Layer.
 func (*embedding) Backward(*nn.Pass) {}
 
-// randomGradient stands in for a head and its loss.
+// randomGradient is a layer that replaces the model's head and loss. Its backward pass sends fixed noise into the
+// backbone as the gradient.
 type randomGradient struct{}
 
 func (r randomGradient) fit(s *nn.Site) nn.Fitted {

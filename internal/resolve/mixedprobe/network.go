@@ -9,27 +9,30 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// pieceSize is about the number of weights that are in memory at once.
+// pieceSize is the approximate number of weights that are read into memory at once.
 const pieceSize = 1 << 19
 
-// network is a backbone whose matrices stay in their files, with the state that its layers share.
+// network is a model backbone whose weight matrices are streamed from their files. It also holds the state that the
+// layers share.
 type network struct {
 	input    nn.Value
 	matrices []*nn.Tensor
-	// For one record: the rows of a dense layer, and the inputs and outputs of all.
+	// rows is the number of input rows of a dense layer for one record. activations is the total number of inputs and
+	// outputs of all dense layers for one record.
 	rows, activations int
 
 	phase  phase
-	errors []float64 // of each dense layer
-	err    error     // the first failure to read
+	errors []float64 // relative gradient error of each dense layer
+	err    error     // first error from reading a weight file
 
-	reads, allReads int64 // of whole matrices
+	reads, allReads int64 // number of matrix reads so far and in total, for progress reports
 	report          func(done, total int64)
 
-	wide, product []float32 // scratch
+	wide, product []float32 // scratch buffers
 }
 
-// plan fits the layers of a backbone, with streaming ones for those that have a matrix.
+// plan builds the backbone's network, with its dense and embedding layers replaced by versions that stream their
+// weights.
 func (n *network) plan(layers []nn.Node) (*nn.Plan, error) {
 	spec := nn.Spec{Loss: nn.Node{Kind: "mse"}, Optimizer: nn.Node{Kind: "sgd"}, Epochs: 1, StepsPerEpoch: 1, Lanes: 1}
 	custom := func(node nn.Node, fit func(*nn.Site) nn.Fitted) nn.Node {
@@ -57,7 +60,8 @@ func (n *network) plan(layers []nn.Node) (*nn.Plan, error) {
 	})
 }
 
-// addMatrix returns the weight of a layer, which gives it a shape when it is fitted.
+// addMatrix registers and returns the tensor for a layer's weight. The layer sets the tensor's shape when the network
+// is built.
 func (n *network) addMatrix(layer nn.Node) *nn.Tensor {
 	m := &nn.Tensor{Name: layer.Name + ".weight"}
 	n.matrices = append(n.matrices, m)
@@ -71,7 +75,8 @@ func (n *network) tensors() (all []nn.Tensor) {
 	return all
 }
 
-// takeMatrices gives the matrices their streams, and returns the other tensors.
+// takeMatrices connects each registered weight matrix to the streamed tensor of the same name, and returns the
+// remaining tensors.
 func (n *network) takeMatrices(tensors []nn.Tensor) (others []nn.Tensor) {
 	for _, t := range tensors {
 		if i := slices.IndexFunc(n.matrices, func(m *nn.Tensor) bool { return m.Name == t.Name }); i >= 0 {
@@ -83,7 +88,8 @@ func (n *network) takeMatrices(tensors []nn.Tensor) (others []nn.Tensor) {
 	return others
 }
 
-// read calls each with some rows of a matrix at a time.
+// read streams a weight matrix from its file, and calls the callback for each block of consecutive rows. A failure is
+// stored in n.err.
 func (n *network) read(m *nn.Tensor, each func(piece []float32, first, rows int)) {
 	if m.Stream == nil {
 		n.err = fmt.Errorf("the file of %s has no random access; copy the model to a folder", m.Name)

@@ -1,17 +1,21 @@
-// Package mixedprobe measures how far int8 products move the gradient of a pretrained model.
+// Package mixedprobe measures how much int8 matrix products change the gradient of a pretrained model. Package resolve
+// uses the result to decide whether mixed precision is safe as a job's default.
 //
 // # Method
 //
-// One random batch chooses the outlier channels. A batch of fixed texts passes through the backbone, and a random gradient
-// passes back: once in float32, and once with the products of LoRA in mixed precision. The result is the median, over the
-// dense layers, of the relative error of the weight gradient. It depends only on the model, and is bit-identical
-// on all machines. It decides a default, so a change of the method needs a new version of the defaults.
+// A forward pass over one random batch selects each layer's outlier channels, which are the input channels too large to
+// quantize. Then a batch of fixed texts is passed through the backbone, and a random gradient is propagated back. This
+// is done once in float32, and once with the products that LoRA uses in mixed precision. The result is the median, over
+// the dense layers, of the relative error of the weight gradient.
+//
+// The result depends only on the model, and is bit-identical on all machines. It decides a default, so changing the
+// method requires a new version of the defaults.
 //
 // # Cost
 //
-// A coordinator may have less memory than the model has weights. So the dense layers and embeddings are replaced by
-// layers that read their matrices from the files, piece by piece. Memory holds the activations of one batch, and the
-// files are read six times. A matrix that is stored transposed, as in GPT-2, is loaded whole.
+// A coordinator may not have enough memory for the model's weights. The dense layers and embeddings are therefore
+// replaced by layers that read their matrices from the files, piece by piece. Memory holds the activations of one
+// batch, and the files are read six times. A matrix that is stored transposed, as in GPT-2, is loaded whole.
 package mixedprobe
 
 import (
@@ -33,19 +37,19 @@ import (
 type Model struct {
 	Files  fs.FS
 	Config pretrained.Config
-	// Tokenizer is nil for images, which are random.
+	// Tokenizer is nil for an image model, which is probed with random images.
 	Tokenizer *tokenizer.Tokenizer
 }
 
-// Result is a measurement.
+// Result is the outcome of probing a model.
 type Result struct {
-	// Error is a fraction of the gradient's norm, at most 1.
+	// Error is the gradient's error in mixed precision, as a fraction of the gradient's norm. It is capped at 1.
 	Error float64
 	// SHA256 is the hex digest of the weights that were read.
 	SHA256 string
 }
 
-// Measure probes a model. threads is 0 for all cores.
+// Measure returns the gradient error that mixed precision causes in a model. If threads is 0, it uses all cores.
 func Measure(ctx context.Context, m Model, threads int) (Result, error) {
 	backbone, err := pretrained.Build(m.Config, pretrained.Options{Output: pretrained.Hidden, Mode: pretrained.Full})
 	if err != nil {
@@ -86,14 +90,14 @@ func Measure(ctx context.Context, m Model, threads int) (Result, error) {
 type phase int
 
 const (
-	choosing phase = iota // forward only, for the outlier channels
+	choosing phase = iota // a forward pass that selects the outlier channels
 	exact
 	quantized
 )
 
-const forwardPasses, backwardPasses = 3, 2 // of all phases
+const forwardPasses, backwardPasses = 3, 2 // total passes over the three phases
 
-// run computes all phases.
+// run runs the three phases in order, which leaves the error of each dense layer in n.errors.
 func (n *network) run(plan *nn.Plan, tokens *tokenizer.Tokenizer, threads int) error {
 	eng, err := tensor.New(tensor.Config{Threads: threads})
 	if err != nil {
@@ -145,7 +149,7 @@ func relativeError(got, want []float32) float64 {
 	return 1
 }
 
-// noise returns fixed numbers with a mean of 0.
+// noise returns a fixed sequence of pseudo-random numbers with a mean of 0.
 func noise(size int) []float32 {
 	numbers := randominput.Draw(0, 1, []int{size}, 0, false).F32
 	for i := range numbers {

@@ -11,7 +11,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// In ModernBERT only some texts have a large error, and random tokens seldom do. So the probe reads many short texts.
+// texts holds the probe's inputs, one per line. The probe uses many short, real texts because in ModernBERT only some
+// texts cause a large error, and random tokens seldom do.
 const texts = `Storm Closes Two Ports in the North
 My new card has still not arrived.
 Rovers win 3-1 after extra time
@@ -31,9 +32,10 @@ thanks, see you at 8`
 
 const (
 	textLength = 12
-	imageSize  = 112 // unless the model requires another
+	imageSize  = 112 // in pixels; used unless the model requires another size
 
-	// Images and large models get fewer records, to bound the rows of a dense layer, and the inputs and outputs of all.
+	// These limits bound the size of the probe's batch, so images and large models get fewer records. maxRows limits
+	// the input rows of one dense layer. maxActivations limits the total inputs and outputs of all dense layers.
 	maxRecords     = 16
 	maxRows        = maxRecords * textLength
 	maxActivations = 1 << 27
@@ -51,12 +53,13 @@ func inputOf(backbone *pretrained.Network, config pretrained.Config) nn.Value {
 	return nn.Value{Shape: []int{channels, size, size}}
 }
 
-// records returns the size of a batch.
+// records returns the number of records in the probe's batch.
 func (n *network) records() int {
 	return max(min(maxRecords, maxRows/n.rows, maxActivations/n.activations), 1)
 }
 
-// batch returns the first texts or, without a tokenizer, random records that depend on its number.
+// batch returns a batch of the fixed texts. Without a tokenizer it returns random records instead, which are seeded by
+// the batch number.
 func (n *network) batch(number int, tokens *tokenizer.Tokenizer) *nn.Batch {
 	var input nn.Column
 	records, offsets := n.records(), []int{0}
