@@ -1,12 +1,32 @@
-// Package task says what a task is: a kind of job, such as forecasting or finding anomalies, with everything that
-// differs from other kinds. Each has a package below this one, and a line in package tasks. No other package knows them.
+// Package task defines the hooks through which the rest of lockstep handles a kind of job, such as forecasting or
+// anomaly detection. We call such a kind a task.
 //
-//	draft     collects the settings that fill in a job
-//	finetune  the defaults of pretrained models
-//	answer    predictions, and their fields in JSON, tables and tensors
-//	tasks     the table, and the task of a job
+// Each task has a package below this one, which returns a [Task], and an entry in the table of package tasks. tasks.Of
+// finds the task of a job in that table. Package resolve, the worker, package model, the commands and the inference
+// server then call its hooks, so they need not know the individual tasks. The typed Go API for single tasks, such as
+// Model.Chat, is in package model.
 //
-// CONTRIBUTING.md says how to add one.
+// The tasks are:
+//
+//	table      classes, labels and numbers for a table's rows
+//	forecast   time series
+//	recommend  items for a user
+//	anomaly    unusual rows
+//	tagging    a tag for each word
+//	retrieval  text embeddings, and training pairs for rerankers
+//	language   next-token prediction; answers to prompts, and their scores
+//	images     image classification
+//	arrays     any network on named arrays; a class for each position or pixel
+//
+// They share these packages:
+//
+//	draft     collects default settings for a job: splits, batch size and length
+//	finetune  has the defaults for pretrained models
+//	heldout   computes calibrations and other results after training
+//	answer    has predictions, and their fields in JSON, tables and tensors
+//	tasks     lists all tasks, and finds the task of a job
+//
+// CONTRIBUTING.md explains how to add a task.
 package task
 
 import (
@@ -24,53 +44,62 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Task describes one kind of job from its defaults to its answers. Only Is is required. Where a field
-// is empty, the task behaves as classification and regression do.
+// Task holds the hooks for one kind of job, from choosing its defaults to formatting its predictions. Only the hook Is
+// is required. For any field that is empty, the task behaves like plain classification or regression.
 type Task struct {
-	// Is reports whether a job is of this task.
+	// Is reports whether a job belongs to this task.
 	Is func(*job.Spec) bool
-	// Claim sees the jobs of all tasks before they are resolved. It may return one as a job of this task, if
-	// its data show that, or refuse it. Any other it returns as it is.
+	// Claim is called for every job before it is resolved, whatever its task. If the data show that the job belongs to
+	// this task, Claim may rewrite the job accordingly, or reject it. It must return all other jobs unchanged.
 	Claim func(ctx context.Context, spec *job.Spec, root string) (*job.Spec, error)
 
-	// Complete fills in a job with "model: auto". Comments are those that init writes for its fields, by path.
+	// Complete chooses the model and the training settings for a job with "model: auto". Comments maps field paths to
+	// the comments that `lockstep init` writes beside those fields.
 	Complete func(context.Context, *draft.AutoJob) error
 	Comments map[string]string
-	// Finetune returns the rules for a kind of pretrained model.
+	// Finetune returns the rules that choose the defaults for fine-tuning the given kind of pretrained model.
 	Finetune func(pretrained.Kind) finetune.Rules
-	// Published returns the job that applies a published model of this task, and nil for any other model.
+	// Published describes the job that runs a pretrained model without fine-tuning. It returns nil if the model is not
+	// for this task.
 	Published func(finetune.Use) *finetune.Published
-	// Warnings lists the signs that a job is not what its user means.
+	// Warnings returns warnings if the job probably does something other than its user intends.
 	Warnings func(*job.Spec, *shard.Fit) []dataset.Warning
 
-	// Study returns what a job concludes once it has trained; nil leaves it to heldout.Numbers.
+	// Study returns the analysis to run after training, such as choosing a decision threshold. If the hook or its
+	// result is nil, heldout.Numbers is used.
 	Study func(*heldout.Job) heldout.Study
-	// Report returns the lines that show what Study has concluded.
+	// Report formats the result of Study as lines of text for the user.
 	Report func(heldout.Result) []string
 
-	// Describe corrects the description of an output.
+	// Describe adds task-specific details to the generic description of a model's output.
 	Describe func(*answer.Output, nn.ModelOutput)
-	// Decoder returns the function that computes the answers of a model; nil leaves it to Network.Fill.
+	// Decoder returns the function that turns a model's outputs into predictions. If the hook or its result is nil,
+	// Network.Fill is used.
 	Decoder func(Model) (Decode, error)
-	// Layout returns how those are shown, with the Frame of the request.
+	// Layout returns the fields in which predictions are shown. It must include the common fields that Request.Frame
+	// adds.
 	Layout func(Model, answer.Request) answer.Layout
 
-	// Reads says what a record is, and Place what locates it.
+	// Reads is the kind of record that the task's models read. Place is the column that identifies a record in a table
+	// of predictions.
 	Reads Input
 	Place answer.Place
-	// Columns returns the columns that a new record must have, if they are not those of the fit.
+	// Columns returns the columns that a record must have for prediction. It is needed only if they differ from the
+	// input columns of the training data.
 	Columns func(Model) []shard.Column
-	// Optional names the columns that it may have too.
+	// Optional returns the names of additional columns that a record may have for prediction.
 	Optional func(*job.Spec) []string
-	// WithColumn returns a job that reads its text from another column.
+	// WithColumn returns a copy of the job that reads its text from the given column.
 	WithColumn func(spec *job.Spec, column string) *job.Spec
-	// Unexplained says, after the name of a model, why its predictions cannot be explained.
+	// Unexplained gives the reason why this task's predictions cannot be explained. In the error message, it follows
+	// the model's name.
 	Unexplained string
-	// ONNX returns what the user must know about the export of a model, or refuses it.
+	// ONNX is called before a model is exported to ONNX. It returns a warning for the user, or an error if the model
+	// cannot be exported.
 	ONNX func(Model) (warning string, err error)
 }
 
-// Input is a kind of record, as the inference server names it.
+// Input is the kind of record that a model reads. The values are the names that the inference server uses.
 type Input string
 
 // The kinds of records.
@@ -82,7 +111,7 @@ const (
 	Arrays   Input = "arrays"
 )
 
-// Model is the part of model.Model that describes it.
+// Model is the subset of model.Model's methods that the hooks need to inspect a trained model.
 type Model interface {
 	Name() string
 	Job() *job.Spec
@@ -92,35 +121,39 @@ type Model interface {
 	HeldOut() heldout.Result
 }
 
-// Decode fills in the answers of a batch with at least one row. Several goroutines may call it at once.
+// Decode computes the predictions for a batch, and stores them in Batch.Answers. The batch has at least one row. A
+// Decode must be safe for concurrent use.
 type Decode func(context.Context, Network, *Batch) error
 
-// Batch holds records whose answers are due.
+// Batch holds records that are waiting for their predictions.
 type Batch struct {
-	// Data has the Rows records without an error. At most Limit may be computed at once.
+	// Data holds the records that were read without an error, and Rows is their number. The network can compute at most
+	// Limit rows at once.
 	Data        *nn.Batch
 	Rows, Limit int
 	Answers     []Pending
 }
 
-// Pending is a prediction that has only what its record says.
+// Pending is a prediction that is still to be computed. So far, it holds only what is known from the input record.
 type Pending struct {
 	answer.Prediction
-	// Row is its row in Batch.Data, unless the record has an error.
+	// Row is the record's row in Batch.Data. It is not valid if Err is set.
 	Row int
 	Err error
-	// Sentence is that of dataset.Record.
+	// Sentence holds the words and token windows of a record for token classification. It is nil for other records.
 	Sentence *dataset.Sentence
-	// Shared are the changes of its stream that the record has, and Reported those that it warns of.
+	// A drift.Change is a column that differs from the training data in most records of the input stream. Shared lists
+	// the changes that affect this record. Reported lists the changes whose warnings should be attached to this record.
 	Shared, Reported []drift.Change
 }
 
-// Network computes for a Decode.
+// Network gives a [Decode] function access to the trained network.
 type Network interface {
-	// Run calls f with an executor for that many rows.
+	// Run calls f with an executor that can compute the given number of rows.
 	Run(rows int, f func(*nn.Executor) error) error
-	// Fill predicts the classes or numbers of all outputs.
+	// Fill computes ordinary classification or regression predictions for all outputs.
 	Fill(*Batch) error
-	// Probabilities reads y as the first output's scores of classes. best is the likeliest.
+	// Probabilities converts y, the class scores of the first output, to probabilities. best is the index of the most
+	// likely class.
 	Probabilities(y []float32) (best int, p []float64)
 }

@@ -1,5 +1,5 @@
-// Package anomaly is the task of finding the unusual rows of a table. An autoencoder learns the usual ones, and package
-// detector scores rows with it. docs/guides/anomalies.md describes the task.
+// Package anomaly implements the task of finding unusual rows in a table. An autoencoder learns to reconstruct typical
+// rows, and package detector uses it to score rows. docs/guides/anomalies.md describes the task.
 package anomaly
 
 import (
@@ -14,7 +14,7 @@ type (
 	list   = []any
 )
 
-// Task returns the task of an autoencoder of a table without a target.
+// Task returns the hooks for jobs that train an autoencoder on a table without a target.
 func Task() task.Task {
 	return task.Task{Is: (*job.Spec).FindsAnomalies, Complete: complete, Study: study, Decoder: decoder, Layout: layout, Place: answer.Line,
 		Unexplained: "scores rows; predict names the columns that make each unusual",

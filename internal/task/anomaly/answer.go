@@ -11,7 +11,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/task/answer"
 )
 
-// layout shows the score of each row, and the columns that make it unusual.
+// layout returns the output fields for anomaly detection: each row's score, and the columns that make the row unusual.
 func layout(m task.Model, q answer.Request) answer.Layout {
 	fields := []answer.Field{
 		{Name: "score", Type: parquetfile.Float, Value: func(r answer.Row) any { return r.Anomaly.Score }},

@@ -16,7 +16,7 @@ import (
 
 func decoder(m task.Model) (task.Decode, error) {
 	d := detector.New(m.Job(), m.Plan(), m.Data())
-	if d == nil { // the model has no description of its data
+	if d == nil { // The model file does not describe its columns, so its rows cannot be scored.
 		return nil, nil
 	}
 	if scales := m.HeldOut().Anomalies; scales != nil {
@@ -27,7 +27,7 @@ func decoder(m task.Model) (task.Decode, error) {
 	return func(_ context.Context, net task.Network, b *task.Batch) error { return score(d, net, b) }, nil
 }
 
-// score gives each row its score.
+// score computes the anomaly score of each row in a batch.
 func score(d *detector.Detector, net task.Network, b *task.Batch) error {
 	width := d.Width()
 	x, changed := b.Data.Inputs[0].F32[:b.Rows*width], changedColumns(d, b)
@@ -53,8 +53,9 @@ func score(d *detector.Detector, net task.Network, b *task.Batch) error {
 	return nil
 }
 
-// changedColumns returns the cells of a batch that are not scored, because their column has changed in most records.
-// One warning for each change replaces those of its new values.
+// changedColumns returns the cells of a batch that should not be scored, because their column differs from the training
+// data in most input records. It also replaces the warnings about the individual new values with one warning for each
+// such column.
 func changedColumns(d *detector.Detector, b *task.Batch) (cells []detector.Cell) {
 	isUsual := func(c drift.Change) bool {
 		return c.IsMissing() && d.IsOftenMissing(c.Column) || c.Later && !d.Imputes()
@@ -65,7 +66,9 @@ func changedColumns(d *detector.Detector, b *task.Batch) (cells []detector.Cell)
 			continue
 		}
 		for _, c := range a.Shared {
-			if c.Example != "" { // the warning of a missing value says why it could not be read
+			// Drop the warning about a new value. A warning about a missing value stays, because it explains why the
+			// value could not be read.
+			if c.Example != "" {
 				a.Warnings = slices.DeleteFunc(slices.Clone(a.Warnings), func(w dataset.Warning) bool { return w.Field == columnField+c.Column })
 			}
 			if d.Imputes() && !isUsual(c) {

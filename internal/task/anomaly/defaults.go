@@ -13,8 +13,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// complete fills in an autoencoder of a table without a target. The rows contain the anomalies, which
-// the model must not learn: it is small, has a robust loss, and trains briefly. bench/anomalies.py measures the result.
+// complete chooses an autoencoder and its training settings for a table without a target. The training rows contain the
+// anomalies, which the model must not learn to reconstruct. The model is therefore small, has a robust loss, and trains
+// only briefly. bench/anomalies.py measures the result.
 func complete(ctx context.Context, a *draft.AutoJob) error {
 	if a.Auto.TextEncoder+a.Auto.ImageEncoder != "" || a.Net.Recipe.Kind == "variational_autoencoder" {
 		return nn.Error{Path: "model", Msg: "the default model for anomalies has no encoder and is not variational; remove that, or list the layers"}
@@ -26,7 +27,7 @@ func complete(ctx context.Context, a *draft.AutoJob) error {
 	if columns == 0 {
 		msg := "no column is left to score: all are constant, identifiers, texts or images; give one the type number, category, date, list or vector"
 		for _, w := range a.Table.Warnings {
-			if w.Column == "" { // of the whole file, which may be misread
+			if w.Column == "" { // Include warnings about the whole file, which may have been misread.
 				msg += "\n" + w.Message
 			}
 		}
@@ -43,11 +44,12 @@ func complete(ctx context.Context, a *draft.AutoJob) error {
 	code := width
 	if recipe := a.Net.Recipe; recipe.Kind == "denoising_autoencoder" {
 		corruption := object{"noise": 0, "mask": 0.3}
-		if mask, _ := recipe.Fields["mask"].(float64); recipe.Fields["mask"] != nil && mask == 0 { // the job wants noise instead
+		// The job has turned masking off, so corrupt the input with noise instead.
+		if mask, _ := recipe.Fields["mask"].(float64); recipe.Fields["mask"] != nil && mask == 0 {
 			corruption["noise"] = 0.3
 		}
 		a.Replace("recipe", object{recipe.Kind: draft.Overlay(corruption, recipe.Fields)})
-	} else { // only a bottleneck keeps it from copying
+	} else { // Without input corruption, only a bottleneck keeps the autoencoder from copying its input.
 		code = min(max(columns/2, 1), width)
 	}
 	a.Replace("model", list{object{"dense": width}, "relu", object{"dense": code}, "relu", "dense"})
@@ -57,8 +59,8 @@ func complete(ctx context.Context, a *draft.AutoJob) error {
 	return nil
 }
 
-// chooseScored ignores the columns that an autoencoder cannot reconstruct, and keeps constant ones. It returns
-// the number of scored columns that vary.
+// chooseScored decides which columns are scored. It ignores columns that an autoencoder cannot reconstruct, and keeps
+// constant columns, in which any change is unusual. It returns the number of scored columns that are not constant.
 func chooseScored(a *draft.AutoJob) (columns int) {
 	given := a.Data.Options.(*dataset.CSV)
 	for i := range a.Table.Columns {
@@ -76,7 +78,8 @@ func chooseScored(a *draft.AutoJob) (columns int) {
 	return columns
 }
 
-// constantType returns the type of a column that has one value. A date, such as that of an export, is bound to change.
+// constantType returns the type for a column that has the same value in every row. A constant date, such as the date of
+// an export, is ignored because it is bound to change.
 func constantType(value string) string {
 	var times cell.Times
 	if _, err := times.Read(value); err == nil && times.Dates() {

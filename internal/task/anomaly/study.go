@@ -7,11 +7,12 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// The scales of anomaly scores are measured on about maxScaleRows training rows. Wide tables have fewer, with
-// about maxScaleFeatures features in all.
+// The scales that normalize anomaly scores are measured on about maxScaleRows training rows. Wide tables use fewer
+// rows, so that the sample has at most about maxScaleFeatures values.
 const maxScaleRows, maxScaleFeatures = 20_000, 1 << 21
 
-// study measures the scales of anomaly scores, on a sample of the training rows.
+// study returns the analysis that runs after training. It measures the scales that normalize anomaly scores, on a
+// sample of the training rows.
 func study(j *heldout.Job) heldout.Study {
 	s := &sample{job: j, detector: detector.New(j.Spec, j.Plan, j.Train)}
 	return func(r *heldout.Result, sum heldout.Sum) (err error) {
@@ -20,7 +21,8 @@ func study(j *heldout.Job) heldout.Study {
 	}
 }
 
-// sample collects training rows. Each has a word that says it is there, its features, and their reconstruction.
+// sample collects training rows in a vector that is summed across workers. Each row takes one element that marks it as
+// present, followed by its features and their reconstruction.
 type sample struct {
 	job      *heldout.Job
 	detector *detector.Detector
@@ -44,7 +46,7 @@ func (s *sample) measureScales(sum heldout.Sum) (*detector.Scales, error) {
 	return new(s.detector.Measure(x, y)), nil
 }
 
-// addRows adds a batch of one lane to the words of measureScales.
+// addRows stores the rows of one lane (slice of a batch), with their reconstructions, in the sample's vector.
 func (s *sample) addRows(all []int32, perRecord int, b *nn.Batch, predict heldout.Predict) error {
 	j, d := s.job, s.detector
 	x := b.Input(0).F32[:b.Len()*d.Width()]

@@ -1,7 +1,8 @@
-// Package answer holds what a model predicts for a record, and how that is shown. A task lists the fields of its
-// answer once, in a Layout; JSON, CSV, Parquet and the tensors of the inference server are all made from that list.
+// Package answer defines the predictions of a model, and how they are written out. A task lists the fields of its
+// predictions once, in a [Layout]. JSON, CSV, Parquet and the inference server's tensors are all generated from that
+// list.
 //
-// Package model offers the types of predictions under its own name.
+// Package model exports the prediction types under its own name.
 package answer
 
 import (
@@ -13,73 +14,76 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/parquetfile"
 )
 
-// Form is a set of the forms in which programs get answers.
+// Form is a bit set of output formats for predictions.
 type Form int
 
-// The forms.
+// These are the output formats.
 const (
-	JSON   Form = 1 << iota // the objects of predict and of /predict
+	JSON   Form = 1 << iota // the output of `lockstep predict` and of the HTTP route /predict
 	Table                   // CSV and Parquet
 	Tensor                  // the outputs of the Open Inference Protocol
 )
 
-// Field is one part of an answer.
+// Field is one named part of a prediction in the output, such as its class or its probability.
 type Field struct {
 	Name string
-	// In says which forms have the field; 0 means all.
+	// In is the set of output formats that include the field. 0 means all formats.
 	In Form
-	// Type is that of its columns. A tensor has texts unless it is Float. Types, unless it is nil, has one for each
-	// column instead, and repeats.
+	// Type is the data type of the field's table columns. As a tensor, the field holds strings unless Type is Float. If
+	// Types is not nil, it overrides Type with one type per column, and is repeated if there are more columns.
 	Type  parquetfile.Type
 	Types []parquetfile.Type
-	// Columns names its columns in a table, one for each element of a list; nil means Name.
+	// Columns holds the names of the field's table columns, one for each element of a list value. If it is nil, there
+	// is one column, called Name.
 	Columns []string
-	// Width is the number of elements that a record has in its tensor; 0 for a single value.
+	// Width is the number of elements per record in the field's tensor. It is 0 for a scalar.
 	Width int
-	// Always means that a record with an error has the field too.
+	// Always is true if the field is written even for a record that could not be predicted.
 	Always bool
-	// Value returns a string, an integer, a bool, a float64, a list ([]float64, []string or []any), or nil. A field
-	// of JSON alone may be anything that encodes. JSON leaves out nil, "", false and an empty []float64.
+	// Value returns the field's value for a row: a string, an integer, a bool, a float64, a list ([]float64, []string
+	// or []any), or nil. A field that appears only in JSON may have any value that can be marshaled. JSON omits nil,
+	// "", false and an empty []float64.
 	Value func(Row) any
 }
 
-// Row is a prediction, or a part of it that has a row of its own.
+// Row is one row of output. It is either a whole prediction, or a part of a prediction, such as one forecast step.
 type Row struct {
 	*Prediction
-	// Err says why the record could not be predicted.
+	// Err is the reason why the record could not be predicted, or nil.
 	Err error
-	// Part is one of Layout.Parts, or nil for the whole prediction.
+	// Part is an element of the result of Layout.Parts, or nil if the row is the whole prediction.
 	Part any
 }
 
-// Layout says how the predictions of a model are shown.
+// Layout describes how the predictions of a model are written in each output format.
 type Layout struct {
 	Fields []Field
-	// Text returns the words of a readable line.
+	// Text formats a row for people to read, as the words of one line.
 	Text func(Row) []string
-	// Parts, unless it is nil, returns what gets a row each in a table. With Separate, each part also
-	// is an object of JSON and a line of text.
+	// Parts, if not nil, splits a prediction into parts that each get their own row in a table. If Separate is true,
+	// each part also gets its own JSON object and its own line of text.
 	Parts    func(*Prediction) []any
 	Separate bool
-	// MaxTop is the largest Request.Top, which is 0 if it has no meaning. Noun names the model in the refusal of more.
+	// MaxTop is the largest allowed value of Request.Top, or 0 if that option does not apply. Noun describes the model
+	// in the error for a larger value, as in "a recommender".
 	MaxTop int
 	Noun   string
-	// Rank, unless it is nil, makes Request.Top select the records for which it is highest.
+	// Rank, if not nil, scores a prediction. Request.Top then selects the records with the highest scores.
 	Rank func(*Prediction) float64
-	// Array, unless it is nil, lets the predictions be written as one array.
+	// Array, if not nil, allows all predictions to be written as one numeric array.
 	Array *Array
 }
 
-// Array describes the part of an array that each record fills.
+// Array describes how predictions are written as a numeric array. Shape is the shape of one record's part.
 type Array struct {
 	Shape []int
-	// Classes means that the values are the numbers of classes.
+	// Classes is true if the values are class indexes.
 	Classes bool
-	// Values returns those of a row without an error, in row-major order.
+	// Values returns the array elements for one successfully predicted record, in row-major order.
 	Values func(Row) []float64
 }
 
-// Rows returns the rows of a prediction in a form; text has those of JSON.
+// Rows returns the output rows of one prediction in the given format. For text output, use the format JSON.
 func (l *Layout) Rows(form Form, p *Prediction, err error) (rows []Row) {
 	if err == nil && l.Parts != nil && (form == Table || l.Separate) {
 		for _, part := range l.Parts(p) {
@@ -92,7 +96,7 @@ func (l *Layout) Rows(form Form, p *Prediction, err error) (rows []Row) {
 	return rows
 }
 
-// Only returns the fields that have a form, in that form alone.
+// Only selects the fields that appear in the given output format, and restricts each of them to that format.
 func Only(form Form, fields []Field) (all []Field) {
 	for _, f := range fields {
 		if f.In == 0 || f.In&form != 0 {
@@ -103,7 +107,7 @@ func Only(form Form, fields []Field) (all []Field) {
 	return all
 }
 
-// OfOutput returns fields whose columns begin with the name of an output, if that has one.
+// OfOutput prefixes the fields' column names with the name of a model output. An empty name leaves them unchanged.
 func OfOutput(name string, fields []Field) []Field {
 	for i := 0; name != "" && i < len(fields); i++ {
 		fields[i].Columns = prefixed(name+"_", fields[i].Names())
@@ -134,7 +138,7 @@ func (f *Field) value(r Row) any {
 	return f.Value(r)
 }
 
-// Elements appends the elements of the field's value.
+// Elements appends the field's value for a row to all. A list is appended element by element.
 func (f *Field) Elements(all []any, r Row) []any {
 	switch v := f.value(r).(type) {
 	case nil:
@@ -167,7 +171,7 @@ func Columns(fields []Field) (all []parquetfile.Column) {
 	return all
 }
 
-// Cells returns a row of a table with these fields. Numbers have all their digits.
+// Cells formats one table row with the given fields as strings. Numbers are written at full precision.
 func Cells(fields []Field, r Row) (cells []string) {
 	var elements []any
 	for i := range fields {
@@ -195,7 +199,7 @@ func cell(value any) string {
 	return fmt.Sprint(value)
 }
 
-// Object is a row with fields of the form JSON.
+// Object is a row together with the fields that are written for it as a JSON object.
 type Object struct {
 	Fields []Field
 	Row    Row
@@ -221,7 +225,7 @@ func (o Object) MarshalJSON() ([]byte, error) {
 	return append(text, '}'), nil
 }
 
-// encodable returns a value as JSON has it, or nil if it is left out.
+// encodable converts a field's value for JSON encoding. It returns nil if the field should be omitted.
 func encodable(value any) any {
 	switch v := value.(type) {
 	case float64:
@@ -239,7 +243,7 @@ func encodable(value any) any {
 	return value
 }
 
-// If returns a value if there is one, and otherwise nil.
+// If returns value if present is true, and otherwise nil.
 func If(present bool, value any) any {
 	if present {
 		return value

@@ -13,30 +13,34 @@ import (
 
 // Output describes one output of a model.
 type Output struct {
-	// Name is that of its layer, or "" if the job lists no outputs.
+	// Name is the name of the layer that produces the output. It is empty if the job has no field outputs.
 	Name string
-	// Columns names the target columns of a table that it predicts, if the model file has them. For a list
-	// that was trained as a regression, it names the labels.
+	// Columns holds the names of the table columns that the output predicts, if the model file records them. If a list
+	// of labels was trained as a regression, it holds the names of the labels.
 	Columns []string
-	// Classes names the classes if it predicts one per record; otherwise it predicts Size numbers.
+	// Classes holds the class names if the output predicts one class per record. Otherwise the output predicts Size
+	// numbers.
 	Classes []string
 	Size    int
-	// Labels names these numbers if they are the probabilities of the labels of a multi-label target.
+	// Labels holds the label names if the predicted numbers are the probabilities of a multi-label target.
 	Labels []string
-	// Quantiles are the levels that it predicts for every number of the target, or nil. Size counts them all.
+	// Quantiles holds the quantile levels that are predicted for each target value, or nil. Size includes all
+	// quantiles.
 	Quantiles []float64
-	// Means reports that it also predicts the mean of every number of the target. Size does not count them.
+	// Means is true if the output also predicts the mean of each target value. Size does not include the means.
 	Means bool
-	// Tags names the classes if it predicts one for each word; Size is then 0.
+	// Tags holds the class names if the output predicts a class for each word. Size is then 0.
 	Tags []string
-	// Recommends means that it ranks items for a user; Size is then 0.
+	// Recommends is true if the output ranks items for a user. Size is then 0.
 	Recommends bool
-	// Positions is the shape of the target if it predicts a class for each position or pixel, or nil. Size counts them.
+	// Positions is the shape of the target if the output predicts a class for each position or pixel, and otherwise
+	// nil. Size is then the number of positions.
 	Positions []int
 }
 
-// Outputs returns the layout of classes and numbers, without the Frame. Named outputs are members of the
-// field outputs in JSON; elsewhere their fields begin with their name.
+// Outputs returns the layout for ordinary classification and regression outputs, without the common fields that
+// [Request.Frame] adds. In JSON, named outputs are nested under the key "outputs". In the other formats, their fields
+// are prefixed with the output's name.
 func (q Request) Outputs(outputs []Output) Layout {
 	l, byName := Layout{Text: q.words}, map[string][]Field{}
 	for _, o := range outputs {
@@ -67,7 +71,7 @@ func (q Request) Outputs(outputs []Output) Layout {
 	return l
 }
 
-// of makes a Field.Value of a function of the output's prediction.
+// of adapts a function of this output's prediction for use as a Field.Value.
 func (o *Output) of(value func(OutputPrediction) any) func(Row) any {
 	return func(r Row) any {
 		p, _ := r.Output(o.Name)
@@ -75,8 +79,9 @@ func (o *Output) of(value func(OutputPrediction) any) func(Row) any {
 	}
 }
 
-// classFields has the likeliest class. In a table the next ones follow or, if the user asks for all, one
-// probability per class in the order of the classes.
+// classFields returns the fields of a classification output, starting with the most likely class. In a table, the next
+// most likely classes follow. If the user asks for all classes, the table has one probability column per class instead,
+// in class order.
 func (q Request) classFields(o Output) []Field {
 	kind := parquetfile.TypeOf(o.Classes)
 	fields := []Field{
@@ -108,7 +113,7 @@ func (q Request) topClasses(p OutputPrediction) any {
 	return likely(p.Top(q.Top))
 }
 
-// nextClasses returns the classes of Top after the likeliest, each followed by its probability.
+// nextClasses returns the second to q.Top-th most likely classes, each followed by its probability.
 func (q Request) nextClasses(p OutputPrediction) any {
 	var cells []any
 	for _, c := range p.Top(q.Top)[1:] {
@@ -117,7 +122,8 @@ func (q Request) nextClasses(p OutputPrediction) any {
 	return cells
 }
 
-// probabilities returns those of o.Classes. The folds of a cross-validation may each have other classes.
+// probabilities returns a prediction's probabilities in the order of o.Classes. It matches classes by name, because the
+// folds of a cross-validation may each have different classes.
 func (o *Output) probabilities(p OutputPrediction) any {
 	all := make([]float64, len(o.Classes))
 	for i, name := range o.Classes {
@@ -132,7 +138,7 @@ func (o *Output) probabilities(p OutputPrediction) any {
 	return all
 }
 
-// likely returns classes as JSON has them.
+// likely converts classes and their probabilities to their JSON representation.
 func likely(classes []Class) any {
 	type view struct {
 		Class       string      `json:"class"`
@@ -147,7 +153,8 @@ func likely(classes []Class) any {
 
 func (q Request) numberFields(o Output) (fields []Field) {
 	if o.Labels != nil {
-		fields = []Field{{Name: "labels", In: Table, Type: parquetfile.Float, Value: o.of(joinedLabels)}} // it becomes text unless they are numbers
+		// The column's type changes to text if the labels are not numbers.
+		fields = []Field{{Name: "labels", In: Table, Type: parquetfile.Float, Value: o.of(joinedLabels)}}
 	}
 	values, targets := o.valueColumns()
 	fields = append(fields,
@@ -174,7 +181,7 @@ func joinedLabels(p OutputPrediction) any {
 	return strings.Join(names, "|")
 }
 
-// valueColumns returns the columns of the numbers of an output, and of its target.
+// valueColumns returns the table column names for a regression output's predicted values and for its targets.
 func (o *Output) valueColumns() (values, targets []string) {
 	quantiles := func(columns ...string) (names []string) {
 		for _, column := range columns {
@@ -197,7 +204,8 @@ func (o *Output) valueColumns() (values, targets []string) {
 	return o.columns("value", o.Size), []string{"target"}
 }
 
-// columns names n numbers: by the target columns if there is one for each, and otherwise by their number.
+// columns returns the column names for n values. Each name ends with the name of a target column if there are n of
+// those, and otherwise with a number.
 func (o *Output) columns(name string, n int) (names []string) {
 	switch n {
 	case 1:
@@ -211,7 +219,7 @@ func (o *Output) columns(name string, n int) (names []string) {
 	return names
 }
 
-// words returns the readable words of all outputs.
+// words formats the predictions of all outputs as the words of one line of text.
 func (q Request) words(r Row) (words []string) {
 	if r.Outputs == nil {
 		only, _ := r.Output("")

@@ -7,32 +7,35 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/parquetfile"
 )
 
-// Place is what locates a record in a table of predictions.
+// Place selects the column that identifies each input record in a table of predictions.
 type Place string
 
-// The places, which are also the names of their columns.
+// These are the ways to identify a record. Each value is also the name of its column.
 const (
-	Record Place = "record" // its number
+	Record Place = "record" // the record's index
 	Line   Place = "line"
 	File   Place = "file"
 )
 
-// Request says what a user wants to see of predictions.
+// Request holds the options that control which fields of the predictions are written.
 type Request struct {
-	// Keep names the fields of Prediction.Kept.
+	// Keep lists the input columns to copy to the output, in the order of Prediction.Kept.
 	Keep []string
-	// Top is the number of classes or items; 0 if the user names none.
+	// Top is the number of classes or items to show, or 0 if the user did not specify it.
 	Top int
-	// New means that the records are not those of the job, Targets that their targets are known.
+	// New is true if the records are new data, and not one of the job's own splits. Targets is true if the records
+	// include their true targets.
 	New, Targets bool
-	// Place is "" for a table without one. Files means that lines belong to several files.
+	// Place selects the column that identifies each record. If it is empty, there is no such column. Files is true if
+	// the records come from several files, so that a line number needs a file name too.
 	Place Place
 	Files bool
-	// IDs means that the records have ids, which get a column.
+	// IDs is true if the records have ids, which are then written in a column of their own.
 	IDs bool
 }
 
-// Frame adds to the layout of an answer what every record has: its place and kept columns before, and its error after.
+// Frame adds the fields that all predictions have to a task's layout. The record's location and the copied input
+// columns come first, and the error comes last.
 func (q Request) Frame(l Layout) Layout {
 	before := []Field{
 		{Name: "record", In: JSON, Value: func(r Row) any { return r.Record }},
@@ -71,7 +74,7 @@ func (q Request) Frame(l Layout) Layout {
 	return l
 }
 
-// idColumn returns a name for the column of the ids that no kept column has.
+// idColumn returns a name for the id column that does not collide with any copied input column.
 func (q Request) idColumn() string {
 	name := "id"
 	for slices.Contains(q.Keep, name) {
@@ -93,7 +96,8 @@ func (q Request) kept(r Row) any {
 	return byName
 }
 
-// lineOf returns the line of a record, or its position from 1 if its file has no line for each.
+// lineOf returns a record's line number. If its file format has no line per record, it returns the record's position
+// instead, counted from 1.
 func lineOf(r Row) any {
 	if r.Line == 0 {
 		return int(r.Record) + 1
@@ -108,7 +112,7 @@ func errorOf(r Row) any {
 	return r.Err.Error()
 }
 
-// Where locates a record for a reader: by its id, its line, its file or its number.
+// Where identifies the row's record in text output, by its id, line, file or index.
 func (r Row) Where() string {
 	switch {
 	case r.File != "" && r.ID != "":

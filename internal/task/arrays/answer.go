@@ -12,10 +12,11 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/task/answer"
 )
 
-// maxShown bounds the numbers in a line of text.
+// maxShown is the maximum number of values that are printed for a record in text output.
 const maxShown = 32
 
-// layout lists the fields of classes and numbers, with their shape. A single output can also be written as an array.
+// layout returns the output fields for a model that reads arrays: the usual classification or regression fields, plus
+// the output's shape. A single unnamed output can also be written as an array.
 func layout(m task.Model, q answer.Request) answer.Layout {
 	outputs := m.Outputs()
 	l, o := q.Outputs(outputs), outputs[0]
@@ -32,7 +33,8 @@ func layout(m task.Model, q answer.Request) answer.Layout {
 		l.Array.Shape, l.Array.Classes = o.Positions, true
 		l.Fields = append(l.Fields, answer.Field{Name: "probabilities", In: answer.JSON | answer.Tensor, Type: parquetfile.Float, Width: o.Size,
 			Value: func(r answer.Row) any { return r.Probabilities }})
-	case shapes.Size(l.Array.Shape) != o.Size: // the means of a quantile loss are not among the values
+	// The output also contains the means of a quantile loss, which are not part of Values.
+	case shapes.Size(l.Array.Shape) != o.Size:
 		l.Array.Shape = []int{o.Size}
 	}
 	l.Fields = append(l.Fields, answer.Field{Name: "shape", In: answer.JSON, Value: func(answer.Row) any { return l.Array.Shape }})
@@ -42,7 +44,8 @@ func layout(m task.Model, q answer.Request) answer.Layout {
 	return q.Frame(l)
 }
 
-// classArray has the number of each record's class or, if the user asks for all n, their probabilities.
+// classArray describes the array output of a classifier with n classes. It holds each record's class index or, if the
+// user asks for all classes, their probabilities.
 func classArray(n, top int) *answer.Array {
 	if top < n {
 		return &answer.Array{Classes: true, Values: func(r answer.Row) []float64 {
@@ -57,7 +60,7 @@ func classArray(n, top int) *answer.Array {
 	}}
 }
 
-// words returns the first values as text.
+// words formats up to maxShown values for a line of text.
 func words(values []float64, classes bool) (all []string) {
 	for _, v := range values[:min(len(values), maxShown)] {
 		if classes {

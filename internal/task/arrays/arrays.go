@@ -1,6 +1,6 @@
-// Package arrays is the task of data in format arrays: any network on named arrays, which are not rescaled. It has
-// no default model, so the job lists its layers. It refuses the settings that would misread arrays. If the target has a
-// class for each position or pixel, so has a prediction.
+// Package arrays implements the task for data in the format arrays, in which any network reads named arrays without
+// rescaling. The task has no default model, so the job must list its layers. If the target has a class for each
+// position or pixel, predictions do too.
 package arrays
 
 import (
@@ -12,7 +12,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Task returns the task of format arrays.
+// Task returns the hooks for jobs whose data have the format arrays.
 func Task() task.Task {
 	return task.Task{Is: is, Claim: check, Describe: describe, Decoder: decoder, Layout: layout, Reads: task.Arrays, Columns: columns,
 		Unexplained: "reads arrays, whose predictions cannot be explained"}
@@ -22,7 +22,7 @@ func Task() task.Task {
 func columns(m task.Model) (all []shard.Column) {
 	for _, f := range m.Data().Input.Features {
 		c := shard.Column{Name: f.Name, Type: "number", Shape: f.Shape}
-		if f.Variable { // a length
+		if f.Variable { // For a variable-length input, the user passes a single number, its length.
 			c.Shape = []int{1}
 		} else if f.Tokens > 0 {
 			c.Type = "id"
@@ -34,7 +34,7 @@ func columns(m task.Model) (all []shard.Column) {
 
 func is(s *job.Spec) bool { return s.Data.Format == "arrays" }
 
-// check refuses the settings that would misread arrays.
+// check rejects settings that do not work with the format arrays. Other jobs are returned unchanged.
 func check(_ context.Context, spec *job.Spec, _ string) (*job.Spec, error) {
 	if !is(spec) {
 		return spec, nil

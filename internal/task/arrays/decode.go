@@ -11,7 +11,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// describe marks an only output that has the scores of the classes for each position of the target.
+// describe sets Output.Positions if the model has a single output with class scores for each position of the target.
 func describe(o *answer.Output, of nn.ModelOutput) {
 	t := of.Target
 	if of.Name == "" && t.Kind == nn.TargetClass && len(t.Shape) > 0 && of.BaseLoss != "ctc" && len(of.Shape) > 1 && slices.Equal(of.Shape[:len(of.Shape)-1], t.Shape) {
@@ -43,7 +43,8 @@ func decoder(m task.Model) (task.Decode, error) {
 	}, nil
 }
 
-// classify returns the likeliest class at each of n positions, and its probability. y is (n, scores).
+// classify returns the most likely class at each of n positions, and its probability. y holds the class scores, with
+// one row per position.
 func classify(net task.Network, y []float32, n int) (classes, probabilities []float64) {
 	classes, probabilities = make([]float64, 0, n), make([]float64, 0, n)
 	for scores := range slices.Chunk(y, len(y)/n) {
@@ -53,7 +54,8 @@ func classify(net task.Network, y []float32, n int) (classes, probabilities []fl
 	return classes, probabilities
 }
 
-// targets returns the n classes of a row, with NaN for those that are ignored; nil if the records have none.
+// targets returns the true classes at the n positions of one record, with NaN at ignored positions. It returns nil if
+// the records have no targets.
 func targets(c nn.Column, row, n int) []float64 {
 	if len(c.I32) == 0 {
 		return nil

@@ -25,11 +25,11 @@ type AutoJob struct {
 	Draft
 	// Root is the directory that the job's relative paths start from.
 	Root string
-	// Table has the inferred columns, once Profile has read them.
+	// Table holds the inferred column types. It is nil until Profile has run.
 	Table *profile.Table
 }
 
-// TypeID is the type of a column whose values get embeddings.
+// TypeID is the type of a categorical column whose values are mapped to learned embeddings.
 const TypeID = "id"
 
 // Profile infers the types of the columns, and checks that the targets can be predicted.
@@ -50,8 +50,9 @@ func (a *AutoJob) Profile(ctx context.Context) (targets []profile.Column, err er
 	return targets, err
 }
 
-// measuredClasses returns the targets of a job file that have recurring values such as "407 kg". Releases up to 0.3
-// took those for classes, on which the split depends, so only the one-line command predicts a number unasked.
+// measuredClasses returns the target columns that hold repeated quantities with units, such as "407 kg", and that
+// should be treated as classes. Releases up to 0.3 did so, and the held-out split depends on it, so a job file must
+// keep that meaning. Only the one-line command, or a job with a regression loss, treats them as numbers.
 func (a *AutoJob) measuredClasses() []string {
 	if a.Auto.OneLine || IsNumericLoss(a.Net.Loss) {
 		return nil
@@ -62,7 +63,7 @@ func (a *AutoJob) measuredClasses() []string {
 	})
 }
 
-// profileAsClasses is profile with the type category for some targets.
+// profileAsClasses gives the named targets the type category, runs Profile again, and adds a warning for each of them.
 func (a *AutoJob) profileAsClasses(ctx context.Context, names []string) ([]profile.Column, error) {
 	given, _ := a.Value("data.columns").(object)
 	types := object{}
@@ -84,7 +85,8 @@ func (a *AutoJob) profileAsClasses(ctx context.Context, names []string) ([]profi
 	return targets, nil
 }
 
-// asClasses returns the remedy for a target whose values may be classes after all, or "".
+// asClasses returns advice to append to the error about an unusable target, if its values might be classes after all.
+// Otherwise it returns an empty string.
 func asClasses(c *profile.Column, rows int64) string {
 	if c.Distinct == 1 && c.Missing > 0 {
 		return "; if an empty cell means no, use " + remedy.Set("data.missing_words", []string{}) + ", which makes it a class"
@@ -95,10 +97,12 @@ func asClasses(c *profile.Column, rows int64) string {
 	return fmt.Sprintf("; if its values are classes, use %s", remedy.Column(c.Name, "category"))
 }
 
-// MayUseNewFields reports whether the job may get fields of the newest edition.
+// MayUseNewFields reports whether defaults may add fields that old workers do not support. They may not if the job
+// explicitly asks for the first edition.
 func (a *AutoJob) MayUseNewFields() bool { return !a.Has("edition") || a.Edition != edition.First }
 
-// SetZones records whether the times of each column of dates have zones. A job with start weights reads them as those did.
+// SetZones sets data.zones, which records for each date column whether its values include a time zone. It skips a job
+// with start weights, which must read times in the same way as the model that it continues.
 func (a *AutoJob) SetZones() {
 	zones := object{}
 	for _, c := range a.Table.Columns {
@@ -117,15 +121,16 @@ func (a *AutoJob) SetZones() {
 	a.Because("data.zones", "as the training file writes its times")
 }
 
-// Held-out fractions shrink so that a split has at most about MaxHeldOut records. Fewer than
-// minValidated records leave too few for early stopping.
+// MaxHeldOut is the approximate maximum number of records in a default test or validation split. The held-out fraction
+// is reduced for larger datasets. With fewer than minValidated records, there is no default validation split, because
+// it would be too small for early stopping.
 const (
 	MaxHeldOut   = 20_000
 	minValidated = 100
 )
 
-// withSplits returns the data with random test and validation splits where it has none, and about how many of
-// the records remain for training.
+// withSplits returns the job's data section with random test and validation splits added where they are missing. It
+// also returns the approximate number of records that remain for training.
 func (a *AutoJob) withSplits(records int, classes bool) (dataset.Spec, int) {
 	t, data := a.Defaults(), a.Data
 	holdOut := func(split *dataset.Files, fraction float64, stratify bool) {
@@ -151,12 +156,13 @@ func (a *AutoJob) mayStratifyValidation() bool {
 		return false
 	}
 
-	// Another split would hold out rows that the start model was trained on.
-	old, _ := startmodel.Read(a.Spec, a.Root) // loading the weights reports an error
+	// Stratify only if the start model did too. A different split would hold out rows on which that model was trained.
+	old, _ := startmodel.Read(a.Spec, a.Root) // Ignore the error: it is reported later, when the weights are loaded.
 	return old.Job == nil || old.Imported() || old.Training != nil && old.Training.Data.Validation.Stratify
 }
 
-// SetSplits sets the splits that withSplits adds, and returns about how many of the records remain for training.
+// SetSplits adds the default test and validation splits to the job. They are stratified if classes is true and the job
+// allows it. SetSplits returns the approximate number of records that remain for training.
 func (a *AutoJob) SetSplits(records int, classes bool) int {
 	data, records := a.withSplits(records, classes)
 	a.setSplit("data.test", data.Test.Fraction, classes && mayStratifyTest(data))
@@ -176,7 +182,8 @@ func (a *AutoJob) setSplit(path string, fraction float64, stratify bool) {
 	a.Because(path+".stratify", "keeps the proportions of the classes")
 }
 
-// Review tests the columns of t against the targets, on the rows that an automatic job will train on.
+// Review tests whether doubtful input columns of a table help to predict the target, and updates their types in the
+// profile t. It uses only the rows on which the job will train.
 func Review(ctx context.Context, spec *job.Spec, root string, t *profile.Table) error {
 	o, ok := spec.Data.Options.(*dataset.CSV)
 	if !ok || o.Target == "" {
@@ -187,7 +194,8 @@ func Review(ctx context.Context, spec *job.Spec, root string, t *profile.Table) 
 	classes := len(o.Targets) < 2 && target.Type == profile.Category
 
 	a := &AutoJob{Draft: Draft{Spec: spec}, Root: root}
-	if !a.Defaults().TestsAllColumns || spec.Start.Weights != "" { // weights need all their inputs
+	// A continued model needs all of its inputs, so it gets only the basic review.
+	if !a.Defaults().TestsAllColumns || spec.Start.Weights != "" {
 		data, _ := a.withSplits(records, classes)
 		return dataset.ReviewIdentifiers(ctx, data, root, t)
 	}
@@ -196,10 +204,12 @@ func Review(ctx context.Context, spec *job.Spec, root string, t *profile.Table) 
 	if _, err := a.Apply(); err != nil {
 		return err
 	}
-	data := a.Data // lacks stratify while the job is automatic
+	data := a.Data // Decoding drops stratify from a job with "model: auto", so restore it from the job's text.
 	data.Test.Stratify = a.Value("data.test.stratify") == true
 	data.Validation.Stratify = a.Value("data.validation.stratify") == true
-	encodes := spec.Auto != nil && spec.Auto.TextEncoder != "" // a name would cost a pass of the encoder, or split a pair
+	// With a text encoder, do not keep doubtful columns as texts. A column of names would cost an extra pass of the
+	// encoder, or break up a pair of texts.
+	encodes := spec.Auto != nil && spec.Auto.TextEncoder != ""
 	if a.Defaults().KeepsRepeatedPhrases && !encodes {
 		return dataset.ReviewPhrases(ctx, data, root, t)
 	}
@@ -209,34 +219,36 @@ func Review(ctx context.Context, spec *job.Spec, root string, t *profile.Table) 
 	return dataset.ReviewColumns(ctx, data, root, t, encodes)
 }
 
-// MaxWarmup shortens the warm-up if somebody lowers the epochs of a completed job.
+// MaxWarmup is the largest fraction of the steps that a default warm-up may take. It shortens the warm-up if the user
+// later lowers the number of epochs in a generated job file.
 const MaxWarmup = 0.2
 
-// Hold is the part of a cosine schedule at the full rate that suits Muon and large batches.
+// Hold is the fraction of a cosine schedule that stays at the full learning rate, for Muon and for large batches.
 const Hold = 0.6
 
-// SuitsMuon reports whether Muon may be the default optimizer of a job. It can harm fine-tuning, and its higher rate must
-// fall towards the end; a job without a schedule gets one.
+// SuitsMuon reports whether Muon may be a job's default optimizer. The job must train from scratch, because Muon can
+// harm fine-tuning. Its schedule must decay towards the end, because Muon uses a higher learning rate. A job without a
+// schedule qualifies, since it will get a suitable one.
 func SuitsMuon(s *job.Spec) bool {
 	kind := s.Net.Schedule.Kind
 	return len(s.Pretrained) == 0 && s.Start.Weights == "" && (!s.Has("schedule") || kind == "cosine" || kind == "one_cycle")
 }
 
-// AutoTraining holds the defaults of an automatic job's training.
+// AutoTraining holds a task's training defaults for a job with "model: auto".
 type AutoTraining struct {
-	// Optimizer has the fields of AdamW, or of Muon.
+	// Optimizer holds the optimizer's fields. The optimizer is Muon if the field Muon is true, and otherwise AdamW.
 	Optimizer map[string]any
 	Muon      bool
-	// Average makes the model a moving average of the parameters.
+	// Average makes the final model an exponential moving average of the parameters.
 	Average bool
-	// LastEpoch leaves out early stopping.
+	// LastEpoch turns off early stopping, so that the job delivers the weights of its last epoch.
 	LastEpoch bool
 	Sizing
 	// Steps is the target number of steps. It is rounded down to whole epochs, from MinEpochs to MaxEpochs.
 	Steps, MinEpochs, MaxEpochs int
 }
 
-// steps returns the default length for a size.
+// steps returns the default number of training steps for a batch size and a number of training records.
 func (t AutoTraining) steps(s Size, records int) int {
 	perEpoch := s.stepsPerEpoch(records)
 	epochs := max(int(float64(t.Steps)/s.stretch())/perEpoch, t.MinEpochs)
@@ -245,7 +257,7 @@ func (t AutoTraining) steps(s Size, records int) int {
 
 // SetTraining sets optimizer, batch, lanes, epochs, schedule and early stopping for a number of training records.
 func (a *AutoJob) SetTraining(t AutoTraining, records int) {
-	a.Set("optimizer", object{}) // for its place in the job
+	a.Set("optimizer", object{}) // Set the optimizer already here, to fix its position in the job's text.
 	size := a.setSize(sizer{Sizing: t.Sizing, records: records, epochs: float64(t.MinEpochs), steps: t.steps})
 	rate := t.Optimizer["lr"].(float64)
 	t.Optimizer["lr"] = size.Rate(rate)
@@ -262,7 +274,7 @@ func (a *AutoJob) SetTraining(t AutoTraining, records int) {
 		}
 	}
 
-	if t.Average && steps > 20 && a.Net.LocalSteps == nil { // over a tenth of the steps, and at most 100
+	if t.Average && steps > 20 && a.Net.LocalSteps == nil { // Average over a tenth of the steps, but over at most 100 steps.
 		t.Optimizer["ema"] = float64(99-999/steps) / 100
 	}
 	kind, schedule := "adamw", object{"warmup": steps / 20, "max_warmup": MaxWarmup}
@@ -295,7 +307,8 @@ func (a *AutoJob) SetTraining(t AutoTraining, records int) {
 	a.Because("checkpoint", "once in an epoch, but at most once in 500 steps")
 }
 
-// SetRefit makes the one-line command deliver a model that has learned from the newest rows.
+// SetRefit turns on data.refit for the one-line command. The final model is then retrained on all rows, including the
+// newest ones, which were held out.
 func (a *AutoJob) SetRefit() {
 	if a.Auto.OneLine && CanRefit(a.Net) {
 		a.Set("data.refit", true)

@@ -1,7 +1,8 @@
-// Package draft collects the settings that fill in a job, and holds the rules that all tasks share: for held-out
-// splits, the batch and its lanes, the length of the training, and the loss of each kind of target.
+// Package draft collects default settings for a job, and applies them together. It also holds the rules that all tasks
+// share: the held-out splits, the batch size and its number of lanes (slices), the length of the training, and the loss
+// for each kind of target.
 //
-// A setting never replaces a field that the job names, unless it is made with Replace.
+// A default never overwrites a field that the job specifies, unless it is added with Replace.
 package draft
 
 import (
@@ -17,30 +18,30 @@ type (
 	list   = []any
 )
 
-// Draft collects the settings that resolve a job.
+// Draft is a job together with a list of pending changes. The changes take effect when Apply is called.
 type Draft struct {
 	*job.Spec
 	Settings []job.Setting
 }
 
-// Set gives a field a value, unless the job or an earlier call has.
+// Set adds a default value for a field, unless the job or a pending change already sets that field.
 func (d *Draft) Set(path string, value any) {
 	if !d.Sets(path) {
 		d.Replace(path, value)
 	}
 }
 
-// Sets reports whether the job or an earlier call gives a field.
+// Sets reports whether the job or a pending change sets the field at a path.
 func (d *Draft) Sets(path string) bool {
 	return d.Has(path) || slices.ContainsFunc(d.Settings, func(s job.Setting) bool { return s.Path == path })
 }
 
-// Replace gives a field a value, whatever it had.
+// Replace sets a field, overwriting any existing value. A nil value removes the field.
 func (d *Draft) Replace(path string, value any) {
 	d.Settings = append(d.Settings, job.Setting{Path: path, Value: value})
 }
 
-// Apply applies the settings to the job, and returns it.
+// Apply applies the pending changes to the job, and returns the new job.
 func (d *Draft) Apply() (*job.Spec, error) {
 	if len(d.Settings) == 0 {
 		return d.Spec, nil
@@ -49,21 +50,22 @@ func (d *Draft) Apply() (*job.Spec, error) {
 	if err != nil {
 		return nil, err
 	}
-	if spec.Auto != nil && d.Auto != nil { // the one-line command sets options that are not in the text
+	// Keep the options of "model: auto", because the one-line command sets some that are not in the job's text.
+	if spec.Auto != nil && d.Auto != nil {
 		spec.Auto = d.Auto
 	}
 	d.Spec, d.Settings = spec, nil
 	return spec, nil
 }
 
-// SetAll sets the fields of a section that the job leaves open.
+// SetAll calls Set for each of the given fields of a section.
 func (d *Draft) SetAll(section string, fields object) {
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
 		d.Set(section+"."+name, fields[name])
 	}
 }
 
-// Texts returns the value of a field that holds one text or a list of them.
+// Texts converts the value of a field that holds a string or a list of strings to a slice.
 func Texts(value any) (all []string) {
 	items, ok := value.(list)
 	if !ok {
@@ -77,7 +79,7 @@ func Texts(value any) (all []string) {
 	return all
 }
 
-// Overlay returns the fields of two mappings; those of the second win.
+// Overlay merges two mappings into a new one. If both have a key, the value of the second mapping wins.
 func Overlay(old, own object) object {
 	fields := object{}
 	maps.Copy(fields, old)

@@ -11,40 +11,45 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// Sizing holds the rules by which a kind of job gets its batch and lanes. They look at the job and its
-// data, never at the cluster, which must not change the result. docs/reference/defaults.md states them.
+// Sizing holds the parameters from which a kind of job gets its default batch size and its number of lanes (fixed
+// slices of the batch). The rules depend on the job and its data, but never on the cluster, which must not affect the
+// trained model. docs/reference/defaults.md states them.
 type Sizing struct {
-	// Batch is that of a small job. It grows up to MaxBatch while the job keeps EnoughSteps steps.
+	// Batch is the batch size of a small job. For a larger job it grows up to MaxBatch, as long as the job still has at
+	// least EnoughSteps steps.
 	Batch, MaxBatch, EnoughSteps int
-	// Lane is the number of records in a lane. A large job halves it down to MinLane, unless that is 0:
-	// below that, converting the gradient of each lane would take a noticeable part of the time.
+	// Lane is the usual number of records in a lane. For a large job it is halved repeatedly, down to MinLane. With
+	// smaller lanes, converting each lane's gradient to integers would take a noticeable part of the time. If MinLane
+	// is 0, lanes are never halved.
 	Lane, MinLane int
 }
 
 const (
-	// minLanes is the number of lanes of the smallest jobs.
+	// minLanes is the default number of lanes (slices of the batch) for the smallest jobs.
 	minLanes = 4
-	// MaxLanes bounds the default. Every doubling of the lanes costs the sums of gradients a bit.
+	// MaxLanes is the largest default number of lanes (slices of the batch). Each doubling of the lanes costs one bit
+	// of precision in the integer sum of their gradients.
 	MaxLanes = 256
-	// recordsPerLane is the number of training records that justify a lane below Sizing.Lane.
+	// recordsPerLane limits how finely a batch is split. Lanes become smaller than Sizing.Lane only if the dataset has
+	// at least this many training records per lane.
 	recordsPerLane = 500
-	// maxRateGrowth is the factor of the batch up to which the learning rate follows it.
+	// maxRateGrowth is the largest batch growth factor for which the learning rate is still scaled up.
 	maxRateGrowth = 4
 )
 
-// Size is the batch that a job has got.
+// Size is the batch size and the number of lanes (slices of the batch) that were chosen for a job.
 type Size struct {
 	Batch, Lanes int
-	// Usual is the batch that the job would have if it did not ask for more lanes than the default.
+	// Usual is the batch size that the job would have if it did not ask for more lanes than the default.
 	Usual int
 	// RateFactor multiplies the default learning rates.
 	RateFactor float64
 }
 
-// Rate returns a default learning rate for the batch.
+// Rate scales a default learning rate to suit the chosen batch size.
 func (s Size) Rate(usual float64) float64 { return ScaleRate(usual, s.RateFactor) }
 
-// RateReason explains Rate.
+// RateReason returns the explanation of Rate's result that is shown to the user.
 func (s Size) RateReason(usual float64) string {
 	if s.RateFactor == 1 {
 		return "usual for this kind and size of model"
@@ -54,11 +59,12 @@ func (s Size) RateReason(usual float64) string {
 
 func (s Size) stepsPerEpoch(records int) int { return (records + s.Batch - 1) / s.Batch }
 
-// stretch returns by how much to lengthen the training, in records, because the job asks for more lanes.
+// stretch returns the factor by which the job must train on more records, because its batch was enlarged to fill
+// additional lanes.
 func (s Size) stretch() float64 { return math.Sqrt(float64(s.Batch) / float64(s.Usual)) }
 
-// RateFactor returns the factor of the learning rate for a batch that has grown: the same factor for SGD
-// (Goyal et al., 2017), and its root for adaptive optimizers (Malladi et al., 2022).
+// RateFactor returns the factor by which to scale the learning rate when the batch size is multiplied by growth. It is
+// growth itself for SGD (Goyal et al., 2017), and its square root for adaptive optimizers (Malladi et al., 2022).
 func RateFactor(optimizer string, growth float64) float64 {
 	if optimizer != "sgd" {
 		growth = math.Sqrt(growth)
@@ -71,7 +77,8 @@ func TrainsBatchNorm(spec *job.Spec) bool {
 	return slices.ContainsFunc(spec.Net.Model, func(n nn.Node) bool { return n.Kind == "batch_norm" && n.Fields["lr_factor"] != 0.0 })
 }
 
-// laneRecords returns the number of records in a lane of a batch, for a number of training records.
+// laneRecords returns the number of records per lane (slice of the batch), given the batch size and the number of
+// training records.
 func (s Sizing) laneRecords(batch, records int) int {
 	lane := s.Lane
 	for s.MinLane > 0 && lane/2 >= s.MinLane && batch/(lane/2) <= records/recordsPerLane {
@@ -80,19 +87,23 @@ func (s Sizing) laneRecords(batch, records int) int {
 	return lane
 }
 
-// laneLimit returns the largest default for lanes that suits the job's other settings.
+// laneLimit returns the largest default number of lanes (slices of the batch) that suits the job's other settings.
 func (d *Draft) laneLimit(s Sizing) int {
 	switch {
-	case d.Net.LocalSteps != nil: // lanes drift apart, so they should be few, but one chat fills a lane
+	// With local steps the lanes' parameters drift apart, so there should be few lanes. Jobs with very small lanes,
+	// such as one conversation each, get more.
+	case d.Net.LocalSteps != nil:
 		return max(2*minLanes, 32/s.Lane)
-	case d.Net.GradientBits == 8: // as in earlier releases; every lane is quantized by itself, which takes time
+	// Every lane's gradient is quantized separately, which takes time. The limit is the same as in earlier releases.
+	case d.Net.GradientBits == 8:
 		return max(2*minLanes, 16/s.Lane)
 	}
 	return MaxLanes
 }
 
-// widen returns the batch for a number of lanes. Beyond the usual number, four times as many make the
-// batch twice as large and each lane half as large. An epoch keeps eight steps if the lanes allow it.
+// widen returns the batch size for a job that asks for more lanes (slices of the batch) than usual. Four times as many
+// lanes make the batch twice as large and each lane half as large. The batch stays small enough for eight steps per
+// epoch, if the number of lanes allows that.
 func widen(batch, lanes, usualLanes, records int) int {
 	if lanes <= usualLanes {
 		return batch
@@ -113,19 +124,19 @@ func ScaleRate(lr, factor float64) float64 {
 	return lr
 }
 
-// Training holds the defaults of training.
+// Training holds the default training settings for a kind of model.
 type Training struct {
 	// LR is the learning rate of pretrained layers and adapters, HeadLR that of new layers.
 	LR, HeadLR float64
 	Sizing
-	// The job runs for epochs, or for up to MaxEpochs if it would otherwise have fewer than MinSteps steps.
+	// The job runs for Epochs epochs. If that gives fewer than MinSteps steps, it runs for up to MaxEpochs.
 	Epochs, MaxEpochs, MinSteps int
-	// If budget is not 0, a large job stops after that many records, but not before MinEpochs.
+	// If Budget is not 0, a large job stops after training on that many records, but not before MinEpochs epochs.
 	Budget, MinEpochs int
 }
 
-// DefaultEpochs returns the number of passes over the records, which may have a fraction. From the size
-// at which all epochs would exceed the budget of records, it falls to minEpochs.
+// DefaultEpochs returns the default number of epochs for a dataset, which may be fractional. It is Epochs for small
+// datasets. For larger ones it is reduced to stay within Budget, but not below MinEpochs.
 func (t Training) DefaultEpochs(records int) float64 {
 	if t.Budget == 0 {
 		return float64(t.Epochs)
@@ -133,7 +144,7 @@ func (t Training) DefaultEpochs(records int) float64 {
 	return max(min(float64(t.Budget)/float64(records), float64(t.Epochs)), float64(t.MinEpochs))
 }
 
-// steps returns the default length for a size.
+// steps returns the default number of training steps for a batch size and a number of training records.
 func (t Training) steps(s Size, records int) int {
 	epochs, wanted := t.DefaultEpochs(records), t.MinSteps
 	if s.Batch > s.Usual {
@@ -151,7 +162,8 @@ func (d *Draft) SetSize(t Training, records int) Size {
 	return d.setSize(sizer{Sizing: t.Sizing, records: records, epochs: t.DefaultEpochs(records), steps: t.steps})
 }
 
-// SetLength sets epochs, or steps if the last epoch is cut short, and the schedule.
+// SetLength sets the default training length and learning rate schedule. The length is written as epochs, or as steps
+// if it is not a whole number of epochs.
 func (d *Draft) SetLength(t Training, s Size, records int) {
 	stepsPerEpoch := s.stepsPerEpoch(records)
 	steps, _ := d.Length(stepsPerEpoch)

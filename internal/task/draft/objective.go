@@ -6,19 +6,20 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// Goal is a kind of target. It decides the loss and the metrics, for every kind of model.
+// Goal is the kind of target that a job predicts. It determines the default loss and metrics, regardless of the kind of
+// model.
 type Goal int
 
-// The goals. The zero value is none.
+// These are the possible goals. The zero value means that the goal is unknown.
 const (
-	Classes    Goal = iota + 1 // one class, by a softmax
-	TwoClasses                 // the same, of two
-	Logit                      // the second of two classes, by one output
-	Labels                     // independent probabilities
+	Classes    Goal = iota + 1 // one of several classes, predicted with a softmax
+	TwoClasses                 // one of two classes, predicted with a softmax
+	Logit                      // one of two classes, predicted with a single logit for the second class
+	Labels                     // multi-label classification, with an independent probability per label
 	Numbers
 )
 
-// BinaryLoss is the loss of independent probabilities.
+// BinaryLoss is the name of the loss for outputs that are independent probabilities.
 const BinaryLoss = "binary_cross_entropy"
 
 // Objective is a default loss with its metrics.
@@ -27,7 +28,7 @@ type Objective struct {
 	Metrics []any
 }
 
-// Objective returns the objective of a goal.
+// Objective returns the default loss and metrics for the goal.
 func (g Goal) Objective() Objective {
 	return map[Goal]Objective{
 		Classes:    {"cross_entropy", list{"accuracy"}},
@@ -38,12 +39,13 @@ func (g Goal) Objective() Objective {
 	}[g]
 }
 
-// IsNumericLoss reports whether a loss compares numbers.
+// IsNumericLoss reports whether a loss is a regression loss.
 func IsNumericLoss(loss nn.Node) bool {
 	return slices.Contains([]string{"mse", "mae", "huber", "quantile"}, nn.BaseLoss(loss))
 }
 
-// MinimizesLogLoss reports whether a classifier has the default loss. Another one asks for other probabilities than calibrated ones.
+// MinimizesLogLoss reports whether a classifier uses plain cross-entropy, which is the default loss. Any other loss
+// deliberately aims at probabilities that are not calibrated.
 func (d *Draft) MinimizesLogLoss() bool {
 	return !d.Has("outputs") && (!d.Has("loss") || d.Net.Loss.Kind == Classes.Objective().Loss && len(d.Net.Loss.Fields) == 0)
 }

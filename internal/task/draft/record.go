@@ -15,12 +15,14 @@ import (
 // Defaults returns the defaults of the job's version.
 func (d *Draft) Defaults() defaults.Table { return defaults.Of(d.Spec).Version.Table() }
 
-// Because gives the reason for what the draft sets at or below a path. Other settings get that of their stage.
+// Because records the reason for the settings that the draft makes at or below a path. The reason is shown by `lockstep
+// validate --explain`. Settings without one get the general reason of the current stage of resolving.
 func (d *Draft) Because(path, format string, args ...any) {
 	d.Attribute(path, "", fmt.Sprintf(format, args...))
 }
 
-// Attribute is Because for a value that the stage only passes on, from the user or the start model.
+// Attribute is like Because, but also records where the value came from. It is used for values that are only passed on
+// from the user or from the start model.
 func (d *Draft) Attribute(path string, origin defaults.Origin, reason string) {
 	record := defaults.Of(d.Spec)
 	reasons := map[string]defaults.Setting{}
@@ -31,8 +33,8 @@ func (d *Draft) Attribute(path string, origin defaults.Origin, reason string) {
 	d.Spec = WithRecord(d.Spec, record)
 }
 
-// Note tells the user what else has changed because of a setting that the job names. The line begins with that
-// cause, up to a comma, and each cause gets only one.
+// Note adds a message for the user about a side effect of a setting that the job specifies. The message must begin with
+// that cause, followed by a comma. Only the first message for each cause is kept.
 func (d *Draft) Note(line string) {
 	record := defaults.Of(d.Spec)
 	cause, _, _ := strings.Cut(line, ",")
@@ -42,13 +44,15 @@ func (d *Draft) Note(line string) {
 	}
 }
 
-// SetWhole is Set for a mapping that the job's own replaces as a whole, as job files have always meant it.
+// SetWhole is like Set, for a default that is a mapping. If the job has its own mapping, that replaces the whole
+// default, as it always has in job files. The user then gets a note about the default fields that are lost.
 func (d *Draft) SetWhole(path string, fields object) {
 	d.NoteReplaced(path, fields)
 	d.Set(path, fields)
 }
 
-// NoteReplaced names the fields of a default that the job's own value of the same kind lacks.
+// NoteReplaced adds a note if the job specifies its own value at a path, and thereby loses some fields of the default
+// value (usual). For an optimizer, schedule or loss, it does so only if both values are of the same kind.
 func (d *Draft) NoteReplaced(path string, usual any) {
 	fields, _ := usual.(object)
 	own, _ := d.Value(path).(object)
@@ -87,8 +91,10 @@ func (d *Draft) NoteReplaced(path string, usual any) {
 	}
 }
 
-// WithRecord returns a job with another record.
+// WithRecord returns a copy of the job with a new defaults.Record, which holds the version and the origins of its
+// settings.
 func WithRecord(spec *job.Spec, r defaults.Record) *job.Spec {
-	recorded, _ := spec.With(job.Setting{Path: defaults.Key, Value: r}) // only fields can be wrong
+	// This cannot fail, because the record is not a field and is not validated.
+	recorded, _ := spec.With(job.Setting{Path: defaults.Key, Value: r})
 	return recorded
 }

@@ -6,16 +6,19 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/rules"
 )
 
-// LeavesRulesOfChatsOpen reports whether the job gets newer rules if its conversations need them.
+// LeavesRulesOfChatsOpen reports whether resolving may give the job a newer version of the parsing rules (data.rules)
+// if its conversations need it.
 func (d *Draft) LeavesRulesOfChatsOpen() bool {
 	return !d.Has("data.rules") && !defaults.Of(d.Spec).EndsDefaults() && int(d.Defaults().DataRules) > int(rules.NewestOfTables)
 }
 
-// LeavesReadingOpen reports whether a job that may still get defaults may get fields that change how its labels or images
-// are read. One that continues a model inherits them.
+// LeavesReadingOpen reports whether resolving may add fields that change how the job's labels or images are read. It
+// may not for a job that continues a model, because that job inherits those fields. It also may not if the job asks for
+// the first edition, or accepts no further defaults.
 func (d *Draft) LeavesReadingOpen() bool {
 	return d.Start.Weights == "" && !(d.Has("edition") && d.Edition == edition.First) && !defaults.Of(d.Spec).EndsDefaults()
 }
 
-// IsOneLine reports whether the job is that of the one-line command, and not completed yet.
+// IsOneLine reports whether the job comes from the one-line command (a training without a job file), and still has
+// "model: auto".
 func (d *Draft) IsOneLine() bool { return d.Auto != nil && d.Auto.OneLine }

@@ -9,30 +9,31 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
-// sizer chooses the batch and the lanes of one job.
+// sizer chooses the batch size and the number of lanes (slices of the batch) for one job.
 type sizer struct {
 	Sizing
 	records int
-	// epochs is the length for which the batch is chosen, unless the job names one.
+	// epochs is the training length that is assumed when choosing the batch size, unless the job specifies its epochs.
 	epochs float64
-	// steps returns the default length for a size and the records.
+	// steps returns the default number of training steps for a batch size and a number of training records.
 	steps func(Size, int) int
 
 	maxLanes int
 	table    defaults.Table
 }
 
-// named holds the settings that a size depends on. Each is 0 if the job leaves it open.
+// named holds the user's settings that affect the choice of batch size and lanes. A field is 0 if the job does not
+// specify it.
 type named struct {
 	batch, lanes, epochs int
 	workers              job.Workers
 }
 
-// setSize sets global_batch and lanes, so that they contradict none of the job's limits for workers.
+// setSize sets the defaults for global_batch and lanes, taking the job's limits in the section workers into account.
 func (d *Draft) setSize(s sizer) Size {
 	s.maxLanes, s.table = d.laneLimit(s.Sizing), d.Defaults()
 	if TrainsBatchNorm(d.Spec) {
-		s.MaxBatch = s.Batch // a single worker would need memory for all of it
+		s.MaxBatch = s.Batch // Do not grow the batch: with batch_norm, a single worker would need memory for all of it.
 	}
 	n := named{batch: d.GlobalBatch, epochs: d.Epochs}
 	if d.Has("lanes") {
@@ -63,7 +64,8 @@ func (d *Draft) setSize(s sizer) Size {
 	return size
 }
 
-// noteLimits says what the job's limits for workers have changed.
+// noteLimits tells the user how workers.min or workers.records has changed the default lanes and batch size. unlimited
+// is the size that the job would have without those limits.
 func (d *Draft) noteLimits(s, unlimited Size) {
 	cause := "workers.records"
 	if s.Lanes == d.Workers.Min {
@@ -83,8 +85,8 @@ func (d *Draft) noteLimits(s, unlimited Size) {
 	d.Note(note)
 }
 
-// choose returns the size of a job. It is that of the same job with fewer named settings, if that has the named
-// values anyway. So restating a default changes nothing else.
+// choose returns the batch size and lanes for a job. A setting that the user specified is treated as unspecified if it
+// equals the default that the job would get anyway. Restating a default therefore changes nothing else.
 func (s sizer) choose(n named) Size {
 	if !s.table.SizesAsIfUnnamed {
 		return s.size(n)
@@ -103,7 +105,8 @@ func (s sizer) choose(n named) Size {
 	return s.size(n)
 }
 
-// size applies the rules of Sizing.
+// size computes the batch size, the lanes and the learning rate factor from the Sizing parameters and the user's
+// settings.
 func (s sizer) size(n named) Size {
 	epochs := cmp.Or(float64(n.epochs), s.epochs)
 	batch := max(min(RoundBatch(int(epochs*float64(s.records))/s.EnoughSteps), s.MaxBatch), s.Batch)

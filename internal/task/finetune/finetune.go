@@ -1,5 +1,9 @@
-// Package finetune holds the defaults of jobs with pretrained models: the rules for classifying texts and images,
-// of which other tasks replace some, and the use of a head as it was published. docs/reference/defaults.md states the rules.
+// Package finetune holds the defaults for jobs with pretrained models. It has the rules for text and image
+// classification, which other tasks partly override. It also handles classification heads that are used as they were
+// published. docs/reference/defaults.md states the rules.
+//
+// An entry is one occurrence of a pretrained model in a job's list of layers. Pinning an entry writes the model's exact
+// version, options and preprocessing into the job.
 package finetune
 
 import (
@@ -17,22 +21,22 @@ import (
 // object is a mapping of a job file.
 type object = map[string]any
 
-// Rules choose what a job with pretrained models leaves open.
+// Rules holds the functions that choose the unspecified settings of a job with pretrained models.
 type Rules struct {
-	// Options sets the Output, Mode and Pooling of an entry where they are empty.
+	// Options sets the Output, Mode and Pooling of a pretrained model, where the job has not specified them.
 	Options func(ctx context.Context, p *Pinner, e *Entry)
-	// Data sets the fields of the data section that make the model's input, and the field from of the entry.
+	// Data sets the fields of the data section that produce the model's input, and connects the model to that input.
 	Data func(p *Pinner, e *Entry) error
 	// Objective returns the loss and the metrics.
 	Objective func(spec *job.Spec, train *shard.Manifest) draft.Objective
-	// Training returns the settings of training for the job's first pretrained model.
+	// Training returns the default training settings, based on the job's first pretrained model.
 	Training func(p job.Pretrained, train *shard.Manifest, o draft.Objective) draft.Training
-	// Check, unless it is nil, returns warnings about a model that the job trains.
+	// Check is optional. It returns warnings about a pretrained model that the job trains.
 	Check func(spec *job.Spec, train *shard.Manifest, p job.Pretrained, folder *pretrained.Folder) []dataset.Warning
 }
 
-// ByKind returns the rules for classification and regression with a kind of model. A language model
-// then reads texts like an encoder.
+// ByKind returns the rules for classification and regression with the given kind of pretrained model. Under these
+// rules, a language model is used like a text encoder.
 func ByKind(kind pretrained.Kind) Rules {
 	if kind == pretrained.ImageModel {
 		return Rules{Options: imageOptions, Data: imageData, Objective: objectiveOf, Training: imageTraining}
@@ -40,26 +44,29 @@ func ByKind(kind pretrained.Kind) Rules {
 	return Rules{Options: TextOptions, Data: textData, Objective: objectiveOf, Training: TextTraining}
 }
 
-// frozenSteps is Sizing.EnoughSteps for a new head on a frozen model.
+// frozenSteps is the number of steps that a new head on a frozen model should keep when its default batch size grows
+// (see draft.Sizing.EnoughSteps).
 const frozenSteps = 5000
 
-// Pinner is the draft of a job whose pretrained entries are being pinned.
+// Pinner collects changes to a job while its pretrained models are pinned, that is, while their exact versions, options
+// and preprocessing are written into the job.
 type Pinner struct {
 	draft.Draft
 	// Root is the directory that the job's relative paths start from.
 	Root string
-	// Old is the model that the job starts from; it may be nil.
+	// Old is the trained model that the job continues. It may be nil.
 	Old *startmodel.Model
 
-	inputs     map[string]any // what was added to data.inputs
-	tokenizers []any          // and to data.tokenizers
+	inputs     map[string]any // entries added to data.inputs so far
+	tokenizers []any          // entries added to data.tokenizers so far
 }
 
-// Entry is a pretrained entry that is being pinned.
+// Entry is a pretrained model in a job's list of layers, together with its opened files.
 type Entry struct {
 	job.Pretrained
 	Folder *pretrained.Folder
-	// Tokenizer names the model whose tokenizer it uses, and TokenizerFiles are that model's files.
+	// Tokenizer is the name of the model that provides the tokenizer, which for an adapter may be its base model.
+	// TokenizerFiles holds that model's files.
 	Tokenizer      string
 	TokenizerFiles fs.FS
 }

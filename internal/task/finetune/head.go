@@ -16,8 +16,8 @@ func objectiveOf(spec *job.Spec, train *shard.Manifest) draft.Objective {
 	return goalOf(spec, train).Objective()
 }
 
-// goalOf returns the goal of a job with pretrained models. It follows from the target and, where
-// that leaves a choice, from the job's loss or from the published head that the model ends with.
+// goalOf returns the kind of prediction that a job with pretrained models makes. It follows from the target. If the
+// target is ambiguous, the job's loss or the model's published head decides.
 func goalOf(spec *job.Spec, train *shard.Manifest) draft.Goal {
 	head, keepsHead := publishedHead(spec)
 	binary := nn.BaseLoss(spec.Net.Loss) == draft.BinaryLoss
@@ -39,22 +39,23 @@ func areProbabilities(columns []shard.Column) bool {
 	return !slices.ContainsFunc(columns, func(c shard.Column) bool { return c.Low < 0 || c.High > 1 || c.Shift != 0 || c.Scale != 1 })
 }
 
-// head is the classifier that a model was published with.
+// head describes the classification head with which a pretrained model was published.
 type head struct {
 	model  string
-	labels []string // one for each output
-	// declared is the goal that problem_type names, or 0.
+	labels []string // name of each output
+	// declared is the kind of target that the configuration declares in problem_type, or 0.
 	declared draft.Goal
 }
 
-// publishedHead returns the published head that a job's model ends with, if there is one.
+// publishedHead returns the head of the job's last pretrained model, if the job keeps that head as it was published.
 func publishedHead(spec *job.Spec) (head, bool) {
 	i := slices.IndexFunc(spec.Pretrained, func(p job.Pretrained) bool { return p.Last && p.Output == pretrained.Labels })
 	if i < 0 {
 		return head{}, false
 	}
 	name := spec.Pretrained[i].Model
-	if spec.Start.Standalone { // the file may not know the name of its base model
+	// Use the model file's name in messages, because the file may not record the name of its base model.
+	if spec.Start.Standalone {
 		name = spec.Start.Weights
 	}
 	return headOf(name, spec.Pretrained[i].Config), true
@@ -65,7 +66,8 @@ func headOf(model string, c pretrained.Config) head {
 	return head{model, OutputNames(c), map[string]draft.Goal{"single_label_classification": draft.Classes, "multi_label_classification": draft.Labels, "regression": draft.Numbers}[problem]}
 }
 
-// goal returns what the head predicts when it is used as published. transformers takes one output for a number.
+// goal returns what the head predicts when it is used as published. Like the transformers library, it treats a single
+// output as a regression by default.
 func (h head) goal() draft.Goal {
 	if len(h.labels) == 1 && h.declared != draft.Labels {
 		return draft.Numbers
@@ -73,7 +75,7 @@ func (h head) goal() draft.Goal {
 	return cmp.Or(h.declared, draft.Classes)
 }
 
-// givesLogits reports whether each output may be the logit of a probability of its own, as that of a reranker is.
+// givesLogits reports whether each output may be the logit of an independent probability, as a reranker's output is.
 func (h head) givesLogits() bool {
 	return h.declared == draft.Labels || len(h.labels) == 1 && h.declared != draft.Numbers
 }

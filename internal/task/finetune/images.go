@@ -16,14 +16,17 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// imageOptions freezes the backbone: the whole job then costs a third of one epoch of fine-tuning.
+// imageOptions sets the default options of a pretrained image model. The backbone is frozen by default, because the
+// whole job then costs only a third of one epoch of full fine-tuning.
 func imageOptions(_ context.Context, _ *Pinner, e *Entry) {
 	e.Output, e.Mode = defaultOutput(e), cmp.Or(e.Mode, pretrained.Frozen)
 }
 
-// imageData gives the images the model's own preprocessing, as far as the job leaves it open.
+// imageData copies the pretrained model's image preprocessing into the job, except for the fields that the job
+// specifies.
 func imageData(p *Pinner, e *Entry) error {
-	first := e.Path == "model[0].pretrained" // otherwise, layers of the job's own may make the image
+	// If the model is not the first layer, the job's own layers may produce its input image.
+	first := e.Path == "model[0].pretrained"
 	images, ok := p.Data.Options.(*dataset.Images)
 	section := "data."
 	if table, is := p.Data.Options.(*dataset.CSV); is && len(table.Inputs[e.From]) == 1 && table.Columns[table.Inputs[e.From][0]] == "image" {
@@ -62,14 +65,14 @@ func imageTraining(p job.Pretrained, _ *shard.Manifest, _ draft.Objective) draft
 	t := draft.Training{LR: 3e-4, HeadLR: 5e-3, Epochs: 5, MaxEpochs: 20, MinSteps: 250}
 	t.Sizing = draft.Sizing{Batch: 32, MaxBatch: 256, EnoughSteps: 1500, Lane: 8, MinLane: 2}
 	switch {
-	case p.Mode == pretrained.Frozen: // epochs after the first cost little
+	case p.Mode == pretrained.Frozen: // The frozen layers' outputs are cached, so epochs after the first cost little.
 		t.LR, t.Epochs, t.MaxEpochs, t.MinSteps = t.HeadLR, 20, 100, 1000
 		t.EnoughSteps = frozenSteps
 	case p.Mode == pretrained.Full && p.Network.Family == "vit":
 		t.LR = 5e-5
 	case p.Mode == pretrained.Full && p.Network.Family == "dinov2":
 		t.LR = 1e-5
-	case p.Mode == pretrained.Full: // batch_norm exchanges statistics for each lane
+	case p.Mode == pretrained.Full: // Keep the lanes larger, because batch_norm exchanges statistics for each lane.
 		t.MinLane = 4
 	}
 	return t

@@ -18,7 +18,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// maxOutputs bounds the names that a damaged configuration can ask for.
+// maxOutputs limits the number of label names that are generated, in case a damaged configuration has a huge count.
 const maxOutputs = 1 << 20
 
 // OutputNames returns the names of the outputs of a published classifier.
@@ -39,22 +39,24 @@ func numbered(prefix string, n int) []string {
 	return names
 }
 
-// FitTargetToHead makes the target of a table what a published head predicts: it gives a column
-// without a type the type of the head, and puts several columns in the order of the outputs.
+// FitTargetToHead adapts a table's target to a published classification head. A target column without a declared type
+// gets the type that the head predicts. Multiple target columns are put in the order of the head's outputs.
 func (p *Pinner) FitTargetToHead(e *Entry) error {
 	table, ok := p.Data.Options.(*dataset.CSV)
 	if !ok || e.Output != pretrained.Labels || table.Target == "" {
 		return nil
 	}
 	h := headOf(e.Model, e.Folder.Config)
-	if table.Columns[table.Target] != profile.Category { // the head has its own scale
+	// Do not normalize a numeric target, because the head was trained on its original scale.
+	if table.Columns[table.Target] != profile.Category {
 		p.Set("data.normalise_target", "none")
 	}
 	switch {
 	case !e.Last || len(table.Outputs) > 0 || len(h.labels) == 1:
 	case len(table.Targets) == 0 && table.Columns[table.Target] == "" && h.goal() != draft.Numbers && !strings.ContainsAny(table.Target, ".["):
 		p.Replace("data.columns."+table.Target, map[draft.Goal]string{draft.Classes: profile.Category, draft.Labels: profile.List}[h.goal()])
-	case !slices.ContainsFunc(table.Targets, func(name string) bool { return slices.Contains(h.labels, name) }): // by position
+	// No column is named after a label, so the columns are matched to the outputs by position.
+	case !slices.ContainsFunc(table.Targets, func(name string) bool { return slices.Contains(h.labels, name) }):
 	case len(table.Targets) != len(h.labels) || !Within(table.Targets, h.labels):
 		return h.mismatch("columns", table.Targets)
 	default:
@@ -63,20 +65,21 @@ func (p *Pinner) FitTargetToHead(e *Entry) error {
 	return nil
 }
 
-// UsePublishedLabels gives the classes or labels of m the order of the published head that the model
-// ends with. The data names them as the model does, or by their numbers.
+// UsePublishedLabels reorders the classes or labels in the training manifest m to match the published head that the job
+// keeps. The data must use either the model's label names or their indexes.
 func UsePublishedLabels(spec *job.Spec, m *shard.Manifest) error {
 	h, ok := publishedHead(spec)
 	own, published := m.Fit.Classes, &shard.Manifest{}
 	order := &published.Fit.Classes
-	if len(m.Fit.Target) == 1 { // a list, or the target of a named output
+	if len(m.Fit.Target) == 1 { // The target is a list of labels, or belongs to a named output.
 		published.Fit.Target = slices.Clone(m.Fit.Target)
 		own, order = m.Fit.Target[0].Categories, &published.Fit.Target[0].Categories
 	}
 	switch {
 	case !ok || len(own) == 0:
 		return nil
-	case len(h.labels) == 1 && len(own) == 2 && len(m.Input.Target.Shape) == 0: // the output is the logit of the second class
+	// The head's single output is the logit of the second class.
+	case len(h.labels) == 1 && len(own) == 2 && len(m.Input.Target.Shape) == 0:
 		if own[0] != h.labels[0] {
 			return nil
 		}
@@ -91,12 +94,12 @@ func UsePublishedLabels(spec *job.Spec, m *shard.Manifest) error {
 	return spec.Data.Continue(m, published, false, true)
 }
 
-// Within reports whether all names are among others.
+// Within reports whether every element of names is also in others.
 func Within(names, others []string) bool {
 	return !slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(others, name) })
 }
 
-// mismatch is the error of a target that does not name the outputs of the head.
+// mismatch returns the error for a target whose classes or columns do not match the head's labels.
 func (h head) mismatch(what string, names []string) error {
 	first := func(names []string) string { return strings.Join(names[:min(len(names), 12)], ", ") }
 	advice := "use those or their numbers from 0"
@@ -107,7 +110,8 @@ func (h head) mismatch(what string, names []string) error {
 		what, first(names), h.model, first(h.labels), advice, remedy.Set("model.output", "head"))}
 }
 
-// TargetWarnings lists the signs that the job of a table trains another task than its target suggests.
+// TargetWarnings returns warnings if a table job's loss or positive class is probably not what the user intends for its
+// target.
 func TargetWarnings(spec *job.Spec, fit *shard.Fit) (warnings []dataset.Warning) {
 	table, loss := spec.Data.Options.(*dataset.CSV), spec.Net.Loss.Kind
 	h, keepsHead := publishedHead(spec)

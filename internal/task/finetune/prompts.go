@@ -14,8 +14,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
-// knownPrompts returns the prompts that the card of a published model asks for, although its files do not.
-// The model is recognized by the last part of its name.
+// knownPrompts returns the prompts of well-known embedding models whose model card requires them, but whose files do
+// not declare them. The model is recognized by the last part of its name.
 func knownPrompts(model string) map[string]string {
 	name, _, _ := strings.Cut(filepath.ToSlash(model), "@")
 	for pattern, prompts := range map[string]map[string]string{
@@ -30,7 +30,8 @@ func knownPrompts(model string) map[string]string {
 	return nil
 }
 
-// promptsField returns the field of the data section that gives a published model its prompts, after a comma; or "".
+// promptsField returns the YAML text ", prompts: {…}" to append to the data section for a published model. It is empty
+// if the model has no prompts.
 func (u Use) promptsField() string {
 	prompts := u.Folder.Prompts
 	if prompts == nil {
@@ -42,14 +43,14 @@ func (u Use) promptsField() string {
 	return ", prompts: " + flow(prompts)
 }
 
-// flow writes prompts as in a job file.
+// flow formats prompts as a one-line YAML mapping.
 func flow(prompts map[string]string) string {
-	text, _ := json.MarshalIndent(prompts, "", "") // strings always encode
+	text, _ := json.MarshalIndent(prompts, "", "") // Marshaling a map of strings cannot fail.
 	return strings.NewReplacer("{\n", "{", "\n}", "}", "\n", " ").Replace(string(text))
 }
 
-// PromptWarnings names the prompts that a job does not read, and those that it leaves out. These are not added,
-// because its texts may have them.
+// PromptWarnings warns about prompts that the job specifies but does not use, and about prompts that the model expects
+// but the job lacks. Missing prompts are not added automatically, because the texts may already contain them.
 func PromptWarnings(spec *job.Spec, p job.Pretrained, folder *pretrained.Folder) (all []dataset.Warning) {
 	embeds := spec.Contrastive() || p.Last && p.Output == pretrained.Embedding
 	if table, ok := spec.Data.Options.(*dataset.CSV); ok && !embeds && table.Prompts["query"]+table.Prompts["document"] != "" {

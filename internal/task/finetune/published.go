@@ -11,7 +11,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
-// Use says how a model is applied as it was published. Its fields are those of prepare.Use.
+// Use describes a request to run a pretrained model as it was published, without fine-tuning. prepare.Use documents the
+// fields that the caller sets.
 type Use struct {
 	Model, Target, Labeled string
 	Text                   []string
@@ -19,16 +20,18 @@ type Use struct {
 	Kind                   pretrained.Kind
 }
 
-// Published describes the job that applies a model without training.
+// Published describes the job that runs a pretrained model without training.
 type Published struct {
 	// Data is the data section, in YAML.
 	Data   string
 	Output pretrained.Output
-	// Objective may lack the loss, which then follows from the target, and the metrics.
+	// Objective holds the loss and the metrics, both of which may be empty. An empty loss is derived from the target
+	// later.
 	draft.Objective
 }
 
-// Classifier returns the job that classifies texts or images with a published head, or else embeds them.
+// Classifier describes the job that classifies texts or images with the model's published head. If the model has no
+// head, the job computes embeddings instead.
 func (u Use) Classifier() (p Published) {
 	describe := publishedText
 	if u.Kind == pretrained.ImageModel {
@@ -36,22 +39,24 @@ func (u Use) Classifier() (p Published) {
 	}
 	p.Data, p.Output = describe(u, u.Folder.Config)
 	switch h := headOf(u.Model, u.Folder.Config); {
-	case p.Output != pretrained.Labels: // an embedding has no loss of its own
+	case p.Output != pretrained.Labels: // An embedding has no natural loss, so use the regression loss as a placeholder.
 		p.Loss = draft.Numbers.Objective().Loss
-	case u.Labeled == "" || len(h.labels) != 1: // otherwise the target tells a logit from a number
+	// For a single output with labeled data, leave the loss open, because the target shows whether the output is a
+	// logit or a number.
+	case u.Labeled == "" || len(h.labels) != 1:
 		p.Loss = h.goal().Objective().Loss
 	}
 	return p
 }
 
-// HasHead reports whether a model was saved by a class of transformers with a suffix, such as
+// HasHead reports whether the model was saved by a transformers class whose name has the given suffix, such as
 // ForSequenceClassification.
 func HasHead(c pretrained.Config, suffix string) bool {
 	classes, _ := c["architectures"].([]any)
 	return slices.ContainsFunc(classes, func(class any) bool { return strings.HasSuffix(fmt.Sprint(class), suffix) })
 }
 
-// publishedText describes a table of texts for a published model.
+// publishedText returns the data section and the output kind for running a published model on a table of texts.
 func publishedText(u Use, c pretrained.Config) (data string, output pretrained.Output) {
 	if len(u.Text) == 0 {
 		u.Text = []string{"text"}
@@ -67,7 +72,8 @@ func publishedText(u Use, c pretrained.Config) (data string, output pretrained.O
 		output, prompts = pretrained.Embedding, u.promptsField()
 	case h.goal() == draft.Classes:
 		columns = append(columns, targets[0]+": category")
-	case len(h.labels) > 1 && (u.Target == "" || h.goal() == draft.Numbers): // a column for each, unless one lists the labels
+	// Expect one target column per label, unless the user gave a single column that lists the labels.
+	case len(h.labels) > 1 && (u.Target == "" || h.goal() == draft.Numbers):
 		targets = nil
 		for _, label := range h.labels {
 			targets = append(targets, strconv.Quote(label))
@@ -77,7 +83,7 @@ func publishedText(u Use, c pretrained.Config) (data string, output pretrained.O
 		cmp.Or(u.Labeled, "records"), strings.Join(targets, ", "), strings.Join(columns, ", "), prompts), output
 }
 
-// publishedImages describes a folder of images for a published model.
+// publishedImages returns the data section and the output kind for running a published model on a folder of images.
 func publishedImages(u Use, c pretrained.Config) (data string, output pretrained.Output) {
 	data = fmt.Sprintf("{format: images, train: %q}", cmp.Or(u.Labeled, "records"))
 	if timmClasses, _ := c["num_classes"].(float64); timmClasses == 0 && !HasHead(c, "ForImageClassification") {

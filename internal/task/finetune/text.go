@@ -16,7 +16,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// defaultOutput is a new head at the end of a model, and an embedding for other layers to read.
+// defaultOutput returns the output kind of a pretrained model. Unless the job specifies it, the model gets a new head
+// if it is the last layer, and otherwise produces an embedding for the following layers.
 func defaultOutput(e *Entry) pretrained.Output {
 	if e.Last {
 		return cmp.Or(e.Output, pretrained.Head)
@@ -24,7 +25,8 @@ func defaultOutput(e *Entry) pretrained.Output {
 	return cmp.Or(e.Output, pretrained.Embedding)
 }
 
-// TextOptions is Rules.Options for a model that reads texts.
+// TextOptions sets the default output, fine-tuning mode and pooling of a pretrained text model. It implements
+// [Rules.Options].
 func TextOptions(_ context.Context, p *Pinner, e *Entry) {
 	mode, pooling := pretrained.Full, "mean"
 	if kind, _ := pretrained.KindOf(e.Folder.Config); kind == pretrained.LanguageModel {
@@ -32,7 +34,7 @@ func TextOptions(_ context.Context, p *Pinner, e *Entry) {
 	}
 	e.Output, e.Mode = defaultOutput(e), cmp.Or(e.Mode, mode)
 	switch {
-	case p.Has(e.Path + ".pooling"): // it may be none
+	case p.Has(e.Path + ".pooling"): // Keep the job's own value, even if it is "none".
 	case e.Output == pretrained.Embedding, e.Output == pretrained.Head && e.Mode == pretrained.Frozen:
 		e.Options.Pooling = cmp.Or(e.Options.Pooling, e.Folder.Pooling, pooling)
 	case e.Output == pretrained.Head, e.Output == pretrained.Labels && e.Folder.PooledHead:
@@ -40,7 +42,8 @@ func TextOptions(_ context.Context, p *Pinner, e *Entry) {
 	}
 }
 
-// textData makes the entry read a text input of a table, which the model's tokenizer encodes.
+// textData connects a pretrained text model to a text input of the table, and adds the model's tokenizer for that
+// input.
 func textData(p *Pinner, e *Entry) error {
 	if e.Network.Kind == pretrained.LanguageModel && e.Output == pretrained.Tokens {
 		return nn.Error{Path: "data.format", Msg: fmt.Sprintf("is %s, but output: tokens needs format language", p.Data.Format)}
@@ -61,7 +64,8 @@ func textData(p *Pinner, e *Entry) error {
 	return p.AddTokenizer(e, input, 1<<16)
 }
 
-// textInput returns the named input that an entry reads. If the job names none, it adds one.
+// textInput returns the name of the input that a pretrained text model reads. If the job has no data.inputs, it adds an
+// input.
 func (p *Pinner) textInput(table *dataset.CSV, e *Entry) (string, error) {
 	if len(table.Inputs) == 0 {
 		return p.addTextInput(table, e)
@@ -76,7 +80,8 @@ func (p *Pinner) textInput(table *dataset.CSV, e *Entry) (string, error) {
 	return "", nn.Error{Path: e.Path + ".from", Msg: fmt.Sprintf("must name one of data.inputs with one or two columns of type text; there are %v", texts)}
 }
 
-// addTextInput makes an input of the column that from names, or else of all text columns.
+// addTextInput adds an input to data.inputs for a pretrained text model, and returns its name. The input consists of
+// the column given in the model's field from, or else of all text columns.
 func (p *Pinner) addTextInput(table *dataset.CSV, e *Entry) (string, error) {
 	var texts []string
 	for _, name := range p.Keys("data.columns") {
@@ -104,8 +109,9 @@ func (p *Pinner) addTextInput(table *dataset.CSV, e *Entry) (string, error) {
 	return input, nil
 }
 
-// AddTokenizer has the model's tokenizer encode an input. Texts are truncated to data.length if
-// the job gives it, and else to the model's own maximum or to limit.
+// AddTokenizer adds the pretrained model's tokenizer for an input to data.tokenizers. Texts are truncated to
+// data.length if the job specifies it. Otherwise they are truncated to the model's maximum length or to limit,
+// whichever is less.
 func (p *Pinner) AddTokenizer(e *Entry, input string, limit int) error {
 	if slices.ContainsFunc(p.Data.Tokenizers(), func(t dataset.Tokenizer) bool { return t.Input == input }) {
 		return nil
@@ -138,7 +144,7 @@ func (p *Pinner) AddTokenizer(e *Entry, input string, limit int) error {
 // RecordLength is the usual data.length of a language model's documents and conversations. Resolving raises it for long conversations.
 const RecordLength = 1024
 
-// TokenizerFields returns an element of data.tokenizers.
+// TokenizerFields returns the fields of one element of the job's list data.tokenizers.
 func TokenizerFields(model string, t shard.Tokenizer) object {
 	fields := object{"input": t.Input, "model": model, "size": t.Size, "length": t.Length, "sha256": t.SHA256}
 	if t.Prompt != "" {
@@ -153,21 +159,23 @@ func TokenizerFields(model string, t shard.Tokenizer) object {
 	return fields
 }
 
-// framing returns the prompt before the texts of an input, and whether they lose their beginnings when
-// they are too long: as in the start model, or else as in the model's own library.
+// framing returns the prompt to put before each text of an input, and whether overlong texts are truncated at the start
+// instead of the end. Both follow the model that the job continues, if any, and otherwise the pretrained model's
+// original library.
 func (p *Pinner) framing(e *Entry, input string, t *tokenizer.Tokenizer) (prompt string, truncateLeft bool) {
 	if p.Old != nil && p.Old.Data != nil {
 		if old := p.Old.Data.Fit.TokenizerOf(input); old != nil {
 			return old.Prompt, old.TruncateLeft
 		}
 	}
-	if e.Options.Pooling != "" { // transformers knows no prompts
+	// Only models with pooling get a prompt, because the plain transformers library has no prompts.
+	if e.Options.Pooling != "" {
 		prompt = e.Folder.Prompts["default"]
 	}
 	return prompt, t.TruncatesLeft() && !PredictsTokens(p.Spec)
 }
 
-// TextTraining is Rules.Training for a model that reads texts.
+// TextTraining returns the default training settings for a pretrained text model. It implements [Rules.Training].
 func TextTraining(p job.Pretrained, train *shard.Manifest, o draft.Objective) draft.Training {
 	t := draft.Training{LR: 2e-5, HeadLR: 1e-3, Epochs: 5, MaxEpochs: 20, MinSteps: 250, Budget: 100_000, MinEpochs: 2}
 	t.Sizing = draft.Sizing{Batch: 32, MaxBatch: 256, EnoughSteps: 1500, Lane: 8, MinLane: textLane(train)}
@@ -181,17 +189,18 @@ func TextTraining(p job.Pretrained, train *shard.Manifest, o draft.Objective) dr
 	case width <= 768:
 		t.LR = 5e-5
 	}
-	if p.Output == pretrained.Head && p.Pooling != "" && o.Loss != draft.Numbers.Objective().Loss { // a linear layer that starts at zero
+	// This head is a linear layer that is initialized to zero, so it gets a higher rate.
+	if p.Output == pretrained.Head && p.Pooling != "" && o.Loss != draft.Numbers.Objective().Loss {
 		t.HeadLR = 1e-2
 	}
-	if p.Mode == pretrained.Frozen { // epochs after the first cost little
+	if p.Mode == pretrained.Frozen { // The frozen layers' outputs are cached, so epochs after the first cost little.
 		t.LR, t.Epochs, t.MaxEpochs, t.MinSteps = t.HeadLR, 10, 100, 1000
 		t.Budget, t.EnoughSteps = 0, frozenSteps
 	}
 	return t
 }
 
-// laneTokens is the number of tokens in the smallest lane of texts.
+// laneTokens is the minimum size, in tokens, of a default lane (slice of the batch) for text models.
 const laneTokens = 256
 
 // textLane returns the number of texts that have about laneTokens tokens together, at least 1.
@@ -205,7 +214,7 @@ func textLane(train *shard.Manifest) int {
 	return int(max(laneTokens*train.Records/max(tokens, 1), 1))
 }
 
-// PredictsTokens reports whether the data of a job are text whose next tokens are the target.
+// PredictsTokens reports whether the job's data are text for next-token prediction.
 func PredictsTokens(spec *job.Spec) bool {
 	return spec.Data.Format == "language" || spec.Data.Format == "text"
 }

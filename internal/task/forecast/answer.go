@@ -13,22 +13,23 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/task/answer"
 )
 
-// steps lays out the predictions of a series. If the model forecasts the future of a history,
-// each step is a row of its own:
+// steps formats the predictions of a time series model. If the model forecasts future rows, each forecast step gets its
+// own output row, with these columns:
 //
 //	series…, time, step, kept…, (column, its quantiles, its mean, its actual value)…, error
 //
-// Otherwise each window is a row as for other models, which ends with its series, time and step.
+// Otherwise each input window gets one row, as for other models, with its series, time and step appended.
 type steps struct {
-	by, time []string // the names of these columns; time has one, or none
+	by, time []string // names of the columns that identify the series and the time; time has at most one
 	future   bool
-	columns  []string // the numeric targets, if future
+	columns  []string // names of the numeric target columns; set only if future is true
 	levels   []float64
-	means    bool // the model predicts them
-	actual   bool // the targets are known
+	means    bool // true if the model predicts means in addition to quantiles
+	actual   bool // true if the records include the true target values
 }
 
-// layout shows the steps of each series. A model of an older version keeps its output.
+// layout returns the output fields for forecasts, with one row for each step of each series. Models from older releases
+// keep their original output format.
 func layout(m task.Model, q answer.Request) answer.Layout {
 	o, l := optionsOf(m), q.Outputs(m.Outputs())
 	if m.Data().Fit.Forecast == nil || m.Plan().OwnTarget() || !o.ForecastsFuture() && len(o.By)+len(o.Time) == 0 {
@@ -71,13 +72,13 @@ func parts(p *answer.Prediction) (all []any) {
 	return all
 }
 
-// stepOf returns the step of a row, or the zero value if it has none.
+// stepOf returns the forecast step that an output row shows, or the zero value if the row has none.
 func stepOf(r answer.Row) answer.ForecastStep {
 	step, _ := r.Part.(answer.ForecastStep)
 	return step
 }
 
-// keyOf returns the values of data.by.
+// keyOf returns the values that identify a row's series, one for each column in data.by.
 func keyOf(r answer.Row) []string {
 	if r.Forecast == nil {
 		return nil
@@ -85,7 +86,7 @@ func keyOf(r answer.Row) []string {
 	return r.Forecast.Key
 }
 
-// renameRepeated gives an ending to the name of a column that occurs again.
+// renameRepeated makes the table's column names unique by appending "_2" to repeated names.
 func renameRepeated(fields []answer.Field) {
 	taken := map[string]bool{}
 	for i := range fields {
@@ -111,7 +112,7 @@ func (t *steps) series(r answer.Row) any {
 	return answer.If(len(byName) > 0, byName)
 }
 
-// where returns the cells of the series, the time and the step.
+// where returns the table cells that identify a forecast: its series, its time and its step.
 func (t *steps) where(r answer.Row) any {
 	cells := make([]string, len(t.by)+len(t.time)+1)
 	if copy(cells, keyOf(r)); r.Part != nil {
@@ -124,7 +125,7 @@ func (t *steps) where(r answer.Row) any {
 // view is the JSON form of an answer.ForecastValue.
 type view struct {
 	Value     number.JSON            `json:"value"`
-	Quantiles map[string]number.JSON `json:"quantiles,omitempty"` // by level
+	Quantiles map[string]number.JSON `json:"quantiles,omitempty"` // keyed by quantile level
 	Mean      *number.JSON           `json:"mean,omitempty"`
 	Actual    *number.JSON           `json:"actual,omitempty"`
 }
@@ -147,7 +148,8 @@ func (t *steps) views(r answer.Row) any {
 	return byColumn
 }
 
-// valueNames returns the names of the columns of numbers.
+// valueNames returns the names of the table columns that hold the forecasts, their quantiles, their means and the
+// actual values.
 func (t *steps) valueNames() (names []string) {
 	for _, column := range t.columns {
 		names = append(names, column)
@@ -164,7 +166,7 @@ func (t *steps) valueNames() (names []string) {
 	return names
 }
 
-// cells returns the cells of valueNames.
+// cells returns a row's values for the table columns that valueNames lists.
 func (t *steps) cells(r answer.Row) any {
 	var cells []any
 	for _, v := range stepOf(r).Columns {
@@ -182,7 +184,7 @@ func (t *steps) cells(r answer.Row) any {
 	return cells
 }
 
-// words returns the readable forecast of each column.
+// words formats the forecast of each target column for a line of text.
 func (t *steps) words(r answer.Row) (words []string) {
 	for c, v := range stepOf(r).Columns {
 		text := t.columns[c] + " " + number.Text(v.Value)
@@ -200,7 +202,8 @@ func (t *steps) words(r answer.Row) (words []string) {
 	return words
 }
 
-// located returns the readable words of a row, given those of other models: its place, and the rest.
+// located adds a row's series, time and step to its line of text. usual is the line as other models would print it,
+// whose first word is the record's location.
 func (t *steps) located(r answer.Row, usual []string) []string {
 	where := slices.DeleteFunc([]string{strings.Join(keyOf(r), " "), stepOf(r).Time}, func(word string) bool { return word == "" })
 	switch {

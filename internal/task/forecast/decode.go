@@ -9,12 +9,13 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// OfNumbers reports whether a model predicts numeric columns of series.
+// OfNumbers reports whether a model forecasts numeric columns of time series.
 func OfNumbers(m task.Model) bool {
 	return is(m.Job()) && len(m.Outputs()[0].Columns) > 0 && !m.Plan().Drawn() && givesSteps(m.Plan().Outputs()[0])
 }
 
-// givesSteps reports whether an output holds values of steps. That of a composed loss may hold anything.
+// givesSteps reports whether an output holds the predicted values of the forecast steps. An output that feeds a
+// composed loss may hold anything, so it does not count.
 func givesSteps(o nn.ModelOutput) bool { return o.Predicts == nil && o.BaseLoss != "raw" }
 
 func decoder(m task.Model) (task.Decode, error) {
@@ -36,7 +37,8 @@ func decoder(m task.Model) (task.Decode, error) {
 	}, nil
 }
 
-// clip sets to 0 what is predicted below the floor of its target; a small mean stays. f may be nil.
+// clip sets predictions to 0 if they are below the floor of their target column (see dataset.Forecast.Floor). A small
+// positive mean or point forecast is kept. f may be nil.
 func clip(o answer.OutputPrediction, f *dataset.Forecast) {
 	levels := max(len(o.Quantiles), 1)
 	if f == nil || len(o.Values) != levels*len(f.Actual) {

@@ -17,27 +17,35 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// These shape the default forecaster; docs/guides/forecasting.md states the rules.
+// These constants configure the default forecasting model. docs/guides/forecasting.md states the rules.
 const (
-	heldOutPercent = 15       // of the median series, for each of test and validation
-	minHorizons    = 4        // in the validation rows of all series; with fewer, early stopping is too noisy
-	minWindow      = 24       // rows, unless the series are too short
-	maxWindow      = 512      // rows, unless the horizon is longer
-	maxSeason      = 200      // rows of a season that a window must cover
-	maxSmoothed    = 200      // steps; the rows of smoothing for more would be several times the window
-	maxInputs      = 64 << 20 // numbers in all training windows, beyond which they get a stride
-	day            = 86400.0  // seconds
+	// heldOutPercent is the percentage of the median series' length that is held out for testing, and again for
+	// validation.
+	heldOutPercent = 15
+	// minHorizons is the number of forecast horizons that the validation rows of all series must span. With fewer,
+	// early stopping is too noisy.
+	minHorizons = 4
+	minWindow   = 24  // minWindow is the smallest input window in rows, unless the series are too short for it.
+	maxWindow   = 512 // maxWindow is the largest input window in rows, unless the horizon is longer.
+	maxSeason   = 200 // maxSeason is the longest season, in rows, that the input window is extended to cover.
+	// maxSmoothed is the largest number of forecast steps for which exponential smoothing is added to the input. For
+	// more steps, its rows would be several times as many as the window's.
+	maxSmoothed = 200
+	// maxInputs is the total number of values in all training windows above which windows are sampled with a stride.
+	maxInputs = 64 << 20
+	day       = 86400.0 // in seconds
 )
 
-// forecaster chooses the settings of an automatic job of format series.
+// forecaster chooses the settings of a time series job with "model: auto".
 type forecaster struct {
 	*draft.AutoJob
 	series  *dataset.SeriesProfile
 	targets *dataset.SeriesTargets
-	classes bool // the target is a category
+	classes bool // true if the target is categorical
 }
 
-// complete fills in a job of format series.
+// complete chooses the columns, horizon, splits, window, model and training settings of a time series job with "model:
+// auto". The settings depend on each other, so it applies them in several rounds, and inspects the data in between.
 func complete(ctx context.Context, a *draft.AutoJob) (err error) {
 	f := &forecaster{AutoJob: a}
 	if err := f.profileCombined(ctx); err != nil {
@@ -84,7 +92,8 @@ func complete(ctx context.Context, a *draft.AutoJob) (err error) {
 
 func (f *forecaster) options() *dataset.Series { return f.Data.Options.(*dataset.Series) }
 
-// maxEpochs returns the most epochs to train for. If smoothing has read all inputs, little is left to learn.
+// maxEpochs returns the maximum number of epochs. It is lower if the model gets exponential smoothing and has no inputs
+// besides its targets, because little is then left to learn.
 func (f *forecaster) maxEpochs(fit *shard.Manifest) int {
 	if f.options().Smoothing && len(fit.Fit.Columns) == len(fit.Fit.Target) {
 		return 25
@@ -92,11 +101,11 @@ func (f *forecaster) maxEpochs(fit *shard.Manifest) int {
 	return 200
 }
 
-// median returns the rows of the median series.
+// median returns the median length of the series, in rows.
 func (f *forecaster) median() int { return f.series.Lengths[len(f.series.Lengths)/2] }
 
-// profileCombined profiles the table. With a period, what is summed, averaged or counted is a number,
-// even if its rows all have the same value, or hold the names of orders.
+// profileCombined infers the column types. If the job aggregates rows by period, every column that is summed, averaged
+// or counted is numeric, even if its raw values are constant or are texts such as order names.
 func (f *forecaster) profileCombined(ctx context.Context) error {
 	o := f.options()
 	if o.Period == "" {
@@ -131,7 +140,8 @@ func (f *forecaster) profileCombined(ctx context.Context) error {
 	return nil
 }
 
-// setColumns keeps the numbers and the small categories as inputs, and forecasts a target of digits as a number.
+// setColumns chooses the input columns: numbers, and categories with few values. A target whose categories are all
+// numbers is forecast as a number.
 func (f *forecaster) setColumns() {
 	o := f.options()
 	for i := range f.Table.Columns {
@@ -157,13 +167,14 @@ func (f *forecaster) setColumns() {
 		f.classes = f.classes || c.Task != "" && c.Type == profile.Category
 	}
 	options := f.Table.Options()
-	f.Replace("data.columns", options["columns"]) // with the job's own types
+	f.Replace("data.columns", options["columns"]) // The inferred types already include the types that the job specifies.
 	maps.DeleteFunc(options, func(name string, _ any) bool { return name == "columns" || name == "max_categories" })
 	f.SetAll("data", options)
 	f.SetAll("data", object{"missing": "last", "unknown": "zero"})
 }
 
-// dismissLeaks removes the warnings about columns that give the target away, if windows have only their past.
+// dismissLeaks removes warnings that a column leaks the target, unless the column is declared as known in advance. The
+// model sees only past values of other columns, so they cannot leak.
 func (f *forecaster) dismissLeaks() {
 	for i := range f.Table.Columns {
 		c := &f.Table.Columns[i]
@@ -181,8 +192,9 @@ func allNumbers(values []profile.Count) bool {
 	})
 }
 
-// setHorizon forecasts all steps up to the horizon, which is by default the shortest cycle of the
-// calendar. It returns the first and the last step.
+// setHorizon sets data.horizon, and returns the first and the last forecast step. Numeric targets are forecast for all
+// steps up to the horizon, which defaults to the shortest calendar cycle. Categorical targets are forecast for one
+// step.
 func (f *forecaster) setHorizon() (first, last int) {
 	o := f.options()
 	first, last = cmp.Or(o.FirstStep, 1), o.Horizon
@@ -200,7 +212,8 @@ func (f *forecaster) setHorizon() (first, last int) {
 	return first, last
 }
 
-// holdOut holds out the end of each series, and returns how many rows of the median series that is.
+// holdOut sets the default test and validation splits, which are the last rows of each series. It returns the number of
+// rows that are held out of a series of median length.
 func (f *forecaster) holdOut(steps int) (rows int) {
 	each := max(f.median()*heldOutPercent/100, steps)
 	cut := func(path string, given dataset.Files) {
@@ -209,7 +222,7 @@ func (f *forecaster) holdOut(steps int) (rows int) {
 			f.Set(path, object{"last": each})
 			f.Because(path, "%d %% of the %d rows of the median series, and at least one forecast", heldOutPercent, f.median())
 			rows += each
-		case given.From != "": // about as many as by default
+		case given.From != "": // The split starts at a given time. Assume that it has about the default size.
 			rows += each
 		default:
 			rows += int(given.Last) + int(given.Fraction*float64(f.median()-rows))
@@ -223,13 +236,16 @@ func (f *forecaster) holdOut(steps int) (rows int) {
 	return rows
 }
 
-// setWindow sets the window and what is known ahead, for series with some rows to train on.
+// setWindow sets the input window and the inputs that are known in advance, such as the calendar. first and last are
+// the forecast steps, and rows is the number of training rows in a series of median length.
 func (f *forecaster) setWindow(first, last, rows int) {
 	o, s, season := f.options(), f.series, f.targets.Season
 	if !f.classes {
 		f.SetAll("data", object{"scaling": "window", "season": season})
 		f.Because("data.season", "the period found in the targets of the training rows; 1 if they have none")
-		if f.Auto.OneLine && last-first < maxSmoothed { // the ONNX export of a job file must go on reading the window alone
+		// Only the one-line command gets smoothing by default, because the ONNX export of an existing job file must
+		// keep reading only the window.
+		if f.Auto.OneLine && last-first < maxSmoothed {
 			f.Set("data.smoothing", true)
 		}
 	}
@@ -245,9 +261,10 @@ func (f *forecaster) setWindow(first, last, rows int) {
 	f.Because("data.window", "four horizons or the short cycles, from about %d to %d rows, if the series are long enough", minWindow, maxWindow)
 	steps := last - first + 1
 	if f.Set("data.window", max(window, steps)); f.Has("data.window") && o.Window < steps {
-		return // nothing fits ahead
+		return // The user's window is shorter than the forecast, so it cannot hold inputs for the future steps.
 	}
-	if len(s.Known) > 0 && s.Future/last > len(s.Lengths)/2 { // fewer rows are missing targets, not future inputs
+	// If only a few rows lack a target, they are missing values and not inputs for the future.
+	if len(s.Known) > 0 && s.Future/last > len(s.Lengths)/2 {
 		f.Set("data.known", s.Known)
 		f.Because("data.known", "these columns have values after the last target")
 	}
@@ -267,8 +284,9 @@ func (f *forecaster) setWindow(first, last, rows int) {
 	}
 }
 
-// setStride thins out the windows of large data, and returns about how many remain for training.
-// The stride shares no factor with hours, weekdays and the season, so that windows begin at all of them.
+// setStride sets data.stride so that a large dataset uses only every n-th window. It returns the approximate number of
+// training windows. The stride is coprime to 24, to 7 and to the season, so that windows start at every hour, weekday
+// and position in the season.
 func (f *forecaster) setStride(fit *shard.Manifest, heldOut int) (records int) {
 	o := f.options()
 	for _, rows := range f.series.Lengths {
@@ -303,7 +321,7 @@ func (f *forecaster) setModel(fit *shard.Manifest, records int) {
 	if f.Has("loss") {
 		levels = f.Net.Quantiles()
 	}
-	if len(levels) > 1 && !slices.Contains(levels, 0.5) { // an interval needs a point forecast
+	if len(levels) > 1 && !slices.Contains(levels, 0.5) { // Add the median, because an interval needs a point forecast.
 		levels = slices.Sorted(slices.Values(append(levels, 0.5)))
 	}
 	mean := f.Net.Loss.Fields["mean"] != false

@@ -1,5 +1,5 @@
-// Package forecast is the task of predicting the future of time series: the default forecaster, its errors by
-// series, and answers with a row for each step. docs/guides/forecasting.md states the rules.
+// Package forecast implements the task of time series forecasting. It provides the default model, measures errors per
+// series, and formats predictions with one row per forecast step. docs/guides/forecasting.md states the rules.
 package forecast
 
 import (
@@ -19,7 +19,7 @@ type (
 	list   = []any
 )
 
-// Task returns the task of format series.
+// Task returns the hooks for jobs whose data have the format series.
 func Task() task.Task {
 	return task.Task{Is: is, Complete: complete, Study: study, Decoder: decoder, Layout: layout,
 		Reads: task.Series, Place: answer.Line, Columns: columns, ONNX: onnx}
@@ -29,7 +29,8 @@ func is(s *job.Spec) bool { return s.Data.Format == "series" }
 
 func optionsOf(m task.Model) *dataset.Series { return m.Job().Data.Options.(*dataset.Series) }
 
-// columns adds to the inputs the columns that name the series and the time.
+// columns returns the columns that a record needs for prediction: the model's inputs, and the columns that identify the
+// series and the time.
 func columns(m task.Model) []shard.Column {
 	all, o := slices.Clone(m.Data().Fit.Columns), optionsOf(m)
 	for _, name := range slices.Concat(o.Time, o.By) {

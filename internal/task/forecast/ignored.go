@@ -9,11 +9,12 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 )
 
-// maxAdvisedCategories bounds the one-hot features that a warning suggests for each row of a window.
+// maxAdvisedCategories is the largest number of distinct values for which a warning suggests the type category. Each
+// value adds a one-hot feature to every row of a window.
 const maxAdvisedCategories = 1000
 
-// warnIgnored warns of a column that a forecast leaves out untested, unless it has dates, unique codes or a warning.
-// c has the inferred type.
+// warnIgnored warns that the forecast ignores a column without having tested whether it is useful. It skips columns of
+// dates or unique codes, and columns that already have a warning. c must still have its inferred type.
 func (f *forecaster) warnIgnored(c profile.Column) {
 	phrases := slices.ContainsFunc(c.Examples, func(e profile.Count) bool { return strings.Contains(e.Value, " ") })
 	if c.Name == "" || c.Distinct < 2 || c.Type == profile.Date || c.Type == profile.Ignore && !phrases ||

@@ -11,30 +11,36 @@ import (
 )
 
 const (
-	forecastHidden = 32   // units of the MLPs
-	recentRows     = 2    // that the MLP of the past inputs reads
-	ampleHorizons  = 3000 // in the training rows; with fewer, corrections of smoothing are learned more slowly
-	maxCopies      = 8    // that one concat layer makes
-	widthRate      = 3    // the factor of the learning rate of the intervals' width, without smoothing
+	forecastHidden = 32 // forecastHidden is the number of hidden units in the MLPs.
+	recentRows     = 2  // recentRows is the number of most recent rows that the MLP for the non-target inputs reads.
+	// ampleHorizons is the amount of training data, in forecast horizons, below which corrections to exponential
+	// smoothing get a lower learning rate.
+	ampleHorizons = 3000
+	maxCopies     = 8 // maxCopies is the largest number of copies of the season that one concat layer joins.
+	// widthRate is the learning rate factor for the width of the prediction intervals, in models without smoothing.
+	widthRate = 3
 )
 
-// forecastNet builds the default network of series. Its forecast (targets, steps) is a sum of paths,
-// of which those with parameters start at zero:
+// forecastNet builds the default network for time series. Its forecast has one value for each target and step, and is
+// the sum of the following paths. Paths with parameters start with an output of zero.
 //
-//	smoothed  the forecast of data.smoothing
-//	naive     without that, the seasonal naive forecast, if it beats the mean of the window
-//	linear    a linear map from the window of each target to its steps, shared by the targets (RLinear)
-//	ahead     an MLP of what is known of each step in advance
-//	recent    an MLP of the last rows of the other inputs
+//	smoothed  the exponential smoothing forecast from data.smoothing
+//	naive     without smoothing, the seasonal naive forecast, if it beats the mean of the window
+//	linear    a linear map from each target's window to its steps, shared by the targets (RLinear)
+//	ahead     an MLP on the inputs that are known in advance for each step
+//	recent    an MLP on the last rows of the other inputs
 //
-// The input is (window | rows of smoothing, targets | other columns | ahead).
+// The input is a matrix. Its rows are the window, followed by the rows from smoothing. Its columns are the targets, the
+// other input columns, and the features that are known in advance.
 type forecastNet struct {
-	series                 *dataset.SeriesTargets
-	window, first, last    int // rows, and the steps
-	targets, columns, wide int // features of a row: of the targets, up to those ahead, and in all
-	blocks                 int // rows of smoothing for each step, or 0
+	series              *dataset.SeriesTargets
+	window, first, last int // window is the number of input rows. first and last are the first and last forecast step.
+	// The features of an input row are ordered so that the first targets features are the targets, and the first
+	// columns features are all that are not known in advance. wide is the total number of features.
+	targets, columns, wide int
+	blocks                 int // number of input rows from exponential smoothing per forecast step, or 0
 	known                  bool
-	pathRate               float64 // the factor of the learning rate of the paths linear and ahead
+	pathRate               float64 // learning rate factor of the paths "linear" and "ahead"
 
 	layers list
 }
@@ -57,22 +63,25 @@ func (n *forecastNet) add(kind string, fields object) {
 	n.layers = append(n.layers, object{kind: fields})
 }
 
-// rate returns a factor of a learning rate as a job file should have it.
+// rate rounds a learning rate factor to three decimals for the job file, with a minimum of 0.001.
 func rate(factor float64) float64 { return max(math.Round(1000*factor), 1) / 1000 }
 
-// build returns the layers. For every step and target they predict some quantiles and, if asked, the mean; or
-// without levels one number.
+// build returns the network's layers. For every step and target, the network predicts the given quantile levels and, if
+// requested, the mean. Without levels, it predicts a single value.
 func (n *forecastNet) build(levels []float64, mean bool) list {
 	n.add("slice", object{"end": n.window, "name": "window"})
 	n.add("slice", object{"axis": 1, "end": n.targets})
 	n.add("transpose", object{"name": "history"})
 	paths := slices.Concat(n.addNaive(), n.addAhead(), n.addRecent())
 	from := "history"
-	if n.known { // lets the linear path take the effect of known inputs out of the history
+	// Give the linear path the estimated effect of the known inputs, so that it can subtract that effect from the
+	// history.
+	if n.known {
 		from = "history_and_effect"
 		n.add("concat", object{"from": []string{"history", "effect"}, "axis": 1, "name": from})
 	}
-	slow := min(32/float64(n.window), 1) // neighboring rows are alike, so their updates add up
+	// Lower the rate for long windows: neighboring rows are similar, so the updates of their weights add up.
+	slow := min(32/float64(n.window), 1)
 	n.add("dense", object{"units": n.steps(), "init": "zeros", "lr_factor": rate(slow * n.pathRate), "from": from, "name": "linear"})
 	if len(paths) > 0 {
 		n.add("add", object{"from": append(paths, "linear")})
@@ -83,9 +92,9 @@ func (n *forecastNet) build(levels []float64, mean bool) list {
 	return n.layers
 }
 
-// addOutputs adds the outputs (steps * targets, quantiles | mean). They start as those of a normal
-// distribution around the forecast. Each then learns a correction of its own from the parts of the
-// forecast, so that the median of intermittent demand can be 0 while its mean is not.
+// addOutputs adds the output layers, which produce the quantiles and the mean for each step and target. They are
+// initialized to describe a normal distribution around the forecast. Each output then learns its own correction from
+// the components of the forecast. For intermittent demand, this lets the median be 0 while the mean is not.
 func (n *forecastNet) addOutputs(levels []float64, mean bool) {
 	forecast, parts := "paths", []string{"paths", "width"}
 	if n.blocks > 0 {
@@ -126,15 +135,15 @@ func (n *forecastNet) addOutputs(levels []float64, mean bool) {
 	n.add("add", object{"from": []string{forecast, "correction"}})
 }
 
-// normalQuantile approximates a quantile of the standard normal distribution to two decimals, by Tukey's
-// lambda distribution. The bits of math.Erfinv depend on the architecture.
+// normalQuantile approximates a quantile of the standard normal distribution to two decimals, using Tukey's lambda
+// distribution. It avoids math.Erfinv, whose result is not bit-identical across CPU architectures.
 func normalQuantile(level float64) float64 {
 	power := func(p float64) float64 { return detmath.Exp(float64(0.14 * detmath.Log(p))) }
 	return math.Round(491*(power(level)-power(1-level))) / 100
 }
 
-// addNaive adds the path that repeats the last season, or the last value. Like the others it returns
-// its name, if there is such a path.
+// addNaive adds the seasonal naive forecast, which repeats the last season or the last value. It returns the name of
+// its last layer, or nil if it adds nothing.
 func (n *forecastNet) addNaive() []string {
 	season := n.series.Season
 	if season > n.window {
@@ -157,12 +166,13 @@ func (n *forecastNet) addNaive() []string {
 	return []string{"naive"}
 }
 
-// addAhead adds the path of the known columns and the calendar.
+// addAhead adds an MLP on the inputs that are known in advance, including the calendar. It returns the name of its last
+// layer, or nil if there are no such inputs.
 func (n *forecastNet) addAhead() []string {
 	if n.columns == n.wide {
 		return nil
 	}
-	if n.known { // the effect on all rows of the window
+	if n.known { // Compute the effect of the known inputs on all rows of the window, because the linear path uses it too.
 		n.add("slice", object{"axis": 1, "start": n.columns, "from": "window"})
 	} else {
 		n.add("slice", object{"start": n.window - n.steps(), "from": "window"})
@@ -179,7 +189,8 @@ func (n *forecastNet) addAhead() []string {
 	return []string{"ahead"}
 }
 
-// addRecent adds the path of the inputs that are not targets.
+// addRecent adds an MLP on the last rows of the window, for jobs with inputs besides their targets. It returns the name
+// of its last layer, or nil if there are no such inputs.
 func (n *forecastNet) addRecent() []string {
 	if n.columns == n.targets {
 		return nil

@@ -10,7 +10,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// study measures the errors by series of a model that a refit then replaces.
+// study returns the analysis that measures each series' forecast errors on the held-out rows. It runs only for jobs
+// that then retrain on all rows (data.refit), after which the errors can no longer be measured.
 func study(j *heldout.Job) heldout.Study {
 	o, fit := j.Output(), &j.Train.Fit
 	if o == nil || !j.Refits || fit.Forecast == nil || o.Target.Kind != nn.TargetValue || !givesSteps(o.ModelOutput) || shapes.Size(o.Shape)%o.Size != 0 {
@@ -21,7 +22,7 @@ func study(j *heldout.Job) heldout.Study {
 		Add: func(words []int32, column int, q []float64, y float64, covered bool) {
 			point := q[middle]
 			if point < 0 && slices.Contains(fit.Forecast.NonNegative, fit.Target[column].Name) {
-				point = 0 // as in a prediction
+				point = 0 // Clip at 0, as real predictions are.
 			}
 			addError(words[column*errorWords:], point-y, covered)
 		},
@@ -40,7 +41,8 @@ func nearestToMedian(levels []float64) (middle int) {
 	return middle
 }
 
-// errorWords are those of a record's column: the values, the covered ones, and the sums of squared and absolute errors.
+// errorWords is the number of int32 values that are accumulated for each target column of a record. They are the number
+// of values, the number inside the prediction interval, the sum of squared errors and the sum of absolute errors.
 const errorWords = 4
 
 func addError(words []int32, d float64, covered bool) {
@@ -50,7 +52,7 @@ func addError(words []int32, d float64, covered bool) {
 	add := func(word *int32, x float64) {
 		if sum := float64(heldout.Float(*word)) + x; sum < math.MaxFloat32 {
 			*word = heldout.Word(float32(sum))
-		} else { // JSON has neither infinity nor NaN
+		} else { // Saturate the sum, because JSON can represent neither infinity nor NaN.
 			*word = heldout.Word(math.MaxFloat32)
 		}
 	}
@@ -58,7 +60,7 @@ func addError(words []int32, d float64, covered bool) {
 	add(&words[3], math.Abs(d))
 }
 
-// seriesErrors adds up the errors of the records of each series.
+// seriesErrors combines the per-record error sums into the RMSE, MAE and coverage of each series and target column.
 func seriesErrors(m *shard.Manifest, columns int, words []int32) map[string][]heldout.Errors {
 	all, perRecord := map[string][]heldout.Errors{}, errorWords*columns
 	for _, series := range m.Series {

@@ -1,14 +1,19 @@
-// Package heldout computes what a job learns from its held-out records once training has ended: the
-// calibration of its intervals or its probabilities, and whatever the Study of its task adds. The model file stores the Result.
+// Package heldout analyzes a job's held-out records after training has ended. It calibrates prediction intervals or
+// class probabilities, and runs any further analysis that the job's task defines. We call such an analysis a [Study].
+// Its [Result] is stored in the model file.
 //
-// Each rank adds the predictions of its lanes to an Accumulator, a vector of integers, and one all-reduce sums
-// those. A word is either a count, or belongs to one record and so to one rank. The sum is therefore exact,
-// and all ranks derive the same Result from it, however many they are.
+// The result must not depend on the number of workers. Each worker therefore adds the predictions for its part of the
+// records to an [Accumulator], which is a vector of int32 values called words. One all-reduce then sums the vectors of
+// all workers. Each word is either a count, or belongs to a single record and is therefore written by only one worker.
+// The sum is exact in both cases, so all workers derive the same Result from it.
+//
+// With data.refit, the workers keep the Result, and then train again on all records.
 //
 // # Cost
 //
-// One more forward pass over the held-out records. A calibration has 400 counts for each group of steps.
-// A Temperature may take two passes over 1,024 training records, a copy of the start weights, and 2e9 scalar multiply-adds.
+// A study needs one more forward pass over the held-out records. Calibrating intervals needs about 400 counts for each
+// group of forecast steps. Finding a [Temperature] may take two passes over 1,024 training records, a copy of the start
+// weights, and 2e9 scalar multiply-adds.
 package heldout
 
 import (
@@ -23,31 +28,36 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// Job is what a study knows of a job.
+// Job holds the facts about a trained job that the analysis of its held-out records needs.
 type Job struct {
 	Spec *job.Spec
 	Plan *nn.Plan
-	// Train are the training records, of which Sampler makes the batches of Steps steps.
+	// Train describes the training records, and Sampler draws their batches. Steps is the job's total number of steps.
 	Train   *shard.Manifest
 	Sampler *shard.Sampler
 	Steps   int
-	// HeldOut has the validation and then the test records, as far as the job has them.
+	// HeldOut holds the manifests of the validation and test splits, in that order. A split that the job lacks is
+	// omitted.
 	HeldOut []*shard.Manifest
-	// Calibrates and Refits say that the job calibrates its intervals, and that it ends with a refit.
+	// Calibrates is true if the job calibrates its prediction intervals. Refits is true if it ends by retraining on all
+	// records.
 	Calibrates, Refits bool
-	// StartError is the Temperature.ProbeError of the classifier that the job continues, or 0.
-	// SeenValidation says that this model may have been trained on the validation records.
+	// StartError is the estimated error rate (Temperature.ProbeError) of the classifier that the job continues, or 0.
+	// SeenValidation is true if that classifier may have been trained on this job's validation records.
 	StartError     float64
 	SeenValidation bool
 }
 
-// Study fills in its part of a result.
+// Study is an analysis that runs after training. It obtains predictions through the Sum function, and stores its
+// findings in the Result.
 type Study func(*Result, Sum) error
 
-// Sum must leave in an accumulator the sum of all its records.
+// Sum runs an accumulator over the records of its split. When it returns, Accumulator.Words must hold the total over
+// all workers.
 type Sum func(*Accumulator) error
 
-// Conclude runs a study, which may be nil. The result is nil if the job has nothing to record.
+// Conclude runs a study and returns its result. The study may be nil. The result is nil if the job has nothing to
+// record.
 func (j *Job) Conclude(s Study, sum Sum) (*Result, error) {
 	r := &Result{Refitted: j.Refits}
 	switch {
@@ -59,22 +69,24 @@ func (j *Job) Conclude(s Study, sum Sum) (*Result, error) {
 	return nil, nil
 }
 
-// Accumulator collects the predictions for the records of a split.
+// Accumulator collects the predictions for the records of one split in a vector of integers, which can be summed
+// exactly across workers.
 type Accumulator struct {
 	Split shard.Split
-	// Steps is, for the training split, the number of batches to add: the first of the first epoch, which are a random sample.
+	// Steps applies only to the training split, and is the number of batches to add. They are the first batches of the
+	// first epoch, which form a random sample.
 	Steps int
-	// Words is the vector to sum over the ranks.
+	// Words is the vector that is summed across workers.
 	Words []int32
-	// Begin, unless it is nil, is called before the first batch of a rank.
+	// Begin is an optional hook that each worker calls before its first batch.
 	Begin func(Models) error
-	// Add adds a batch of one lane.
+	// Add adds the records of one lane (slice of a batch) to Words.
 	Add func(*nn.Batch, Predict) error
-	// Finish, unless it is nil, is called after the last batch of a rank, and may add more.
+	// Finish is an optional hook that each worker calls after its last batch. It may add to Words.
 	Finish func(context.Context, Models) error
 }
 
-// Models has the weights for a study that runs the network itself.
+// Models provides the trained and the initial weights to an analysis that runs the network itself.
 type Models struct {
 	Engine  *tensor.Engine
 	Trained *nn.Parameters
@@ -82,20 +94,22 @@ type Models struct {
 	Start func() (*nn.Parameters, error)
 }
 
-// Predict is that of nn.Executor.
+// Predict has the signature of nn.Executor.Predict, which runs the trained network on a batch.
 type Predict = func(b *nn.Batch, rows int) ([]float32, error)
 
-// Output is the only output of a job, with its target.
+// Output describes the output of a model that has only one, and the target that it predicts.
 type Output struct {
 	nn.ModelOutput
-	// Index is that of the target in Batch.Targets.
+	// Index is the target's position in Batch.Targets.
 	Index   int
 	Decoder dataset.TargetDecoder
-	// A record's target has Size numbers, of that many Columns. Scaled is as in shard.Target.
+	// Size is the number of values in a record's target, and Columns is the number of target columns. Scaled is the
+	// number of target columns that are normalized separately for each record, or 0.
 	Size, Columns, Scaled int
 }
 
-// Output returns the output of a job that has only one, a target for it, and held-out records; otherwise nil.
+// Output describes the job's single output. It returns nil if the job has several outputs, no target for its output, or
+// no held-out records.
 func (j *Job) Output() *Output {
 	outputs, targets := j.Plan.Outputs(), dataset.InputOf(j.Train).AllTargets()
 	i := slices.IndexFunc(targets, func(t nn.Target) bool { return t.Name == outputs[0].Target.Name })
@@ -108,7 +122,8 @@ func (j *Job) Output() *Output {
 	return o
 }
 
-// Accumulator returns one that calls add with the output for each record of a split, unless its target is masked.
+// Accumulator returns an accumulator that runs the network on a split, and calls add with the output for each record.
+// Records whose target is masked are skipped.
 func (o *Output) Accumulator(m *shard.Manifest, words []int32, add func(b *nn.Batch, row int, out []float32)) *Accumulator {
 	return &Accumulator{Split: m.Split, Words: words, Add: func(b *nn.Batch, predict Predict) error {
 		y, err := predict(b, b.Len())
@@ -122,8 +137,8 @@ func (o *Output) Accumulator(m *shard.Manifest, words []int32, add func(b *nn.Ba
 	}}
 }
 
-// Word returns the word that holds a number.
+// Word returns the bits of a float32 as an int32, so that it can be stored in Accumulator.Words.
 func Word(x float32) int32 { return int32(math.Float32bits(x)) }
 
-// Float returns the number that a word holds.
+// Float returns the float32 whose bits are stored in an int32. It is the inverse of [Word].
 func Float(w int32) float32 { return math.Float32frombits(uint32(w)) }

@@ -6,50 +6,60 @@ import (
 	"slices"
 )
 
-// Intervals is a split conformal calibration of quantiles: it multiplies their distances from the median by a
-// factor. The score of a held-out value is the factor at which the outermost quantiles just cover it. Scores
-// have no unit, so series of all sizes pool them. Both sides share the factor: that a held-out period lay
-// above its forecasts does not tell on which side the next one will.
+// Intervals is a split conformal calibration of predicted quantiles. It multiplies each quantile's distance from the
+// median by a factor.
+//
+// The factor is derived from the scores of held-out values. A value's score is the factor at which the outermost
+// quantiles would just cover it. Scores have no unit, so they can be pooled across series of any magnitude. The lower
+// and upper sides share one factor, because a held-out period that lay above its forecasts does not show on which side
+// the next period will lie.
 type Intervals struct {
 	// Level is the fraction of the values that the outermost quantiles are meant to cover.
 	Level float64 `json:"level"`
-	// Factors has the factor of step 1, of step 2, of steps 3 and 4, of steps 5 to 8, and so on.
+	// Factors holds one factor for each group of forecast steps. The groups are step 1, step 2, steps 3 and 4, steps 5
+	// to 8, and so on.
 	Factors []float64 `json:"factors"`
-	// Zeros means that some held-out values were 0 and none was negative. A lowest quantile near 0 then becomes 0.
+	// Zeros is true if some held-out values were 0 and none was negative. A lowest quantile near 0 is then lowered to
+	// 0, so that the interval covers zeros.
 	Zeros bool `json:"zeros,omitempty"`
-	// Uncalibrated is the fraction of all held-out values that the network's own quantiles cover.
+	// Uncalibrated is the fraction of all held-out values that the network's intervals cover before calibration.
 	Uncalibrated float64 `json:"uncalibrated_coverage"`
-	// Calibrated is the fraction of them that the factors are chosen to cover. It exceeds Level if there are few, or with Zeros.
+	// Calibrated is the fraction of held-out values that the factors were chosen to cover. It exceeds Level if there
+	// are few values, or if Zeros is true.
 	Calibrated float64 `json:"calibrated_coverage"`
-	// Checked is the fraction of the test values that a calibration on the validation values alone covers. It is
-	// nil unless the job has both sets.
+	// Checked is the fraction of the test values that are covered when only the validation values are used for
+	// calibration. It is nil unless the job has both sets.
 	Checked *float64 `json:"checked_coverage,omitempty"`
 }
 
-// The counts of a tally, over the values of the targets. They have the range of a uint32.
+// These are the indexes into tally.counts. Each entry counts target values, and must be read as a uint32.
 const (
-	countCovered  = iota // by the interval, after tally.calibration
-	countZero            // the value is 0
-	countNegative        // it is below 0
-	countFloored         // the lowest quantile is nearZero or negative
+	countCovered  = iota // values inside the interval, after applying tally.calibration
+	countZero            // values equal to 0
+	countNegative        // values below 0
+	countFloored         // values whose lowest predicted quantile is near zero or negative
 	countWords
 )
 
 const (
-	// Bin i counts the scores up to i/binsPerUnit, and the last one all higher ones too.
+	// Scores are collected in a histogram with binsPerUnit bins per unit. Bin i counts scores of up to i/binsPerUnit,
+	// and the last bin also counts all higher scores.
 	binsPerUnit = 50
 	scoreBins   = 8*binsPerUnit + 1
-	// minFactor bounds how much a calm held-out period narrows the intervals.
+	// minFactor limits how much the intervals can be narrowed, in case the held-out period was unusually calm.
 	minFactor = 0.7
-	// pooledWeight is the number of records that the factor of all steps counts as in that of a group.
+	// pooledWeight shrinks the factor of each group of forecast steps towards the factor of all steps. In that average,
+	// the overall factor weighs as much as this many records.
 	pooledWeight = 100
-	// nearZero is in the units of the network, which are about standard deviations.
+	// nearZero is the value below which a predicted quantile counts as zero. It is in the network's normalized units,
+	// which are roughly standard deviations.
 	nearZero = 0.1
 )
 
 func groupOf(step int) int { return bits.Len(uint(step)) }
 
-// center returns the median of ascending quantiles or, if they lack it, the middle of their range.
+// center returns the median among the ascending quantiles q. If the median is not one of the inner quantiles, it
+// returns the midpoint of their range.
 func center(q, levels []float64) float64 {
 	if i := slices.Index(levels, 0.5); i > 0 && i < len(q)-1 {
 		return q[i]
@@ -57,7 +67,8 @@ func center(q, levels []float64) float64 {
 	return float64((q[0] + q[len(q)-1]) / 2)
 }
 
-// Apply calibrates the ascending quantiles of one number, at a step that counts from 0. c may be nil.
+// Apply calibrates the ascending quantiles q of one predicted value in place. step is the forecast step, counted from
+// 0. A nil receiver leaves q unchanged.
 func (c *Intervals) Apply(q, levels []float64, step int, scale Scale) {
 	if c == nil || len(c.Factors) == 0 {
 		return
@@ -72,7 +83,8 @@ func (c *Intervals) Apply(q, levels []float64, step int, scale Scale) {
 	}
 }
 
-// addScore counts the score of a value under the network's quantiles.
+// addScore adds one target value to the histogram of conformal scores. The score is the factor by which the predicted
+// interval q must be scaled to just cover the value y.
 func (t *tally) addScore(q []float64, y float64, step int, scale Scale) {
 	middle, floored := center(q, t.study.Quantiles), q[0] <= nearZero*scale.Unit
 	var score float64
@@ -84,7 +96,7 @@ func (t *tally) addScore(q []float64, y float64, step int, scale Scale) {
 		score = (middle - y) / (middle - q[0])
 	}
 	bin := scoreBins - 1
-	if score < float64(bin)/binsPerUnit { // and not NaN
+	if score < float64(bin)/binsPerUnit { // The comparison is false for NaN, which therefore goes into the last bin.
 		bin = int(math.Ceil(score * binsPerUnit))
 	}
 	t.scores[groupOf(step)*scoreBins+bin]++
@@ -95,7 +107,8 @@ func (t *tally) addScore(q []float64, y float64, step int, scale Scale) {
 	}
 }
 
-// calibrate returns the calibration on the values of some splits, or nil if they have none.
+// calibrate computes the interval calibration from the scores of the given splits. It returns nil if they contain no
+// values.
 func (s *numbers) calibrate(splits []*tally) *Intervals {
 	counts, scores, pooled := make([]float64, countWords), make([]float64, len(splits[0].scores)), make([]float64, scoreBins)
 	var records, lastValues float64
@@ -114,10 +127,12 @@ func (s *numbers) calibrate(splits []*tally) *Intervals {
 	if last := splits[len(splits)-1]; last.calibration != nil && lastValues > 0 {
 		c.Checked = new(float64(uint32(last.counts[countCovered])) / lastValues)
 	}
-	if c.Zeros { // no value falls below 0, and the upper side must not miss more to make up for that
+	// No value can fall below a lower bound of 0. Reduce the misses allowed below, so that the upper side does not get
+	// to miss more often instead.
+	if c.Zeros {
 		below = float64(below * (1 - counts[countFloored]/values))
 	}
-	rows := records + float64(s.Size/s.Columns-1) // overlapping windows repeat their values
+	rows := records + float64(s.Size/s.Columns-1) // Overlapping windows repeat their values, so count the distinct rows.
 	wanted := min((1-below-above)*(rows+1)/rows, 1)
 	overall := quantile(pooled, wanted)
 	c.Calibrated = wanted
@@ -131,7 +146,7 @@ func (s *numbers) calibrate(splits []*tally) *Intervals {
 	return c
 }
 
-// accumulate adds counts to sums, which it goes round if there are more counts, and returns their total.
+// accumulate adds counts[i] to sums[i % len(sums)], and returns the total of the counts.
 func accumulate(sums []float64, counts []int32) (all float64) {
 	for i, n := range counts {
 		sums[i%len(sums)] += float64(uint32(n))
@@ -158,5 +173,5 @@ func quantile(bins []float64, fraction float64) float64 {
 	return float64(len(bins)-1) / binsPerUnit
 }
 
-// Round rounds to a multiple of 1/parts.
+// Round rounds x to a multiple of 1/parts.
 func Round(x, parts float64) float64 { return math.Round(x*parts) / parts }

@@ -10,19 +10,22 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Observer is a task's interest in each held-out number.
+// Observer lets a task collect its own statistics on each held-out regression target and its prediction.
 type Observer struct {
-	// Words is the number of words that it has for each record.
+	// Words is the number of int32 values that the observer needs for each record.
 	Words int
-	// Add adds a number y of a column to the words of its record. q are the predicted quantiles, as far as they are
-	// calibrated, or the one prediction; covered says that they include y.
+	// Add is called for each target value y, with the words of its record and the index of its column. q holds the
+	// predicted quantiles, calibrated if a calibration is available, or the single point prediction. covered is true if
+	// the quantiles include y.
 	Add func(words []int32, column int, q []float64, y float64, covered bool)
-	// Conclude gets the words of the test or else the validation records.
+	// Conclude is called at the end with the words of all test records, or of all validation records if there is no
+	// test set.
 	Conclude func(r *Result, m *shard.Manifest, words []int32)
 }
 
-// Numbers returns the study that calibrates intervals if the job asks for it, and shows all numbers to an
-// observer, which may be nil. It is nil if there is nothing to do.
+// Numbers returns the analysis of held-out records for a regression model. It calibrates prediction intervals if the
+// job asks for that, and passes every target value to the observer, which may be nil. Numbers returns nil if there is
+// nothing to do.
 func Numbers(j *Job, observer *Observer) Study {
 	o := j.Output()
 	if o == nil || !j.Calibrates && observer == nil {
@@ -51,20 +54,21 @@ func Numbers(j *Job, observer *Observer) Study {
 	}
 }
 
-// numbers is the study of an output of numbers.
+// numbers holds the settings for analyzing the held-out predictions of a regression output.
 type numbers struct {
 	*Output
 	intervals bool
 	observer  *Observer
 }
 
-// tally holds the words of one split.
+// tally accumulates the statistics of one held-out split.
 type tally struct {
 	study       *numbers
 	data        *shard.Manifest
-	calibration *Intervals // from earlier splits; may be nil
+	calibration *Intervals // computed from earlier splits; may be nil
 
-	words, counts, scores, records []int32 // the last three are the parts of the first
+	// words is the vector that is summed across workers. counts, scores and records are consecutive slices of it.
+	words, counts, scores, records []int32
 }
 
 func (s *numbers) newTally(m *shard.Manifest) *tally {
@@ -77,7 +81,7 @@ func (s *numbers) newTally(m *shard.Manifest) *tally {
 	return t
 }
 
-// add adds the prediction of a record's numbers.
+// add adds the targets and predictions of one record to the statistics.
 func (t *tally) add(b *nn.Batch, row int, out []float32) {
 	s := t.study
 	scales, levels := Scales(s.Decoder, s.Columns, s.Scaled, b, row), s.Quantiles
@@ -88,7 +92,7 @@ func (t *tally) add(b *nn.Batch, row int, out []float32) {
 		if math.IsNaN(y) {
 			continue
 		}
-		if math.Abs(y) <= 1e-6*math.Abs(scale.Shift) { // 0, but for the rounding of its encoding
+		if math.Abs(y) <= 1e-6*math.Abs(scale.Shift) { // The value was 0 before the rounding errors of normalization.
 			y = 0
 		}
 		for k := range q {
@@ -108,17 +112,19 @@ func (t *tally) add(b *nn.Batch, row int, out []float32) {
 	}
 }
 
-// Scale turns a network's number x into x*Unit + Shift, which has the units of the data.
+// Scale converts a normalized value x from the network to the units of the data, as x*Unit + Shift.
 type Scale struct{ Unit, Shift float64 }
 
 func (s Scale) decode(x float32) float64 { return float64(float64(x)*s.Unit) + s.Shift }
 
-// Scales returns the scale of each target column in a row of a batch. scaled is as in shard.Target.
+// Scales returns the scale of each target column for one row of a batch. scaled is the number of target columns that
+// are normalized separately for each record, or 0.
 func Scales(d dataset.TargetDecoder, columns, scaled int, b *nn.Batch, row int) []Scale {
 	zeros, ones := d.Values(make([]float32, columns)), d.Values(slices.Repeat([]float32{1}, columns))
 	all := make([]Scale, columns)
 	for c := range all {
-		if all[c] = (Scale{ones[c] - zeros[c], zeros[c]}); scaled > 0 { // the decoder then changes nothing
+		// With per-record normalization, the decoder is the identity, and the batch holds the scales.
+		if all[c] = (Scale{ones[c] - zeros[c], zeros[c]}); scaled > 0 {
 			s := b.Scaling[2*(row*scaled+c%scaled):]
 			all[c] = Scale{float64(s[0]), float64(s[1])}
 		}

@@ -10,37 +10,46 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// A small job cannot spare validation records, and its network memorizes the training records. The probe estimates how
-// often such a network errs on new ones. It is a kernel ridge classifier on what the last layer read before training.
-// These features know no labels, so its leave-one-out error is a fair estimate, and that has a closed form.
-// The features of a continued classifier do know labels, so its own estimate is a lower bound.
+// This file calibrates classifiers that have too little data for a validation set. Their training error is of no use,
+// because the network memorizes the training records. The probe therefore estimates the error rate on new records in
+// another way.
+//
+// The probe is a kernel ridge classifier on the inputs of the last layer, computed with the weights from before
+// training. Those features have not seen the labels, so the probe's leave-one-out error is a fair estimate, and it has
+// a closed form. If the job continues a trained classifier, the features have seen labels. That classifier's own
+// estimate is then used as a lower bound.
 
 const (
-	// With more training records than these, a network is too much better than the probe. The first is for text encoders.
+	// The probe is used only up to this many training records: maxProbedTexts for text encoders, and maxProbedRecords
+	// for other models. With more data, the network is so much better than the probe that the estimate is useless.
 	maxProbedTexts, maxProbedRecords = 2000, 128
-	// enoughValidation validation records need no probe.
+	// enoughValidation is the number of validation records from which the probe is not needed.
 	enoughValidation = 50
-	// The probe reads about probeSample records of at most maxProbeFeatures numbers. Its time is cubic in the former.
+	// The probe uses about probeSample records, with at most maxProbeFeatures features each. Its time is cubic in the
+	// number of records.
 	probeSample, maxProbeFeatures = 1024, 8192
 	ridge                         = 0.1
-	// maxProbedFrozen bounds the frozen weights, of which the probe loads a second copy.
+	// maxProbedFrozen is the largest number of frozen parameters for which the probe is used, because it loads a second
+	// copy of them.
 	maxProbedFrozen = 600e6
-	// trainingDoubt is the probability that a calibrated network gives to the wrong classes of its training records, as
-	// a fraction of the probe's error. It is empirical: in ten trainings of MiniLM and BERT-Tiny on 100 or 800 texts,
-	// the log loss was within 0.03 of that at the best temperature for the test texts. A network that learns far more
-	// than the probe can ends up underconfident.
+	// trainingDoubt is the probability that a calibrated network should give to the wrong classes of its training
+	// records, as a fraction of the probe's error rate. The value is empirical. In ten trainings of MiniLM and
+	// BERT-Tiny on 100 or 800 texts, the log loss was within 0.03 of the log loss at the best temperature for the test
+	// texts. A network that learns far more than the probe can ends up underconfident.
 	trainingDoubt = 0.6
 )
 
-// probes reports whether the job needs the probe, and suits it.
+// probes reports whether calibration should estimate the error rate from the training records. That is the case for a
+// small job with few or no validation records, if its model allows it.
 func (j *Job) probes() bool {
-	if j.Plan.Parameters()-j.Plan.Trained() > maxProbedFrozen || j.Plan.Outputs()[0].Target.Mixed { // mixup leaves no record with one class
+	// With mixup, no training record has a single class.
+	if j.Plan.Parameters()-j.Plan.Trained() > maxProbedFrozen || j.Plan.Outputs()[0].Target.Mixed {
 		return false
 	}
 	limit := int64(maxProbedRecords)
 	for _, p := range j.Spec.Pretrained {
 		switch p.Network.Kind {
-		case pretrained.LanguageModel: // a worker may have no room for a second copy
+		case pretrained.LanguageModel: // A worker may not have enough memory for a second copy of the weights.
 			return false
 		case pretrained.TextEncoder:
 			limit = maxProbedTexts
@@ -50,10 +59,12 @@ func (j *Job) probes() bool {
 	return j.Train.Records <= limit && j.Plan.LinearHead() <= maxProbeFeatures && (v == nil || v.Records < enoughValidation)
 }
 
-// RunsStart reports whether the job's calibration runs a copy of the start weights beside the trained ones.
+// RunsStart reports whether the job's calibration loads and runs a copy of the initial weights, in addition to the
+// trained weights.
 func (j *Job) RunsStart() bool { return j.Spec.Calibrate && j.probes() && j.CanScale() }
 
-// trainingExamples returns a sample of the training records, with their features before training.
+// trainingExamples returns a sample of the training records. Each has the trained model's logits, and the last layer's
+// input features under the initial weights.
 func (j *Job) trainingExamples(sum Sum) ([]example, error) {
 	e := examples{classes: j.Plan.Outputs()[0].Target.Classes, features: j.Plan.LinearHead()}
 	steps, perLane := min((probeSample-1)/j.Spec.GlobalBatch+1, j.Sampler.StepsPerEpoch(), j.Steps), j.Sampler.MaxLaneCount()
@@ -81,15 +92,15 @@ func (j *Job) trainingExamples(sum Sum) ([]example, error) {
 	return all[:min(len(all), probeSample)], err
 }
 
-// probeError returns the probe's error rate, at least floor and at most that of a guess. Half an error is added, so
-// that none does not mean certainty.
+// probeError returns the probe's leave-one-out error rate, clamped between floor and the error rate of random guessing.
+// Half an error is added to the count, so that zero errors do not imply certainty.
 func probeError(all []example, floor float64) float64 {
 	rate := (float64(leaveOneOutErrors(all)) + 0.5) / float64(len(all))
 	return min(max(rate, floor), 1-1/float64(len(all[0].logits)))
 }
 
-// probeTemperature returns the lowest temperature, at least 1, at which the training examples give their wrong classes
-// trainingDoubt times an error rate.
+// probeTemperature returns the lowest temperature, at least 1, at which the mean probability of the wrong classes on
+// the training examples reaches trainingDoubt times the given error rate.
 func probeTemperature(all []example, rate float64) float64 {
 	wanted := trainingDoubt * rate * float64(len(all))
 	return bisect(1, func(t float64) bool {
@@ -102,8 +113,9 @@ func probeTemperature(all []example, rate float64) float64 {
 	})
 }
 
-// leaveOneOutErrors counts the examples that the probe misclassifies if it is fitted to all others. With A the inverse
-// of the kernel matrix, the prediction for example i is the sum over k ≠ i of -A[i][k]/A[i][i] times the one-hot class of k.
+// leaveOneOutErrors counts the examples that the probe misclassifies when it is fitted to all other examples. Let A be
+// the inverse of the kernel matrix. The prediction for example i is then the sum, over all k ≠ i, of -A[i][k]/A[i][i]
+// times the one-hot class of example k.
 func leaveOneOutErrors(all []example) (errors int) {
 	a, scores := kernelMatrix(all), make([]float64, len(all[0].logits))
 	invert(a)
@@ -121,7 +133,8 @@ func leaveOneOutErrors(all []example) (errors int) {
 	return errors
 }
 
-// kernelMatrix returns exp(cosine - 1) of the centered features, plus 1 for an intercept, plus the ridge on the diagonal.
+// kernelMatrix returns the probe's kernel matrix. Each entry is exp(c-1) + 1, where c is the cosine similarity of two
+// examples' centered features, and the added 1 acts as an intercept. The ridge penalty is added on the diagonal.
 func kernelMatrix(all []example) [][]float64 {
 	mean := make([]float64, len(all[0].features))
 	for _, e := range all {
@@ -158,7 +171,8 @@ func invert(a [][]float64) {
 	}
 }
 
-// addScaled adds factor*x to y. Like dot, it rounds each product, so that no machine fuses it with the sum.
+// addScaled adds factor*x to y. Like dot, it rounds each product explicitly, so that no CPU uses a fused multiply-add
+// and the result is the same everywhere.
 func addScaled(y []float64, factor float64, x []float64) {
 	for i, v := range x[:len(y)] {
 		y[i] += float64(factor * v)

@@ -2,39 +2,44 @@ package heldout
 
 import "github.com/lockstep-ml/lockstep/internal/task/anomaly/detector"
 
-// Result holds what a job has learned from its held-out records.
+// Result holds the calibrations and other results that a job has computed from its held-out records after training.
 type Result struct {
-	// Refitted means that the weights were trained on these records afterwards: see data.refit.
+	// Refitted is true if the model was afterwards retrained on all records, including the held-out ones (data.refit).
 	Refitted bool `json:"refitted,omitempty"`
 	// Intervals is nil unless the job calibrates its quantiles.
 	Intervals *Intervals `json:"intervals,omitempty"`
 	// Temperature is nil unless the job calibrates the probabilities of classes.
 	Temperature *Temperature `json:"temperature,omitempty"`
-	// Threshold is nil unless the job has a table with two classes, and both among its validation records.
+	// Threshold is nil unless the job classifies a table into two classes, and both classes occur in its validation
+	// records.
 	Threshold *Threshold `json:"threshold,omitempty"`
-	// Series has the errors before a refit, on the test or else the validation records, by series and target column.
+	// Series maps each time series to the forecast errors of its target columns. They are measured before the refit, on
+	// the test records or, without those, on the validation records.
 	Series map[string][]Errors `json:"series,omitempty"`
-	// Anomalies scales the scores of a model that finds anomalies. It is measured on training rows.
+	// Anomalies holds the scales that normalize the scores of an anomaly detector. They are measured on training rows.
 	Anomalies *detector.Scales `json:"anomalies,omitempty"`
 	// Answers is nil unless the job has score_answers.
 	Answers *Answers `json:"answers,omitempty"`
-	// Changed has what Answers.Changed lacks here: it quotes records, so it must not reach the model file.
+	// Changed holds the example answers that would otherwise be in Answers.Changed. They quote held-out records, so
+	// they must not be written to the model file.
 	Changed []Change `json:"-"`
 }
 
 // Threshold is the decision threshold with the best F1 on the validation records.
 type Threshold struct {
-	// Class is the rarer class there. It is predicted if its probability is at least Probability.
+	// Class is the rarer class in the validation records. It is predicted if its probability is at least Probability.
 	Class       string  `json:"class"`
 	Probability float64 `json:"probability"`
-	// Test counts the test records; nil if the job has none. Validation has chosen the threshold, so it looks too good.
+	// Validation and Test hold the counts at this threshold on each split. Test is nil if the job has no test set. The
+	// validation counts are optimistic, because the threshold was chosen on them.
 	Validation Flagged  `json:"validation"`
 	Test       *Flagged `json:"test,omitempty"`
 }
 
-// Flagged counts records at a threshold.
+// Flagged holds the counts from which precision and recall are computed at a decision threshold.
 type Flagged struct {
-	// Actual records have the class, Predicted ones reach the threshold, and Correct ones do both.
+	// Actual is the number of records that have the class. Predicted is the number that reach the threshold. Correct is
+	// the number for which both are true.
 	Actual    int `json:"actual"`
 	Predicted int `json:"predicted"`
 	Correct   int `json:"correct"`
@@ -50,6 +55,7 @@ func (f Flagged) Recall() float64 { return float64(f.Correct) / float64(max(f.Ac
 type Errors struct {
 	RMSE float32 `json:"rmse"`
 	MAE  float32 `json:"mae"`
-	// Coverage is that of Intervals.Checked if there is one, and otherwise that of the network's quantiles.
+	// Coverage is the fraction of values inside the prediction interval. The interval is calibrated on the validation
+	// set if the job has both held-out sets (as for Intervals.Checked), and is otherwise uncalibrated.
 	Coverage float32 `json:"coverage"`
 }

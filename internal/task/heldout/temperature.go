@@ -11,10 +11,10 @@ import (
 )
 
 // Temperature records the calibration of a classifier by temperature scaling (Guo et al., 2017). The parameters of the
-// model's last layer are already divided by Value, so no reader applies it.
+// model's last layer are already divided by Value, so code that loads the model must not apply it again.
 type Temperature struct {
 	Value float64 `json:"value"`
-	// Validation and Training count the records of these splits that have decided it.
+	// Validation and Training are the numbers of records of each split from which the temperature was computed.
 	Validation int `json:"validation_records"`
 	Training   int `json:"training_records"`
 	// ProbeError is the error rate on new records that was estimated from the training records.
@@ -22,15 +22,17 @@ type Temperature struct {
 }
 
 const (
-	// maxTemperature and its inverse bound a temperature.
+	// maxTemperature is the highest allowed temperature, and its inverse is the lowest.
 	maxTemperature = 64
 	// priorPrecision is 1/variance of the normal prior of log(temperature). It weighs as much as about 20 records.
 	priorPrecision = 8
-	// maxLogitWords bounds the all-reduce of validation records; a larger split is sampled.
+	// maxLogitWords limits the size of the all-reduce of validation logits, in int32 values. A larger validation set is
+	// subsampled.
 	maxLogitWords = 1 << 20
 )
 
-// CanScale reports whether the job is a classifier for which Temperature has enough to go by.
+// CanScale reports whether temperature scaling is possible. The job must be a plain classifier with a linear last
+// layer, and must either have validation records or be small enough to estimate its error from the training records.
 func (j *Job) CanScale() bool {
 	o := j.Plan.Outputs()[0]
 	classifies := o.Loss == "cross_entropy" && o.Target.Kind == nn.TargetClass && len(o.Target.Shape) == 0 && o.Target.Along == "" &&
@@ -42,7 +44,7 @@ func (j *Job) CanScale() bool {
 	return classifies && loss.Fields["ignore"] == nil && j.Plan.LinearHead() > 0 && (j.validation() != nil || j.probes())
 }
 
-// validation returns the validation records, or nil.
+// validation returns the manifest of the validation split, or nil if the job has none.
 func (j *Job) validation() *shard.Manifest {
 	if len(j.HeldOut) == 0 || j.HeldOut[0].Split != shard.Validation {
 		return nil
@@ -50,8 +52,9 @@ func (j *Job) validation() *shard.Manifest {
 	return j.HeldOut[0]
 }
 
-// Temperature returns the most probable temperature given the validation records, for a job that CanScale. The prior
-// is centered on the estimate of the probe, or else on 1. It never reads the test records.
+// Temperature returns the maximum a posteriori temperature, given the validation records. [Job.CanScale] must be true.
+// The prior is centered on an estimate from the training records for small jobs (see probe.go), and otherwise on 1. The
+// test records are never read.
 func (j *Job) Temperature(sum Sum) (*Temperature, error) {
 	var training, validation []example
 	var err error
@@ -67,7 +70,9 @@ func (j *Job) Temperature(sum Sum) (*Temperature, error) {
 	return j.temperatureOf(training, validation), nil
 }
 
-// temperatureOf allows for a start model that has memorized the examples, which then understate the error.
+// temperatureOf computes the temperature from the training and validation examples. If the job continues a model that
+// may have memorized them, the examples understate the error. The start model's error rate and the prior then serve as
+// lower bounds.
 func (j *Job) temperatureOf(training, validation []example) *Temperature {
 	prior, rate := 1.0, 0.0
 	if len(training) > 0 {
@@ -93,10 +98,12 @@ func (j *Job) validationExamples(m *shard.Manifest, sum Sum) ([]example, error) 
 	return e.all(), err
 }
 
-// fitTemperature minimizes the sum of the log losses plus priorPrecision/2 * log(temperature/prior)².
+// fitTemperature returns the temperature that minimizes the sum of the examples' log losses plus priorPrecision/2 *
+// log(temperature/prior)².
 func fitTemperature(all []example, prior float64) float64 {
 	return bisect(1.0/maxTemperature, func(t float64) bool {
-		slope := float64(priorPrecision * detmath.Log(t/prior)) // with respect to log(t)
+		// slope is the derivative of the objective with respect to log(t).
+		slope := float64(priorPrecision * detmath.Log(t/prior))
 		for _, e := range all {
 			_, meanLogit := e.at(t)
 			slope += e.weight * (e.logits[e.class] - meanLogit) / t
@@ -105,7 +112,8 @@ func fitTemperature(all []example, prior float64) float64 {
 	})
 }
 
-// bisect returns the temperature from low to maxTemperature at which reached becomes true.
+// bisect searches between low and maxTemperature for the temperature at which the monotonic predicate reached becomes
+// true.
 func bisect(low float64, reached func(temperature float64) bool) float64 {
 	high := float64(maxTemperature)
 	for range 16 {
@@ -118,14 +126,16 @@ func bisect(low float64, reached func(temperature float64) bool) float64 {
 	return low
 }
 
-// example is a record with the logits of the trained model. The weights of a split's examples have a mean of 1.
+// example is one record's class and weight, with the trained model's logits for it. The weights are normalized to a
+// mean of 1 within a split.
 type example struct {
 	class            int
 	weight           float64
 	logits, features []float64
 }
 
-// at returns the probability of the example's class at a temperature, and the expected logit.
+// at returns the probability of the example's true class at a temperature, and the mean of its logits weighted by their
+// probabilities.
 func (e example) at(temperature float64) (probability, meanLogit float64) {
 	largest, total := slices.Max(e.logits), 0.0
 	for class, logit := range e.logits {
@@ -137,7 +147,8 @@ func (e example) at(temperature float64) (probability, meanLogit float64) {
 	return probability / total, meanLogit / total
 }
 
-// examples holds the words of an accumulator. Each example has its class plus 1, its weight, its logits and its features.
+// examples stores examples in a vector of int32 values that can be summed across workers. Each example consists of its
+// class plus 1 (0 marks an empty slot), its weight, its logits and its features.
 type examples struct {
 	classes, features int
 	words             []int32
@@ -145,7 +156,8 @@ type examples struct {
 
 func (e examples) size() int { return 2 + e.classes + e.features }
 
-// put makes a row of a batch example i, unless it has no weight or a number that is not finite.
+// put stores one row of a batch as example i. It skips a row whose weight is not positive, or that has a NaN or
+// infinite value.
 func (e examples) put(i int, b *nn.Batch, row int, logits, features []float32) {
 	numbers := slices.Concat([]float32{1}, logits, features)
 	for _, weights := range [][]float32{b.Weights, b.Target(0).Mask} {

@@ -1,5 +1,5 @@
-// Package images is the task of predicting from images, in folders or IDX files. Its default model is a small
-// convolutional network, which tables use for their image columns too.
+// Package images implements the task of image classification, for images in folders or IDX files. Its default model is
+// a small convolutional network, which the default model for tables also uses for image columns.
 package images
 
 import (
@@ -21,24 +21,24 @@ type (
 	list   = []any
 )
 
-// Task returns the task of format images.
+// Task returns the hooks for jobs whose data have the format images.
 func Task() task.Task {
 	t := IDXTask()
 	t.Is, t.Complete, t.Place = func(s *job.Spec) bool { return s.Data.Format == "images" }, complete, answer.File
 	return t
 }
 
-// IDXTask returns the task of format idx.
+// IDXTask returns the hooks for jobs whose data have the format idx, as MNIST does.
 func IDXTask() task.Task {
 	return task.Task{Is: func(s *job.Spec) bool { return s.Data.Format == "idx" }, Reads: task.Image,
 		Columns: func(task.Model) []shard.Column { return []shard.Column{{Name: "image", Type: "image"}} }}
 }
 
-// Side is the height and width of the images that a network is trained on from scratch.
+// Side is the height and width, in pixels, to which images are resized for a network that is trained from scratch.
 const Side = 32
 
-// complete fills in a job for a folder of images. With an encoder it is a job of that
-// pretrained model, which has defaults of its own.
+// complete chooses the model and the training settings for a job with "model: auto" and a folder of images. If the job
+// specifies an image encoder, that pretrained model becomes the model, and its own defaults are applied later.
 func complete(ctx context.Context, a *draft.AutoJob) error {
 	images, err := countImages(ctx, a)
 	if err != nil {
@@ -56,7 +56,8 @@ func complete(ctx context.Context, a *draft.AutoJob) error {
 	a.Set("metrics", list{"accuracy"})
 	t := draft.AutoTraining{Optimizer: object{"lr": 0.003, "weight_decay": 0.05}, Steps: 3000, MinEpochs: 5, MaxEpochs: 60,
 		Sizing: draft.Sizing{Batch: 64, MaxBatch: 512, EnoughSteps: 3000, Lane: 16}}
-	if t.Muon = cmp.Or(a.Net.Optimizer.Kind, "muon") == "muon" && draft.SuitsMuon(a.Spec); t.Muon { // it needs about 0.6 of the steps
+	// Muon needs only about 60% of AdamW's steps.
+	if t.Muon = cmp.Or(a.Net.Optimizer.Kind, "muon") == "muon" && draft.SuitsMuon(a.Spec); t.Muon {
 		t.Optimizer = object{"lr": 0.012, "momentum": 0.8, "beta1": 0.8, "beta2": 0.95, "weight_decay": 0.05}
 		t.Steps, t.MinEpochs, t.MaxEpochs, t.EnoughSteps = 1800, 3, 36, 1800
 	}
@@ -77,13 +78,14 @@ func countImages(ctx context.Context, a *draft.AutoJob) (int, error) {
 	}
 
 	files, err := a.Data.FilesOf(ctx, a.Root, "data.train", a.Data.Train.Path)
-	if len(files) <= 1 { // an archive, which is not read just to count
+	if len(files) <= 1 { // A single file is an archive. Assume a size instead of reading it just to count its images.
 		return draft.MaxHeldOut, err
 	}
 	return len(files), nil
 }
 
-// ConvNet returns a small convolutional network that makes a vector of an image. from may be empty.
+// ConvNet returns the layers of a small convolutional network that encodes an image as a vector. The network reads the
+// input named from, or the previous layer if from is empty. Its last layer gets the given name.
 func ConvNet(from, name string) (layers []any) {
 	for i, filters := range []int{32, 64, 128} {
 		conv := object{"filters": filters, "same": true, "bias": false, "name": fmt.Sprintf("%s_conv%d", name, i+1)}

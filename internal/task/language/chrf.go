@@ -9,11 +9,12 @@ import (
 // weighted by β = 2, no word n-grams, white space removed, case kept, and counts summed over the corpus.
 const (
 	chrfOrders = 6
-	// chrfCounts is the number of counts: for each order, the n-grams of the answers, of the references, and of both.
+	// chrfCounts is the number of counters that chrF needs. For each n, it counts the n-grams in the answers, the
+	// n-grams in the references, and the matches.
 	chrfCounts = 3 * chrfOrders
 )
 
-// addChrF adds the counts of an answer.
+// addChrF adds the n-gram counts of one answer and its reference to counts.
 func addChrF(counts []int32, answer, reference string) {
 	a, r := withoutSpace(answer), withoutSpace(reference)
 	for n := 1; n <= min(chrfOrders, len(r)); n++ {
@@ -37,7 +38,7 @@ func withoutSpace(text string) []rune {
 	return []rune(strings.Join(strings.FieldsFunc(text, func(r rune) bool { return unicode.IsSpace(r) || r >= 0x1c && r <= 0x1f }), ""))
 }
 
-// chrF returns the score, from 0 to 100.
+// chrF computes the chrF score, from 0 to 100, from the accumulated n-gram counts.
 func chrF(counts []int32) float64 {
 	var precision, recall, orders float64
 	for c := counts[:chrfCounts]; len(c) > 0; c = c[3:] {

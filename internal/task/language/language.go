@@ -1,6 +1,7 @@
-// Package language is the task of predicting the next token of documents and chats. It holds the defaults for
-// pretrained language models, lets such a model answer many prompts at once, reads the reasoning and the tool calls in
-// its answers, and scores them against expected ones. Workers, predict and eval share that code.
+// Package language implements the task of next-token prediction on documents and conversations. It holds the defaults
+// for pretrained language models, and generates answers to many prompts at once. It also parses the reasoning and the
+// tool calls in answers, and scores answers against expected ones. Workers, `lockstep predict` and `lockstep eval`
+// share this code.
 package language
 
 import (
@@ -19,7 +20,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Task returns the task of the formats language and text.
+// Task returns the hooks for jobs whose data have the format language or text.
 func Task() task.Task {
 	return task.Task{Is: finetune.PredictsTokens, Finetune: rules, Published: published, Study: study, Report: report, Layout: layout, Reads: task.Language, Comments: map[string]string{
 		"data.table":    "each row is a record",
@@ -29,7 +30,8 @@ func Task() task.Task {
 }
 
 func rules(kind pretrained.Kind) finetune.Rules {
-	r := finetune.ByKind(kind) // which refuse the data
+	// For other kinds of model, use the generic rules, which reject this data format with a clear error.
+	r := finetune.ByKind(kind)
 	if kind == pretrained.LanguageModel {
 		r = finetune.Rules{Options: languageOptions, Data: languageData, Training: languageTraining, Check: checkEndToken}
 	}
@@ -39,7 +41,8 @@ func rules(kind pretrained.Kind) finetune.Rules {
 	return r
 }
 
-// published lets a published model predict tokens, unless it is a classifier or the use names columns to embed.
+// published describes the job that runs a published language model to predict tokens. It returns nil if the model is a
+// classifier or an embedding model, or if the user has given text columns to embed.
 func published(u finetune.Use) *finetune.Published {
 	if u.Kind != pretrained.LanguageModel || len(u.Text) > 0 || u.Folder.Pooling != "" || finetune.HasHead(u.Folder.Config, "ForSequenceClassification") {
 		return nil
@@ -59,7 +62,8 @@ func languageOptions(ctx context.Context, p *finetune.Pinner, e *finetune.Entry)
 	finetune.TextOptions(ctx, p, e)
 }
 
-// holdsChats judges a CSV file by the newest rules that the job may get.
+// holdsChats reports whether the training file is a table of conversations. It checks the file with the newest parsing
+// rules that the job may get.
 func holdsChats(ctx context.Context, p *finetune.Pinner) bool {
 	data := p.Data
 	if o, ok := data.Options.(*dataset.Language); ok && p.LeavesRulesOfChatsOpen() {
@@ -76,7 +80,7 @@ func languageData(p *finetune.Pinner, e *finetune.Entry) error {
 	}
 	p.Replace("data.format", "language")
 	p.Replace(e.Path+".from", dataset.LanguageInput)
-	length := 512 // every window of a text file is full
+	length := 512 // Plain text gets a shorter default length, because each of its windows is filled completely.
 	if data, _ := p.Data.Options.(*dataset.Language); cmp.Or(data, &dataset.Language{}).HasExamples(p.Data.Train.Path) || p.Sets("data.table") && !p.Has("data.table") {
 		length = finetune.RecordLength
 	}
@@ -85,7 +89,8 @@ func languageData(p *finetune.Pinner, e *finetune.Entry) error {
 
 func languageTraining(p job.Pretrained, _ *shard.Manifest, _ draft.Objective) draft.Training {
 	t := draft.Training{LR: 2e-4, Epochs: 3, MaxEpochs: 10, MinSteps: 30, Budget: 30_000, MinEpochs: 1}
-	// A lane of one record needs the least memory. 32 workers need four lanes each to balance unequal lengths.
+	// One record per lane (slice of the batch) needs the least memory. MaxBatch gives each of 32 workers four lanes,
+	// which they need to balance records of unequal length.
 	t.Sizing = draft.Sizing{Batch: 8, MaxBatch: 128, EnoughSteps: 230, Lane: 1}
 	switch small := p.Network.Width <= 1024; {
 	case p.Mode == pretrained.Full && small:
@@ -99,10 +104,12 @@ func languageTraining(p job.Pretrained, _ *shard.Manifest, _ draft.Objective) dr
 	return t
 }
 
-// checkEndToken warns if the frozen head of a language model cannot single out the token that ends the training texts.
+// checkEndToken warns if a model that is trained with LoRA cannot learn to stop. That happens if the end token was
+// never trained, so that its row in the frozen head is nearly equal to other tokens' rows.
 func checkEndToken(spec *job.Spec, train *shard.Manifest, p job.Pretrained, folder *pretrained.Folder) []dataset.Warning {
 	data, ok := spec.Data.Options.(*dataset.Language)
-	if !ok || p.Output != pretrained.Tokens || p.Mode != pretrained.LoRA || spec.Start.Weights != "" { // start weights may have trained it
+	// Skip a job with start weights, in which the token may have been trained.
+	if !ok || p.Output != pretrained.Tokens || p.Mode != pretrained.LoRA || spec.Start.Weights != "" {
 		return nil
 	}
 	prompter, err := data.Prompter(train)
@@ -113,7 +120,7 @@ func checkEndToken(spec *job.Spec, train *shard.Manifest, p job.Pretrained, fold
 	if train.Fit.Chat {
 		end = prompter.AnswerEnd()
 	}
-	twins, _ := folder.Twins(p.Network, int(end)) // the weights were read just before
+	twins, _ := folder.Twins(p.Network, int(end)) // Ignore the error: the weights have just been read successfully.
 	if twins == 0 {
 		return nil
 	}

@@ -8,12 +8,13 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// layout shows generated answers, with the names that the command generate has. Records of the job get their logits.
+// layout returns the output fields for generated answers, with the same names as in `lockstep generate`. For the job's
+// own records, which are not prompts, it returns the logits instead.
 func layout(m task.Model, q answer.Request) answer.Layout {
 	if _, pretrained := m.Job().Data.Options.(*dataset.Language); !pretrained {
 		return q.Frame(q.Outputs(m.Outputs()))
 	}
-	if !q.New { // they are too many for the columns of a table
+	if !q.New { // Write the logits only as JSON, because there are too many for the columns of a table.
 		return q.Frame(answer.Layout{Fields: []answer.Field{{Name: "values", In: answer.JSON, Value: func(r answer.Row) any { return r.Values }}}})
 	}
 	return q.Frame(answer.Layout{

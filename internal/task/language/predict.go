@@ -11,14 +11,17 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// ErrNoPrompts means that a stream has records of the job, which are tokens with their targets. Predict their logits.
+// ErrNoPrompts is returned if a stream holds the job's own training or test records, which are tokens with targets and
+// not prompts. The caller should predict their logits instead.
 var ErrNoPrompts = errors.New("the records are not prompts")
 
-// Lend calls a function with a model's weights, and an engine that nothing else uses meanwhile.
+// Lend calls a function with a model's weights and with an engine, which the function has exclusive use of until it
+// returns.
 type Lend func(func(heldout.Models) error) error
 
-// Predict calls f with the answer to each prompt of a stream, in at most limit tokens, or with what is wrong with its
-// record. It returns the first error of f, or ErrNoPrompts before it calls f.
+// Predict generates an answer of at most limit tokens for each prompt in a stream. It calls f with each answer, or with
+// the error in its record, and returns the first error from f. If the records are not prompts, it returns ErrNoPrompts
+// without calling f.
 func (w *Writer) Predict(ctx context.Context, s *dataset.Stream, lend Lend, limit int, f func(answer.Prediction, *dataset.Error) error) error {
 	var waiting []dataset.Record
 	flush := func() error {

@@ -6,7 +6,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/task/heldout"
 )
 
-// report shows the scores of generated answers.
+// report formats the scores of the generated answers as lines of text.
 func report(r heldout.Result) (lines []string) {
 	a := r.Answers
 	if a == nil {
@@ -45,5 +45,5 @@ func scoreText(value *float64, of int) string {
 	return fmt.Sprintf("%.0f of %d", *value, of)
 }
 
-// quoted returns a text on one line, in backquotes if that spares escapes.
+// quoted quotes a text so that it fits on one line. It uses backquotes if the text needs no escapes in them.
 func quoted(text string) string { return fmt.Sprintf("%#q", text) }

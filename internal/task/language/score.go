@@ -13,20 +13,20 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// reply is an answer without its reasoning and the white space around it.
+// reply is a parsed answer. Its text excludes the model's reasoning and any surrounding white space.
 type reply struct {
 	text    string
 	stopped bool
 	json    any // nil unless the text is a JSON object or array
 	calls   []toolCall
-	// broken means that it has begun another call, which is cut off or malformed.
+	// broken is true if the answer contains the start of a tool call that is cut off or malformed.
 	broken bool
 }
 
-// bareCall matches the beginning of a call in the form of Llama 3.
+// bareCall matches the beginning of a tool call in Llama 3's format, which is a JSON object without tags around it.
 var bareCall = regexp.MustCompile(`^\{\s*"name"\s*:\s*"[^"]+"\s*,\s*"parameters"`)
 
-// replyOf reads an answer, whether a model has written it or a record has it.
+// replyOf parses a generated or an expected answer.
 func replyOf(w written) reply {
 	r := reply{text: strings.TrimSpace(reasoning.Strip(w.before, w.text)), stopped: w.stopped}
 	r.json = structured(r.text)
@@ -51,11 +51,12 @@ func structured(text string) (value any) {
 	}
 	d := json.NewDecoder(strings.NewReader(text))
 	d.UseNumber()
-	_ = d.Decode(&value) // it is valid
+	_ = d.Decode(&value) // This cannot fail, because the text was validated above.
 	return withEqualNumbers(value)
 }
 
-// withEqualNumbers gives equal numbers one spelling, such as 1 and 1.0. float64 would confuse long ids.
+// withEqualNumbers rewrites the numbers in a JSON value so that equal numbers, such as 1 and 1.0, compare as equal. It
+// does not use float64, which cannot distinguish long numeric ids.
 func withEqualNumbers(value any) any {
 	switch v := value.(type) {
 	case json.Number:
@@ -74,7 +75,8 @@ func withEqualNumbers(value any) any {
 	return value
 }
 
-// sameCalls reports whether two answers make the same calls, in any order.
+// sameCalls reports whether two answers make the same tool calls, in any order. If arguments is false, only the
+// function names are compared.
 func sameCalls(got, want []toolCall, arguments bool) bool {
 	left := slices.Clone(want)
 	for _, call := range got {
@@ -89,7 +91,8 @@ func sameCalls(got, want []toolCall, arguments bool) bool {
 	return len(left) == 0
 }
 
-// check is the verdict on an answer, if it applies to the expected one.
+// check is the result of one test of a generated answer. applies is false if the test is not relevant to the expected
+// answer.
 type check struct {
 	name            string
 	applies, passed bool
@@ -97,8 +100,8 @@ type check struct {
 
 const (
 	checkCount = 7
-	// scoreWords is the number of counts of one model: for each check, the answers that it applies to and
-	// those that passed; then those of chrF.
+	// scoreWords is the number of counters for scoring one model. Each check has two, for the answers to which it
+	// applies and for those that pass it. The counters for chrF follow.
 	scoreWords = 2*checkCount + chrfCounts
 
 	noCall = "no_needless_call"
@@ -116,7 +119,7 @@ func checks(got, want reply) [checkCount]check {
 	}
 }
 
-// addScores adds an answer to the counts of a model.
+// addScores compares a generated answer with the expected one, and updates a model's counters.
 func addScores(counts []int32, got, want reply) {
 	for i, c := range checks(got, want) {
 		if c.applies {
@@ -128,7 +131,8 @@ func addScores(counts []int32, got, want reply) {
 	addChrF(counts[2*checkCount:], got.text, want.text)
 }
 
-// scoresOf returns the scores of a model, and of the start model if that has answered.
+// scoresOf converts the trained model's counters to scores. It includes the start model's scores if that model has
+// generated answers too.
 func scoresOf(model, start []int32) (scores []heldout.Score) {
 	add := func(name string, of int32, value func([]int32) float64) {
 		s := heldout.Score{Name: name, Of: int(of), Model: value(model)}
@@ -138,7 +142,8 @@ func scoresOf(model, start []int32) (scores []heldout.Score) {
 		scores = append(scores, s)
 	}
 	for i, c := range checks(reply{}, reply{}) {
-		if of := model[2*i]; of > 0 && (c.name != noCall || of < model[0]) { // which needs data with calls
+		// Report needless tool calls only if some expected answers contain a call.
+		if of := model[2*i]; of > 0 && (c.name != noCall || of < model[0]) {
 			add(c.name, of, func(counts []int32) float64 { return float64(counts[2*i+1]) })
 		}
 	}

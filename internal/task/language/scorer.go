@@ -11,36 +11,40 @@ import (
 )
 
 const (
-	// Of the first candidates records of the sample, up to maxChanges show an answer that changed, in four texts of
-	// at most excerpt characters.
+	// The report shows up to maxChanges examples of answers that training has changed. They are taken from the first
+	// candidates records of the sample. Each example has four texts (prompt, expected, before and after), of at most
+	// excerpt characters each.
 	candidates, maxChanges, excerpt = 64, 5, 300
 	changeWords                     = 4 * excerpt
 
-	// An answer may have twice the tokens of the expected one, and spareTokens more.
+	// By default, a generated answer may have twice as many tokens as the expected answer, plus spareTokens.
 	spareTokens = 32
 )
 
-// scorer compares generated answers with those of a random sample of labelled records. All its results are counts, or
-// belong to one record, so the words of scorers that got different records can be summed.
+// scorer generates answers for a random sample of labeled records, and compares them with the expected answers. It
+// keeps its results in a vector of integers, each of which is a count or belongs to one record. The vectors of workers
+// that scored different records can therefore be summed.
 type scorer struct {
 	writer    *Writer
-	sample    []int64 // of the records
+	sample    []int64 // indexes of the sampled records, in ascending order
 	records   int64
 	maxTokens int
 	questions []question
 	words     []int32
-	// The parts of words: scoreWords for each model, and changeWords for each candidate, one for a character.
+	// These are slices of words. model and start hold the counters of the trained and the initial model. changes holds
+	// the texts of the example answers, with one element per character.
 	model, start, changes []int32
 }
 
-// question is an answer of a record, with all tokens before it.
+// question is one expected answer in a record, together with all tokens before it as the prompt.
 type question struct {
-	record           int // in the sample
+	record           int // index into the sample
 	prompt, expected []int32
 }
 
-// newScorer returns a scorer for n of the records, which have answers and ascend. An answer has at most maxTokens; with 0,
-// the expected one sets the limit.
+// newScorer returns a scorer for a random sample of n records. records lists the indexes of all records that contain an
+// answer, in ascending order. maxTokens limits the length of a generated answer. If it is 0, the limit depends on the
+// expected answer's length.
 func newScorer(w *Writer, n int, records []int64, maxTokens int) *scorer {
 	chosen := sample(w.seed, n, int64(len(records)))
 	for i, at := range chosen {
@@ -51,7 +55,8 @@ func newScorer(w *Writer, n int, records []int64, maxTokens int) *scorer {
 		words: words, model: words[:scoreWords], start: words[scoreWords:][:scoreWords], changes: words[2*scoreWords:]}
 }
 
-// hasAnswer reports whether add would find an answer in a row of a batch.
+// hasAnswer reports whether a row of a batch contains an answer, which is a run of tokens with a loss that follows a
+// prompt.
 func hasAnswer(b *nn.Batch, row int) bool {
 	mask := b.Target(0).Mask[b.Input(0).Offsets[row]:b.Input(0).Offsets[row+1]]
 	for i := 1; i < len(mask); i++ {
@@ -62,8 +67,9 @@ func hasAnswer(b *nn.Batch, row int) bool {
 	return false
 }
 
-// add adds the answers in a row of a batch, if its record is in the sample. They are the runs of tokens with a loss.
-// A document has none: its loss begins at once.
+// add queues the answers in one row of a batch for scoring, if the row's record is in the sample. An answer is a run of
+// tokens with a loss that follows tokens without a loss. A plain document has no answer, because its loss starts at the
+// first token.
 func (s *scorer) add(b *nn.Batch, row int, number int64) {
 	record, sampled := slices.BinarySearch(s.sample, number)
 	if !sampled {
@@ -83,7 +89,8 @@ func (s *scorer) add(b *nn.Batch, row int, number int64) {
 	}
 }
 
-// answer lets the models answer what was added, and scores that.
+// answer generates answers to all queued prompts with the trained model and, if available, the initial model, and
+// scores them.
 func (s *scorer) answer(ctx context.Context, m heldout.Models) error {
 	questions := s.questions
 	if s.questions = nil; questions == nil {
@@ -118,7 +125,8 @@ func (s *scorer) answer(ctx context.Context, m heldout.Models) error {
 	return nil
 }
 
-// noteChange keeps the first answer of a candidate that has changed.
+// noteChange stores an example of an answer that training has changed. It keeps at most one example per record, and
+// only for the first records of the sample.
 func (s *scorer) noteChange(q question, expected, start, model string) {
 	if q.record >= candidates || start == model || s.changes[q.record*changeWords] != 0 {
 		return
@@ -135,7 +143,8 @@ func (s *scorer) noteChange(q question, expected, start, model string) {
 	}
 }
 
-// lastTurn returns a prompt from its last message on: what follows the last end token but one.
+// lastTurn returns the part of a prompt that starts with its last message, which is everything after the second-to-last
+// end token.
 func lastTurn(prompt, ends []int32) []int32 {
 	seen := false
 	for i, token := range slices.Backward(prompt) {

@@ -12,7 +12,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// study scores the answers of the start model and the tuned one, if the job asks for it.
+// study returns the analysis that scores generated answers before and after fine-tuning. It returns nil unless the job
+// sets score_answers and has held-out records.
 func study(j *heldout.Job) heldout.Study {
 	if _, ok := j.Spec.Data.Options.(*dataset.Language); !ok || j.Spec.ScoreAnswers == 0 || len(j.HeldOut) == 0 {
 		return nil
@@ -41,7 +42,8 @@ func study(j *heldout.Job) heldout.Study {
 	}
 }
 
-// answeredRecords returns the records of a split that have answers. The ranks sum a bitmap of them.
+// answeredRecords returns the indexes of the records in a split that contain an answer. Each worker sets the bits for
+// its own records in a bitmap, and the bitmaps are summed.
 func answeredRecords(split shard.Split, total int64, sum heldout.Sum) (records []int64, err error) {
 	const bits = 31
 	words := make([]int32, total/bits+1)
@@ -61,8 +63,9 @@ func answeredRecords(split shard.Split, total int64, sum heldout.Sum) (records [
 	return records, err
 }
 
-// Score is the study of a job for n of the labelled records of a stream, which it reads twice. An answer has at most
-// maxTokens; with 0, the expected answer sets the limit. The result is nil if the records have no answers.
+// Score generates answers for a sample of n labeled records of a stream, and scores them as a job does after training.
+// It reads the stream twice. maxTokens limits the length of an answer. If it is 0, the limit depends on the expected
+// answer's length. The result is nil if the records contain no answers.
 func (w *Writer) Score(ctx context.Context, records *dataset.Stream, lend Lend, n, maxTokens int) (*heldout.Answers, error) {
 	b := records.NewBatch(1)
 	each := func(f func(record int64)) error {
@@ -91,9 +94,10 @@ func (w *Writer) Score(ctx context.Context, records *dataset.Stream, lend Lend, 
 	return s.result(), err
 }
 
-// sample returns n of the numbers below total, or all, in ascending order. Every such set is equally likely (Floyd's algorithm).
+// sample returns n distinct random numbers below total, in ascending order, or all of them if there are fewer. Every
+// subset is equally likely (Floyd's algorithm).
 func sample(seed uint64, n int, total int64) []int64 {
-	const purpose = philox.Window | 1 // an order of records that training does not use
+	const purpose = philox.Window | 1 // Use a random stream that training does not use.
 	random, chosen := philox.New(seed, purpose, 0, 0, 0), map[int64]bool{}
 	for last := max(total-int64(n), 0); last < total; last++ {
 		block := random.Block(uint64(last))

@@ -8,10 +8,11 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// callForm is one way in which models write tool calls.
+// callForm describes one syntax in which language models write tool calls.
 type callForm struct {
 	start, end string
-	// parse reads what follows start, and returns the text behind it. It returns no calls if that is malformed.
+	// parse parses the text after the start tag, and returns the calls and the remaining text. It returns no calls if
+	// the text is malformed.
 	parse func(text string, tools tokenizer.JSON) (calls []toolCall, rest string)
 }
 
@@ -27,13 +28,14 @@ func parseJSONCall(text string, _ tokenizer.JSON) ([]toolCall, string) {
 	return calls, rest
 }
 
-// parseCallList reads a list of such calls, as Phi-4-mini writes it.
+// parseCallList parses a JSON list of calls in the Hermes form, as Phi-4-mini writes them.
 func parseCallList(text string, _ tokenizer.JSON) (calls []toolCall, rest string) {
 	rest = decodeStrictly(text, &calls)
 	return calls, rest
 }
 
-// decodeStrictly decodes the JSON value that begins a text, and returns the rest, or "" after an error.
+// decodeStrictly decodes the JSON value at the start of a text, and rejects unknown fields. It returns the remaining
+// text, or an empty string on error.
 func decodeStrictly(text string, to any) string {
 	d := json.NewDecoder(strings.NewReader(text))
 	if d.DisallowUnknownFields(); d.Decode(to) != nil {
@@ -60,7 +62,8 @@ func parseXMLCall(text string, tools tokenizer.JSON) ([]toolCall, string) {
 		if !isPython {
 			value = m[2]
 		}
-		if isString[m[1]] || !json.Valid([]byte(value)) || strings.HasPrefix(value, `"`) { // strings have no quotes here
+		// This syntax writes strings without quotes, so add them.
+		if isString[m[1]] || !json.Valid([]byte(value)) || strings.HasPrefix(value, `"`) {
 			value = quoteJSON(m[2])
 		}
 		members, text = append(members, quoteJSON(m[1])+": "+value), text[len(m[0]):]
@@ -72,7 +75,8 @@ func parseXMLCall(text string, tools tokenizer.JSON) ([]toolCall, string) {
 	return []toolCall{{Name: function[1], Arguments: tokenizer.JSON("{" + strings.Join(members, ", ") + "}")}}, rest
 }
 
-// listedTools returns the tools that a prompt of Qwen3.5 lists after <tools>. Workers have only the tokens of a record.
+// listedTools extracts the tool definitions that a Qwen3.5 prompt lists after <tools>. They must be recovered from the
+// prompt, because workers have only the tokens of a record.
 func listedTools(prompt string) tokenizer.JSON {
 	var tools []string
 	for _, listed := range strings.Split(prompt, "<tools>")[1:] {
@@ -84,7 +88,8 @@ func listedTools(prompt string) tokenizer.JSON {
 	return tokenizer.JSON("[" + strings.Join(tools, ",") + "]")
 }
 
-// stringParameters returns for the parameters of a function whether the tools say that they are strings.
+// stringParameters reports, for each parameter of the named function, whether the tool definitions declare it as a
+// string.
 func stringParameters(tools tokenizer.JSON, name string) map[string]bool {
 	type function struct {
 		Name       string
@@ -94,7 +99,7 @@ func stringParameters(tools tokenizer.JSON, name string) map[string]bool {
 		function
 		Function function
 	}
-	_ = json.Unmarshal([]byte(tools), &list) // it decodes what fits
+	_ = json.Unmarshal([]byte(tools), &list) // Ignore the error: Unmarshal still decodes the parts that match.
 	is := map[string]bool{}
 	for _, tool := range list {
 		for _, f := range []function{tool.function, tool.Function} {
@@ -106,15 +111,17 @@ func stringParameters(tools tokenizer.JSON, name string) map[string]bool {
 	return is
 }
 
-// gemmaQuote stands on both sides of a string in a call of Gemma 4.
+// gemmaQuote is the token that Gemma 4 writes instead of quotation marks around strings in a tool call.
 const gemmaQuote = `<|"|>`
 
 var (
 	gemmaFunction = regexp.MustCompile(`^call:([^{}<\s]+)`)
-	gemmaToken    = regexp.MustCompile(`(?s)^\s*(?:<\|"\|>(.*?)<\|"\|>|([^<{}[\],:]+):|[^<{}[\],:]+|[{}[\],:])`) // a string, a key, or another token
+	// Matches a string, a key, or any other token.
+	gemmaToken = regexp.MustCompile(`(?s)^\s*(?:<\|"\|>(.*?)<\|"\|>|([^<{}[\],:]+):|[^<{}[\],:]+|[{}[\],:])`)
 )
 
-// parseGemmaCall reads a call of Gemma 4: call:NAME{KEY:VALUE,…}. That is JSON with bare keys and other quotes.
+// parseGemmaCall parses a Gemma 4 tool call, call:NAME{KEY:VALUE,…}. The arguments are like JSON, but keys are unquoted
+// and strings are enclosed in gemmaQuote.
 func parseGemmaCall(text string, _ tokenizer.JSON) ([]toolCall, string) {
 	function := gemmaFunction.FindStringSubmatch(text)
 	if function == nil {
@@ -128,7 +135,7 @@ func parseGemmaCall(text string, _ tokenizer.JSON) ([]toolCall, string) {
 			arguments.WriteString(quoteJSON(m[1]))
 		case m[2] != "":
 			arguments.WriteString(quoteJSON(strings.TrimSpace(m[2])) + ":")
-		case token == "None": // as the first templates wrote null
+		case token == "None": // Early chat templates wrote null as None.
 			arguments.WriteString("null")
 		default:
 			arguments.WriteString(token)
@@ -142,6 +149,6 @@ func quoteJSON(s string) string {
 	var b strings.Builder
 	e := json.NewEncoder(&b)
 	e.SetEscapeHTML(false)
-	_ = e.Encode(s) // a string and a Builder cannot fail
+	_ = e.Encode(s) // Encoding a string into a strings.Builder cannot fail.
 	return strings.TrimSuffix(b.String(), "\n")
 }

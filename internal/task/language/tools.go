@@ -10,7 +10,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// The tags around a tool call in the Hermes form, which Qwen, SmolLM3 and the template chatml have.
+// These tags enclose a tool call in the Hermes format, which Qwen, SmolLM3 and the chatml template use.
 const (
 	ToolCallStart = "<tool_call>"
 	toolCallEnd   = "</tool_call>"
@@ -18,7 +18,8 @@ const (
 
 type toolCall = answer.ToolCall
 
-// ParseToolCallsOf implements model.ParseToolCallsOf.
+// ParseToolCallsOf splits an answer into its well-formed tool calls and the remaining text. It implements
+// model.ParseToolCallsOf.
 func ParseToolCallsOf(answer string, tools tokenizer.JSON) (text string, calls []toolCall) {
 	var rest strings.Builder
 	for answer != "" {
@@ -37,7 +38,8 @@ func ParseToolCallsOf(answer string, tools tokenizer.JSON) (text string, calls [
 	return strings.TrimRightFunc(rest.String(), unicode.IsSpace), calls
 }
 
-// BeforeToolCall implements model.BeforeToolCall.
+// BeforeToolCall returns the length of the text before the first tag that starts a tool call, or that may do so once
+// more text follows. It implements model.BeforeToolCall.
 func BeforeToolCall(text string) int {
 	forms := callForms()
 	for at := range len(text) {
@@ -50,7 +52,8 @@ func BeforeToolCall(text string) int {
 	return len(text)
 }
 
-// parseToolCall reads the calls between two tags that begin a text, or none. Their strings may contain the tags too.
+// parseToolCall parses the tool calls between the start tag at the beginning of a text and its end tag. It returns no
+// calls if they are malformed. Strings inside the calls may themselves contain the tags.
 func parseToolCall(text string, tools tokenizer.JSON) (calls []toolCall, rest string) {
 	for _, form := range callForms() {
 		body, starts := strings.CutPrefix(text, form.start)
@@ -72,7 +75,7 @@ func parseToolCall(text string, tools tokenizer.JSON) (calls []toolCall, rest st
 	return nil, ""
 }
 
-// beginsCall reports whether a text has the tag that starts a call.
+// beginsCall reports whether a text contains the start tag of a tool call.
 func beginsCall(text string) bool {
 	return slices.ContainsFunc(callForms(), func(f callForm) bool { return strings.Contains(text, f.start) })
 }

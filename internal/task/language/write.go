@@ -19,17 +19,18 @@ import (
 // ContextLength returns the number of tokens that a pretrained language model can read.
 func ContextLength(spec *job.Spec, data *shard.Manifest) int {
 	if entries := spec.Pretrained; len(entries) == 1 && entries[0].Last {
-		return entries[0].Network.MaxLength // training may have used less
+		return entries[0].Network.MaxLength // Use the model's own limit, because training may have used shorter sequences.
 	}
 	return data.Input.Features[0].Shape[0]
 }
 
-// round is the number of prompts that are worth collecting for one call of Writer.write.
+// round is the number of prompts that are collected before their answers are generated together in one call of
+// Writer.write.
 const round = 256
 
-// Writer answers many prompts at once, greedily.
+// Writer generates answers to many prompts at once, with greedy decoding.
 type Writer struct {
-	name      string // of the model
+	name      string // the model's name, for error messages
 	tokenizer *tokenizer.Tokenizer
 	ends      []int32
 	context   int
@@ -37,7 +38,7 @@ type Writer struct {
 	seed      uint64
 }
 
-// NewWriter returns the writer of a model whose job has the format language.
+// NewWriter returns a Writer for a model. The model's job must have the data format language.
 func NewWriter(name string, spec *job.Spec, data *shard.Manifest) (*Writer, error) {
 	p, err := spec.Data.Options.(*dataset.Language).Prompter(data)
 	if err != nil {
@@ -46,25 +47,27 @@ func NewWriter(name string, spec *job.Spec, data *shard.Manifest) (*Writer, erro
 	return &Writer{name, p.Tokenizer(), p.EndTokens(), ContextLength(spec, data), data.Fit.Chat, spec.Seed}, nil
 }
 
-// written is a generated text.
+// written is an answer that was decoded from tokens.
 type written struct {
 	text string
 	// before is the end of the prompt, which may have opened a thinking block.
 	before string
-	// tokens includes the end token, if the model has stopped with one.
+	// tokens is the length of the answer in tokens, including the end token if there is one.
 	tokens  int
 	stopped bool
 	// tools holds the prompt's tools, if ParseToolCallsOf needs them to parse the text.
 	tools tokenizer.JSON
 }
 
-// write returns the answer to each prompt. It lowers their limits to what the context has room for.
+// write generates the answer to each prompt. It lowers each prompt's token limit so that the answer fits into the
+// model's context.
 func (w *Writer) write(ctx context.Context, eng *tensor.Engine, params *nn.Parameters, prompts []nn.Prompt) ([]written, error) {
 	for i, p := range prompts {
 		prompts[i].Limit = min(p.Limit, w.context-len(p.Tokens)+1)
 	}
 	all := cmp.Or(machine.Memory(), 8<<30)
-	memory := max(all-machine.Used(), all/8) / 4 // other workers may share the machine
+	// Use only a quarter of the free memory, because other workers may share the machine.
+	memory := max(all-machine.Used(), all/8) / 4
 	tokens, err := nn.DecodeAll(ctx, eng, params, prompts, w.ends, float64(memory))
 	if err != nil {
 		return nil, err
@@ -76,15 +79,16 @@ func (w *Writer) write(ctx context.Context, eng *tensor.Engine, params *nn.Param
 	return texts, nil
 }
 
-// decode returns the text of the tokens that follow a prompt.
+// decode converts the tokens of an answer to text. prompt holds the tokens before the answer.
 func (w *Writer) decode(prompt, tokens []int32) written {
 	out, stream := written{tokens: len(tokens), stopped: slices.Contains(w.ends, tokens[len(tokens)-1])}, w.tokenizer.NewStream(true)
-	const tail = 24 // tokens, enough for the mark of a thinking block
+	const tail = 24 // This many tokens are enough to include the tag that opens a thinking block.
 	out.before = w.tokenizer.Decode(prompt[max(len(prompt)-tail, 0):], false)
 	if out.stopped {
 		tokens = tokens[:len(tokens)-1]
 	}
-	for i := 0; i < len(prompt) && !w.chats; i++ { // a decoder may drop the space before its first token
+	// Feed the prompt to the stream first, because a decoder may drop the space before the first token that it sees.
+	for i := 0; i < len(prompt) && !w.chats; i++ {
 		stream.Next(prompt[i])
 	}
 	var text strings.Builder
@@ -97,7 +101,8 @@ func (w *Writer) decode(prompt, tokens []int32) written {
 	return out
 }
 
-// NextText returns what a token adds to a stream that skips special tokens. It keeps the tags of tool calls and reasoning.
+// NextText passes a token to a decoding stream that skips special tokens, and returns the new text. Special tokens that
+// delimit tool calls or reasoning are kept.
 func NextText(t *tokenizer.Tokenizer, stream *tokenizer.Stream, token int32) string {
 	text := stream.Next(token)
 	if tag, _ := t.Token(token); t.IsSpecial(token) && isMarkup(tag) {

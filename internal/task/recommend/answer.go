@@ -9,19 +9,20 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/task/answer"
 )
 
-// defaultItems is the number of recommendations unless the user names one, and that of the tensors.
+// defaultItems is the default number of recommendations per user. Tensor outputs always have this many.
 const defaultItems = 10
 
-// item is the JSON form of a recommendation, and a row of a table.
+// item is one recommendation, as it appears in JSON and as a row of a table.
 type item struct {
 	Item  string      `json:"item"`
 	Score number.JSON `json:"score"`
-	rank  int         // from 1
+	rank  int         // counted from 1
 }
 
-// layout shows the best items of each user. Tensors are padded with "" and 0.
+// layout returns the output fields for recommendations, which list the best items for each user. If there are too few
+// items, tensors are padded with "" and 0.
 func layout(m task.Model, q answer.Request) answer.Layout {
-	if !q.New { // the users of a job have no line
+	if !q.New { // In the job's own data, a user does not correspond to one line, so identify records by index.
 		q.Place = answer.Record
 	}
 	output := m.Outputs()[0]

@@ -13,10 +13,10 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// MaxItems is the largest number of items that a prediction has.
+// MaxItems is the largest number of recommended items in a prediction.
 const MaxItems = 100
 
-// describe marks the outputs that score items.
+// describe sets Output.Recommends for an output that scores items.
 func describe(o *answer.Output, of nn.ModelOutput) {
 	if of.BaseLoss == "multinomial" {
 		o.Recommends, o.Size = true, 0
@@ -40,8 +40,8 @@ func decoder(m task.Model) (task.Decode, error) {
 	}, nil
 }
 
-// recommend sets the items of a prediction from the scores of all items, for a row of b. A user without
-// a liked item gets the most popular ones.
+// recommend fills in a prediction's items for one row of a batch, given the scores y of all items. Items that the user
+// already has are excluded. A user who has not liked any item gets the most popular items.
 func recommend(fit *shard.Fit, p *answer.Prediction, y []float32, b *nn.Batch, row int) {
 	input := func(i int) []int32 { return b.Inputs[i].I32[b.Inputs[i].Offsets[row]:b.Inputs[i].Offsets[row+1]] }
 	scores, never := slices.Clone(y), float32(math.Inf(-1))

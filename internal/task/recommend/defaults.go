@@ -8,15 +8,15 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// These shape the default recommender; docs/guides/recommendations.md states the rules.
+// These constants configure the default recommender. docs/guides/recommendations.md states the rules.
 const (
 	itemDim = 128
-	// The stride grows by 1 for every likesPerStride liked items.
+	// The default data.stride increases by 1 for every likesPerStride liked items in the data, up to maxItemStride.
 	likesPerStride = 15_000
 	maxItemStride  = 10
 )
 
-// complete fills in a job of format interactions.
+// complete chooses the model and the training settings for a recommender job with "model: auto".
 func complete(ctx context.Context, a *draft.AutoJob) error {
 	if a.Auto.TextEncoder+a.Auto.ImageEncoder != "" {
 		return nn.Error{Path: "model", Msg: "a recommender reads only the ids of users and items; leave out the encoder"}

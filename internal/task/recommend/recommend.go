@@ -1,5 +1,5 @@
-// Package recommend is the task of ranking items for a user. The network scores all items from those that the user
-// has liked. docs/guides/recommendations.md describes the task.
+// Package recommend implements the task of ranking items for a user. The network scores all items, based on the items
+// that the user has liked. docs/guides/recommendations.md describes the task.
 package recommend
 
 import (
@@ -18,14 +18,14 @@ type (
 	list   = []any
 )
 
-// Task returns the task of format interactions.
+// Task returns the hooks for jobs whose data have the format interactions.
 func Task() task.Task {
 	return task.Task{Is: func(s *job.Spec) bool { return s.Data.Format == "interactions" },
 		Complete: complete, Describe: describe, Decoder: decoder, Layout: layout, Place: answer.Line, Optional: optional, ONNX: onnx,
 		Unexplained: "is a recommender, whose lists cannot be explained; `lockstep predict` gives them with their scores"}
 }
 
-// optional names the columns by which a record adds to the history of its user.
+// optional returns the columns with which a prediction request can add interactions to its user's history.
 func optional(s *job.Spec) []string {
 	o := s.Data.Options.(*dataset.Interactions)
 	return slices.DeleteFunc([]string{o.Item, o.Time, o.Rating}, func(name string) bool { return name == "" })

@@ -22,7 +22,8 @@ func embeddingOptions(ctx context.Context, p *finetune.Pinner, e *finetune.Entry
 	finetune.TextOptions(ctx, p, e)
 }
 
-// embeddingData makes the entry read the anchor. The model's tokenizer encodes every input.
+// embeddingData sets up the inputs for contrastive training of an embedding model: the anchor, the positive and any
+// hard negatives. The model's tokenizer is added for each input.
 func embeddingData(p *finetune.Pinner, e *finetune.Entry) error {
 	if e.Network.Kind == pretrained.ImageModel {
 		return nn.Error{Path: "data", Msg: fmt.Sprintf("has no target, but embeddings are trained on texts only, and %s reads images; name the column to predict in target", e.Model)}
@@ -44,7 +45,7 @@ func embeddingData(p *finetune.Pinner, e *finetune.Entry) error {
 		inputs = names
 		p.Replace("data.inputs", byInput)
 	}
-	if p.Defaults().NormalForm { // as if the job had named them
+	if p.Defaults().NormalForm { // Sort the inputs, so that the job's text is the same as if the user had listed them.
 		slices.Sort(inputs)
 	}
 	for _, input := range inputs {
@@ -57,19 +58,21 @@ func embeddingData(p *finetune.Pinner, e *finetune.Entry) error {
 
 var negativeName = regexp.MustCompile(`(?i)negative|^negs?$`)
 
-// pairInputs makes an input of each text column. Unless their names say otherwise, the first
-// is the anchor, the second the positive, and the others are hard negatives.
+// pairInputs creates one input for each text column. It returns the input names in the order anchor, positive,
+// negatives, and the column of each input. Unless the column names indicate otherwise, the first column is the anchor,
+// the second is the positive, and the others are hard negatives.
 func pairInputs(d *draft.Draft) (inputs []string, byInput map[string][]string, err error) {
 	table := d.Data.Options.(*dataset.CSV)
 	texts := slices.DeleteFunc(d.Keys("data.columns"), func(name string) bool { return table.Columns[name] != "text" })
-	label := func(name string) bool { // a target that the job forgot to name
+	label := func(name string) bool { // A column that is not text is probably a target that the user forgot to declare.
 		return table.Columns[name] != "text" && table.Columns[name] != "ignore" && name != table.Weight
 	}
 	if len(texts) < 2 || slices.ContainsFunc(d.Keys("data.columns"), label) {
 		return nil, nil, nn.Error{Path: "data", Msg: "has no target; name the column to predict in target or, to train embeddings, list only two or more columns of matching texts: " + remedy.Set("data.columns", remedy.Verbatim("{A: text, B: text}"))}
 	}
 	negative := func(name string) int { return len(negativeName.FindAllString(name, 1)) }
-	slices.SortStableFunc(texts, func(a, b string) int { return negative(a) - negative(b) }) // never the positive by its place
+	// Move columns that are named like negatives to the end, so that their position cannot make them the positive.
+	slices.SortStableFunc(texts, func(a, b string) int { return negative(a) - negative(b) })
 	byInput = map[string][]string{}
 	for i, role := range []string{"anchor", "positive"} {
 		name, given := d.Net.Loss.Fields[role].(string)
@@ -94,8 +97,9 @@ func pairInputs(d *draft.Draft) (inputs []string, byInput map[string][]string, e
 	return inputs, byInput, nil
 }
 
-// embeddingTraining has a larger batch than a classifier, because the batch holds the negatives. It does
-// not grow, since a single worker needs memory for all of it.
+// embeddingTraining returns the default training settings for an embedding model. The batch is larger than for a
+// classifier, because its other records serve as negatives. It does not grow with the dataset, because a single worker
+// needs memory for the whole batch.
 func embeddingTraining(p job.Pretrained, train *shard.Manifest, o draft.Objective) draft.Training {
 	t := finetune.TextTraining(p, train, o)
 	if t.Batch, t.MaxBatch = 64, 64; p.Mode != pretrained.Frozen {
@@ -104,7 +108,8 @@ func embeddingTraining(p job.Pretrained, train *shard.Manifest, o draft.Objectiv
 	return t
 }
 
-// adoptPrompts gives a job of embeddings the prompts of its folder, unless it has its own or those of a start model.
+// adoptPrompts copies the prompts from the pretrained model's files to data.prompts, unless the job has its own prompts
+// or inherits them from a model that it continues.
 func adoptPrompts(p *finetune.Pinner, e *finetune.Entry) {
 	if e.Folder.Prompts == nil || p.Old != nil && p.Old.Data != nil && len(p.Old.Data.Fit.Tokenizers) > 0 {
 		return

@@ -12,11 +12,11 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
-// relevance is the target that labelPairs adds.
+// relevance is the name of the target column that labelPairs adds to a reranker's job.
 const relevance = "relevant"
 
-// labelPairs returns the job of a reranker with a target, if its rows have a query with positives and negatives
-// instead. It returns any other job as it is.
+// labelPairs rewrites a reranker job whose rows hold a query with positive and negative texts, but no target. The new
+// job classifies (query, text) pairs as relevant or not. Any other job is returned unchanged.
 func labelPairs(_ context.Context, spec *job.Spec, _ string) (*job.Spec, error) {
 	if len(spec.Pretrained) == 0 {
 		return spec, nil

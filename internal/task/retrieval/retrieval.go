@@ -1,5 +1,6 @@
-// Package retrieval is the task of text embeddings, which are trained on pairs of matching texts. It also labels
-// the pairs of a reranker, whose job is then one of a table. docs/guides/embeddings.md describes both.
+// Package retrieval implements the task of training text embeddings on pairs of matching texts. It also turns the data
+// of a reranker into labeled pairs, after which the reranker is an ordinary table job. docs/guides/embeddings.md
+// describes both.
 package retrieval
 
 import (
@@ -15,7 +16,7 @@ import (
 // object is a mapping of a job file.
 type object = map[string]any
 
-// Task returns the task of a table of matching texts, without a target.
+// Task returns the hooks for jobs that train on a table of matching texts without a target.
 func Task() task.Task {
 	return task.Task{Is: (*job.Spec).Contrastive, Claim: labelPairs, Finetune: rules, Place: answer.Line}
 }

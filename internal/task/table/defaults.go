@@ -18,25 +18,27 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// maxEmbedded is the largest number of categories that get embeddings.
+// maxEmbedded is the largest number of distinct values for which a categorical column gets an embedding.
 const maxEmbedded = 100_000
 
-// auto collects the settings of an automatic job.
+// auto holds the state for choosing the settings of a table job with "model: auto".
 type auto struct {
 	*draft.AutoJob
-	// hfFeatures has the types that data.hf_features gives to columns.
+	// hfFeatures maps columns to the types that a Hugging Face dataset declares. It is nil unless data.hf_features is
+	// on.
 	hfFeatures map[string]string
-	// imageRemedy ends the errors that data.hf_features would remove.
+	// imageRemedy is advice to turn on data.hf_features. It is appended to errors which that setting would fix.
 	imageRemedy string
-	// start is the job of the start model, if that reads a table.
+	// start is the job of the model that this job continues, if that model reads a table. Otherwise it is nil.
 	start *job.Spec
-	// other is the type of the columns that data.other_columns stands for, or "".
+	// other is the type of the columns that the job does not list individually (data.other_columns). It is empty if the
+	// job lists all columns.
 	other string
-	// compact means that the job gets data.compact.
+	// compact is true if the job gets data.compact, which avoids storing categories one-hot.
 	compact bool
 }
 
-// complete fills in a job of format csv.
+// complete chooses the columns, splits, model and training settings for a table job with "model: auto".
 func complete(ctx context.Context, j *draft.AutoJob) error {
 	a := &auto{AutoJob: j}
 	if err := a.setFeatures(ctx); err != nil {
@@ -46,6 +48,8 @@ func complete(ctx context.Context, j *draft.AutoJob) error {
 	if err != nil {
 		return err
 	}
+	// Some settings follow from the first profile but change how the columns are read, so the table must be profiled
+	// again after each of them.
 	a.start = a.startJob()
 	if retyped := a.start != nil && a.keepTypes(a.start); a.setMarkers(targets) || retyped {
 		if _, err = a.Apply(); err == nil {
@@ -76,7 +80,7 @@ func complete(ctx context.Context, j *draft.AutoJob) error {
 	return a.ignoreNoise(ctx, func() error { return a.setTable(targets) })
 }
 
-// setTable sets the splits, the columns, the model and the training for the types of the table.
+// setTable sets the splits, the column encodings, the model and the training settings, once the column types are final.
 func (a *auto) setTable(targets []profile.Column) error {
 	a.other, a.compact = a.otherType(), a.isCompact()
 	if a.other != "" {
@@ -92,7 +96,8 @@ func (a *auto) setTable(targets []profile.Column) error {
 	}
 	records := a.SetSplits(int(a.Table.Rows-targets[0].Missing), len(targets) == 1 && targets[0].Type == profile.Category)
 	linear := a.other != "" && a.isLinear(records)
-	calibrated := !linear && a.setCalibration(targets) // a temperature would undo label smoothing
+	// The linear model uses label smoothing, which temperature scaling would undo.
+	calibrated := !linear && a.setCalibration(targets)
 	spectrum := linear && a.isSpectrum(inputs[inputOfType(profile.Number)])
 	if linear {
 		a.Set("data.normalise", "standard")
@@ -115,7 +120,8 @@ func (a *auto) setTable(targets []profile.Column) error {
 		a.Replace("model", net.finetuned(inputs, targets))
 		return nil
 	}
-	if model := net.classifier(inputs, targets); model != nil { // it has defaults of its own
+	// The model is a single pretrained classifier, whose training defaults are set later.
+	if model := net.classifier(inputs, targets); model != nil {
 		a.Replace("model", model)
 		return nil
 	}
@@ -129,12 +135,14 @@ func (a *auto) setTable(targets []profile.Column) error {
 	a.Replace("model", net.layers)
 
 	training := net.training()
-	a.SetTraining(training, records) // which merges the job's fields into training.Optimizer
+	// This also merges the job's own optimizer fields into training.Optimizer, which setWordGroups reads.
+	a.SetTraining(training, records)
 	net.setWordGroups(targets, training.Optimizer)
 	return nil
 }
 
-// checkEncoders refuses an encoder that has no column to read.
+// checkEncoders returns an error if the job specifies a text or image encoder, but the table has no column of that
+// type.
 func (a *auto) checkEncoders() error {
 	for _, e := range [][2]string{{profile.Text, a.Auto.TextEncoder}, {profile.Image, a.Auto.ImageEncoder}} {
 		if kind := e[0]; e[1] != "" && !slices.ContainsFunc(a.Table.Columns, func(c profile.Column) bool { return c.Type == kind }) {
@@ -148,8 +156,8 @@ func (a *auto) checkEncoders() error {
 	return nil
 }
 
-// setCalibration calibrates a classifier that tends to be overconfident: one with an encoder, or without early stopping.
-// It reports whether the job is such a classifier, and leaves that on.
+// setCalibration turns on temperature scaling for classifiers that tend to be overconfident, which are those with a
+// pretrained encoder or without early stopping. It reports whether the job is such a classifier and will be calibrated.
 func (a *auto) setCalibration(targets []profile.Column) bool {
 	classifies := len(targets) == 1 && targets[0].Type == profile.Category && a.MinimizesLogLoss()
 	if classifies && (a.Auto.TextEncoder+a.Auto.ImageEncoder != "" || !a.Sets("data.validation")) {
@@ -163,7 +171,8 @@ func (a *auto) setCalibration(targets []profile.Column) bool {
 	return false
 }
 
-// setMarkers makes values such as "?" among class numbers missing, and reports whether there are any.
+// setMarkers declares placeholders such as "?" in a target of numeric classes as missing values. It reports whether it
+// has changed the job.
 func (a *auto) setMarkers(targets []profile.Column) bool {
 	var markers []string
 	for _, t := range targets {
@@ -176,11 +185,14 @@ func (a *auto) setMarkers(targets []profile.Column) bool {
 	return true
 }
 
-// setUnlabeled leaves out the class -1 beside classes from 0, and reports whether there is one. A job file keeps its rows and its split.
+// setUnlabeled skips rows whose class is -1 if the other classes are numbered from 0, because -1 then means "no label".
+// It reports whether it has changed the job. Only the one-line command does this, because a job file must keep its rows
+// and its split.
 func (a *auto) setUnlabeled(ctx context.Context, targets []profile.Column) bool {
 	isOpen := a.IsOneLine() && a.Defaults().ChecksLabels && a.LeavesReadingOpen() && !a.Has("data.skip_unlabeled") && !draft.IsNumericLoss(a.Net.Loss)
 	isUnlabeled := func(t profile.Column) bool {
-		mayBe := inventory.HasNoLabel(t.LowClasses, []string{inventory.NoLabel}) // if not, the other splits need not be read
+		// Read the held-out files only if their classes could change the answer.
+		mayBe := inventory.HasNoLabel(t.LowClasses, []string{inventory.NoLabel})
 		return inventory.HasNoLabel(t.LowClasses, nil) || mayBe && inventory.HasNoLabel(t.LowClasses, a.heldOutClasses(ctx, t.Name))
 	}
 	isOther := func(t profile.Column) bool { return t.Type != profile.Category }
@@ -194,7 +206,8 @@ func (a *auto) setUnlabeled(ctx context.Context, targets []profile.Column) bool 
 	return true
 }
 
-// heldOutClasses returns the low classes of a target in the held-out splits with files of their own. The reader of the data reports errors.
+// heldOutClasses returns the lowest class numbers (profile.Column.LowClasses) of a target in the validation and test
+// files. Errors are ignored, because reading the data reports them later.
 func (a *auto) heldOutClasses(ctx context.Context, target string) (classes []string) {
 	for _, files := range []dataset.Files{a.Data.Validation, a.Data.Test} {
 		if files.Path == "" {
@@ -209,7 +222,8 @@ func (a *auto) heldOutClasses(ctx context.Context, target string) (classes []str
 	return classes
 }
 
-// chooseTypes adapts the inferred types to the job, and gives embeddings to large categories.
+// chooseTypes adjusts the inferred column types to the job's loss and weight column, and selects embeddings for
+// categorical columns with many values.
 func (a *auto) chooseTypes(targets []profile.Column) {
 	given := a.Data.Options.(*dataset.CSV)
 	numeric := draft.IsNumericLoss(a.Net.Loss)
@@ -231,7 +245,7 @@ func (a *auto) chooseTypes(targets []profile.Column) {
 	}
 }
 
-// inputs returns the columns of each named input.
+// inputs groups the table's columns into the network's inputs, and returns the columns of each input by its name.
 func (a *auto) inputs() map[string][]string {
 	given := a.Data.Options.(*dataset.CSV)
 	inputs := map[string][]string{}
@@ -244,10 +258,12 @@ func (a *auto) inputs() map[string][]string {
 			continue
 		}
 		name := inputOfType(c.Type)
-		if a.compact && c.Type == profile.List { // they would keep the categories one-hot
+		// Give lists their own input, because they would force the categories to stay one-hot.
+		if a.compact && c.Type == profile.List {
 			name = "lists"
 		}
-		if a.other == profile.Number && c.Type == profile.Date { // they would interrupt a spectrum
+		// Give dates their own input, because they would interrupt a run of numeric columns that may be a spectrum.
+		if a.other == profile.Number && c.Type == profile.Date {
 			name = "dates"
 		}
 		if name == "" {
@@ -258,18 +274,19 @@ func (a *auto) inputs() map[string][]string {
 	return inputs
 }
 
-// inputOfType returns the input that the columns of a type share, or "".
+// inputOfType returns the name of the input that all columns of a type share. It is empty for types whose columns each
+// get their own input.
 func inputOfType(kind string) string {
 	return map[string]string{profile.Number: "numbers", profile.Date: "numbers", profile.Category: "categories", profile.List: "categories", profile.Vector: "vectors", draft.TypeID: "ids"}[kind]
 }
 
-// setColumns says how the columns are read and encoded.
+// setColumns sets the fields of the data section that control how the columns are read and encoded.
 func (a *auto) setColumns(inputs map[string][]string) error {
 	options, named := a.Table.Options(), object{}
 	for name, columns := range inputs {
 		named[name] = columns
 	}
-	types := options["columns"].(object) // with the job's own
+	types := options["columns"].(object) // The inferred types already include the types that the job specifies.
 	if a.other != "" {
 		a.omitOthers(types, named)
 	}
@@ -298,10 +315,12 @@ func (a *auto) setColumns(inputs map[string][]string) error {
 	return nil
 }
 
-// maxOneHotBytes is the size up to which categories are stored one-hot, as workers of release 0.9 need them.
+// maxOneHotBytes is the total size up to which categories are stored one-hot, which is the only encoding that workers
+// of release 0.9 support.
 const maxOneHotBytes = 4 << 20
 
-// isCompact reports whether the job gets data.compact.
+// isCompact reports whether the job should get data.compact, because its categories would be too large in one-hot
+// encoding.
 func (a *auto) isCompact() bool {
 	var features int64
 	for _, c := range a.Table.Columns {
@@ -314,7 +333,7 @@ func (a *auto) isCompact() bool {
 
 var notInName = regexp.MustCompile(`[^a-z0-9]+`)
 
-// freeName makes a name for an input or a layer of a text. It differs from those that are taken.
+// freeName turns arbitrary text into a valid name for an input or a layer that is not in the list of taken names.
 func freeName(text string, taken []string) string {
 	base := strings.Trim(notInName.ReplaceAllString(unicode15.ToLower(text), "_"), "_")
 	if base == "" || base == "input" || base[0] <= '9' {

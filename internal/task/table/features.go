@@ -13,14 +13,16 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 )
 
-// setFeatures sets data.hf_features for a Hugging Face dataset in the one-line command. A start model keeps
-// the numbers of its classes, unless the table has images, which are of no use without the features.
+// setFeatures turns on data.hf_features if the one-line command is given a Hugging Face dataset, so that its declared
+// class names and images are used. A job that continues a model does not get the field, so that it keeps the model's
+// numeric classes. The exception is a table with images, which cannot be read without it.
 func (a *auto) setFeatures(ctx context.Context) (err error) {
 	table, ok := a.Data.Options.(*dataset.CSV)
 	if !ok {
 		return nil
 	}
-	features, _ := dataset.HFFeatures(ctx, a.Data, a.Root) // profiling reports what matters of an error
+	// Ignore the error: if it matters, profiling the table reports it.
+	features, _ := dataset.HFFeatures(ctx, a.Data, a.Root)
 	images := slices.Contains(slices.Collect(maps.Values(features)), profile.Image)
 	wanted := a.Auto.OneLine && (images || a.Start.Weights == "" && len(features) > 0)
 	if wanted && !a.Has("data.hf_features") && !a.readsAsStored(table, features) {
@@ -35,7 +37,8 @@ func (a *auto) setFeatures(ctx context.Context) (err error) {
 	return err
 }
 
-// readsAsStored reports whether the job names the members of an image, or takes classes for numbers.
+// readsAsStored reports whether the job relies on a Hugging Face dataset's raw columns. That is the case if it refers
+// to the members of an image column, or treats classes as numbers.
 func (a *auto) readsAsStored(table *dataset.CSV, features map[string]string) bool {
 	named := slices.Concat(slices.Collect(maps.Keys(table.Columns)), slices.Concat(slices.Collect(maps.Values(table.Inputs))...))
 	for name, kind := range features {
@@ -47,8 +50,9 @@ func (a *auto) readsAsStored(table *dataset.CSV, features map[string]string) boo
 	return err == nil || draft.IsNumericLoss(a.Net.Loss)
 }
 
-// classifier returns the model for a Hugging Face dataset that has one text or image and its label, if
-// there is an encoder for it: that encoder with a linear head, which transformers can load. Otherwise it is nil.
+// classifier returns the model for a Hugging Face dataset with one text or image column and a label, if the job has an
+// encoder for that column. The model is the encoder with a linear head, which the transformers library can load. In all
+// other cases it returns nil.
 func (n *tableNet) classifier(inputs map[string][]string, targets []profile.Column) list {
 	if len(inputs) != 1 || len(targets) != 1 || n.hfFeatures[targets[0].Name] == "" || n.Has("outputs") {
 		return nil

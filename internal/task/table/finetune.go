@@ -14,19 +14,21 @@ import (
 )
 
 const (
-	// sentenceWords is the mean number of words from which recurring values, such as the queries of pairs, are texts.
+	// sentenceWords is the mean number of words from which a column counts as text even though its values repeat, as
+	// the queries in query-document pairs do.
 	sentenceWords = 4
 	// fusionWidth is the width of the layer that combines a fine-tuned encoder with other inputs.
 	fusionWidth = 256
 )
 
-// finetunesTexts reports whether the job fine-tunes its text encoder, and leaves the inputs open.
+// finetunesTexts reports whether the job fine-tunes its text encoder and does not specify data.inputs.
 func (a *auto) finetunesTexts() bool {
 	return a.Auto.Finetune != "" && a.Auto.Finetune == a.Auto.TextEncoder && !a.Has("data.inputs")
 }
 
-// findTexts gives a fine-tuned text encoder the columns of words that inference took for categories or identifiers:
-// those of sentences, or the only column that there is to learn from.
+// findTexts finds more text columns for a text encoder that is fine-tuned. It reconsiders columns of words that were
+// inferred to be categories or identifiers. Such a column becomes text if it contains sentences, or if it is the only
+// usable input.
 func (a *auto) findTexts() {
 	if !a.finetunesTexts() {
 		return
@@ -46,7 +48,7 @@ func (a *auto) findTexts() {
 	}
 	for _, c := range candidates {
 		if words := meanWords(c); words >= sentenceWords || len(candidates)+others == 1 {
-			if c.Type == profile.Ignore { // its warnings say so
+			if c.Type == profile.Ignore { // Remove the column's warnings, which state that it is ignored.
 				a.Table.Warnings = slices.DeleteFunc(a.Table.Warnings, func(w profile.Warning) bool { return w.Column == c.Name })
 			}
 			c.Type, c.Reason, c.Words, c.HighCardinality = profile.Text, "words, for the encoder", words, false
@@ -67,7 +69,8 @@ func meanWords(c *profile.Column) float64 {
 	return float64(words) / float64(max(len(c.Examples), 1))
 }
 
-// paired joins the inputs of exactly two text columns, so that a fine-tuned encoder attends from one to the other.
+// paired merges the inputs of two text columns into one pair, if the table has exactly two and the text encoder is
+// fine-tuned. The encoder can then attend across both texts.
 func (a *auto) paired(inputs map[string][]string) map[string][]string {
 	if !a.finetunesTexts() {
 		return inputs
@@ -80,7 +83,7 @@ func (a *auto) paired(inputs map[string][]string) map[string][]string {
 	return inputs
 }
 
-// nothingToFinetune is the error of a table without a column of the type that the fine-tuned model reads.
+// nothingToFinetune returns the error for a table that has no column of the type that the fine-tuned model reads.
 func (a *auto) nothingToFinetune(kind string) error {
 	other := map[string]string{profile.Text: "images, such as hf://timm/resnet18.a1_in1k", profile.Image: "texts, such as hf://sentence-transformers/all-MiniLM-L6-v2"}[kind]
 	advice := "remove --model to train the default model of a table"
@@ -91,8 +94,9 @@ func (a *auto) nothingToFinetune(kind string) error {
 		a.Auto.Finetune, kind, kind, advice, remedy.Column("NAME", kind))}
 }
 
-// finetuned returns the model of a job that fine-tunes its encoder. With one input and one target, that is the encoder
-// with its usual head, which transformers can load. Training uses the defaults for pretrained models.
+// finetuned returns the layers for a job that fine-tunes its encoder. With one input and one target, the model is the
+// encoder with its usual head, which the transformers library can load. Training uses the defaults for pretrained
+// models.
 func (n *tableNet) finetuned(inputs map[string][]string, targets []profile.Column) list {
 	if len(inputs) == 1 && n.hasOneHead(targets) {
 		if _, metrics := autoObjective(targets[0].Task, nn.BaseLoss(n.Net.Loss)); len(metrics) > 0 {

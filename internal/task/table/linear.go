@@ -11,10 +11,11 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// A wide table with few rows gets a linear model. bench/results/tables.md compares it with tuned ones.
+// A table with many columns and few rows gets a linear model by default. bench/results/tables.md compares it with tuned
+// linear models.
 
-// isLinear reports whether a wide table gets the linear model: it has fewer than two records for each of the other
-// columns, and no input that needs layers.
+// isLinear reports whether a wide table should get the linear model. That requires fewer than two training records per
+// column of the table's main type, and no text, image or id column, which would need more layers.
 func (a *auto) isLinear(records int) bool {
 	if a.start != nil {
 		return !slices.ContainsFunc(a.start.Net.Model, func(l nn.Node) bool { return l.Kind == "ensemble" })
@@ -25,10 +26,12 @@ func (a *auto) isLinear(records int) bool {
 	return records < 2*len(a.columnsOf(a.other)) && !slices.ContainsFunc(a.Table.Columns, needsLayers)
 }
 
-// setLinear sets the linear model and its training. A short training from zero weights regularizes like ridge regression.
-// Label smoothing keeps it going once the classes are separated, which takes only a few steps.
+// setLinear sets the linear model and its training settings. Training briefly from zero weights regularizes the model
+// much like ridge regression. The classes are separated after only a few steps, and label smoothing keeps the training
+// going beyond that.
 func (n *tableNet) setLinear(inputs map[string][]string, targets []profile.Column, spectrum bool) {
-	// A step of Adam moves all weights alike, so the rate falls with their number.
+	// An Adam step moves every weight by about the same amount, so the learning rate must fall as the number of weights
+	// grows.
 	rate := 1.5 / float64(max(len(n.columnsOf(n.other)), defaults.WideColumns))
 	t := draft.AutoTraining{LastEpoch: true, Steps: maxTableSteps, MinEpochs: 3, MaxEpochs: 12}
 	t.Sizing = draft.Sizing{Batch: 4, MaxBatch: 4096, EnoughSteps: maxTableSteps, Lane: 32}
@@ -53,8 +56,9 @@ func (n *tableNet) setLinear(inputs map[string][]string, targets []profile.Colum
 	n.SetTraining(t, n.records)
 }
 
-// addSlopes adds the standardized differences between neighbors in a spectrum, and returns their name. The numbers
-// themselves are so nearly collinear that gradient descent would take long to find these.
+// addSlopes adds layers that compute the standardized differences between neighboring values of a spectrum, and returns
+// the name of the result. The raw values are so nearly collinear that gradient descent would take long to find these
+// differences.
 func (n *tableNet) addSlopes(input string, length int) string {
 	left, right, slopes := n.name("left"), n.name("right"), n.name("slopes")
 	n.add("slice", object{"from": input, "end": length - 1, "name": left})
@@ -68,11 +72,11 @@ func (n *tableNet) addSlopes(input string, length int) string {
 	return slopes
 }
 
-// isSpectrum reports whether columns are numbers whose means form a smooth curve: neighbors usually differ by less than
-// a quarter of the usual distance from the middle.
+// isSpectrum reports whether the given numeric columns look like a spectrum, because their means form a smooth curve.
+// The median difference between neighboring means must be less than a quarter of the means' median absolute deviation.
 func (a *auto) isSpectrum(columns []string) bool {
 	var means, steps, distances []float64
-	for _, c := range a.columnsOf(profile.Number) { // in the same order
+	for _, c := range a.columnsOf(profile.Number) { // Both lists are in the table's column order.
 		if len(means) < len(columns) && c.Name == columns[len(means)] && c.Numbers != nil {
 			means = append(means, c.Numbers.Mean)
 		}

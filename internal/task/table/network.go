@@ -11,18 +11,19 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// tableNet builds the default network of a table: each input becomes a vector, and an ensemble of
-// MLPs reads them all, as in TabM. bench/tabular.py measures the result.
+// tableNet builds the default network for a table. Each input is encoded as a vector, and an ensemble of MLPs reads all
+// vectors, as in TabM. bench/tabular.py measures the result.
 type tableNet struct {
 	*auto
-	records    int // for training
+	records    int // number of training records
 	calibrated bool
-	linear     bool // see setLinear
+	linear     bool // true if the model is linear instead of an ensemble of MLPs
 
 	layers list
-	taken  []string // the names of inputs and layers
+	taken  []string // names that inputs and layers already use
 	texts  []embeddedText
-	// features and macs estimate the length of all vectors, and the multiply-adds per record.
+	// features is the estimated total length of the input vectors. macs is the estimated number of multiply-adds per
+	// record.
 	features, macs int
 }
 
@@ -30,19 +31,19 @@ const (
 	// smallTable is the number of training records below which the network is wider, to fit
 	// single records, and regularized more.
 	smallTable = 8000
-	// Below fewTexts training records, the default validation set has fewer than 50, which may favor an untrained
-	// network. Calibration then replaces early stopping, which gained 0.5 to 4 points of accuracy on four
-	// datasets of 100 texts, and lost up to 2.2 on three others.
+	// fewTexts is the number of training records below which a text classifier uses calibration instead of early
+	// stopping. Its default validation set would have fewer than 50 records, which may favor an untrained network. This
+	// gained 0.5 to 4 points of accuracy on four datasets of 100 texts, and lost up to 2.2 points on three others.
 	fewTexts = 440
-	// wideTable is the number of features from which the ensemble has half the members.
+	// wideTable is the number of input features from which the ensemble gets only half as many members.
 	wideTable = 512
-	// A table gets at most maxTableSteps steps, and maxTableMACs multiply-adds in forward passes, unless its
-	// minimum of epochs needs more.
+	// The default training for a table has at most maxTableSteps steps, and at most maxTableMACs multiply-adds in its
+	// forward passes. The minimum number of epochs overrides both limits.
 	maxTableSteps = 4000
 	maxTableMACs  = 400e9
 )
 
-// name returns a new name for a layer.
+// name reserves and returns a unique layer name that is based on the given text.
 func (n *tableNet) name(text string) string {
 	n.taken = append(n.taken, freeName(text, n.taken))
 	return n.taken[len(n.taken)-1]
@@ -51,11 +52,13 @@ func (n *tableNet) name(text string) string {
 // add appends a layer.
 func (n *tableNet) add(kind string, fields object) { n.layers = append(n.layers, object{kind: fields}) }
 
-// addInputs adds the layers that make one vector of the inputs.
+// addInputs adds the layers that encode all inputs and concatenate them into one vector.
 func (n *tableNet) addInputs(inputs map[string][]string) {
 	var vectors []string
 	names, tied := slices.Sorted(maps.Keys(inputs)), map[string]string{}
-	for _, input := range names { // first, as workers cache the output of the frozen layers at the beginning
+	// Add the pretrained encoders first, because workers can cache the outputs of frozen layers only at the beginning
+	// of the model.
+	for _, input := range names {
 		if model := n.encoder(inputs[input]); model != "" {
 			name := n.name(input + "_vector")
 			fields := object{"model": model, "mode": "frozen", "normalize": false, "from": input, "name": name}
@@ -83,12 +86,12 @@ func (n *tableNet) addInputs(inputs map[string][]string) {
 	}
 }
 
-// encoder returns the pretrained model that reads the columns of an input, or "".
+// encoder returns the name of the pretrained model that encodes the given columns, or an empty string if there is none.
 func (n *tableNet) encoder(columns []string) string {
 	return map[string]string{profile.Text: n.Auto.TextEncoder, profile.Image: n.Auto.ImageEncoder}[n.Table.Column(columns[0]).Type]
 }
 
-// addInput adds the layers that make a vector of an input, and returns the name of that vector.
+// addInput adds the layers that encode one input as a vector, and returns the name of that vector.
 func (n *tableNet) addInput(input string, columns []string) string {
 	name := n.name(input + "_vector")
 	switch kind := n.Table.Column(columns[0]).Type; {
@@ -101,7 +104,9 @@ func (n *tableNet) addInput(input string, columns []string) string {
 	case kind == draft.TypeID:
 		n.features += 8 * len(columns)
 		fields := object{"dim": 8, "deviation": 0.01, "from": input}
-		if n.records < smallTable { // each id has few rows, which would be memorized before the other columns are learned
+		// Slow the embedding down: each id has few rows, which it would memorize before the network learns from the
+		// other columns.
+		if n.records < smallTable {
 			fields["lr_factor"] = 0.1
 		}
 		n.add("embedding", fields)
@@ -147,10 +152,12 @@ func (n *tableNet) hasOneHead(targets []profile.Column) bool {
 	return !n.Has("outputs") && (len(targets) == 1 || n.Has("loss"))
 }
 
-// addHeads adds a last layer of some kind for each target, with its loss and metrics.
+// addHeads adds an output layer of the given kind for each target, and sets its loss and metrics.
 func (n *tableNet) addHeads(kind string, targets []profile.Column) {
 	var head object
-	if n.linear { // random weights would stay in the many directions that no row has
+	// Start from zero, because random weights would never be corrected in the many directions that no training row
+	// spans.
+	if n.linear {
 		head = object{"init": "zeros"}
 	}
 
@@ -192,7 +199,7 @@ func (n *tableNet) smoothed(loss string) any {
 	return loss
 }
 
-// training returns the defaults of training.
+// training returns the default training settings for the table's network.
 func (n *tableNet) training() draft.AutoTraining {
 	t := draft.AutoTraining{Optimizer: object{"lr": 0.01, "weight_decay": 0.05}, Average: true, MinEpochs: 3, MaxEpochs: 60}
 	t.Sizing = draft.Sizing{Batch: 128, MaxBatch: 4096, EnoughSteps: maxTableSteps, Lane: 32}
@@ -204,7 +211,7 @@ func (n *tableNet) training() draft.AutoTraining {
 		t.Batch = 32
 	case n.records < 2500:
 		t.Batch = 64
-	case n.records > 50_000: // 512 from 100,000 on
+	case n.records > 50_000: // The batch size grows with the table, and reaches 512 at 100,000 records.
 		t.Batch = draft.RoundBatch(min(128+384*(n.records/1000-50)/50, 512))
 	}
 	if slices.ContainsFunc(n.Table.Columns, func(c profile.Column) bool { return c.Type == profile.Image }) {
@@ -220,7 +227,8 @@ func (n *tableNet) training() draft.AutoTraining {
 	return t
 }
 
-// autoObjective returns the default loss of a target, and the metrics that go with the given loss, which may be empty.
+// autoObjective returns the default loss and metrics for a target. given is the loss that the job specifies, or empty.
+// The metrics are chosen to suit that loss.
 func autoObjective(target profile.Task, given string) (loss string, metrics list) {
 	goal := cmp.Or(map[profile.Task]draft.Goal{profile.Binary: draft.TwoClasses, profile.Multiclass: draft.Classes, profile.Multilabel: draft.Labels}[target], draft.Numbers)
 	switch o := goal.Objective(); {

@@ -13,18 +13,23 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
-// This file serves the defaults up to release 0.7. In later ones, draft.Review also tests rare categories.
+// This file implements a default for jobs of release 0.7 and earlier: ignoring categorical columns that are only noise.
+// For later versions, draft.Review does that.
 
-// A network memorizes the rows of a category with at least minRareValues values of fewer than maxRareRows
-// rows each, on average. Tables of more than maxScreenedCells fields are not held in memory to test that.
+// A network tends to memorize rows by a categorical column that has at least minRareValues values, with fewer than
+// maxRareRows rows per value on average. Such columns are tested for usefulness. The test holds the table in memory, so
+// it is skipped for tables with more than maxScreenedCells cells.
 const (
 	minRareValues    = 20
 	maxRareRows      = 100
 	maxScreenedCells = 8 << 20
 )
 
-// ignoreNoise ignores the inferred categories with many rare values that tell nothing about the targets.
-// Useful ones keep all their values. build sets the job for the columns of the table; the test needs its split.
+// ignoreNoise ignores inferred categorical columns whose many rare values carry no information about the targets.
+// Useful columns keep all their values.
+//
+// build must fill in the job for the current column types. It is called once before the test, which needs the job's
+// split, and again if any column is ignored.
 func (a *auto) ignoreNoise(ctx context.Context, build func() error) error {
 	before, suspects := draft.Draft{Spec: a.Spec, Settings: slices.Clone(a.Settings)}, a.rareCategories()
 	if err := build(); err != nil || len(suspects) == 0 {
@@ -32,7 +37,7 @@ func (a *auto) ignoreNoise(ctx context.Context, build func() error) error {
 	}
 	spec, err := a.provisional()
 	if err != nil {
-		return nil // applying the settings reports it
+		return nil // The same error is reported when the settings are applied.
 	}
 	noise, err := dataset.Uninformative(ctx, spec.Data, a.Root, suspects)
 	inputs := 0
@@ -53,8 +58,8 @@ func (a *auto) ignoreNoise(ctx context.Context, build func() error) error {
 	return build()
 }
 
-// provisional returns the job with the settings so far. It leaves out the user's changes to single layers and
-// inputs, whose indexes refer to the final job.
+// provisional returns the job with the pending settings applied. It omits the user's overrides of individual layers and
+// inputs, because their indexes refer to the final job.
 func (a *auto) provisional() (*job.Spec, error) {
 	var removals []job.Setting
 	for _, key := range a.Keys("") {
@@ -65,7 +70,7 @@ func (a *auto) provisional() (*job.Spec, error) {
 	return a.With(slices.Concat(removals, a.Settings)...)
 }
 
-// rareCategories returns the inputs that ignoreNoise tests.
+// rareCategories returns the categorical input columns that have many rare values, and should be tested by ignoreNoise.
 func (a *auto) rareCategories() (names []string) {
 	given, t := a.Data.Options.(*dataset.CSV), a.Table
 	if given.Target == "" || len(given.Inputs) > 0 || a.Start.Weights != "" || t.Rows*int64(len(t.Columns)) > maxScreenedCells {
@@ -74,7 +79,7 @@ func (a *auto) rareCategories() (names []string) {
 	for _, c := range t.Columns {
 		switch {
 		case c.Task == profile.Multilabel, c.Task != "" && len(given.Targets) > 1 && 2*c.Missing > t.Rows/int64(len(given.Targets)):
-			return nil // the test needs one value of each target, in most rows
+			return nil // Skip the test, because it needs a single value for each target in most rows.
 		case c.Task != "" || given.Columns[c.Name] != "" || c.Type != profile.Category && c.Type != draft.TypeID:
 		case c.Distinct >= minRareValues && t.Rows-c.Missing < maxRareRows*c.Distinct:
 			names = append(names, c.Name)

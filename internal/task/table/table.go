@@ -1,5 +1,6 @@
-// Package table is the task of predicting the classes, labels or numbers of a table's rows: the types of its columns,
-// the default network, and the decision threshold of two classes. docs/guides/tables.md states the rules.
+// Package table implements the task of predicting classes, labels or numbers for the rows of a table. It chooses the
+// column types and the default network, and finds the decision threshold of a binary classifier. docs/guides/tables.md
+// states the rules.
 package table
 
 import (
@@ -16,7 +17,7 @@ type (
 	list   = []any
 )
 
-// Task returns the task of a table with a target.
+// Task returns the hooks for jobs that predict a target column of a table.
 func Task() task.Task {
 	is := func(s *job.Spec) bool {
 		_, ok := s.Data.Options.(*dataset.CSV)

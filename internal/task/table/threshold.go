@@ -12,7 +12,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// study chooses the decision threshold of a job with two classes and validation records.
+// study returns the analysis that chooses a binary classifier's decision threshold on the validation records. It
+// returns nil for other jobs.
 func study(j *heldout.Job) heldout.Study {
 	o := j.Output()
 	if o == nil || j.HeldOut[0].Split != shard.Validation {
@@ -38,7 +39,8 @@ func study(j *heldout.Job) heldout.Study {
 	}
 }
 
-// classWords are those of a record: its class plus 1, and the network's first and last output.
+// classWords is the number of int32 values that are stored for each record: its class plus 1 (0 marks a skipped
+// record), and the network's first and last output.
 const classWords = 3
 
 func putClass(words []int32, out []float32, class int32) {
@@ -46,18 +48,18 @@ func putClass(words []int32, out []float32, class int32) {
 	if len(out) == 1 {
 		first = 0
 	}
-	if !math.IsNaN(float64(last - first)) { // machines differ in the bits of NaN
+	if !math.IsNaN(float64(last - first)) { // Skip NaN, whose bit pattern differs between machines.
 		words[0], words[1], words[2] = class+1, heldout.Word(first), heldout.Word(last)
 	}
 }
 
-// scored is a record with the probability of some class, and whether it has that class.
+// scored holds a record's predicted probability of one class, and whether the record really has that class.
 type scored struct {
 	probability float64
 	actual      bool
 }
 
-// scoredFor returns the records of a split for class 0 or 1, the likeliest first.
+// scoredFor returns the probability of the given class (0 or 1) for each record of a split, in descending order.
 func scoredFor(o *heldout.Output, split []int32, class int) (all []scored) {
 	for words := range slices.Chunk(split, classWords) {
 		first, p := heldout.Float(words[1]), float64(heldout.Float(words[2]))
@@ -75,7 +77,8 @@ func scoredFor(o *heldout.Output, split []int32, class int) (all []scored) {
 	return all
 }
 
-// chooseThreshold returns the threshold for the first split, or nil unless that has both classes.
+// chooseThreshold chooses the decision threshold on the first split (validation), and evaluates it on the second (test)
+// if there is one. It returns nil unless the first split contains both classes.
 func chooseThreshold(o *heldout.Output, splits [][]int32) *heldout.Threshold {
 	class, records := 1, scoredFor(o, splits[0], 1)
 	if 2*flag(records, 0).Actual > len(records) {
@@ -107,8 +110,9 @@ func flag(records []scored, threshold float64) (f heldout.Flagged) {
 	return f
 }
 
-// bestF1 returns the highest threshold with the best F1, for records in descending order. It lies between the
-// probabilities of two records, and has as few digits as that allows.
+// bestF1 returns the highest threshold that achieves the best F1 score. The records must be sorted by descending
+// probability. The threshold lies between the probabilities of two adjacent records, and is rounded to as few digits as
+// possible.
 func bestF1(records []scored) float64 {
 	actual, correct := flag(records, 0).Actual, 0
 	var best, lowestIn, highestOut float64

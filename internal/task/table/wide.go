@@ -17,12 +17,14 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// The job of a wide table, such as one of genes or spectra, names only the exceptional columns.
+// A wide table, such as gene expression data or spectra, has too many columns to list in a job file. Its job lists only
+// the exceptions, and covers all remaining columns with the field data.other_columns.
 
-// maxNamingBytes is the largest size of a job file.
+// maxNamingBytes is the maximum size of a job file, which limits how many columns it can list.
 const maxNamingBytes = 128 << 10
 
-// otherType returns the type of the columns that the job leaves to data.other_columns, or "" if it names all.
+// otherType returns the type of the columns that data.other_columns should cover. It returns an empty string if the job
+// should list all columns individually.
 func (a *auto) otherType() string {
 	switch {
 	case a.Has("data.other_columns"):
@@ -59,7 +61,8 @@ func (a *auto) columnsOf(kind string) (all []*profile.Column) {
 	return all
 }
 
-// keepConstants gives the type of the other columns to the inferred ones that have one value or none, as thousands of genes may have.
+// keepConstants gives constant columns the same type as the bulk of a wide table's columns, so that the job need not
+// list them as exceptions. Thousands of genes may be constant.
 func (a *auto) keepConstants() {
 	given, _ := a.Value("data.columns").(object)
 	for i := range a.Table.Columns {
@@ -80,7 +83,7 @@ func isFinite(text string) bool {
 	return err == nil && !math.IsNaN(v) && !math.IsInf(v, 0)
 }
 
-// omitOthers removes the other columns from the types and the inputs that a job names.
+// omitOthers sets data.other_columns, and removes the columns that it covers from the given column types and inputs.
 func (a *auto) omitOthers(types, inputs object) {
 	given, _ := a.Value("data.columns").(object)
 	own := a.Data.Options.(*dataset.CSV)
@@ -108,7 +111,7 @@ func (a *auto) omitOthers(types, inputs object) {
 	}
 }
 
-// withOtherColumns returns the inputs that a job names, with the columns that its own data.other_columns stands for.
+// withOtherColumns returns the inputs that the job specifies, including the columns that its data.other_columns covers.
 func (a *auto) withOtherColumns(given *dataset.CSV) map[string][]string {
 	inputs, listed := maps.Clone(given.Inputs), slices.Concat(slices.Collect(maps.Values(given.Inputs))...)
 	for _, c := range a.columnsOf(a.other) {
@@ -120,7 +123,8 @@ func (a *auto) withOtherColumns(given *dataset.CSV) map[string][]string {
 	return inputs
 }
 
-// checkNaming refuses columns whose names, as types and as inputs, cannot fit into a job file.
+// checkNaming returns an error if listing the columns in data.columns and data.inputs would exceed the maximum size of
+// a job file.
 func checkNaming(types, inputs object) error {
 	size := 0
 	for name, kind := range types {

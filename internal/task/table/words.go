@@ -12,29 +12,33 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// A text is the mean of the embeddings of its words. Adam moves the embedding of a rare word as far as that of a frequent
-// one, so the network would memorize the rows by their rare words before it learns from the other columns. Three things prevent that:
+// These constants regularize the word embeddings of text columns. A text is encoded as the mean of its words'
+// embeddings. Adam moves the embedding of a rare word as far as the embedding of a frequent word, so the network would
+// memorize rows by their rare words before it learns from the other columns. Three measures prevent that:
 //
-//   - A large epsilon turns Adam into SGD with momentum, in which a word learns in proportion to its rows.
-//   - Weight decay is then an L2 penalty, as in ridge regression. It falls with the number of rows.
-//   - Noise on the mean penalizes the layers that read it, which would otherwise amplify small embeddings.
+//   - A large epsilon turns Adam into SGD with momentum, so that a word learns in proportion to its number of rows.
+//   - Weight decay then acts as an L2 penalty, as in ridge regression. It is lower for tables with more rows.
+//   - Noise on the mean penalizes the following layers, which would otherwise amplify small embeddings.
 //
-// On 15 small tables with useless names or titles, these cost at most 0.014 of R² or ROC AUC against ignoring them. Of 10 with
-// useful texts, a tuned linear model on TF-IDF was better on 5, by up to 0.08: it has pairs of words, and weights for rare ones.
+// On 15 small tables with useless names or titles, keeping those columns cost at most 0.014 of R² or ROC AUC, compared
+// with ignoring them. On 5 of 10 tables with useful texts, a tuned linear model on TF-IDF was better, by up to 0.08.
+// That model has word pairs, and gives more weight to rare words.
 const (
 	wordDim = 32
-	// wordNoise is the deviation of the noise for a text of one word.
+	// wordNoise is the standard deviation of the noise that is added to the vector of a one-word text.
 	wordNoise = 0.3
-	// wordEpsilon is Adam's epsilon for such a text, if the gradient of the loss has a variance of 1.
+	// wordEpsilon is Adam's epsilon for the embedding of one-word texts, if the gradient of the loss has a variance of
+	// 1.
 	wordEpsilon = 0.04
-	// wordRate is the factor of the learning rate, and wordDecay the weight decay, at usualRows training rows. A smaller
-	// table has fewer steps, so its rate grows up to maxWordRate. A larger one gets less decay.
+	// wordRate is the embeddings' learning rate factor, and wordDecay is their weight decay, for a table with usualRows
+	// training rows. A smaller table has fewer steps, so its factor grows up to maxWordRate. A larger table gets less
+	// decay.
 	wordRate, maxWordRate = 3, 15
 	wordDecay             = 1
 	usualRows             = 1000
 )
 
-// addText adds the layers that make the vector of a text.
+// addText adds the layers that encode a text column as the mean of its word embeddings.
 func (n *tableNet) addText(input, vector string, c *profile.Column) {
 	n.features += wordDim
 	n.Set("data.length", 256)
@@ -56,14 +60,15 @@ func (n *tableNet) addText(input, vector string, c *profile.Column) {
 	n.texts = append(n.texts, embeddedText{name, words})
 }
 
-// embeddedText is the name of an embedding layer, with the mean number of words that it reads.
+// embeddedText holds the name of a text column's embedding layer, and the mean number of words per text.
 type embeddedText struct {
 	layer string
 	words float64
 }
 
-// addsNoise reports whether texts get a layer of noise. Tensors are named by the numbers of their layers, so these must
-// remain those of the start model, and those that the job's own groups match.
+// addsNoise reports whether a noise layer is added after each text embedding. An extra layer renumbers the following
+// layers, and tensors are named after those numbers. The choice must therefore agree with the model that the job
+// continues, and must not break the patterns of the job's own parameter groups.
 func (n *tableNet) addsNoise() bool {
 	switch {
 	case !n.Defaults().RegularizesTexts:
@@ -78,12 +83,14 @@ func embedsWords(l nn.Node) bool {
 	return l.Kind == "embedding" && strings.HasSuffix(l.Name, draft.WordsSuffix)
 }
 
-// mayGroupWords reports whether the embeddings get groups. These would replace the groups of a pretrained model.
+// mayGroupWords reports whether the word embeddings may get their own parameter groups. They may not if the job has a
+// pretrained image encoder, whose default groups they would replace.
 func (n *tableNet) mayGroupWords() bool {
 	return draft.SuitsWordGroups(n.Net.Optimizer) && n.addsNoise() && !n.Has("groups") && n.Auto.ImageEncoder == ""
 }
 
-// setWordGroups regularizes the embeddings, for the fields of AdamW.
+// setWordGroups adds a parameter group that regularizes each word embedding. adamw holds the fields of the job's
+// optimizer.
 func (n *tableNet) setWordGroups(targets []profile.Column, adamw object) {
 	if len(n.texts) == 0 || !n.mayGroupWords() {
 		return
@@ -112,14 +119,14 @@ func gradientVariance(target profile.Column) float64 {
 	switch target.Task {
 	case profile.Regression:
 		return 2
-	case profile.Multilabel: // the loss is the mean over the labels
+	case profile.Multilabel: // The loss is averaged over the labels, which scales down each output's gradient.
 		return 1 / (outputs * outputs)
 	}
 	return 1 / outputs
 }
 
-// rounded returns a number with two significant digits.
+// rounded rounds a number to two significant digits.
 func rounded(v float64) float64 {
-	v, _ = strconv.ParseFloat(strconv.FormatFloat(v, 'g', 2, 64), 64) // it parses what it has formatted
+	v, _ = strconv.ParseFloat(strconv.FormatFloat(v, 'g', 2, 64), 64) // Parsing a formatted number cannot fail.
 	return v
 }

@@ -10,14 +10,15 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/task/answer"
 )
 
-// spanView is a span whose probability need not be finite.
+// spanView is the JSON form of a span. Unlike answer.Span, it can be encoded even if its probability is NaN or
+// infinite.
 type spanView struct {
 	answer.Span
 	Probability number.JSON `json:"probability"`
 }
 
-// layout shows the words of each text, and the entities if the tags mark any. Tables and tensors have the
-// entities, or else the words.
+// layout returns the output fields for token classification. JSON shows each text's words and, if the tags mark
+// entities, its entities. Tables and tensors show only the entities, or the words if the tags do not mark entities.
 func layout(m task.Model, q answer.Request) answer.Layout {
 	output := m.Outputs()[0]
 	if output.Tags == nil {
@@ -46,10 +47,10 @@ func cells(r answer.Row) any {
 	return answer.If(ok, []any{s.Text, s.Tag, s.Start, s.End, s.Span.Probability})
 }
 
-// encoded returns the spans as a text of JSON.
+// encoded returns a prediction's spans as a JSON string.
 func encoded(r answer.Row) any {
 	text, err := json.Marshal(r.Spans())
-	if err != nil { // a probability is not finite
+	if err != nil { // Marshaling fails only if a probability is NaN or infinite.
 		return "null"
 	}
 	return string(text)

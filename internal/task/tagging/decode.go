@@ -12,7 +12,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// describe marks the outputs that have a tag for each word.
+// describe sets Output.Tags for an output that predicts a tag for each word.
 func describe(o *answer.Output, of nn.ModelOutput) {
 	if of.Target.Along == dataset.TaggedInput {
 		o.Tags, o.Size = of.Target.Names, 0
@@ -29,13 +29,14 @@ func decoder(m task.Model) (task.Decode, error) {
 	}, nil
 }
 
-// window is a window of a sentence, with the words of that.
+// window is a part of a sentence that fits into the model's context. words holds the predictions for the whole
+// sentence, which all of its windows share.
 type window struct {
 	dataset.Window
 	words []answer.Span
 }
 
-// tag computes the predictions for sentences, at most the given number of windows at once.
+// tag predicts the tags and entities of sentences. It runs the network on a limited number of windows at a time.
 func tag(ctx context.Context, net task.Network, names []string, answers []task.Pending, most int) error {
 	var windows []window
 	for i := range answers {
@@ -55,7 +56,8 @@ func tag(ctx context.Context, net task.Network, names []string, answers []task.P
 		}
 	}
 	for batch := range slices.Chunk(windows, most) {
-		if err := ctx.Err(); err != nil { // one text may have thousands of windows
+		// Check for cancellation in each batch, because one text may have thousands of windows.
+		if err := ctx.Err(); err != nil {
 			return err
 		}
 		if err := tagWindows(net, names, batch); err != nil {
@@ -71,7 +73,8 @@ func tag(ctx context.Context, net task.Network, names []string, answers []task.P
 	return nil
 }
 
-// tagWindows sets the tags of the words that some windows predict.
+// tagWindows runs the network on a batch of windows, and stores the predicted tag of each word that a window is
+// responsible for.
 func tagWindows(net task.Network, names []string, windows []window) error {
 	tokens := nn.Column{Offsets: []int{0}}
 	for _, w := range windows {
@@ -95,7 +98,8 @@ func tagWindows(net task.Network, names []string, windows []window) error {
 	})
 }
 
-// entities returns what the tags of a text's words mark. Words without a tag are passed over, as in the metrics.
+// entities returns the named entities that the tags of a text's words mark. Words without a tag are skipped, as they
+// are in the metrics.
 func entities(text string, words []answer.Span, parse func(tag string) entity.Tag) []answer.Span {
 	words = slices.DeleteFunc(slices.Clone(words), func(w answer.Span) bool { return w.Tag == "" })
 	tags, characters, all := make([]entity.Tag, len(words)), []rune(text), []answer.Span{}

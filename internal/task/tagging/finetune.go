@@ -21,7 +21,7 @@ import (
 
 const (
 	formatTagged = "tagged"
-	// tokenClassifier ends the names of transformers' classes with a head for each token.
+	// tokenClassifier is the suffix of the transformers class names for models with a token classification head.
 	tokenClassifier = "ForTokenClassification"
 )
 
@@ -32,7 +32,8 @@ func rules(pretrained.Kind) finetune.Rules {
 		}}
 }
 
-// objective measures entities, if the tags mark any.
+// objective returns the default loss and metrics. The metrics are computed per entity if the tags mark entities, and
+// otherwise per word.
 func objective(tags []string) draft.Objective {
 	if entity.Parse(tags) == nil {
 		return draft.Classes.Objective()
@@ -40,7 +41,8 @@ func objective(tags []string) draft.Objective {
 	return draft.Objective{Loss: "cross_entropy", Metrics: []any{"entity_f1", "entity_precision", "entity_recall"}}
 }
 
-// withTaggedFormat gives format tagged to a job that has no layers yet, if its training file has a tag for each word.
+// withTaggedFormat changes a job's data format to tagged if its training file has a tag for each word. A job whose
+// layers are already fixed cannot be changed, so it is only checked.
 func withTaggedFormat(ctx context.Context, spec *job.Spec, root string) (*job.Spec, error) {
 	if spec.Pinned() {
 		return spec, spec.Explain(refuseTagsAsLabels(ctx, spec, root))
@@ -53,7 +55,7 @@ func withTaggedFormat(ctx context.Context, spec *job.Spec, root string) (*job.Sp
 	d.Replace("data.format", formatTagged)
 	d.Replace("data.columns", nil)
 	d.Replace("data.rules", nil)
-	d.Replace("data.hf_features", nil) // the format always reads the names of tags
+	d.Replace("data.hf_features", nil) // The format tagged always reads the tag names, so it does not need this field.
 	if o.Words != "" {
 		d.Replace("data.words", o.Words)
 		d.Replace("data.target", o.Target)
@@ -65,7 +67,8 @@ func withTaggedFormat(ctx context.Context, spec *job.Spec, root string) (*job.Sp
 	return spec, nil
 }
 
-// refuseTagsAsLabels refuses a job that would take the tags of the words for a set of labels of the sentence.
+// refuseTagsAsLabels returns an error if the job would misread per-word tags as a multi-label target for the whole
+// sentence.
 func refuseTagsAsLabels(ctx context.Context, spec *job.Spec, root string) error {
 	table, ok := spec.Data.Options.(*dataset.CSV)
 	if !ok || table.Columns[table.Target] != profile.List {
@@ -78,7 +81,7 @@ func refuseTagsAsLabels(ctx context.Context, spec *job.Spec, root string) error 
 	return nil
 }
 
-// complete fills in an automatic job of format tagged.
+// complete chooses the model and the test split for a token classification job with "model: auto".
 func complete(_ context.Context, a *draft.AutoJob) error {
 	if a.Auto.TextEncoder == "" || a.Auto.ImageEncoder != "" {
 		return nn.Error{Path: "model", Msg: "the data have a tag for each word, and token classification needs a pretrained text encoder alone; " +
@@ -89,10 +92,12 @@ func complete(_ context.Context, a *draft.AutoJob) error {
 	return nil
 }
 
-// taggingOptions lets an entry continue with its published head, if that has all tags of the data.
+// taggingOptions sets the default options of a pretrained model for token classification. The model keeps its published
+// head if that head has all tags that occur in the data.
 func taggingOptions(ctx context.Context, p *finetune.Pinner, e *finetune.Entry) {
 	if e.Last && e.Output == "" && finetune.HasHead(e.Folder.Config, tokenClassifier) {
-		if tags, err := p.Data.Tags(ctx, p.Root); err == nil && finetune.Within(tags, finetune.OutputNames(e.Folder.Config)) { // reading the data reports an error
+		// An error is ignored here, because reading the data reports it later.
+		if tags, err := p.Data.Tags(ctx, p.Root); err == nil && finetune.Within(tags, finetune.OutputNames(e.Folder.Config)) {
 			e.Output = pretrained.Labels
 		}
 	}
@@ -113,13 +118,14 @@ func taggingData(p *finetune.Pinner, e *finetune.Entry) error {
 	return p.AddTokenizer(e, dataset.TaggedInput, 1<<16)
 }
 
-// published describes the job of a published token classifier.
+// published describes the job that runs a published token classifier without training. It returns nil for other models.
 func published(u finetune.Use) *finetune.Published {
 	if !finetune.HasHead(u.Folder.Config, tokenClassifier) {
 		return nil
 	}
 	tags := finetune.OutputNames(u.Folder.Config)
-	section, _ := json.Marshal(object{"format": formatTagged, "train": cmp.Or(u.Labeled, "records"), "words": strings.Join(u.Text, ","), // YAML reads JSON
+	// JSON is valid YAML.
+	section, _ := json.Marshal(object{"format": formatTagged, "train": cmp.Or(u.Labeled, "records"), "words": strings.Join(u.Text, ","),
 		"target": u.Target, "tags": tags})
 	return &finetune.Published{Data: string(section), Output: pretrained.Labels, Objective: objective(tags)}
 }

@@ -1,5 +1,5 @@
-// Package tagging is the task of token classification: a pretrained text encoder gives each word a tag, and the tags
-// may mark entities. Long texts are predicted in windows.
+// Package tagging implements the task of token classification, in which a pretrained text encoder assigns a tag to each
+// word. The tags may mark named entities. Long texts are split into windows for prediction.
 package tagging
 
 import (
@@ -13,7 +13,7 @@ import (
 // object is a mapping of a job file.
 type object = map[string]any
 
-// Task returns the task of format tagged.
+// Task returns the hooks for jobs whose data have the format tagged.
 func Task() task.Task {
 	return task.Task{Is: func(s *job.Spec) bool { return s.Data.Format == formatTagged },
 		Claim: withTaggedFormat, Complete: complete, Finetune: rules, Published: published,
@@ -21,7 +21,7 @@ func Task() task.Task {
 		Columns: func(task.Model) []shard.Column { return []shard.Column{{Name: "text", Type: "text"}} }}
 }
 
-// withColumn returns a job that reads the words of another column.
+// withColumn returns a copy of the job that reads its words from the given column.
 func withColumn(spec *job.Spec, column string) *job.Spec {
 	with, options := *spec, *spec.Data.Options.(*dataset.Tagged)
 	options.Words, with.Data.Options = column, &options

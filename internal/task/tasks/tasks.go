@@ -1,5 +1,5 @@
-// Package tasks lists the tasks, and finds that of a job. It is the only package that imports them all; package
-// task says what they can do.
+// Package tasks lists all tasks (kinds of job, such as forecasting), and finds the task of a job. It is the only
+// package that imports all of them. Package task describes their hooks.
 package tasks
 
 import (
@@ -26,7 +26,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// all lists the tasks. A job has the first that recognizes it.
+// all lists the tasks. The order matters, because a job belongs to the first task that recognizes it.
 func all() []task.Task {
 	return []task.Task{
 		anomaly.Task(),
@@ -42,7 +42,8 @@ func all() []task.Task {
 	}
 }
 
-// Of returns the task of a job, which may be nil. Complete, Finetune, Warnings, Reads and Place are never empty.
+// Of returns the task of a job. spec may be nil. In the result, Complete, Finetune, Warnings, Reads and Place are
+// always set.
 func Of(spec *job.Spec) (t task.Task) {
 	for _, candidate := range all() {
 		if spec != nil && candidate.Is(spec) {
@@ -65,7 +66,7 @@ func Of(spec *job.Spec) (t task.Task) {
 	return t
 }
 
-// Claim returns a job as the tasks have claimed it.
+// Claim passes a job through the Claim hook of every task, which may rewrite or reject it, and returns the result.
 func Claim(ctx context.Context, spec *job.Spec, root string) (_ *job.Spec, err error) {
 	for _, t := range all() {
 		if t.Claim != nil && err == nil {
@@ -75,7 +76,8 @@ func Claim(ctx context.Context, spec *job.Spec, root string) (_ *job.Spec, err e
 	return spec, err
 }
 
-// Published returns the job that applies a model as it was published.
+// Published describes the job that runs a pretrained model without fine-tuning. If no task recognizes the model, it is
+// used as a classifier or for embeddings.
 func Published(u finetune.Use) finetune.Published {
 	for _, t := range all() {
 		if t.Published == nil {
@@ -88,7 +90,7 @@ func Published(u finetune.Use) finetune.Published {
 	return u.Classifier()
 }
 
-// Study returns what a job concludes once it has trained, or nil.
+// Study returns the analysis to run after the job has trained, or nil if there is none.
 func Study(j *heldout.Job) heldout.Study {
 	if own := Of(j.Spec).Study; own != nil {
 		if s := own(j); s != nil {
@@ -98,7 +100,8 @@ func Study(j *heldout.Job) heldout.Study {
 	return heldout.Numbers(j, nil)
 }
 
-// Layout returns how the predictions of a model are shown. It sets the Place of the request.
+// Layout returns the fields in which a model's predictions are shown. The request's Place is taken from the model's
+// task.
 func Layout(m task.Model, q answer.Request) answer.Layout {
 	t := Of(m.Job())
 	if q.Place = t.Place; t.Layout != nil {
@@ -107,7 +110,7 @@ func Layout(m task.Model, q answer.Request) answer.Layout {
 	return q.Frame(q.Outputs(m.Outputs()))
 }
 
-// Report returns the lines in which the tasks show their parts of a result.
+// Report formats the results of the analysis after training as lines of text. Each task formats its own part.
 func Report(r heldout.Result) (lines []string) {
 	for _, t := range all() {
 		if t.Report != nil {

@@ -1,19 +1,22 @@
-// Package detector scores how unusual the rows of a table are. A row has two reasons to be unusual, which add up
-// to its squared score.
+// Package detector scores how unusual the rows of a table are. A row's squared score is the sum of two terms, the
+// residual and the distance.
 //
-// Its residual is large if a column contradicts the others. An autoencoder that was trained with masking predicts
-// each column from the others, so it cannot copy an unusual value. That takes a forward pass per column, and at
-// most maxPasses; any other autoencoder takes one pass. The error of a column is in the units of a squared
-// z-score: for a number its squared residual in deviations, and for a category 2 ln(p of the likeliest value /
-// p of the value). Only the excess over a limit counts, so many columns do not drown one that is wrong.
+// The residual is large if one column contradicts the others. An autoencoder that was trained with masking predicts
+// each column from the other columns, so it cannot copy an unusual value. That takes one forward pass per column, up to
+// maxPasses. Any other autoencoder takes a single pass. A column's error has the units of a squared z-score. For a
+// number, it is the squared difference from the prediction, in standard deviations. For a category, it is 2 ln(p of the
+// most likely value / p of the actual value). Only the part of an error above a limit counts, so that many normal
+// columns do not drown out one wrong column.
 //
-// Its distance is large if it lies apart from most rows. That is the sum of all errors and of the squared distances of
-// the numbers from their medians. The medians find anomalies that the model has learned, even if these are so many
-// and alike that they are each other's neighbors. A smaller term is the mean Manhattan distance to the nearest
-// tenth of at most maxCenters centers, each the mean of a few similar training rows.
+// The distance is large if the row lies far from most rows. Its main part is the sum of all column errors and of the
+// squared distances of the numbers from their medians. The medians reveal anomalies that the model has learned to
+// reconstruct, even if they are so numerous and similar that they are each other's nearest neighbors. A smaller part is
+// the mean Manhattan distance to the nearest tenth of the centers. There are at most maxCenters centers, and each is
+// the mean of a few similar training rows.
 //
-// Earlier releases have some of these terms. Scales without a Sample, of release 0.4, give the sum of the errors and
-// of the distances from the medians. A Sample with a Threshold, of release 0.5, gives the excess and the distance to the centers.
+// Models of earlier releases use only some of these terms. For release 0.4, whose [Scales] have no Sample, the score is
+// the sum of the errors and of the distances from the medians. For release 0.5, whose [Sample] has a Threshold, it is
+// the excess error plus the distance to the centers.
 package detector
 
 import (
@@ -28,24 +31,31 @@ import (
 )
 
 const (
-	// maxPasses bounds the forward passes per row. Wider tables mask several columns at once.
+	// maxPasses is the maximum number of forward passes per row. Tables with more columns mask several columns in each
+	// pass.
 	maxPasses = 16
-	// minDeviation bounds the deviation of a residual from below, in the units of the features.
+	// minDeviation is the lower limit for the standard deviation of a feature's prediction error, in the units of the
+	// encoded features.
 	minDeviation = 0.05
-	// ownWeight is the weight of a value's distance from the median. contextWeight is that of a discrete value's
-	// probability beside its frequency, as the outputs of the model understate how rare a combination is.
+	// ownWeight is the weight of a number's distance from its column's median. contextWeight is the weight of the
+	// model's probability for a discrete value, relative to the value's overall frequency. It is above 1 because the
+	// model's outputs understate how rare a combination is.
 	ownWeight, contextWeight = 2, 2
-	// The limit of a column's error is limitFactor times the largest of a usual row. An excess of that largest
-	// error adds excessWeight to the error of the row, which is about 1 for a usual one.
+	// A column's error counts towards the residual only above a limit, which is limitFactor times the largest column
+	// error of a typical row (Sample.Largest). Each further Sample.Largest adds excessWeight to the row's error, which
+	// is about 1 for a typical row.
 	limitFactor, excessWeight = 2, 2
-	// The distance to the centers is a fraction of that 1: the least if all columns have a distance from their
-	// median, and the most if none has.
+	// These bound the weight of the distance to the centers (means of similar training rows) in a row's error. The
+	// weight is lowest if every column is also scored by its distance from the median, and highest if no column is.
 	minCentersWeight, maxCentersWeight = 0.1, 0.5
-	// changedError is added for a change in a constant column. It gives a score of about 30.
+	// changedError is the error that is added if a column that was constant in training has a different value. It gives
+	// a score of about 30.
 	changedError = 1000
-	// smoothing is the weight of a value's frequency in its probability, beside the model's output.
+	// smoothing is the weight with which a value's overall frequency is mixed into the probability that the model
+	// predicts for it.
 	smoothing = 0.01
-	// Causes are at most maxCauses columns; all but the first have at least minFraction of the error.
+	// At most maxCauses columns are reported as the causes of a row's score. All but the first must contribute at least
+	// minFraction of the row's error.
 	maxCauses, minFraction = 3, 0.1
 )
 
@@ -53,12 +63,12 @@ const (
 type Detector struct {
 	columns []column
 	width   int
-	masks   bool // the model was trained with masking
-	logits  bool // its output lacks the sigmoid of its loss
+	masks   bool // true if the model was trained with masked inputs
+	logits  bool // true if the model outputs logits, to which a sigmoid must still be applied
 	scales  Scales
 }
 
-// New returns the detector of a job that finds anomalies, and nil for any other.
+// New returns the detector for an anomaly detection job, and nil for any other job.
 func New(spec *job.Spec, plan *nn.Plan, data *shard.Manifest) *Detector {
 	if spec == nil || data == nil || !spec.FindsAnomalies() {
 		return nil
@@ -77,7 +87,8 @@ func New(spec *job.Spec, plan *nn.Plan, data *shard.Manifest) *Detector {
 // Width returns the number of features of a row.
 func (d *Detector) Width() int { return d.width }
 
-// Reconstruct returns the reconstruction of the rows x (rows, Width). predict is that of nn.Executor.
+// Reconstruct returns the autoencoder's reconstruction of the rows in x, which has Width features per row. predict runs
+// the network, as nn.Executor.Predict does.
 func (d *Detector) Reconstruct(x []float32, predict func(*nn.Batch, int) ([]float32, error)) ([]float32, error) {
 	forward := func(x []float32) ([]float32, error) {
 		y, err := predict(&nn.Batch{Inputs: []nn.Column{{F32: x}}}, len(x)/d.width)
@@ -111,21 +122,22 @@ func (d *Detector) Reconstruct(x []float32, predict func(*nn.Batch, int) ([]floa
 	return expected, nil
 }
 
-// Cause is a column with its fraction of a row's error, and the expected value: a float64, a string or nil.
+// Cause is a column that contributes to a row's score. Fraction is its part of the row's error. Expected is the value
+// that the model predicted: a float64, a string or nil.
 type Cause struct {
 	Name     string
 	Fraction float64
 	Expected any
 }
 
-// Result says how unusual a row is. The squares of Residual and Distance add up to that of Score; both are 0
-// if the scales have no Sample.
+// Result describes how unusual a row is. Score² = Residual² + Distance², except that Residual and Distance are both 0
+// if the detector's Scales have no Sample.
 type Result struct {
 	Score, Residual, Distance float64
 	Causes                    []Cause
 }
 
-// Score judges the row x, whose reconstruction is y.
+// Score computes the anomaly score of the row x, given its reconstruction y.
 func (d *Detector) Score(x, y []float32) (r Result) {
 	all, residual, distance := d.judge(x, y)
 	sum := residual + distance
@@ -141,14 +153,15 @@ func (d *Detector) Score(x, y []float32) (r Result) {
 	return r
 }
 
-// judged is a column of a row, with its part of the row's error.
+// judged is a column together with its contribution to one row's error.
 type judged struct {
 	*column
 	worst part
 	error float64
 }
 
-// judge returns the columns of a row, and the two terms of its error.
+// judge returns each column's contribution to a row's error, and the totals of the residual and distance terms. x is
+// the row, and y is its reconstruction.
 func (d *Detector) judge(x, y []float32) (all []judged, residual, distance float64) {
 	s, weight := d.scales.Sample, d.centersWeight()
 	all = make([]judged, len(d.columns))
@@ -174,7 +187,8 @@ func (d *Detector) judge(x, y []float32) (all []judged, residual, distance float
 	return all, residual, distance + float64(weight*squared(total/s.Distance))
 }
 
-// centersWeight returns the weight of the distance to the centers.
+// centersWeight returns the weight that the distance to the centers (means of similar training rows) has in a row's
+// error.
 func (d *Detector) centersWeight() float64 {
 	if !d.scales.Sample.SumsErrors() {
 		return 1
@@ -188,7 +202,8 @@ func (d *Detector) centersWeight() float64 {
 	return minCentersWeight + (maxCentersWeight-minCentersWeight)*float64(others)/float64(len(d.columns))
 }
 
-// fromMedian returns the weighted squared distance of a number from its median, if its encoding tells it.
+// fromMedian returns the weighted squared distance of a numeric column's value from its median. It returns 0 if the
+// column's encoding does not preserve that distance.
 func (c *column) fromMedian(x []float32) float64 {
 	if !c.Tails {
 		return 0
@@ -196,15 +211,15 @@ func (c *column) fromMedian(x []float32) float64 {
 	return float64(ownWeight * squared(float64(x[c.from])))
 }
 
-// columnError returns the part of a column that has the largest error, and that error. Of a missing
-// value only its absence counts.
+// columnError returns the largest error among a column's parts, and that part. If the value is missing, only the fact
+// that it is missing is scored.
 func (d *Detector) columnError(c *column, x, y []float32) (worst part, largest float64) {
 	if c.isMissing(x) {
 		return c.parts[0], d.flagError(c.to-1, x, y)
 	}
 	worst = c.parts[0]
 	for _, p := range c.parts {
-		if e := d.partError(c, p, x, y); !(e <= largest) { // also if it is NaN
+		if e := d.partError(c, p, x, y); !(e <= largest) { // The negated comparison is also true if the error is NaN.
 			worst, largest = p, e
 		}
 	}
@@ -221,7 +236,7 @@ func (d *Detector) partError(c *column, p part, x, y []float32) float64 {
 		return d.flagError(p.from, x, y)
 	}
 	v, own := float64(x[p.from]), 0.0
-	if p.kind == trend { // its feature is clipped
+	if p.kind == trend { // The encoded time is softly clipped, so undo the clipping first.
 		z := v / math.Sqrt(max(1-squared(v/c.Clip), 1e-9))
 		own = 2 * detmath.Log(float64(math.Abs(z)/2)+math.Sqrt(1+squared(z/2)))
 	} else if c.Tails && d.scales.Sample == nil {
@@ -248,8 +263,8 @@ func (d *Detector) flagError(at int, x, y []float32) float64 {
 	return surprise(frequency, max(frequency, 1-frequency), expected, max(expected, 1-expected))
 }
 
-// surprise returns the error of a discrete value from its frequency and the model's output, each with the
-// largest of any value.
+// surprise returns the error of a discrete value, from its frequency in the training rows and the model's output for
+// it. Each is compared with the maximum over all possible values.
 func surprise(frequency, maxFrequency float64, output, maxOutput float32) float64 {
 	probability := func(output float32, frequency float64) float64 {
 		return float64((1-smoothing)*float64(min(max(output, 0), 1))) + float64(smoothing*frequency)

@@ -9,31 +9,31 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// column is a column of the table, and the features from..to of a row that encode it.
+// column is a column of the table. It is encoded in the features [from, to) of a row.
 type column struct {
 	shard.Column
 	from, to int
-	parts    []part // without the missing indicator
+	parts    []part // does not include the missing-value indicator
 }
 
-// part is a run of features that are judged together.
+// part is a range of a column's features that are scored together, such as one one-hot encoding.
 type part struct {
 	kind     kind
 	from, to int
-	names    []string // of the values of a oneHot; "" is that of all rare ones
+	names    []string // category names of a oneHot part; "" stands for all rare categories
 }
 
 type kind int
 
 const (
 	number kind = iota
-	trend       // the time of a date
-	wave        // a sine or cosine of a date
+	trend       // the linear time feature of a date
+	wave        // a sine or cosine feature of a date
 	oneHot
 	flag // 0 or 1
 )
 
-// newColumn returns a column whose features begin at from.
+// newColumn returns a column whose features start at index from of a row.
 func newColumn(fit shard.Column, from int) column {
 	c := column{Column: fit, from: from, to: from}
 	add := func(k kind, width int, names ...string) {
@@ -70,20 +70,20 @@ func newColumn(fit shard.Column, from int) column {
 	default:
 		add(number, 1)
 	}
-	if len(c.parts) == 0 { // no training row has a value, so its missing indicator is all there is to judge
+	if len(c.parts) == 0 { // The column is empty in all training rows, so only its missing-value indicator can be scored.
 		add(flag, 1)
 	}
 	c.to = from + fit.Width()
 	return c
 }
 
-// isConstant reports whether the column has one value in all training rows that have any.
+// isConstant reports whether the column has the same value in all training rows in which it is not missing.
 func (c *column) isConstant() bool {
 	return c.Type == "number" && c.Low == c.High || c.Type == "category" && len(c.Categories) == 1 && !c.Other
 }
 
-// describe returns the value that the model expects of a part, from its output y: a float64, a string, or nil
-// if it has none that a person could read.
+// describe decodes the value that the model expects for a part of the column, given the reconstruction y. It returns a
+// float64 or a string, or nil if the part has no human-readable value.
 func (c *column) describe(p part, y []float32) any {
 	decode := func() float64 {
 		return dataset.NewTargetDecoder(&shard.Manifest{Fit: shard.Fit{Target: []shard.Column{c.Column}}}, "").Values(y[p.from:p.to])[0]

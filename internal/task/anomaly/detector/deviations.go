@@ -7,27 +7,33 @@ import (
 )
 
 const (
-	// The rows are divided by their expected value into at most maxKnots groups of at least minKnotRows.
+	// To estimate how the prediction error varies with the predicted value, rows are sorted by that value and divided
+	// into at most maxKnots groups of at least minKnotRows rows.
 	maxKnots, minKnotRows = 8, 100
-	// globalWeight is the weight of the variance of all rows beside that of a group.
+	// globalWeight is the weight with which the variance over all rows is mixed into the variance of each group of
+	// rows.
 	globalWeight = 0.2
-	// Residuals beyond the quantile trimLevel count as that quantile, so that anomalies do not hide themselves.
+	// Residuals above the trimLevel quantile are clipped to that quantile, so that anomalies do not inflate the
+	// variance and thereby hide themselves.
 	trimLevel = 0.97
-	// In a column that mostly has one value, the quantile tailLevel of the residuals has a z-score of about
-	// 1/tailWeight at most. Otherwise every holiday, or any other value but the usual one, would be an outlier.
+	// In a column that mostly has one value, the variance is raised so that the tailLevel quantile of the residuals has
+	// a z-score of at most about 1/tailWeight. Otherwise every value but the usual one, such as every holiday, would be
+	// an outlier.
 	tailLevel, tailWeight = 0.999, 0.5
 )
 
-// Knot is the deviation of the residuals around an expected value. Small amounts usually have small residuals.
+// Knot gives the standard deviation of a feature's prediction error around one predicted value. The deviation varies
+// with the value because small amounts usually have small errors.
 type Knot struct {
 	At        float64 `json:"at"`
 	Deviation float64 `json:"deviation"`
 }
 
-// residual is the value of a feature with the expected one.
+// residual pairs the actual value of a feature with the value that the model predicted.
 type residual struct{ value, expected float64 }
 
-// deviations returns ascending knots for the residuals of a feature, which it sorts.
+// deviations estimates the standard deviation of a feature's prediction error as a function of the predicted value. It
+// returns the knots in ascending order, and sorts its argument.
 func deviations(all []residual) (knots []Knot) {
 	if len(all) == 0 {
 		return nil
@@ -70,7 +76,8 @@ func atMedian(all []residual) float64 {
 	return float64(len(slices.DeleteFunc(values, func(v float64) bool { return v != median }))) / float64(len(all))
 }
 
-// interpolate returns the deviation at an expected value. It is constant beyond the outer knots.
+// interpolate returns the standard deviation at a predicted value, by linear interpolation between knots. It is
+// constant beyond the outermost knots.
 func interpolate(knots []Knot, at float64) float64 {
 	i := slices.IndexFunc(knots, func(k Knot) bool { return k.At > at })
 	switch {

@@ -6,16 +6,17 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// Cell is a column of a row.
+// Cell identifies one value in a batch, by its row index and column name.
 type Cell struct {
 	Row    int
 	Column string
 }
 
-// Imputes reports whether changes that most new rows share are to be imputed. Models before release 0.6 score them.
+// Imputes reports whether a column that has changed in most new rows should be imputed instead of scored. Models from
+// before release 0.6 score such changes.
 func (d *Detector) Imputes() bool { return d.scales.Sample.SumsErrors() }
 
-// IsOftenMissing reports whether a column is missing in so many training rows that this is not unusual.
+// IsOftenMissing reports whether a column is missing in so many training rows that a missing value is not unusual.
 func (d *Detector) IsOftenMissing(name string) bool {
 	c := d.column(name)
 	return c == nil || !c.Indicator || d.scales.Features[c.to-1] > 1-usualRows
@@ -28,8 +29,9 @@ func (d *Detector) column(name string) *column {
 	return nil
 }
 
-// Impute returns the rows x (rows, Width) with the values that the model expects in some cells, so that these
-// add little to their scores. Of a date that is there it replaces only the time; its weekday, for one, stays.
+// Impute returns the rows in x with the given cells replaced by the model's predictions, so that those cells add little
+// to the scores. x has Width features per row. For a date that is present, only the linear time feature is replaced,
+// and features such as the weekday are kept.
 func (d *Detector) Impute(x []float32, cells []Cell, predict func(*nn.Batch, int) ([]float32, error)) ([]float32, error) {
 	if len(cells) == 0 {
 		return x, nil
@@ -44,7 +46,7 @@ func (d *Detector) Impute(x []float32, cells []Cell, predict func(*nn.Batch, int
 			replaced[i] = c.parts[:1]
 		}
 		for _, p := range replaced[i] {
-			clear(row[p.from:p.to]) // as training masks them
+			clear(row[p.from:p.to]) // Mask the features with zeros, as training does.
 		}
 	}
 	y, err := d.Reconstruct(x, predict)
@@ -60,10 +62,10 @@ func (d *Detector) Impute(x []float32, cells []Cell, predict func(*nn.Batch, int
 	return x, nil
 }
 
-// impute sets the features x of the part, which are zeros, to the likeliest value of the model's output y.
+// impute sets the part's features x, which must be zero, to the most likely value according to the model's output y.
 func (p part) impute(x, y []float32) {
 	switch likeliest := slices.Index(y, slices.Max(y)); {
-	case likeliest < 0: // the model has diverged
+	case likeliest < 0: // The output is NaN because the model has diverged, so keep the zeros.
 	case p.kind == oneHot, p.kind == flag && y[0] > 0.5:
 		x[likeliest] = 1
 	case p.kind != flag:

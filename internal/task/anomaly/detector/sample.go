@@ -8,38 +8,45 @@ import (
 )
 
 const (
-	// There are at most maxCenters centers. Wide tables have fewer, with about maxCenterFeatures features in all.
+	// A center is the mean of a few similar training rows. A sample has at most maxCenters centers. Wide tables get
+	// fewer, with about maxCenterFeatures values in total, but no fewer than minCenters.
 	minCenters, maxCenters, maxCenterFeatures = 16, 256, 1 << 17
-	// A center is the mean of a row and its nearest among maxPool others, centerRows in all. It equals a row
-	// only if all of these rows are equal.
+	// A center is the mean of centerRows rows, which are the rows nearest to one training row among the first maxPool
+	// rows. It equals an actual row only if all of those rows are equal.
 	centerRows, maxPool = 5, 2048
-	// The distance of a row is measured to one in centersPerNeighbor centers.
+	// A row's distance is measured to its nearest centers, which are 1/centersPerNeighbor of all centers.
 	centersPerNeighbor = 10
 )
 
-// Sample summarizes the features of the measured training rows.
+// Sample summarizes the distribution of the encoded features in a sample of the training rows.
 type Sample struct {
-	// Low and High are the range of each feature.
+	// Low and High hold the minimum and the maximum of each feature.
 	Low  []float32 `json:"low"`
 	High []float32 `json:"high"`
-	// Deviations has those of the residual of each number.
+	// Deviations holds, for each numeric feature, the standard deviation of its prediction error as a function of the
+	// predicted value.
 	Deviations [][]Knot `json:"deviations"`
-	// Centers is (centers, features).
+	// Centers holds means of similar training rows. It is a row-major matrix with one row per center and one column per
+	// feature.
 	Centers []float32 `json:"centers"`
-	// One in twenty rows has a column with an error above Largest, one in twenty a sum of errors and distances from
-	// the medians above Total, and one in twenty a distance to the centers above Distance.
+	// These are 95th percentiles over the training rows. Largest is the percentile of a row's largest column error.
+	// Total is the percentile of the sum of its errors and its distances from the medians. Distance is the percentile
+	// of its distance to the centers.
 	Largest  float64 `json:"largest,omitempty"`
 	Total    float64 `json:"total,omitempty"`
 	Distance float64 `json:"distance"`
-	// Threshold is Largest in models of release 0.5, which lack Total. That release refuses a sample without it.
+	// Threshold takes the place of Largest in models of release 0.5, which also lack Total. That release rejects a
+	// sample without a Threshold.
 	Threshold float64 `json:"threshold,omitempty"`
 }
 
-// SumsErrors reports whether there is a sample, and it is of release 0.6 or later.
+// SumsErrors reports whether the sample is from release 0.6 or later, in which the distance term includes the sum of
+// the column errors. It returns false for a nil sample.
 func (s *Sample) SumsErrors() bool { return s != nil && s.Total > 0 }
 
-// weigh returns what the error of a column, and its distance from the median, add to the error of a row.
-// weight is that of their sum over a usual row.
+// weigh returns one column's contributions to the residual and distance terms of a row's error. e is the column's
+// error, and own is its distance from the median. weight is the value that these distance contributions add up to in a
+// typical row.
 func (s *Sample) weigh(e, own, weight float64) (residual, distance float64) {
 	if !s.SumsErrors() {
 		return float64(excessWeight * max(e/s.Threshold-1, 0)), 0
@@ -47,7 +54,8 @@ func (s *Sample) weigh(e, own, weight float64) (residual, distance float64) {
 	return float64(excessWeight * max(e/s.Largest-limitFactor, 0)), weight * (e + own) / s.Total
 }
 
-// newSample returns the ranges and the centers of the rows x (rows, width), which are in a random order.
+// newSample computes the feature ranges and the centers of the rows in x. x has width features per row, and its rows
+// must be in random order.
 func newSample(x []float32, width int) *Sample {
 	s := &Sample{Low: slices.Clone(x[:width]), High: slices.Clone(x[:width]), Deviations: make([][]Knot, width)}
 	for i, v := range x {
@@ -61,7 +69,8 @@ func newSample(x []float32, width int) *Sample {
 			for _, member := range group {
 				sum += float64(member[i])
 			}
-			s.Centers = append(s.Centers, float32(math.Round(100*sum/float64(len(group)))/100)) // short in JSON
+			// Round to two decimals, to keep the JSON in the model file short.
+			s.Centers = append(s.Centers, float32(math.Round(100*sum/float64(len(group)))/100))
 		}
 	}
 	return s
@@ -75,8 +84,8 @@ func (s *Sample) fits(width int) bool {
 		len(s.Centers) > 0 && len(s.Centers)%width == 0 && s.Distance > 0 && (s.SumsErrors() && s.Largest > 0 || !s.SumsErrors() && s.Threshold > 0)
 }
 
-// clamp returns rows within the range of the sample, if there is one. The network then does not extrapolate,
-// so that one absurd value does not make all other columns look wrong.
+// clamp limits each feature of the rows to the range seen in training. The network then need not extrapolate, so one
+// absurd value does not make all other columns look wrong. A nil sample returns x unchanged.
 func (s *Sample) clamp(x []float32) []float32 {
 	if s == nil {
 		return x
@@ -92,7 +101,7 @@ func (s *Sample) isBeyond(x []float32, feature int) bool {
 	return x[feature] < s.Low[feature] || x[feature] > s.High[feature]
 }
 
-// gaps returns the mean absolute difference of each feature of the row x from the nearest centers.
+// gaps returns, for each feature of the row x, the mean absolute difference from the row's nearest centers.
 func (s *Sample) gaps(x []float32) []float64 {
 	gaps, neighbors := make([]float64, len(x)), nearest(s.Centers, x, max(len(s.Centers)/len(x)/centersPerNeighbor, 1))
 	for _, center := range neighbors {
@@ -106,8 +115,8 @@ func (s *Sample) gaps(x []float32) []float64 {
 	return gaps
 }
 
-// nearest returns at most k of the rows (n, len(x)): those with the smallest Manhattan distance from x.
-// Of equally near rows it takes the first.
+// nearest returns up to k of the given rows that have the smallest Manhattan distance from x. rows is a row-major
+// matrix with len(x) columns. Ties go to the earlier row.
 func nearest(rows, x []float32, k int) [][]float32 {
 	nearness := make([]float32, len(rows)/len(x))
 	for row := range nearness {

@@ -8,26 +8,28 @@ import (
 // Scales holds the statistics of training rows that normalize anomaly scores.
 type Scales struct {
 	Rows int `json:"rows"`
-	// Features has the frequency of each discrete feature. For a number it has the deviation of its residual,
-	// unless the Sample has that.
+	// Features holds the frequency of each discrete feature. For a numeric feature, it holds the standard deviation of
+	// the prediction error, unless Sample has that.
 	Features []float64 `json:"features"`
-	// Error is the error of a row with the score 1.
+	// Error is the total error at which a row gets the score 1.
 	Error float64 `json:"error"`
 	// Sample is nil in models of release 0.4.
 	Sample *Sample `json:"sample,omitempty"`
 }
 
 const (
-	// usualRows is the fraction of the measured rows that have a score of at most 1.
+	// usualRows is the fraction of the sampled training rows that get a score of at most 1.
 	usualRows = 0.95
-	// minLargest bounds Sample.Largest and Sample.Total from below, and minError Scales.Error, for tables of equal rows.
+	// minLargest is the lower limit for Sample.Largest and Sample.Total, and minError is the lower limit for
+	// Scales.Error. They matter for tables whose rows are all equal.
 	minLargest, minError = 1, 0.5
 )
 
-// unseen returns the frequency of a value that no row has.
+// unseen returns the frequency that is assumed for a value that occurs in no training row.
 func (s *Scales) unseen() float64 { return 0.5 / float64(max(s.Rows, 100)+1) }
 
-// SetScales makes the detector use scales. It has rough ones until then.
+// SetScales sets the statistics that normalize the detector's scores. Until it is called, the detector uses rough
+// defaults.
 func (d *Detector) SetScales(s Scales) error {
 	if len(s.Features) != d.width || !(s.Error > 0 && slices.Min(s.Features) > 0) {
 		return errors.New("the scales of its anomaly scores do not fit its columns")
@@ -39,7 +41,7 @@ func (d *Detector) SetScales(s Scales) error {
 	return nil
 }
 
-// deviation returns that of the residual of a feature whose expected value is y.
+// deviation returns the standard deviation of a feature's prediction error when the predicted value is y.
 func (s *Scales) deviation(feature int, y float32) float64 {
 	if s.Sample == nil || len(s.Sample.Deviations[feature]) == 0 {
 		return s.Features[feature]
@@ -47,7 +49,8 @@ func (s *Scales) deviation(feature int, y float32) float64 {
 	return interpolate(s.Sample.Deviations[feature], float64(y))
 }
 
-// Measure returns the scales of at least one row. x and its reconstruction y are (rows, Width), in a random order.
+// Measure computes the scales from the training rows x and their reconstructions y. Both have Width features per row.
+// There must be at least one row, and the rows must be in random order.
 func (d Detector) Measure(x, y []float32) Scales {
 	rows, s := len(x)/d.width, newSample(x, d.width)
 	d.scales = Scales{Rows: rows, Features: make([]float64, d.width), Error: 1, Sample: s}
@@ -96,7 +99,8 @@ func (d *Detector) totalError(x, y []float32) (sum float64) {
 	return sum
 }
 
-// residuals returns the finite residuals of a feature, in the rows that have its column.
+// residuals returns the actual and predicted values of a feature for all rows in which its column is not missing and
+// their difference is finite.
 func (d *Detector) residuals(c *column, feature int, x, y []float32) (all []residual) {
 	for row := 0; row < len(x); row += d.width {
 		if r := x[row+feature] - y[row+feature]; r-r == 0 && !c.isMissing(x[row:]) {
