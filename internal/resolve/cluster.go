@@ -195,13 +195,13 @@ func (j *Fitted) timeNotes(plan Scaling, c survey.Cluster, planned job.Scale) []
 	const hardlySooner = 0.95
 	s := planned
 	s.Speeds = measuredSpeeds(c, s.Machines)
-	now := j.asItIs(s)
+	now := j.estimateUnchanged(s)
 	note := fmt.Sprintf("cluster: of %s, the job would use %d, for an estimated %s", c, now.machines, numberfmt.Roughly(now.seconds))
 	base, soonest := j, now.seconds
 	switch {
 	case plan.choice != nil:
 		base = plan.choice.base
-		note += "; without scale, " + base.asItIs(s).duration() + j.earlyStopNote()
+		note += "; without scale, " + base.estimateUnchanged(s).duration() + j.earlyStopNote()
 	// Either the job was planned earlier, so there is nothing to compare, or it is too short to gain much from a plan.
 	case j.Spec.Scale != nil || now.seconds < minSuggestedSeconds:
 		return []string{note}
@@ -229,8 +229,8 @@ func (j *Fitted) timeNotes(plan Scaling, c survey.Cluster, planned job.Scale) []
 	return append([]string{note}, base.loraNotes(s, soonest)...)
 }
 
-// asItIs estimates how many of the given machines the unchanged job would use, and how long it would take on them.
-func (j *Fitted) asItIs(s job.Scale) (best choice) {
+// estimateUnchanged estimates how many of the given machines the unchanged job would use, and how long it would take on them.
+func (j *Fitted) estimateUnchanged(s job.Scale) (best choice) {
 	least, most := max(j.Spec.Workers.Min, j.Spec.Workers.Prefer, 1), min(s.Machines, j.Spec.Workers.Max)
 	// The scheduler uses the planned number of machines if the plan assumed at most twice the real bandwidth.
 	if planned := j.Spec.Scale; planned != nil && planned.BitsPerSecond <= 2*s.BitsPerSecond {
@@ -267,7 +267,7 @@ func (j *Fitted) loraNotes(s job.Scale, seconds float64) []string {
 		return nil
 	}
 
-	c := lora.asItIs(s)
+	c := lora.estimateUnchanged(s)
 	if j.Spec.Scale != nil {
 		c = newPlanner(lora, s).best()
 	}

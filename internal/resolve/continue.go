@@ -55,9 +55,9 @@ func adapt(spec *job.Spec, old *weights.Origin, m *shard.Manifest) error {
 	return errors.Join(finetune.UsePublishedLabels(spec, m), continueFrom(spec, old, m))
 }
 
-// anySteps is a placeholder for the steps per epoch. It is used when a network is built only to look at its layers, so
+// placeholderSteps is a placeholder for the steps per epoch. It is used when a network is built only to look at its layers, so
 // that its schedule does not matter.
-const anySteps = 1000
+const placeholderSteps = 1000
 
 // continueFrom changes the training manifest m so that the new data are encoded like the data on which the start
 // weights were trained. This is needed because those weights are valid only for the old vocabulary, classes and scales.
@@ -85,7 +85,7 @@ func continueFrom(spec *job.Spec, old *weights.Origin, m *shard.Manifest) error 
 		if data == &both && bothErr != nil {
 			continue
 		}
-		if plan, err := withAnyTraining(spec, m).CheckInput(dataset.InputOf(data), anySteps); err == nil {
+		if plan, err := withAnyTraining(spec, m).CheckInput(dataset.InputOf(data), placeholderSteps); err == nil {
 			inputs, outputs := old.Ends(plan)
 			// All inputs go through pretrained tokenizers, so no weight depends on the columns.
 			if n := len(m.Input.Features); n > 0 && n == len(m.Fit.Tokenizers) {

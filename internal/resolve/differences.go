@@ -21,7 +21,7 @@ import (
 func differences(spec *job.Spec, old *startmodel.Model) (all []dataset.Warning) {
 	h := &heir{draft.Draft{Spec: spec}, old}
 	compare := func(path string, now, then any) {
-		if now, then := brief(now), brief(then); now != then {
+		if now, then := shortText(now), shortText(then); now != then {
 			all = append(all, dataset.Warning{Field: path, Message: fmt.Sprintf(
 				"is %s, but %s was trained with %s, so the job does not start as that model ended; remove the field to inherit it", now, spec.Start.Weights, then)})
 		}
@@ -49,7 +49,7 @@ func differences(spec *job.Spec, old *startmodel.Model) (all []dataset.Warning) 
 		}
 	}
 	for _, p := range spec.Pretrained {
-		if then := h.entryOf(p); then != nil && h.sameEnd(p, *then) {
+		if then := h.entryOf(p); then != nil && h.keepsLayersOnTop(p, *then) {
 			compare(p.Path+".output", asHead(p.Output), asHead(then.Output))
 			compare(p.Path+".pooling", p.Pooling, then.Pooling)
 			compare(p.Path+".normalize", p.Normalize, then.Normalize)
@@ -108,10 +108,10 @@ func valueOr(spec *job.Spec, f nn.Field) any {
 	return f.Default
 }
 
-// brief formats a value as a short string for comparisons and warnings. Equivalent spellings, such as 3 and [3, 3],
+// shortText formats a value as a short string for comparisons and warnings. Equivalent spellings, such as 3 and [3, 3],
 // give the same string.
-func brief(value any) string {
-	if items, ok := value.(list); ok && len(items) > 0 && !slices.ContainsFunc(items, func(v any) bool { return brief(v) != brief(items[0]) }) {
+func shortText(value any) string {
+	if items, ok := value.(list); ok && len(items) > 0 && !slices.ContainsFunc(items, func(v any) bool { return shortText(v) != shortText(items[0]) }) {
 		value = items[0]
 	}
 	text := fmt.Sprint(value)

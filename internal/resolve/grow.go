@@ -39,7 +39,7 @@ func newValuesOf(spec *job.Spec, old *weights.Origin, m *shard.Manifest) newValu
 		if spec.Data.Grow(&grown, old.Data, keepsTargets) != nil {
 			continue
 		}
-		plan, err := withAnyTraining(spec, m).CheckInput(dataset.InputOf(&grown), anySteps)
+		plan, err := withAnyTraining(spec, m).CheckInput(dataset.InputOf(&grown), placeholderSteps)
 		if err != nil {
 			continue
 		}

@@ -211,7 +211,7 @@ func (p *pinner) inheritOptions(e *finetune.Entry) {
 		inherits("target_modules")
 		e.Targets = old.Targets
 	}
-	if !h.sameEnd(e.Pretrained, *old) || given("output") && asHead(e.Output) != asHead(old.Output) {
+	if !h.keepsLayersOnTop(e.Pretrained, *old) || given("output") && asHead(e.Output) != asHead(old.Output) {
 		return
 	}
 
@@ -248,8 +248,8 @@ func (h *heir) entryOf(p job.Pretrained) *job.Pretrained {
 	return nil
 }
 
-// sameEnd reports whether the layers on top of a pretrained entry's backbone are also loaded from the start model. old
+// keepsLayersOnTop reports whether the layers on top of a pretrained entry's backbone are also loaded from the start model. old
 // is the matching entry of that model.
-func (h *heir) sameEnd(p, old job.Pretrained) bool {
+func (h *heir) keepsLayersOnTop(p, old job.Pretrained) bool {
 	return p.Last == old.Last && (!p.Last || h.sameTask())
 }

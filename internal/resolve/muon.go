@@ -28,7 +28,7 @@ const (
 func measuredWithMuon(s *job.Spec) bool {
 	return slices.Contains([]string{"images", "idx", "text", "language"}, s.Data.Format) && draft.SuitsMuon(s) &&
 		!s.Has("recipe") && !s.Has("local_steps") &&
-		!slices.ContainsFunc(s.Net.Groups, hasOwnRules)
+		!slices.ContainsFunc(s.Net.Groups, hasOwnOptimizerOrSchedule)
 }
 
 // leavesMuonOpen reports whether the job should get Muon's tuned default settings. A job that specifies a learning rate

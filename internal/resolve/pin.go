@@ -143,7 +143,7 @@ func (p *pinner) pin(ctx context.Context, given job.Pretrained) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", given.Model, err)
 	}
-	config, err := json.Marshal(essentials(s.Folder.Config, e.Output))
+	config, err := json.Marshal(withoutUnusedLabels(s.Folder.Config, e.Output))
 	p.Set(e.Path+".sha256", s.sha256)
 	p.Replace(e.Path+".config", string(config))
 	return err
@@ -291,9 +291,9 @@ func (s *source) hashWeights(ctx context.Context) error {
 	return nil
 }
 
-// essentials returns a model configuration without the label lists that the network does not use. The configuration is
+// withoutUnusedLabels returns a model configuration without the label lists that the network does not use. The configuration is
 // stored in the job, and those lists can take up half of a job's maximum size.
-func essentials(c pretrained.Config, output pretrained.Output) pretrained.Config {
+func withoutUnusedLabels(c pretrained.Config, output pretrained.Output) pretrained.Config {
 	c = maps.Clone(c)
 	delete(c, "label_descriptions")
 	if delete(c, "label2id"); output != pretrained.Labels {

@@ -110,7 +110,7 @@ func (p *planner) settings(v variant) (d *draft.Draft, ok bool) {
 	ok = p.setSchedule(d, growth, batch, steps) && ok && (!v.local || p.setLocalSteps(d, steps, lane))
 	if growth > 1 && d.Defaults().PlansCounters {
 		ok = p.setCounters(d, batch, steps) && ok && steps >= p.fewestSteps(batch)
-		ok = ok && p.followsSum(rateGrowth)
+		ok = ok && p.canCompensateSummedLoss(rateGrowth)
 	}
 	if (growth > 1 || p.switched) && d.Defaults().PlansLastEpoch {
 		p.setLastEpoch(d, batch, steps)
@@ -186,10 +186,10 @@ func (p *planner) setLength(d *draft.Draft, batch int, stretch float64) (steps i
 // which makes the workers communicate.
 func (j *Fitted) normalizesBatch() bool { return strings.HasPrefix(j.Plan.WholeBatch(), "batch_norm") }
 
-// isRecipe reports whether an adjustable setting is a primary hyperparameter. The lanes and the warm-up are not,
+// isPrimarySetting reports whether an adjustable setting is a primary hyperparameter. The lanes and the warm-up are not,
 // because they follow from the others. A job that specifies all primary hyperparameters, as a PyTorch script does,
 // leaves the plan no trade-off to make.
-func isRecipe(setting string) bool { return setting != "lanes" && setting != "warmup" }
+func isPrimarySetting(setting string) bool { return setting != "lanes" && setting != "warmup" }
 
 // plan replaces the one-machine job with the variant that trains fastest on the cluster described by its field scale.
 func (r *resolver) plan(context.Context) (*job.Spec, error) {
@@ -210,7 +210,7 @@ func (r *resolver) plan(context.Context) (*job.Spec, error) {
 	if d.Has("workers.max") && d.Workers.Max > d.Lanes {
 		d.Replace("workers.max", d.Lanes)
 	}
-	if open := d.Scale.Adjust; slices.ContainsFunc(open, isRecipe) && len(c.named) > 0 {
+	if open := d.Scale.Adjust; slices.ContainsFunc(open, isPrimarySetting) && len(c.named) > 0 {
 		d.Note(fmt.Sprintf("scale keeps the named %s, so its plan for %s may differ; %s lets it change all",
 			strings.Join(c.named, ", "), strings.Join(open, ", "), remedy.Set("scale.adjust", c.named)))
 	}

@@ -43,7 +43,7 @@ func (p *planner) setCounters(d *draft.Draft, batch, steps int) bool {
 	}
 
 	startsInEpoch := p.base.Spec.Start.Step > 0 // start.step counts steps of the original batch size.
-	return !startsInEpoch && !slices.ContainsFunc(net.Groups, countsByItself) && p.renewsStatistics(steps)
+	return !startsInEpoch && !slices.ContainsFunc(net.Groups, hasCountingSchedule) && p.renewsStatistics(steps)
 }
 
 // setLastEpoch prevents a planned job with batch_norm from stopping early, by raising the patience to the number of
@@ -63,8 +63,8 @@ func (p *planner) setLastEpoch(d *draft.Draft, batch, steps int) {
 	d.Replace("early_stop.patience", max(epochs, nn.Args(net.EarlyStop.Fields).Int("patience")))
 }
 
-// countsByItself reports whether a parameter group has its own schedule that counts steps or epochs.
-func countsByItself(g nn.Group) bool {
+// hasCountingSchedule reports whether a parameter group has its own schedule that counts steps or epochs.
+func hasCountingSchedule(g nn.Group) bool {
 	kind := g.Schedule.Kind
 	return kind == "step" || kind == "exponential" || kind == "plateau" || number("schedule", g.Schedule, "warmup") > 0
 }

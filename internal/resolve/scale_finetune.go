@@ -41,15 +41,15 @@ func tunesWellWithMuon(s *job.Spec) bool {
 	if model == nil || model.Network == nil || model.Network.Kind != pretrained.TextEncoder {
 		return false
 	}
-	if continues := s.Start.Weights != "" || model.Output == pretrained.Labels; continues || s.Has("local_steps") || slices.ContainsFunc(s.Net.Groups, hasOwnRules) {
+	if continues := s.Start.Weights != "" || model.Output == pretrained.Labels; continues || s.Has("local_steps") || slices.ContainsFunc(s.Net.Groups, hasOwnOptimizerOrSchedule) {
 		return false
 	}
 	return s.Net.Loss.Kind == "cross_entropy" && s.Data.Format != "language"
 }
 
-// hasOwnRules reports whether a parameter group has its own optimizer settings or schedule, which replacing the job's
+// hasOwnOptimizerOrSchedule reports whether a parameter group has its own optimizer settings or schedule, which replacing the job's
 // optimizer would not update.
-func hasOwnRules(g nn.Group) bool { return len(g.Optimizer) > 0 || g.Schedule.Kind != "" }
+func hasOwnOptimizerOrSchedule(g nn.Group) bool { return len(g.Optimizer) > 0 || g.Schedule.Kind != "" }
 
 // withMuonForTuning implements withMuon for a job that fine-tunes a pretrained model.
 func (p *planner) withMuonForTuning() (*planner, bool) {

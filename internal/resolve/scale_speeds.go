@@ -27,7 +27,7 @@ func (p *planner) orUnchanged(c choice) choice {
 	if !survey.Uneven(speedsOf(p.scale)) {
 		return c
 	}
-	if same := p.base.asItIs(p.scale); same.seconds < minUnevenGain*c.seconds {
+	if same := p.base.estimateUnchanged(p.scale); same.seconds < minUnevenGain*c.seconds {
 		return same
 	}
 	return c

@@ -75,7 +75,7 @@ func (r *resolver) optimizer(context.Context) (*job.Spec, error) {
 	}
 	usual := object{"lr": r.batch.Rate(r.usual.LR), "clip_norm": 1.0}
 	if len(d.Pretrained) == 0 && d.Has("optimizer") {
-		if r.sizedOwnLayers() {
+		if r.choseBatchForOwnLayers() {
 			d.NoteReplaced("optimizer", object{"adamw": usual})
 		}
 		return d.Spec, nil
@@ -95,16 +95,16 @@ func (r *resolver) length(context.Context) (*job.Spec, error) {
 	d := r.draft()
 	if len(d.Pretrained) > 0 || !d.Has("epochs") && !d.Has("steps") {
 		d.SetLength(r.usual, r.batch, r.records())
-	} else if r.sizedOwnLayers() && !d.Has("schedule") && !leavesMuonOpen(r.spec) {
+	} else if r.choseBatchForOwnLayers() && !d.Has("schedule") && !leavesMuonOpen(r.spec) {
 		d.Note("the length is named, so the job does not get the default schedule; " + remedy.Set("schedule", "cosine") + " lets the rate fall")
 	}
 	return d.Apply()
 }
 
-// sizedOwnLayers reports whether resolving has chosen the batch size of a job without pretrained models, which it does
+// choseBatchForOwnLayers reports whether resolving has chosen the batch size of a job without pretrained models, which it does
 // only if the job has the field scale. A job that specifies its batch size is assumed to be tuned for one machine, and
 // gets no notes about defaults that it misses.
-func (r *resolver) sizedOwnLayers() bool { return r.batch.Lanes > 0 }
+func (r *resolver) choseBatchForOwnLayers() bool { return r.batch.Lanes > 0 }
 
 // maxFeatureCache is the largest default size of the feature cache (workers.features), in MiB.
 const maxFeatureCache = 4 << 10

@@ -110,7 +110,7 @@ func (q Request) topClasses(p OutputPrediction) any {
 	if q.Top == 0 {
 		return nil
 	}
-	return likely(p.Top(q.Top))
+	return classViews(p.Top(q.Top))
 }
 
 // nextClasses returns the second to q.Top-th most likely classes, each followed by its probability.
@@ -138,8 +138,8 @@ func (o *Output) probabilities(p OutputPrediction) any {
 	return all
 }
 
-// likely converts classes and their probabilities to their JSON representation.
-func likely(classes []Class) any {
+// classViews converts classes and their probabilities to their JSON representation.
+func classViews(classes []Class) any {
 	type view struct {
 		Class       string      `json:"class"`
 		Probability number.JSON `json:"probability"`
@@ -159,7 +159,7 @@ func (q Request) numberFields(o Output) (fields []Field) {
 	values, targets := o.valueColumns()
 	fields = append(fields,
 		Field{Name: "values", Type: parquetfile.Float, Columns: values, Width: o.Size, Value: o.of(func(p OutputPrediction) any { return p.Values })},
-		Field{Name: "labels", In: JSON, Value: o.of(func(p OutputPrediction) any { return If(p.Labels != nil, likely(p.Labels)) })},
+		Field{Name: "labels", In: JSON, Value: o.of(func(p OutputPrediction) any { return If(p.Labels != nil, classViews(p.Labels)) })},
 		Field{Name: "quantiles", In: JSON, Value: o.of(func(p OutputPrediction) any { return p.Quantiles })})
 	if q.Targets {
 		fields = append(fields, Field{In: Table, Type: parquetfile.Float, Columns: targets,

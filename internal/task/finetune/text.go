@@ -133,7 +133,7 @@ func (p *Pinner) AddTokenizer(e *Entry, input string, limit int) error {
 			return nn.Error{Path: "data.length", Msg: fmt.Sprintf("is %d, but %s reads at most %d tokens; lower it", length, e.Model, e.Network.MaxLength)}
 		}
 	}
-	prompt, left := p.framing(e, input, t)
+	prompt, left := p.promptAndTruncation(e, input, t)
 	p.tokenizers = append(p.tokenizers, TokenizerFields(e.Tokenizer, shard.Tokenizer{
 		Input: input, Size: e.Network.Vocabulary, Length: length, SHA256: t.Digest(), Prompt: prompt, SkipPrompt: e.Folder.SkipPrompt && e.Options.Pooling != "", TruncateLeft: left}))
 	given, _ := p.Value("data.tokenizers").([]any)
@@ -159,10 +159,10 @@ func TokenizerFields(model string, t shard.Tokenizer) object {
 	return fields
 }
 
-// framing returns the prompt to put before each text of an input, and whether overlong texts are truncated at the start
+// promptAndTruncation returns the prompt to put before each text of an input, and whether overlong texts are truncated at the start
 // instead of the end. Both follow the model that the job continues, if any, and otherwise the pretrained model's
 // original library.
-func (p *Pinner) framing(e *Entry, input string, t *tokenizer.Tokenizer) (prompt string, truncateLeft bool) {
+func (p *Pinner) promptAndTruncation(e *Entry, input string, t *tokenizer.Tokenizer) (prompt string, truncateLeft bool) {
 	if p.Old != nil && p.Old.Data != nil {
 		if old := p.Old.Data.Fit.TokenizerOf(input); old != nil {
 			return old.Prompt, old.TruncateLeft

@@ -17,7 +17,7 @@ var levels = []float64{0.1, 0.5, 0.9}
 // very different sizes, and the fractions of new values below and above its intervals, by step.
 func calibrated(records int, q []float32, draw func(r *rand.Rand, step int) float64) (c *Intervals, below, above [4]float64) {
 	s := &numbers{intervals: true, observer: &Observer{}, Output: &Output{Size: 4, Columns: 1, Scaled: 1, ModelOutput: nn.ModelOutput{Quantiles: levels}}}
-	random, accumulator := rand.New(rand.NewPCG(1, 1)), s.newTally(&shard.Manifest{Records: int64(records)})
+	random, accumulator := rand.New(rand.NewPCG(1, 1)), s.newSplitStats(&shard.Manifest{Records: int64(records)})
 	for i := range records {
 		b := &nn.Batch{Rows: []int{0, 1}, Records: []int64{int64(i)}, Targets: make([]nn.Column, 1), Scaling: []float32{float32(1 + i%2*9999), 0}}
 		for step := range 4 {
@@ -25,7 +25,7 @@ func calibrated(records int, q []float32, draw func(r *rand.Rand, step int) floa
 		}
 		accumulator.add(b, 0, slices.Repeat(q, 4))
 	}
-	c = s.calibrate([]*tally{accumulator})
+	c = s.calibrate([]*splitStats{accumulator})
 	const n = 10_000
 	for step := range 4 {
 		bounds := []float64{float64(q[0]), float64(q[1]), float64(q[2])}

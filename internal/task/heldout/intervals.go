@@ -32,9 +32,9 @@ type Intervals struct {
 	Checked *float64 `json:"checked_coverage,omitempty"`
 }
 
-// These are the indexes into tally.counts. Each entry counts target values, and must be read as a uint32.
+// These are the indexes into splitStats.counts. Each entry counts target values, and must be read as a uint32.
 const (
-	countCovered  = iota // values inside the interval, after applying tally.calibration
+	countCovered  = iota // values inside the interval, after applying splitStats.calibration
 	countZero            // values equal to 0
 	countNegative        // values below 0
 	countFloored         // values whose lowest predicted quantile is near zero or negative
@@ -85,7 +85,7 @@ func (c *Intervals) Apply(q, levels []float64, step int, scale Scale) {
 
 // addScore adds one target value to the histogram of conformal scores. The score is the factor by which the predicted
 // interval q must be scaled to just cover the value y.
-func (t *tally) addScore(q []float64, y float64, step int, scale Scale) {
+func (t *splitStats) addScore(q []float64, y float64, step int, scale Scale) {
 	middle, floored := center(q, t.study.Quantiles), q[0] <= nearZero*scale.Unit
 	var score float64
 	switch {
@@ -109,7 +109,7 @@ func (t *tally) addScore(q []float64, y float64, step int, scale Scale) {
 
 // calibrate computes the interval calibration from the scores of the given splits. It returns nil if they contain no
 // values.
-func (s *numbers) calibrate(splits []*tally) *Intervals {
+func (s *numbers) calibrate(splits []*splitStats) *Intervals {
 	counts, scores, pooled := make([]float64, countWords), make([]float64, len(splits[0].scores)), make([]float64, scoreBins)
 	var records, lastValues float64
 	for _, t := range splits {

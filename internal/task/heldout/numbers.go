@@ -33,9 +33,9 @@ func Numbers(j *Job, observer *Observer) Study {
 	}
 	s := &numbers{Output: o, intervals: j.Calibrates, observer: cmp.Or(observer, &Observer{})}
 	return func(r *Result, sum Sum) error {
-		var splits []*tally
+		var splits []*splitStats
 		for _, m := range j.HeldOut {
-			t := s.newTally(m)
+			t := s.newSplitStats(m)
 			if s.intervals && len(splits) > 0 {
 				t.calibration = s.calibrate(splits)
 			}
@@ -61,8 +61,8 @@ type numbers struct {
 	observer  *Observer
 }
 
-// tally accumulates the statistics of one held-out split.
-type tally struct {
+// splitStats accumulates the statistics of one held-out split.
+type splitStats struct {
 	study       *numbers
 	data        *shard.Manifest
 	calibration *Intervals // computed from earlier splits; may be nil
@@ -71,8 +71,8 @@ type tally struct {
 	words, counts, scores, records []int32
 }
 
-func (s *numbers) newTally(m *shard.Manifest) *tally {
-	t, scores := &tally{study: s, data: m}, 0
+func (s *numbers) newSplitStats(m *shard.Manifest) *splitStats {
+	t, scores := &splitStats{study: s, data: m}, 0
 	if s.intervals {
 		scores = (groupOf(s.Size/s.Columns-1) + 1) * scoreBins
 	}
@@ -82,7 +82,7 @@ func (s *numbers) newTally(m *shard.Manifest) *tally {
 }
 
 // add adds the targets and predictions of one record to the statistics.
-func (t *tally) add(b *nn.Batch, row int, out []float32) {
+func (t *splitStats) add(b *nn.Batch, row int, out []float32) {
 	s := t.study
 	scales, levels := Scales(s.Decoder, s.Columns, s.Scaled, b, row), s.Quantiles
 	q := make([]float64, max(len(levels), 1))

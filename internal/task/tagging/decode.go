@@ -37,7 +37,7 @@ type window struct {
 }
 
 // tag predicts the tags and entities of sentences. It runs the network on a limited number of windows at a time.
-func tag(ctx context.Context, net task.Network, names []string, answers []task.Pending, most int) error {
+func tag(ctx context.Context, net task.Network, names []string, answers []task.Pending, maxWindows int) error {
 	var windows []window
 	for i := range answers {
 		a := &answers[i]
@@ -55,7 +55,7 @@ func tag(ctx context.Context, net task.Network, names []string, answers []task.P
 			windows = append(windows, window{w, a.Words})
 		}
 	}
-	for batch := range slices.Chunk(windows, most) {
+	for batch := range slices.Chunk(windows, maxWindows) {
 		// Check for cancellation in each batch, because one text may have thousands of windows.
 		if err := ctx.Err(); err != nil {
 			return err
