@@ -63,11 +63,13 @@ func (p *pinner) continueAdapter(e *finetune.Entry) {
 		return
 	}
 	given := func(field string) bool { return p.Has(e.Path + "." + field) }
-	if e.Mode, e.Targets = cmp.Or(e.Mode, o.Mode), cmp.Or(e.Targets, o.Targets); !given("lora_dropout") {
+	e.Mode, e.Targets = cmp.Or(e.Mode, o.Mode), cmp.Or(e.Targets, o.Targets)
+	if !given("lora_dropout") {
 		e.LoRADropout = o.LoRADropout
 	}
 	if !given("rank") || e.Rank == o.Rank {
-		if e.Rank = o.Rank; !given("alpha") {
+		e.Rank = o.Rank
+		if !given("alpha") {
 			e.Alpha = o.Alpha
 		}
 	}

@@ -223,7 +223,8 @@ func (h *heir) adoptTokenizers() error {
 	for _, t := range h.old.Data.Fit.Tokenizers {
 		p := entries[max(slices.IndexFunc(entries, func(p job.Pretrained) bool { return p.From == t.Input }), 0)]
 		if length, given := h.Value("data.length").(int64); given {
-			if t.Length = int(length); t.Length > p.Network.MaxLength {
+			t.Length = int(length)
+			if t.Length > p.Network.MaxLength {
 				return nn.Error{Path: "data.length", Msg: fmt.Sprintf("is %d, but %s reads at most %d tokens; lower it", length, h.Start.Weights, p.Network.MaxLength)}
 			}
 		}
@@ -282,12 +283,14 @@ func (h *heir) adoptTraining(from *job.Spec) {
 	}
 	if from != nil {
 		h.adoptOptimizer(from)
-		if h.adoptSchedules(from); !h.Has("epochs") && !h.Has("steps") {
+		h.adoptSchedules(from)
+		if !h.Has("epochs") && !h.Has("steps") {
 			h.adoptLength(from)
 		}
 	}
 	// These fallbacks apply if the model file does not record how the model was trained.
-	if h.Set("optimizer", "adam"); !h.Sets("steps") {
+	h.Set("optimizer", "adam")
+	if !h.Sets("steps") {
 		h.Set("epochs", 10)
 	}
 }
@@ -355,7 +358,8 @@ func (h *heir) adoptBatch(from *job.Spec) {
 	if !h.Has("lanes") {
 		lanes = min(batch.Lanes, records)
 	}
-	if h.Set("lanes", lanes); lanes > 0 && h.old.Training != nil && h.old.Training.Workers.Records > 0 {
+	h.Set("lanes", lanes)
+	if lanes > 0 && h.old.Training != nil && h.old.Training.Workers.Records > 0 {
 		h.Set("workers.records", (records+lanes-1)/lanes)
 	}
 }

@@ -94,7 +94,8 @@ func withoutAUC(value any) (metrics []any, found bool) {
 		}
 	}
 	metrics, _ = value.([]any)
-	if found = slices.ContainsFunc(metrics, is("roc_auc")); found && !slices.ContainsFunc(metrics, is("f1")) {
+	found = slices.ContainsFunc(metrics, is("roc_auc"))
+	if found && !slices.ContainsFunc(metrics, is("f1")) {
 		metrics = append(metrics, "f1")
 	}
 	return slices.DeleteFunc(metrics, is("roc_auc")), found

@@ -96,7 +96,8 @@ func AnnounceWeights(ctx context.Context, spec *job.Spec) {
 			if ref, err := hub.ParseRef(name); err == nil {
 				name = hub.Scheme + ref.Repo
 			}
-			if name = pathscope.Redact(name); !slices.Contains(names, name) {
+			name = pathscope.Redact(name)
+			if !slices.Contains(names, name) {
 				names = append(names, name)
 			}
 		}

@@ -110,7 +110,8 @@ func (h *heir) encodingFields() (fields []nn.Field) {
 
 // flatten returns the leaf fields of a possibly nested field, each with its full path as its name.
 func flatten(parent string, f nn.Field) (all []nn.Field) {
-	if f.Name = parent + "." + f.Name; f.Type != nn.TypeMapping {
+	f.Name = parent + "." + f.Name
+	if f.Type != nn.TypeMapping {
 		return []nn.Field{f}
 	}
 	for _, part := range f.Fields {

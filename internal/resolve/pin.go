@@ -195,7 +195,8 @@ func (p *pinner) chooseOptions(ctx context.Context, e *finetune.Entry) error {
 // base overrides the name of its base model.
 func (p *pinner) open(ctx context.Context, model, base string) (s *source, err error) {
 	key := model + "\x00" + base
-	if s = p.opened[key]; s != nil {
+	s = p.opened[key]
+	if s != nil {
 		return s, nil
 	}
 	if s, err = p.locate(ctx, model); err != nil {
@@ -240,7 +241,8 @@ func (p *pinner) findOnHub(ctx context.Context, s *source) error {
 		return fmt.Errorf("a cluster does not download %s; `lockstep submit` or prepare.Pin does, and sends it with the job", s.name)
 	}
 	config := hub.ConfigFromEnv(os.Getenv)
-	if config.Notice = p.downloads.Notice; p.downloads.Progress != nil {
+	config.Notice = p.downloads.Notice
+	if p.downloads.Progress != nil {
 		config.Progress = func(at hub.Progress) { p.downloads.Progress(at.Repo+"/"+at.File, at.Done, at.Total) }
 	}
 	client, err := hub.New(config)
@@ -268,7 +270,8 @@ func (s *source) hashWeights(ctx context.Context) error {
 	}
 	// The checksum may already be known, for example if the files were uploaded to a cluster.
 	if folder, ok := s.files.(hub.Folder); ok {
-		if s.sha256 = folder.KnownHash(names...); s.sha256 != "" {
+		s.sha256 = folder.KnownHash(names...)
+		if s.sha256 != "" {
 			return nil
 		}
 	}
@@ -296,7 +299,8 @@ func (s *source) hashWeights(ctx context.Context) error {
 func withoutUnusedLabels(c pretrained.Config, output pretrained.Output) pretrained.Config {
 	c = maps.Clone(c)
 	delete(c, "label_descriptions")
-	if delete(c, "label2id"); output != pretrained.Labels {
+	delete(c, "label2id")
+	if output != pretrained.Labels {
 		delete(c, "id2label")
 		delete(c, "label_names")
 	}

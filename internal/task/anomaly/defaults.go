@@ -68,7 +68,8 @@ func chooseScored(a *draft.AutoJob) (columns int) {
 		case slices.Contains([]string{profile.Text, profile.Image, draft.TypeID}, c.Type):
 			c.Type, c.Reason = profile.Ignore, c.Type+": not scored"
 		case c.Finding == finding.Constant && len(c.Examples) > 0 && c.Name != given.Weight:
-			if c.Type = constantType(c.Examples[0].Value); c.Type != profile.Ignore {
+			c.Type = constantType(c.Examples[0].Value)
+			if c.Type != profile.Ignore {
 				c.Reason = "constant: any change is unusual"
 			}
 		case c.Type != profile.Ignore && c.Name != given.Weight:

@@ -177,7 +177,8 @@ func Cells(fields []Field, r Row) (cells []string) {
 	for i := range fields {
 		elements = fields[i].Elements(elements[:0], r)
 		for c := range fields[i].Names() {
-			if cells = append(cells, ""); c < len(elements) {
+			cells = append(cells, "")
+			if c < len(elements) {
 				cells[len(cells)-1] = cell(elements[c])
 			}
 		}

@@ -250,7 +250,8 @@ func (p OutputPrediction) words(top int) (words []string) {
 		return words
 	}
 	for i, v := range p.Values {
-		if words = append(words, number.Text(v)); p.Quantiles != nil {
+		words = append(words, number.Text(v))
+		if p.Quantiles != nil {
 			words[i] = fmt.Sprintf("q%v %s", p.Quantiles[i%len(p.Quantiles)], words[i])
 		}
 	}

@@ -42,7 +42,8 @@ func (a *AutoJob) Profile(ctx context.Context) (targets []profile.Column, err er
 	}
 	for _, name := range Texts(a.Value("data.target")) {
 		c := a.Table.Column(name)
-		if targets = append(targets, *c); c.Task == "" {
+		targets = append(targets, *c)
+		if c.Task == "" {
 			err = errors.Join(err, nn.Error{Path: "data.target",
 				Msg: fmt.Sprintf("%q cannot be predicted (%s); expected a column of numbers, classes or lists of labels%s", name, c.Reason, asClasses(c, a.Table.Rows))})
 		}
@@ -137,7 +138,8 @@ func (a *AutoJob) withSplits(records int, classes bool) (dataset.Spec, int) {
 		if split.IsZero() {
 			split.Fraction, split.Stratify = min(fraction, math.Ceil(1000*MaxHeldOut/float64(records))/1000), stratify
 		}
-		if fraction = split.Fraction; split.Folds > 0 {
+		fraction = split.Fraction
+		if split.Folds > 0 {
 			fraction = 1 / float64(split.Folds)
 		}
 		records -= int(float64(records) * fraction)

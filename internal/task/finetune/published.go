@@ -67,7 +67,8 @@ func publishedText(u Use, c pretrained.Config) (data string, output pretrained.O
 	}
 	targets, h := []string{strconv.Quote(cmp.Or(u.Target, "label"))}, headOf(u.Model, c)
 	prompts := ""
-	switch output = pretrained.Labels; {
+	output = pretrained.Labels
+	switch {
 	case !HasHead(c, "ForSequenceClassification") && !u.Folder.PooledHead:
 		output, prompts = pretrained.Embedding, u.promptsField()
 	case h.goal() == draft.Classes:

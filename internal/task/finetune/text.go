@@ -129,7 +129,8 @@ func (p *Pinner) AddTokenizer(e *Entry, input string, limit int) error {
 	}
 	length := min(cmp.Or(e.Folder.MaxLength, t.MaxLength(), limit), e.Network.MaxLength, limit)
 	if given, ok := p.Value("data.length").(int64); ok {
-		if length = int(given); length > e.Network.MaxLength {
+		length = int(given)
+		if length > e.Network.MaxLength {
 			return nn.Error{Path: "data.length", Msg: fmt.Sprintf("is %d, but %s reads at most %d tokens; lower it", length, e.Model, e.Network.MaxLength)}
 		}
 	}

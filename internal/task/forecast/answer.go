@@ -115,7 +115,8 @@ func (t *steps) series(r answer.Row) any {
 // where returns the table cells that identify a forecast: its series, its time and its step.
 func (t *steps) where(r answer.Row) any {
 	cells := make([]string, len(t.by)+len(t.time)+1)
-	if copy(cells, keyOf(r)); r.Part != nil {
+	copy(cells, keyOf(r))
+	if r.Part != nil {
 		cells[len(t.by)] = stepOf(r).Time
 		cells[len(cells)-1] = strconv.Itoa(stepOf(r).Step)
 	}

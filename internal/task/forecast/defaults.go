@@ -260,7 +260,8 @@ func (f *forecaster) setWindow(first, last, rows int) {
 	}
 	f.Because("data.window", "four horizons or the short cycles, from about %d to %d rows, if the series are long enough", minWindow, maxWindow)
 	steps := last - first + 1
-	if f.Set("data.window", max(window, steps)); f.Has("data.window") && o.Window < steps {
+	f.Set("data.window", max(window, steps))
+	if f.Has("data.window") && o.Window < steps {
 		return // The user's window is shorter than the forecast, so it cannot hold inputs for the future steps.
 	}
 	// If only a few rows lack a target, they are missing values and not inputs for the future.

@@ -98,7 +98,8 @@ func (t *splitStats) add(b *nn.Batch, row int, out []float32) {
 		for k := range q {
 			q[k] = scale.decode(out[i*(len(out)/s.Size)+k])
 		}
-		if slices.Sort(q); s.intervals {
+		slices.Sort(q)
+		if s.intervals {
 			t.addScore(q, y, i/s.Columns, scale)
 			t.calibration.Apply(q, levels, i/s.Columns, scale)
 		}

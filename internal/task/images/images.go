@@ -56,8 +56,9 @@ func complete(ctx context.Context, a *draft.AutoJob) error {
 	a.Set("metrics", list{"accuracy"})
 	t := draft.AutoTraining{Optimizer: object{"lr": 0.003, "weight_decay": 0.05}, Steps: 3000, MinEpochs: 5, MaxEpochs: 60,
 		Sizing: draft.Sizing{Batch: 64, MaxBatch: 512, EnoughSteps: 3000, Lane: 16}}
+	t.Muon = cmp.Or(a.Net.Optimizer.Kind, "muon") == "muon" && draft.SuitsMuon(a.Spec)
 	// Muon needs only about 60% of AdamW's steps.
-	if t.Muon = cmp.Or(a.Net.Optimizer.Kind, "muon") == "muon" && draft.SuitsMuon(a.Spec); t.Muon {
+	if t.Muon {
 		t.Optimizer = object{"lr": 0.012, "momentum": 0.8, "beta1": 0.8, "beta2": 0.95, "weight_decay": 0.05}
 		t.Steps, t.MinEpochs, t.MaxEpochs, t.EnoughSteps = 1800, 3, 36, 1800
 	}

@@ -35,7 +35,8 @@ func (w *Writer) Predict(ctx context.Context, s *dataset.Stream, lend Lend, limi
 		if len(r.Prompt) > w.context {
 			r.Err = &dataset.Error{Msg: fmt.Sprintf("the prompt has %d tokens, but %s reads at most %d; shorten it", len(r.Prompt), w.name, w.context)}
 		}
-		if waiting = append(waiting, *r); len(waiting) < round {
+		waiting = append(waiting, *r)
+		if len(waiting) < round {
 			return nil
 		}
 		return flush()

@@ -93,7 +93,8 @@ func (s *scorer) add(b *nn.Batch, row int, number int64) {
 // scores them.
 func (s *scorer) answer(ctx context.Context, m heldout.Models) error {
 	questions := s.questions
-	if s.questions = nil; questions == nil {
+	s.questions = nil
+	if questions == nil {
 		return nil
 	}
 	start, err := m.Start()
@@ -115,7 +116,8 @@ func (s *scorer) answer(ctx context.Context, m heldout.Models) error {
 		}
 		for i, q := range questions {
 			want, got := replyOf(s.writer.decode(q.prompt, q.expected)), replyOf(after[i])
-			if addScores(s.model, got, want); start != nil {
+			addScores(s.model, got, want)
+			if start != nil {
 				old := replyOf(before[i])
 				addScores(s.start, old, want)
 				s.noteChange(q, want.text, old.text, got.text)

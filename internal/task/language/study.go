@@ -35,7 +35,8 @@ func study(j *heldout.Job) heldout.Study {
 			}
 			return nil
 		}})
-		if r.Answers = s.result(); r.Answers != nil {
+		r.Answers = s.result()
+		if r.Answers != nil {
 			r.Changed, r.Answers.Changed = r.Answers.Changed, nil
 		}
 		return err

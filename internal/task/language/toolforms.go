@@ -38,7 +38,8 @@ func parseCallList(text string, _ tokenizer.JSON) (calls []toolCall, rest string
 // text, or an empty string on error.
 func decodeStrictly(text string, to any) string {
 	d := json.NewDecoder(strings.NewReader(text))
-	if d.DisallowUnknownFields(); d.Decode(to) != nil {
+	d.DisallowUnknownFields()
+	if d.Decode(to) != nil {
 		return ""
 	}
 	return text[d.InputOffset():]

@@ -95,7 +95,8 @@ func (w *Writer) decode(prompt, tokens []int32) written {
 	for _, token := range tokens {
 		text.WriteString(NextText(w.tokenizer, stream, token))
 	}
-	if out.text = text.String() + stream.Flush(); strings.Contains(out.text, "<function=") {
+	out.text = text.String() + stream.Flush()
+	if strings.Contains(out.text, "<function=") {
 		out.tools = listedTools(w.tokenizer.Decode(prompt, false))
 	}
 	return out

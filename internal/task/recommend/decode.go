@@ -45,7 +45,8 @@ func decoder(m task.Model) (task.Decode, error) {
 func recommend(fit *shard.Fit, p *answer.Prediction, y []float32, b *nn.Batch, row int) {
 	input := func(i int) []int32 { return b.Inputs[i].I32[b.Inputs[i].Offsets[row]:b.Inputs[i].Offsets[row+1]] }
 	scores, never := slices.Clone(y), float32(math.Inf(-1))
-	if p.Popular = len(input(dataset.ItemsInput)) == 0; p.Popular {
+	p.Popular = len(input(dataset.ItemsInput)) == 0
+	if p.Popular {
 		for i, likes := range fit.Interactions.Likes {
 			scores[i] = float32(math.Log(float64(likes)))
 		}

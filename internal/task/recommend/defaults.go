@@ -38,7 +38,8 @@ func complete(ctx context.Context, a *draft.AutoJob) error {
 		likes += int(n)
 	}
 	stride := min(likes/likesPerStride+1, maxItemStride)
-	if a.Set("data.stride", stride); a.Has("data.stride") {
+	a.Set("data.stride", stride)
+	if a.Has("data.stride") {
 		stride = a.Data.Options.(*dataset.Interactions).Stride
 	}
 	a.Replace("model", list{

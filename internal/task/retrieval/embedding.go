@@ -79,7 +79,8 @@ func pairInputs(d *draft.Draft) (inputs []string, byInput map[string][]string, e
 		if !given {
 			name = role
 		}
-		if inputs = append(inputs, name); slices.Contains(texts, name) {
+		inputs = append(inputs, name)
+		if slices.Contains(texts, name) {
 			byInput[inputs[i]], texts = []string{name}, slices.DeleteFunc(texts, func(t string) bool { return t == name })
 		} else if given {
 			return nil, nil, nn.Error{Path: d.Net.Loss.Path + "." + role, Msg: fmt.Sprintf("is %q; expected one of the text columns %v", name, texts)}
@@ -102,7 +103,8 @@ func pairInputs(d *draft.Draft) (inputs []string, byInput map[string][]string, e
 // needs memory for the whole batch.
 func embeddingTraining(p job.Pretrained, train *shard.Manifest, o draft.Objective) draft.Training {
 	t := finetune.TextTraining(p, train, o)
-	if t.Batch, t.MaxBatch = 64, 64; p.Mode != pretrained.Frozen {
+	t.Batch, t.MaxBatch = 64, 64
+	if p.Mode != pretrained.Frozen {
 		t.Epochs, t.MaxEpochs, t.MinSteps, t.Budget = 1, 5, 50, 0
 	}
 	return t

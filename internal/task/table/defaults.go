@@ -51,7 +51,8 @@ func complete(ctx context.Context, j *draft.AutoJob) error {
 	// Some settings follow from the first profile but change how the columns are read, so the table must be profiled
 	// again after each of them.
 	a.start = a.startJob()
-	if retyped := a.start != nil && a.keepTypes(a.start); a.setMarkers(targets) || retyped {
+	retyped := a.start != nil && a.keepTypes(a.start)
+	if a.setMarkers(targets) || retyped {
 		if _, err = a.Apply(); err == nil {
 			targets, err = a.Profile(ctx)
 		}
@@ -233,7 +234,8 @@ func (a *auto) chooseTypes(targets []profile.Column) {
 		case c.Task != "" && c.Type == profile.Number && nn.BaseLoss(a.Net.Loss) == "cross_entropy":
 			c.Type, c.Task, c.Reason = profile.Category, profile.Multiclass, "classes, by the loss"
 		case c.Task != "" && c.Type == profile.Category && numeric, c.Name == given.Weight && c.Name != "":
-			if c.Type, c.Reason = profile.Number, "numbers"; c.Task != "" {
+			c.Type, c.Reason = profile.Number, "numbers"
+			if c.Task != "" {
 				c.Task = profile.Regression
 			}
 		case c.Task == "" && c.Type == profile.Category && c.HighCardinality && c.Distinct <= maxEmbedded && len(given.Inputs) == 0:

@@ -105,7 +105,8 @@ func (n *tableNet) finetuned(inputs map[string][]string, targets []profile.Colum
 		n.add("pretrained", object{"model": n.Auto.Finetune, "from": slices.Collect(maps.Keys(inputs))[0]})
 		return n.layers
 	}
-	if n.addInputs(inputs); len(inputs) > 1 {
+	n.addInputs(inputs)
+	if len(inputs) > 1 {
 		n.layers = append(n.layers, object{"dense": fusionWidth}, "relu")
 	}
 	n.addHeads("dense", targets)

@@ -88,7 +88,8 @@ func chooseThreshold(o *heldout.Output, splits [][]int32) *heldout.Threshold {
 		return nil
 	}
 	t := &heldout.Threshold{Class: o.Decoder.Class(class), Probability: bestF1(records)}
-	if t.Validation = flag(records, t.Probability); len(splits) > 1 {
+	t.Validation = flag(records, t.Probability)
+	if len(splits) > 1 {
 		t.Test = new(flag(scoredFor(o, splits[1], class), t.Probability))
 	}
 	return t

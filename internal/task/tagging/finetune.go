@@ -101,7 +101,8 @@ func taggingOptions(ctx context.Context, p *finetune.Pinner, e *finetune.Entry) 
 			e.Output = pretrained.Labels
 		}
 	}
-	if e.Mode = cmp.Or(e.Mode, pretrained.Full); e.Last {
+	e.Mode = cmp.Or(e.Mode, pretrained.Full)
+	if e.Last {
 		e.Output = cmp.Or(e.Output, pretrained.Head)
 	}
 	e.Output = cmp.Or(e.Output, pretrained.Hidden)

@@ -104,7 +104,8 @@ func Study(j *heldout.Job) heldout.Study {
 // task.
 func Layout(m task.Model, q answer.Request) answer.Layout {
 	t := Of(m.Job())
-	if q.Place = t.Place; t.Layout != nil {
+	q.Place = t.Place
+	if t.Layout != nil {
 		return t.Layout(m, q)
 	}
 	return q.Frame(q.Outputs(m.Outputs()))

@@ -40,7 +40,8 @@ func (d *Detector) Impute(x []float32, cells []Cell, predict func(*nn.Batch, int
 	replaced := make([][]part, len(cells))
 	for i, cell := range cells {
 		c, row := d.column(cell.Column), x[cell.Row*d.width:]
-		if replaced[i] = c.parts; c.isMissing(row) {
+		replaced[i] = c.parts
+		if c.isMissing(row) {
 			row[c.to-1] = 0
 		} else if c.Type == "date" {
 			replaced[i] = c.parts[:1]
