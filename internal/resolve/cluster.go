@@ -229,7 +229,8 @@ func (j *Fitted) timeNotes(plan Scaling, c survey.Cluster, planned job.Scale) []
 	return append([]string{note}, base.loraNotes(s, soonest)...)
 }
 
-// estimateUnchanged estimates how many of the given machines the unchanged job would use, and how long it would take on them.
+// estimateUnchanged estimates how many of the given machines the unchanged job would use, and how long it would take on
+// them.
 func (j *Fitted) estimateUnchanged(s job.Scale) (best choice) {
 	least, most := max(j.Spec.Workers.Min, j.Spec.Workers.Prefer, 1), min(s.Machines, j.Spec.Workers.Max)
 	// The scheduler uses the planned number of machines if the plan assumed at most twice the real bandwidth.

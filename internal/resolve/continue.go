@@ -55,8 +55,8 @@ func adapt(spec *job.Spec, old *weights.Origin, m *shard.Manifest) error {
 	return errors.Join(finetune.UsePublishedLabels(spec, m), continueFrom(spec, old, m))
 }
 
-// placeholderSteps is a placeholder for the steps per epoch. It is used when a network is built only to look at its layers, so
-// that its schedule does not matter.
+// placeholderSteps is a placeholder for the steps per epoch. It is used when a network is built only to look at its
+// layers, so that its schedule does not matter.
 const placeholderSteps = 1000
 
 // continueFrom changes the training manifest m so that the new data are encoded like the data on which the start

@@ -249,8 +249,8 @@ func (h *heir) entryOf(p job.Pretrained) *job.Pretrained {
 	return nil
 }
 
-// keepsLayersOnTop reports whether the layers on top of a pretrained entry's backbone are also loaded from the start model. old
-// is the matching entry of that model.
+// keepsLayersOnTop reports whether the layers on top of a pretrained entry's backbone are also loaded from the start
+// model. old is the matching entry of that model.
 func (h *heir) keepsLayersOnTop(p, old job.Pretrained) bool {
 	return p.Last == old.Last && (!p.Last || h.sameTask())
 }

@@ -294,8 +294,8 @@ func (s *source) hashWeights(ctx context.Context) error {
 	return nil
 }
 
-// withoutUnusedLabels returns a model configuration without the label lists that the network does not use. The configuration is
-// stored in the job, and those lists can take up half of a job's maximum size.
+// withoutUnusedLabels returns a model configuration without the label lists that the network does not use. The
+// configuration is stored in the job, and those lists can take up half of a job's maximum size.
 func withoutUnusedLabels(c pretrained.Config, output pretrained.Output) pretrained.Config {
 	c = maps.Clone(c)
 	delete(c, "label_descriptions")

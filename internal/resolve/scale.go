@@ -186,8 +186,8 @@ func (p *planner) setLength(d *draft.Draft, batch int, stretch float64) (steps i
 // which makes the workers communicate.
 func (j *Fitted) normalizesBatch() bool { return strings.HasPrefix(j.Plan.WholeBatch(), "batch_norm") }
 
-// isPrimarySetting reports whether an adjustable setting is a primary hyperparameter. The lanes and the warm-up are not,
-// because they follow from the others. A job that specifies all primary hyperparameters, as a PyTorch script does,
+// isPrimarySetting reports whether an adjustable setting is a primary hyperparameter. The lanes and the warm-up are
+// not, because they follow from the others. A job that specifies all primary hyperparameters, as a PyTorch script does,
 // leaves the plan no trade-off to make.
 func isPrimarySetting(setting string) bool { return setting != "lanes" && setting != "warmup" }
 

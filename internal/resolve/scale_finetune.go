@@ -47,8 +47,8 @@ func tunesWellWithMuon(s *job.Spec) bool {
 	return s.Net.Loss.Kind == "cross_entropy" && s.Data.Format != "language"
 }
 
-// hasOwnOptimizerOrSchedule reports whether a parameter group has its own optimizer settings or schedule, which replacing the job's
-// optimizer would not update.
+// hasOwnOptimizerOrSchedule reports whether a parameter group has its own optimizer settings or schedule, which
+// replacing the job's optimizer would not update.
 func hasOwnOptimizerOrSchedule(g nn.Group) bool { return len(g.Optimizer) > 0 || g.Schedule.Kind != "" }
 
 // withMuonForTuning implements withMuon for a job that fine-tunes a pretrained model.

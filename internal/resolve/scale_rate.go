@@ -35,8 +35,8 @@ func (p *planner) setOptimizer(d *draft.Draft, growth float64, steps int) {
 // sumsLoss reports whether the loss is a sum over the batch, so that its gradient grows with the batch.
 func (p *planner) sumsLoss() bool { return p.base.Spec.Net.Loss.Fields["reduction"] == "sum" }
 
-// canCompensateSummedLoss reports whether the plan can keep the size of the updates right when the batch grows. That fails only for
-// SGD with a summed loss and a fixed learning rate, because the gradient then grows with the batch.
+// canCompensateSummedLoss reports whether the plan can keep the size of the updates right when the batch grows. That
+// fails only for SGD with a summed loss and a fixed learning rate, because the gradient then grows with the batch.
 func (p *planner) canCompensateSummedLoss(growth float64) bool {
 	return growth == 1 || !p.sumsLoss() || p.base.Spec.Net.Optimizer.Kind != "sgd" || p.raisesRate()
 }

@@ -101,9 +101,9 @@ func (r *resolver) length(context.Context) (*job.Spec, error) {
 	return d.Apply()
 }
 
-// choseBatchForOwnLayers reports whether resolving has chosen the batch size of a job without pretrained models, which it does
-// only if the job has the field scale. A job that specifies its batch size is assumed to be tuned for one machine, and
-// gets no notes about defaults that it misses.
+// choseBatchForOwnLayers reports whether resolving has chosen the batch size of a job without pretrained models, which
+// it does only if the job has the field scale. A job that specifies its batch size is assumed to be tuned for one
+// machine, and gets no notes about defaults that it misses.
 func (r *resolver) choseBatchForOwnLayers() bool { return r.batch.Lanes > 0 }
 
 // maxFeatureCache is the largest default size of the feature cache (workers.features), in MiB.

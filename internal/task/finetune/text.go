@@ -142,7 +142,8 @@ func (p *Pinner) AddTokenizer(e *Entry, input string, limit int) error {
 	return nil
 }
 
-// RecordLength is the usual data.length of a language model's documents and conversations. Resolving raises it for long conversations.
+// RecordLength is the usual data.length of a language model's documents and conversations. Resolving raises it for long
+// conversations.
 const RecordLength = 1024
 
 // TokenizerFields returns the fields of one element of the job's list data.tokenizers.
@@ -160,9 +161,9 @@ func TokenizerFields(model string, t shard.Tokenizer) object {
 	return fields
 }
 
-// promptAndTruncation returns the prompt to put before each text of an input, and whether overlong texts are truncated at the start
-// instead of the end. Both follow the model that the job continues, if any, and otherwise the pretrained model's
-// original library.
+// promptAndTruncation returns the prompt to put before each text of an input, and whether overlong texts are truncated
+// at the start instead of the end. Both follow the model that the job continues, if any, and otherwise the pretrained
+// model's original library.
 func (p *Pinner) promptAndTruncation(e *Entry, input string, t *tokenizer.Tokenizer) (prompt string, truncateLeft bool) {
 	if p.Old != nil && p.Old.Data != nil {
 		if old := p.Old.Data.Fit.TokenizerOf(input); old != nil {
