@@ -62,7 +62,8 @@ type int8Product struct {
 	// every row, and so on.
 	records   []byte
 	blockStep int // blockStep is the distance between consecutive blocks of a row, in bytes.
-	// in and out hold the scale factors of the weights b, one for each input channel and one for each output channel.
+	// in and out hold the scale factors of the weights b. The field in has one factor per column of the left matrix A,
+	// and out has one per column of the result.
 	in, out       []float32
 	depth, across int // depth and across are the numbers of 64-element blocks along K and along N.
 	unitRows      int

@@ -34,8 +34,8 @@ func newExaminer(w *worker) *examiner {
 	return &examiner{examine: w.examine, turn: make(chan struct{}, 1)}
 }
 
-// of returns the result of running the requested job's model on its test data. If the previous request was for the same
-// job, it returns the cached result.
+// of runs the requested job's model on the job's data, and returns the examination. If the previous request was for the
+// same job, it returns the cached result.
 func (e *examiner) of(ctx context.Context, r *pb.ExamineRequest) ([]byte, error) {
 	select {
 	case e.turn <- struct{}{}:

@@ -112,8 +112,8 @@ func (g *generation) lastCheckpointPays() bool {
 // One rank then uploads the model while the other ranks save the checkpoint, unless it is skipped. Once the model is
 // stored, the checkpoint is no longer needed. After an error, all ranks save the checkpoint.
 func (g *generation) modelGoesFirst() bool {
-	// Predicting the held-out records may take a long time. A job that has to do so therefore does not postpone its
-	// checkpoint.
+	// Predicting the held-out records may take a long time. A job that has to do so therefore saves its checkpoint
+	// first, unless the checkpoint is skipped.
 	predicts := g.task.jobEnd != nil || g.task.study != nil || g.task.temperature != nil
 	return g.skipsCheckpoint || len(g.members) > 1 && !predicts && g.replica.bytes > max(smallState, 3*g.task.modelBytes/2)
 }

@@ -20,9 +20,9 @@ type pass struct {
 // exchanges records the all-reduces that happen in the middle of the verified work, such as the batch statistics of
 // batch_norm.
 //
-// These all-reduces would spread one rank's error into the digests of all ranks. A rank therefore communicates only the
-// first time that it does the work. When it does the work again for another rank, it replays the recorded results, so
-// that every repetition sees the same inputs.
+// These all-reduces would spread one rank's error into the digests of all ranks. During a verification, a rank does the
+// work of several ranks in turn, and communicates only in the first of these passes. Later passes replay the recorded
+// results, so that every pass sees the same inputs.
 //
 // The recorded results were correct if the ranks agree on what each contributed, and the checksums add up.
 type exchanges struct {
