@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// Admit reserves the room of all files of a list that is here, or renews that. The caller has checked that they fit.
+// Admit reserves disk space for all files of an upload, or renews an existing reservation. The store must already have
+// the upload's file list, which id identifies. The caller must have checked that the files fit.
 func (s *Store) Admit(id string) {
 	s.mu.Lock()
 	renewed := s.renewUpload(id, time.Now())
@@ -20,14 +21,15 @@ func (s *Store) Admit(id string) {
 	s.admit(id, files, time.Now())
 }
 
-// Dismiss ends the admission of a list.
+// Dismiss releases the disk space that [Store.Admit] reserved for the upload with the given list id.
 func (s *Store) Dismiss(id string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.dismiss(id)
 }
 
-// Admitted returns the room that admitted uploads keep: for the files of a list, which may be nil, and in all.
+// Admitted returns the number of bytes that are reserved for uploads in progress (see [Store.Admit]). The first result
+// counts only the files in the given list, which may be nil. The second counts all files.
 func (s *Store) Admitted(l *List) (ofList, all int64) {
 	var files []File
 	if l != nil {
@@ -40,17 +42,18 @@ func (s *Store) Admitted(l *List) (ofList, all int64) {
 	return s.admittedBytes(files)
 }
 
-// withList returns a list and its files, or nil if the store lacks it.
+// withList returns the files in the list with the given id, followed by the file that stores the list itself. It
+// returns nil if the store does not have the list.
 func (s *Store) withList(id string) []File {
 	files, err := s.Files(id)
 	if err != nil {
 		return nil
 	}
-	list, _ := ListFile(id) // Files has parsed it
+	list, _ := ListFile(id) // This cannot fail, because Files has already parsed the id.
 	return append(files, list)
 }
 
-// unadmitted removes the files of admitted uploads from some files.
+// unadmitted filters files in place, keeping only the files that do not belong to an upload in progress.
 func (s *Store) unadmitted(files []File) []File {
 	s.mu.Lock()
 	defer s.mu.Unlock()

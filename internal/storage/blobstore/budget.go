@@ -7,12 +7,13 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/cachebudget"
 )
 
-// Cached lists the files without a pin for a budget that the store shares with other caches. Those that are not in use, but
-// were used at or after since, have the class recent.
+// Cached lists the store's unpinned and partly received files, so that a disk budget shared with other caches can evict
+// them. Files that are in use get the class [cachebudget.Pinned]. Any other file that was last used at or after the
+// time since gets the class passed as recent.
 func (s *Store) Cached(since time.Time, recent cachebudget.Class) []cachebudget.File {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	parts, _ := s.partsLocked() // without the files that cannot be read
+	parts, _ := s.partsLocked() // If the partial files cannot be listed, leave them out.
 	all, keep := append(s.unpinnedLocked(), parts...), s.keep()
 	files := make([]cachebudget.File, len(all))
 	for i, k := range all {
@@ -26,7 +27,8 @@ func (s *Store) Cached(since time.Time, recent cachebudget.Class) []cachebudget.
 	return files
 }
 
-// evictUnused removes a file, unless it was used after it was listed.
+// evictUnused deletes a file and reports whether it did. It keeps a file that has been used since it was listed, is
+// held, or is being received.
 func (s *Store) evictUnused(k storedFile) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -7,40 +7,45 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 )
 
-// A store computes the SHA-256 of a file while it arrives. Its index has the CRC of a large one, which finds later
-// damage at many times the speed.
+// A store computes the SHA-256 of a file while the file arrives. For a large file it also records a CRC in the digest
+// index. The CRC detects later damage many times faster than SHA-256 does.
 
-// minChecksummed is the size in bytes below which a file is not hashed piece by piece.
+// minChecksummed is the smallest file size, in bytes, for which the store keeps a running hash from one chunk to the
+// next.
 const minChecksummed = 16 << 10
 
-// checksums holds the hashes of the parts that arrive.
+// checksums holds the running hashes of the files that are being received.
 type checksums struct {
-	hashed atomic.Int64 // bytes of SHA-256 so far
+	hashed atomic.Int64 // hashed counts the bytes that the store has run through SHA-256.
 
-	mu       sync.Mutex          // guards arriving
-	arriving map[string]*checker // by hash, as parts are: of all bytes of a part; only the holder of lockFile writes to it
+	mu sync.Mutex // guards arriving
+	// arriving maps a file's SHA-256 to a checker that has hashed all bytes received so far. Only the goroutine that
+	// holds the file's lock (Store.lockFile) may write to the checker.
+	arriving map[string]*checker
 }
 
-// checker compares the bytes that are written to it with the content of a file.
+// checker hashes the bytes that are written to it, to verify that they are the content of a given file.
 type checker struct {
 	file   File
 	hasher *digest.Hasher
-	hashed *atomic.Int64 // nil outside of a store
+	hashed *atomic.Int64 // hashed points to the store's count of hashed bytes. It is nil if the checker belongs to no store.
 }
 
 func (k *checksums) checker(f File, h *digest.Hasher) *checker { return &checker{f, h, &k.hashed} }
 
 func (c *checker) write(p []byte) {
-	_, _ = c.hasher.Write(p) // it never fails
+	_, _ = c.hasher.Write(p) // Writing to a hasher never fails.
 	if c.hashed != nil && c.hasher.Expected() == "" {
 		c.hashed.Add(int64(len(p)))
 	}
 }
 
-// matches reports whether the bytes were those of the file.
+// matches reports whether the bytes written so far have the SHA-256 of the expected file.
 func (c *checker) matches() bool { return c.hasher.Sum().SHA256 == c.file.SHA256 }
 
-// receiving returns the checker that has seen all have bytes of a large part, or nil if there is none.
+// receiving returns the running hash of a large file that is being received, given the number of bytes that have
+// arrived. It starts a new hash if no bytes have arrived yet. It returns nil if the file is small, or if no running
+// hash covers exactly the bytes that have arrived.
 func (k *checksums) receiving(f File, have int64) *checker {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -57,7 +62,8 @@ func (k *checksums) receiving(f File, have int64) *checker {
 	return nil
 }
 
-// received ends a transfer. If the file is incomplete, its part is read again after the next one.
+// received discards a file's running hash when its transfer ends. If a later transfer completes the file, the store has
+// to read it back from disk to verify it.
 func (k *checksums) received(f File) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -7,24 +7,27 @@ import (
 	"slices"
 )
 
-// Deletions repairs the store, and returns a number that grows whenever somebody else has deleted a part
-// of it. Work that failed while the number grew is worth repeating. It looks at every file without a pin.
+// Deletions detects whether another program has deleted files or directories of the store, and repairs the store if so.
+// It returns a counter that grows with each deletion detected. If the counter grew while some work failed, that work is
+// worth retrying. Deletions calls stat on every unpinned file.
 func (s *Store) Deletions() int {
 	s.repair(nil)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.unpinnedLocked() // notices the files that are gone
+	s.unpinnedLocked() // As a side effect, listing the files counts the ones that have disappeared.
 	for t := range s.open {
 		t.checkLocked()
 	}
 	return s.deletions
 }
 
-// Inspect is Deletions for all whole files, but not for trees. It only lists their folder, which is quick.
+// Inspect detects external deletions and returns the same counter as [Store.Deletions]. It covers all complete files,
+// including pinned ones, but not the hard links of open trees. It is quick because it only reads the names in one
+// directory.
 func (s *Store) Inspect() int {
 	var names []string
 	if dir, err := os.Open(s.path("files", "")); err == nil {
-		names, _ = dir.Readdirnames(0) // the others are looked up one by one
+		names, _ = dir.Readdirnames(0) // Ignore the error: any file missing from the listing is checked individually below.
 		dir.Close()
 	}
 	listed := make(map[string]bool, len(names))
@@ -43,7 +46,8 @@ func (s *Store) Inspect() int {
 	return s.deletions
 }
 
-// repair creates the deleted folders, and corrects the ledger if that counts a missing file.
+// repair recovers from deletions by other programs. It recreates the store's directories, and it recounts the unpinned
+// files if a directory was gone or if the ledger still counts one of the missing files.
 func (s *Store) repair(missing []File) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -52,19 +56,21 @@ func (s *Store) repair(missing []File) {
 	}
 }
 
-// restoreFoldersLocked creates the deleted folders with the pins, and reports whether there were any.
+// restoreFoldersLocked recreates any deleted directories of the store, along with the pin files. It reports whether a
+// directory had been deleted.
 func (s *Store) restoreFoldersLocked() bool {
-	made, _ := s.makeFolders() // the next write reports the error
+	made, _ := s.makeFolders() // Ignore the error: the next write will fail and report it.
 	if made {
 		s.deletions++
 		for hash := range s.pins {
-			_ = os.WriteFile(s.path("pins", hash), nil, 0o600) // after a restart, the owner pins what it needs
+			// Ignore the error: after a restart, the store's owner pins the files that it needs again.
+			_ = os.WriteFile(s.path("pins", hash), nil, 0o600)
 		}
 	}
 	return made
 }
 
-// makeFolders reports whether it has created a folder.
+// makeFolders creates the store's subdirectories, and reports whether any of them was missing.
 func (s *Store) makeFolders() (made bool, err error) {
 	for _, sub := range []string{"files", "parts", "pins", "senders", "trees"} {
 		absent := gone(s.path(sub, ""))
@@ -76,7 +82,8 @@ func (s *Store) makeFolders() (made bool, err error) {
 	return made, nil
 }
 
-// checkLocked counts a deletion if the tree has lost files since the last call.
+// checkLocked increments the store's deletion counter if any of the tree's hard links has disappeared since the last
+// check.
 func (t *Tree) checkLocked() {
 	before := len(t.links)
 	if t.links = slices.DeleteFunc(t.links, gone); len(t.links) < before {

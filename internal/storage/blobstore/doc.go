@@ -2,41 +2,54 @@
 //
 // # Terms
 //
-//	file    is named by the SHA-256 of its content
-//	list    names the files of a job by their paths on the machine that sent them. It is a file
-//	        itself, so one SHA-256 stands for all data of a job
-//	store   keeps files in a directory, within a limit
-//	id      the hash and length of a list, "sha256:HASH:LENGTH": the data root of a job whose
-//	        data were sent
-//	shards  of a prepared dataset have a list too, whose id is "shards:HASH:LENGTH"
-//	named   datasets have lists whose root stands for the name; the coordinators register
-//	        their ids (pkg/cluster)
+//   - A file is identified by the SHA-256 of its content.
+//   - A list maps the paths of a job's files, as they were on the machine that sent them, to their
+//     hashes and sizes. The list is stored as a file too, so one SHA-256 identifies all data of a job.
+//   - A list id has the form "sha256:HASH:LENGTH". It serves as the data root of a job whose data were
+//     uploaded. The shards of a prepared dataset also have a list, whose id is "shards:HASH:LENGTH".
+//   - A named dataset is a list whose root is derived from the dataset's name. The coordinators
+//     register the ids of these lists (see pkg/cluster).
+//   - A store keeps files in a directory, up to a size limit.
+//   - A part is a file that has only partly arrived.
 //
-// # The way of the data
+// # How files travel
 //
 //	lockstep submit --Missing, Send--> any coordinator <--Fetch-- the leader, to check the job
 //	                                                   <--Fetch-- the others, to keep a copy
 //	                                                   <--Fetch-- workers --Fetch--> workers
 //
-// Workers take only weights and tokenizers from an upload. The data reach them as shards, which the
-// leader adds (Store.PutShards) and package shardcache fetches.
+// A sender first announces its files with the Missing RPC, which reserves space for them. It then sends the bytes that
+// the receiver lacks. An interrupted transfer resumes where it stopped, even after a restart.
 //
-// Package client sends the list as a file. Other clients name the files in an Upload message or in a file (Store.Expand), and the
-// leader makes the list (Store.PutList). Workers send checkpoints and models as single files, without a list.
+// Workers fetch only weights and tokenizers from an upload. The training data reach them as shards, which the leader
+// adds with [Store.PutShards] and package shardcache fetches. The workers of a job forward large files to each other
+// while the files are still arriving (see follow.go). Each worker requests the remaining files in its own random order,
+// so that workers soon have different files and can fetch from each other.
 //
-// A file is verified and synced before it gets its name, and verified again whenever it is used: a large
-// one against the CRC-32C of the bytes that had the right SHA-256 (package digest).
-// A damaged file is dropped, and is then fetched like any missing one. A transfer that breaks off continues
-// where it was, also after a restart. The workers of a job pass large files on while they arrive
-// (follow.go). Each asks for the other files in an order of its own, so that workers soon have different ones and
-// fetch them from each other.
+// Package client sends the list as a file. Other clients enumerate their files in an Upload message or in a JSON file
+// ([Store.Expand]), and the leader builds the list ([Store.PutList]). Workers send checkpoints and models as single
+// files, without a list.
 //
-// Knowing a hash is not enough to use a file: a user must have sent it once (Server.Sender, Store.NotSentBy).
+// # Integrity and access
 //
-// # Room
+// A file is verified and synced before it is renamed to its hash. It is verified again whenever it is used, but not
+// when it is merely looked up. For a large file this later check uses a CRC-32C that was recorded together with the
+// SHA-256, which is much faster (see package digest). A damaged file is deleted, and is then fetched like any other
+// missing file.
 //
-// Before files arrive, a store removes the least recently used ones until they fit into its limit
-// and onto the disk. It keeps pinned and held files, and
-// those of admitted uploads (ledger.go), of named datasets and of jobs in use. While a job reads its data, these are hard links below a folder that
-// stands for the root directory of the sender (see internal/storage/pathscope).
+// Knowing a file's hash does not entitle a user to the file. The user must have sent its content once (see
+// [Server.Sender] and [Store.NotSentBy]).
+//
+// # Disk space
+//
+// Before new files arrive, a store evicts the least recently used files until the new ones fit both its limit and the
+// disk. It never evicts these files:
+//
+//   - pinned files, which are protected across restarts ([Store.Pin]);
+//   - held files, which this process protects temporarily ([Store.Hold]);
+//   - the files of admitted uploads, for which space was reserved in advance ([Store.Admit]);
+//   - the files of named datasets and of jobs in use.
+//
+// While a job reads its data, its files are hard-linked into a directory that stands in for the root directory of the
+// sender's machine (see [Tree] and internal/storage/pathscope).
 package blobstore

@@ -10,16 +10,16 @@ import (
 	"time"
 )
 
-// storedFile is a file of a store, whole or not.
+// storedFile describes a complete or partly received file on the store's disk.
 type storedFile struct {
 	sub, name string
 	size      int64
-	pending   int64 // bytes that are reserved for the rest of a part
+	pending   int64 // pending is the number of bytes reserved for the rest of a partly received file.
 	used      time.Time
 }
 
-// expect prepares the store for files, and returns those that are missing or damaged. It evicts the
-// least recently used files until these fit, but none that are pinned or in use.
+// expect prepares the store to receive files, and returns the ones that are missing or damaged. To make space, it
+// evicts the least recently used files that are neither pinned nor in use.
 func (s *Store) expect(ctx context.Context, files []File) ([]File, error) {
 	if err := s.verify(ctx, files...); err != nil {
 		return nil, err
@@ -27,8 +27,9 @@ func (s *Store) expect(ctx context.Context, files []File) ([]File, error) {
 	return s.expectMissing(files)
 }
 
-// expectMissing is expect without reading the files that are here. It is for uploads and shards, which are
-// verified when they are used: a job may find its dataset prepared, or read only some shards.
+// expectMissing is like expect, but does not verify the files that the store already has. It is meant for uploads and
+// shards, which are verified when they are used. Verifying them earlier could be wasted work, because a job may find
+// its dataset already prepared or may read only some of the shards.
 func (s *Store) expectMissing(files []File) ([]File, error) {
 	for _, f := range files {
 		if err := f.check(); err != nil {
@@ -46,7 +47,7 @@ func (s *Store) expectMissing(files []File) ([]File, error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	defer s.await(files) // those that get no part
+	defer s.await(files) // If no partial file gets created below, the files of admitted uploads must keep their reservation.
 	if err := s.makeRoomLocked(files); err != nil {
 		return nil, err
 	}
@@ -56,7 +57,8 @@ func (s *Store) expectMissing(files []File) ([]File, error) {
 	return missing, s.reserveLocked(missing)
 }
 
-// lacking returns the bytes of some missing files that have yet to arrive, or 0 if they exceed the limit.
+// lacking returns how many bytes of the missing files have yet to arrive. It returns 0 if they would exceed the store's
+// limit.
 func (s *Store) lacking(missing []File) (n int64) {
 	for _, f := range missing {
 		if n += f.Size - min(s.arrived(f), f.Size); f.Size > s.limit || n > s.limit {
@@ -72,7 +74,7 @@ func (s *Store) makeRoomLocked(files []File) error {
 		if f.Size > s.limit {
 			return s.full(f.Size, 0)
 		}
-		delete(s.reserved, f.SHA256) // need counts it
+		delete(s.reserved, f.SHA256) // Drop any earlier reservation, so that the file is not counted twice.
 		s.unawait(f.SHA256)
 		if !s.HasFile(f) {
 			need += f.Size - min(s.arrived(f), f.Size)
@@ -92,18 +94,21 @@ func (s *Store) makeRoomLocked(files []File) error {
 	return s.evictLocked(need, 0, keep)
 }
 
-// fitsLocked reports whether need more bytes fit without eviction. Unlike keep, it reads no lists.
+// fitsLocked reports whether the given number of additional bytes fits without evicting anything. It is a cheap check,
+// because it does not read any file lists.
 func (s *Store) fitsLocked(need int64) bool {
 	parts, err := s.partsLocked()
 	used, _, pending := s.usage(parts, nil)
 	return err == nil && need <= s.unused(used, pending)
 }
 
-// maxReserve bounds the twentieth of a disk that a store leaves free for others, such as the Raft log.
+// maxReserve caps the disk space that a store leaves free for other data, such as the Raft log. The store leaves 5% of
+// the disk or maxReserve bytes, whichever is less.
 const maxReserve = 256 << 20
 
-// evictLocked removes the least recently used files until need more bytes fit into the limit and
-// onto the disk, and linked more into the limit alone. If that is impossible, it removes none.
+// evictLocked evicts the least recently used files to make space for new data. need is the number of bytes to be
+// written, which must fit both the store's limit and the disk. linked is the size of files to be hard-linked, which
+// count only against the limit. If eviction cannot free enough space, evictLocked deletes nothing and returns ErrFull.
 func (s *Store) evictLocked(need, linked int64, keep map[string]bool) error {
 	parts, err := s.partsLocked()
 	if err != nil {
@@ -129,7 +134,8 @@ func (s *Store) evictLocked(need, linked int64, keep map[string]bool) error {
 	return s.evictOldestLocked(max(short, used+need-s.limit), parts, keep)
 }
 
-// FreeDisk evicts files until the disk has room for need bytes outside the store, or none is left to evict.
+// FreeDisk evicts files until the disk has space for need bytes of data outside the store, or until no evictable file
+// is left.
 func (s *Store) FreeDisk(need int64) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -143,7 +149,8 @@ func (s *Store) FreeDisk(need int64) error {
 	return s.evictOldestLocked(need+pending+min(total/20, maxReserve)-free, parts, s.keep())
 }
 
-// partsLocked lists the parts with their reservations. It forgets those of parts and of clients that are gone.
+// partsLocked lists the partly received files, with the space reserved for each. It also drops stale reservations,
+// whose partial file has disappeared or whose upload has expired.
 func (s *Store) partsLocked() ([]storedFile, error) {
 	s.expire(time.Now())
 	parts, err := s.stored("parts")
@@ -160,7 +167,8 @@ func (s *Store) partsLocked() ([]storedFile, error) {
 	return parts, nil
 }
 
-// unpinnedLocked lists the whole files without a pin, and drops deleted ones from the ledger.
+// unpinnedLocked lists the complete files that are not pinned. If a file has disappeared from the disk, it removes the
+// file from the ledger and counts the deletion.
 func (s *Store) unpinnedLocked() (files []storedFile) {
 	for hash := range s.sizes {
 		if s.pins[hash] {
@@ -176,34 +184,36 @@ func (s *Store) unpinnedLocked() (files []storedFile) {
 	return files
 }
 
-// Room returns how many more bytes fit after eviction. It is negative if the store is overfull.
+// Room returns how many more bytes would fit if the store evicted everything that it can. The result is negative if the
+// store is overfull.
 func (s *Store) Room() int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	parts, _ := s.partsLocked() // without the files that cannot be read
+	parts, _ := s.partsLocked() // If the partial files cannot be listed, leave them out.
 	used, spare, pending := s.usage(parts, s.keep())
 	return spare + s.unused(used, pending)
 }
 
-// Unused is Room without eviction.
+// Unused returns how many more bytes fit into the store without evicting anything.
 func (s *Store) Unused() int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	parts, _ := s.partsLocked() // without the files that cannot be read
+	parts, _ := s.partsLocked() // If the partial files cannot be listed, leave them out.
 	used, _, pending := s.usage(parts, nil)
 	return s.unused(used, pending)
 }
 
-// Usable returns by how much Room would grow if others freed some bytes of the disk.
+// Usable returns how much capacity the store would gain if other programs freed the given number of bytes on its disk.
 func (s *Store) Usable(freed int64) int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	parts, _ := s.partsLocked() // without the files that cannot be read
+	parts, _ := s.partsLocked() // If the partial files cannot be listed, leave them out.
 	used, _, pending := s.usage(parts, nil)
 	return min(freed, s.limit-used-s.unused(used, pending))
 }
 
-// unused returns how many more bytes fit into the limit and onto the disk, given the results of usage.
+// unused returns how many more bytes fit both the store's limit and the disk. used is the number of bytes stored or
+// reserved, and pending is the portion of them that has not been written yet.
 func (s *Store) unused(used, pending int64) int64 {
 	if free, total := s.Faults.DiskSpace(s.dir); total > 0 {
 		return min(s.limit-used, free-pending-min(total/20, maxReserve))
@@ -211,10 +221,11 @@ func (s *Store) unused(used, pending int64) int64 {
 	return s.limit - used
 }
 
-// reserveLocked creates the parts of missing files, to which write adds, and reserves their full size.
+// reserveLocked creates a partial file for each missing file, and reserves space for the file's full size. Store.write
+// later appends to these partial files.
 func (s *Store) reserveLocked(missing []File) error {
 	for i, f := range missing {
-		if s.HasFile(f) { // since it was missing
+		if s.HasFile(f) { // The file has arrived since the caller found it missing.
 			continue
 		}
 		part, err := os.OpenFile(s.path("parts", f.SHA256), os.O_CREATE|os.O_WRONLY, 0o600)
@@ -229,7 +240,8 @@ func (s *Store) reserveLocked(missing []File) error {
 	return nil
 }
 
-// deleteEmptyPartsLocked frees the inodes of a refused announcement, which others need, such as the log of Raft.
+// deleteEmptyPartsLocked deletes the empty partial files of a transfer that was refused. This frees their inodes for
+// other data on the disk, such as the Raft log.
 func (s *Store) deleteEmptyPartsLocked(files []File) (err error) {
 	for _, f := range files {
 		if s.arrived(f) == 0 {
@@ -240,7 +252,8 @@ func (s *Store) deleteEmptyPartsLocked(files []File) (err error) {
 	return err
 }
 
-// release ends the reservations of files whose transfer has ended.
+// release drops the space reservations of files whose transfer has ended. Missing files of an admitted upload stay
+// reserved.
 func (s *Store) release(files []File) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -250,14 +263,16 @@ func (s *Store) release(files []File) {
 	s.await(files)
 }
 
-// keep returns the hashes of the files that must not be evicted, besides the pinned ones.
+// keep returns the hashes of the files that must not be evicted because they are in use or belong to an admitted
+// upload. Callers must check for pinned files separately.
 func (s *Store) keep() map[string]bool {
 	keep := s.needed()
 	s.addAdmitted(keep)
 	return keep
 }
 
-// needed returns the hashes of the files that are held, or in the lists in use.
+// needed returns the hashes of the files that are in use. These are the files protected by Hold, the file lists that
+// open trees and the store's owner use, and the files in those lists.
 func (s *Store) needed() map[string]bool {
 	ids := make([]string, 0, len(s.open))
 	for t := range s.open {
@@ -270,11 +285,12 @@ func (s *Store) needed() map[string]bool {
 	for hash := range s.held {
 		keep[hash] = true
 	}
-	for _, id := range slices.Compact(slices.Sorted(slices.Values(ids))) { // jobs share lists
+	// Several jobs may use the same list, so read each list only once.
+	for _, id := range slices.Compact(slices.Sorted(slices.Values(ids))) {
 		if f, err := ListFile(id); err == nil {
 			keep[f.SHA256] = true
 		}
-		if l, err := s.list(id); err == nil { // otherwise its files are not here yet
+		if l, err := s.list(id); err == nil { // If the list cannot be read, its files have not arrived yet either.
 			for _, f := range l.Files {
 				keep[f.SHA256] = true
 			}
@@ -283,7 +299,7 @@ func (s *Store) needed() map[string]bool {
 	return keep
 }
 
-// stored lists "files" or "parts".
+// stored lists the files in a subdirectory of the store, either "files" or "parts".
 func (s *Store) stored(sub string) (all []storedFile, err error) {
 	entries, err := os.ReadDir(s.path(sub, ""))
 	if err != nil {
@@ -292,7 +308,7 @@ func (s *Store) stored(sub string) (all []storedFile, err error) {
 	for _, e := range entries {
 		info, err := e.Info()
 		if errors.Is(err, fs.ErrNotExist) {
-			continue // finished meanwhile
+			continue // The file was completed or deleted after the directory was read.
 		}
 		if err != nil {
 			return nil, err
@@ -306,7 +322,7 @@ func (s *Store) stored(sub string) (all []storedFile, err error) {
 func (s *Store) Used() int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	parts, _ := s.stored("parts") // without the files that cannot be read
+	parts, _ := s.stored("parts") // If the partial files cannot be listed, leave them out.
 	used, _, pending := s.usage(parts, nil)
 	return used - pending
 }
@@ -319,7 +335,7 @@ func (s *Store) full(need int64, inUse int) error {
 	return fmt.Errorf("%w: they take %s%s, and this machine keeps at most %s (flag --sent-data)", ErrFull, Bytes(need), others, Bytes(s.limit))
 }
 
-// Bytes returns a number of bytes for people, such as "1.5 GiB".
+// Bytes formats a byte count in human-readable form, such as "1.5 GiB".
 func Bytes(n int64) string {
 	units := []string{"bytes", "KiB", "MiB", "GiB", "TiB"}
 	x, i := float64(n), 0

@@ -17,24 +17,24 @@ import (
 )
 
 const (
-	// batchBytes and batchFiles bound what is asked of one machine at a time.
+	// batchBytes and batchFiles limit the total size and the number of files in one request to another machine.
 	batchBytes = 64 << 20
 	batchFiles = 500
-	// MaxAnnounced is the number of files that a store is asked to expect at a time.
+	// MaxAnnounced is the maximum number of files for which a store is asked to reserve space in one request.
 	MaxAnnounced = 4096
-	// fetchBackoff is the pause after no machine had a missing file.
+	// fetchBackoff is the pause before retrying when no machine has sent any of the missing files.
 	fetchBackoff = 500 * time.Millisecond
 )
 
-// Source is a machine that may have files.
+// Source is another machine from which files can be fetched.
 type Source struct {
 	Address string
 	Conn    grpc.ClientConnInterface
 }
 
-// Fetch gets the list with this id and its files from other machines, as far as they are not
-// here. It reads none of the others. It asks the machines in their order, and gives up when no machine has sent anything
-// for the duration timeout.
+// Fetch downloads the file list with the given id and every file in it that the store lacks. It does not verify the
+// files that the store already has. It tries the machines in order, and gives up when none of them has sent anything
+// for the duration of timeout.
 func (s *Store) Fetch(ctx context.Context, id string, from []Source, timeout time.Duration) error {
 	l, err := s.FetchList(ctx, id, from, timeout)
 	if err != nil {
@@ -43,7 +43,7 @@ func (s *Store) Fetch(ctx context.Context, id string, from []Source, timeout tim
 	return inList(id, (&fetcher{store: s, from: from, timeout: timeout, unverified: true}).all(ctx, l.files()))
 }
 
-// FetchList is Fetch for the list alone.
+// FetchList is like [Store.Fetch], but downloads only the file list and not the files in it.
 func (s *Store) FetchList(ctx context.Context, id string, from []Source, timeout time.Duration) (*List, error) {
 	if s.noUploads && !strings.HasPrefix(id, shardScheme) {
 		return nil, errNoUploads
@@ -58,9 +58,12 @@ func (s *Store) FetchList(ctx context.Context, id string, from []Source, timeout
 	return s.list(id)
 }
 
-// FetchPart is Fetch for the files at or below some paths, which may be relative to the root, or without paths
-// for all. It also replaces damaged ones, and returns the id of their list. Large files come from upstream: the machines before this one in a
-// chain that fetches them, the nearest first.
+// FetchPart is like [Store.Fetch], but downloads only the files at or below the given paths, and also replaces damaged
+// files. Paths may be relative to the list's root, and no paths means all files. It returns the id of a new list that
+// contains the selected files.
+//
+// Machines that fetch the same files at the same time form a chain, in which each forwards large files to the next.
+// upstream lists this machine's predecessors in the chain, nearest first.
 func (s *Store) FetchPart(ctx context.Context, id string, paths []string, upstream, from []Source, timeout time.Duration) (string, error) {
 	l, err := s.FetchList(ctx, id, from, timeout)
 	if err != nil {
@@ -79,7 +82,7 @@ func (s *Store) FetchPart(ctx context.Context, id string, paths []string, upstre
 	return s.putList(ctx, l)
 }
 
-// inList adds the id of a list to an error about its files.
+// inList prefixes an error with the id of the file list that was being fetched. It returns nil if err is nil.
 func inList(id string, err error) error {
 	switch {
 	case err == nil:
@@ -91,31 +94,33 @@ func inList(id string, err error) error {
 	}
 }
 
-// FetchFile is Fetch for a checkpoint, model or shard, which it also replaces if it is damaged. It asks each machine once.
+// FetchFile downloads a checkpoint, model or shard, unless the store already has an intact copy. Unlike [Store.Fetch],
+// it gives up as soon as one pass over the machines makes no progress.
 func (s *Store) FetchFile(ctx context.Context, f File, from []Source) error {
 	return s.FetchFiles(ctx, []File{f}, from)
 }
 
-// FetchFiles is FetchFile for several files.
+// FetchFiles is like [Store.FetchFile], but downloads several files.
 func (s *Store) FetchFiles(ctx context.Context, files []File, from []Source) error {
 	return (&fetcher{store: s, from: from}).all(ctx, files)
 }
 
 // fetcher gets files from several machines in turn.
 type fetcher struct {
-	store    *Store
-	upstream []Source // see FetchPart
+	store *Store
+	// upstream lists the machines that forward large files to this one as they receive them, nearest first.
+	upstream []Source
 	from     []Source
 	timeout  time.Duration
-	last     error // the newest error of a machine
+	last     error // last is the most recent error that any machine returned.
 
-	unverified bool // the files that are here are not read
+	unverified bool // unverified skips the verification of files that the store already has.
 }
 
-// all gets those of some files that are missing.
+// all downloads the given files that the store lacks, in groups of at most MaxAnnounced.
 func (f *fetcher) all(ctx context.Context, files []File) error {
 	if len(files) > MaxAnnounced {
-		defer f.store.Hold(files...)() // later files must not evict earlier ones
+		defer f.store.Hold(files...)() // Keep later groups from evicting the files of earlier groups.
 	}
 	for some := range slices.Chunk(files, MaxAnnounced) {
 		if err := f.some(ctx, some); err != nil {
@@ -125,7 +130,7 @@ func (f *fetcher) all(ctx context.Context, files []File) error {
 	return nil
 }
 
-// some is all for at most MaxAnnounced files.
+// some reserves space for one group of at most MaxAnnounced files, and downloads the missing ones.
 func (f *fetcher) some(ctx context.Context, files []File) error {
 	if !f.unverified {
 		if err := f.store.verify(ctx, files...); err != nil {
@@ -140,8 +145,10 @@ func (f *fetcher) some(ctx context.Context, files []File) error {
 	return f.inTurn(ctx, missing)
 }
 
-// inTurn gets files that the store expects, a batch from each machine in turn.
+// inTurn downloads files by requesting one batch from each machine in round-robin order. Space for the files must
+// already be reserved.
 func (f *fetcher) inTurn(ctx context.Context, missing []File) (err error) {
+	// Use a random order, so that machines that fetch the same files soon have different ones to offer each other.
 	rand.Shuffle(len(missing), func(i, j int) { missing[i], missing[j] = missing[j], missing[i] })
 	worked := time.Now()
 	for len(missing) > 0 {
@@ -150,9 +157,12 @@ func (f *fetcher) inTurn(ctx context.Context, missing []File) (err error) {
 			n := batch(missing)
 			before := f.store.arrivedOf(missing[:n])
 			err := f.pull(ctx, f.from[i], missing[:n])
-			// What this machine does not have comes last, so that the next one is asked for others.
+			// Move the files that this machine did not deliver to the end, so that the next machine is asked for other
+			// files first.
 			left := slices.DeleteFunc(slices.Clone(missing[:n]), f.store.HasFile)
-			if errors.Is(err, ErrDiffers) && before > 0 { // the beginning came from a damaged copy, and is gone now
+			// The bytes received earlier may have come from a damaged copy. They have been discarded, so a retry can
+			// succeed.
+			if errors.Is(err, ErrDiffers) && before > 0 {
 				idle = false
 			}
 			if len(left) < n || f.store.arrivedOf(left) > before {
@@ -179,14 +189,15 @@ func (f *fetcher) inTurn(ctx context.Context, missing []File) (err error) {
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		if missing, err = f.store.expect(ctx, missing); err != nil { // somebody else may have taken the room
+		// Reserve the space again, because another transfer may have taken it during the pause.
+		if missing, err = f.store.expect(ctx, missing); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// batch returns how many files to ask of a machine at a time.
+// batch returns how many of the leading files to request from a machine at once.
 func batch(files []File) int {
 	n, size := 1, files[0].Size
 	for n < len(files) && n < batchFiles && size+files[n].Size <= batchBytes {
@@ -196,12 +207,13 @@ func batch(files []File) int {
 	return n
 }
 
-// pull gets from one machine what it has of some files.
+// pull requests files from one machine, and stores whatever that machine sends.
 func (f *fetcher) pull(ctx context.Context, s Source, files []File) error {
 	return s.fetch(ctx, f.store.parts(files), func(next func() (*pb.FileChunk, error)) error { return f.store.receive(ctx, "", next, nil) })
 }
 
-// absent returns the error of files that no machine has sent.
+// absent returns the error for files that no machine delivered. It is ErrLost if every machine answered, and otherwise
+// ErrAbsent with the most recent failure.
 func (f *fetcher) absent() error {
 	if f.last == nil {
 		return ErrLost
@@ -209,7 +221,7 @@ func (f *fetcher) absent() error {
 	return fmt.Errorf("%w (%w)", ErrAbsent, f.last)
 }
 
-// resend adds the remedy to the error of an upload that no machine has.
+// resend adds advice to submit the job again if err reports that no machine has the uploaded files.
 func resend(err error) error {
 	if errors.Is(err, ErrAbsent) {
 		return fmt.Errorf("%w; submit the job again to send them", err)
@@ -217,19 +229,22 @@ func resend(err error) error {
 	return err
 }
 
-// fetch asks the machine for files, and lets use read its chunks.
+// fetch requests files from the machine, and passes the callback a function that returns the next chunk of the
+// response.
 func (s Source) fetch(ctx context.Context, files []*pb.FilePart, use func(next func() (*pb.FileChunk, error)) error) error {
 	timeout := idleTimeout
-	for _, f := range files { // the sender verifies what it skips
+	// Allow extra time, because the sender reads and verifies even the bytes that it does not need to send.
+	for _, f := range files {
 		timeout += ReadTime(f.GetHave())
 	}
 	return s.request(ctx, &pb.FetchRequest{Files: files}, timeout, use)
 }
 
-// errIdle ends a transfer that stands still.
+// errIdle is the error for a transfer that has stalled.
 var errIdle = errors.New("received nothing")
 
-// request lets use read the chunks that answer a request. Each may take the duration timeout.
+// request sends a Fetch RPC, and passes the callback a function that returns the next chunk of the response. The RPC
+// fails with errIdle if a chunk takes longer than timeout to arrive.
 func (s Source) request(ctx context.Context, r *pb.FetchRequest, timeout time.Duration, use func(next func() (*pb.FileChunk, error)) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -241,7 +256,9 @@ func (s Source) request(ctx context.Context, r *pb.FetchRequest, timeout time.Du
 	}
 	return use(func() (*pb.FileChunk, error) {
 		quiet.Reset(timeout)
-		defer quiet.Stop() // the check of a large file takes longer
+		// Pause the timer while the caller handles the chunk, because verifying a large file can take longer than the
+		// timeout.
+		defer quiet.Stop()
 		c, err := stream.Recv()
 		if err == nil {
 			progress.Advance(ctx)

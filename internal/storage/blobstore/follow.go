@@ -17,44 +17,50 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Machines that need the same large files at the same time form a chain. Each follows the one before it: it gets
-// the bytes while that one still receives them (forward.go). Every link carries one copy, and all end together:
+// Machines that need the same large files at the same time form a chain. Each machine follows its predecessor, which
+// forwards the bytes while it is still receiving them (see forward.go). Every network link then carries only one copy,
+// and all machines finish at about the same time:
 //
 //	coordinator -> w1 -> w2 -> w3
 //
-// The chain closes around a source that fails, and nobody further down notices:
+// When a source fails, its follower bypasses it, and the machines further down the chain are not affected:
 //
-//	the source               its follower
-//	is gone                  continues with the next source
-//	stalls or is slow        continues with the next source, once that has won a race
-//	sends wrong bytes        begins again with the next source
-//	has received wrong ones  begins again with it
+//	if the source            then its follower
+//	is gone                  continues from the next source
+//	stalls or is slow        continues from the next source, once that has proved faster
+//	sends wrong bytes        restarts the file from the next source
+//	received wrong bytes     restarts the file from the same source
 //
-// After idleTimeout without a byte, a follower asks the machines that have the whole file.
+// If nothing arrives for idleTimeout, a follower leaves the chain and asks the machines that have the complete file.
 
 const (
-	// The files that are followed are the largest ones, from minFollowed bytes on. Others are fetched in batches.
+	// Only files of at least minFollowed bytes are passed along the chain of machines, and only the maxFollowed largest
+	// of them. All other files are fetched in batches.
 	minFollowed = 256 << 10
 	maxFollowed = 256
-	// raceEvery is the time between two looks at the progress of a transfer.
+	// raceEvery is the interval at which a transfer's progress is checked, to decide whether to try another source.
 	raceEvery = 5 * time.Second
-	// raceTime is how long the next source may send in a race.
+	// raceTime is how long an alternative source gets to send data when its speed is measured.
 	raceTime = time.Second
-	// A file stands still once stallBytes are overdue. On a slow link, single chunks and races cause shorter pauses.
+	// stallBytes defines when a transfer counts as stalled: when this many bytes should have arrived during a pause, at
+	// the average speed so far. Shorter pauses are normal on a slow link, where single chunks and speed measurements
+	// cause them.
 	stallBytes = 256 << 10
 )
 
-// errOutrun ends the transfer from a source that has lost a race.
+// errOutrun cancels a transfer because another source has proved faster.
 var errOutrun = errors.New("another machine sends faster")
 
-// largest returns the files to follow, in the order in which all machines fetch them.
+// largest selects the large files that machines forward to each other in a chain. It sorts them by descending size, so
+// that all machines fetch them in the same order.
 func largest(files []File) []File {
 	files = slices.DeleteFunc(slices.Clone(files), func(f File) bool { return f.Size < minFollowed })
 	slices.SortStableFunc(files, func(a, b File) int { return cmp.Compare(b.Size, a.Size) })
 	return files[:min(len(files), maxFollowed)]
 }
 
-// chained is fetcher.all for a machine of a chain.
+// chained downloads the missing or damaged files on a machine that is part of a forwarding chain. It gets the large
+// files from its predecessor in the chain, and then fetches the rest in batches.
 func (f *fetcher) chained(ctx context.Context, files []File) error {
 	missing, err := f.store.expect(ctx, files)
 	if err != nil {
@@ -69,7 +75,8 @@ func (f *fetcher) chained(ctx context.Context, files []File) error {
 	return errors.Join(f.inTurn(ctx, f.store.Missing(missing)), f.store.syncNames())
 }
 
-// follow gets a file from upstream, or else from the other machines. It drops the sources that fail.
+// follow downloads a file from the nearest predecessor in the forwarding chain, and removes predecessors that fail. If
+// none is left, it falls back to the machines that may have the complete file.
 func (f *fetcher) follow(ctx context.Context, file File) error {
 	defer f.store.sums.received(file)
 	for restarted := false; len(f.upstream) > 0 && !f.store.HasFile(file); {
@@ -91,7 +98,8 @@ func (f *fetcher) follow(ctx context.Context, file File) error {
 	return f.inTurn(ctx, f.store.Missing([]File{file}))
 }
 
-// followFirst stores what the nearest source sends of a file, until that loses a race against the next one.
+// followFirst downloads a file from the nearest predecessor in the forwarding chain. It returns errOutrun if the next
+// available source proves faster.
 func (f *fetcher) followFirst(ctx context.Context, file File) error {
 	var racing sync.WaitGroup
 	defer racing.Wait()
@@ -105,9 +113,12 @@ func (f *fetcher) followFirst(ctx context.Context, file File) error {
 	})
 }
 
-// race returns errOutrun once a rival sends a file twice as fast as it arrives. It asks only for bytes that are
-// due in 2*raceEvery or later, so in a chain that flows the rival has nothing to send. It is asked ever less
-// often, unless the file stands still.
+// race watches the download of a file, and returns errOutrun once an alternative source, the rival, sends at least
+// twice as fast as the current one.
+//
+// It asks the rival only for bytes that the current source would deliver 2*raceEvery or more from now. In a healthy
+// chain the rival has not received those bytes either, so the measurement causes no traffic. The intervals between
+// measurements grow, unless the download has stalled.
 func (f *fetcher) race(ctx context.Context, file File, rival Source) error {
 	var next time.Time
 	began, moved, first := time.Now(), time.Now(), f.store.arrived(file)
@@ -125,6 +136,7 @@ func (f *fetcher) race(ctx context.Context, file File, rival Source) error {
 		if have < before || ahead >= file.Size || !still && time.Now().Before(next) {
 			continue
 		}
+		// Give the current source twice as much time as the rival, and compare how many bytes each delivers.
 		ends := time.Now().Add(2 * raceTime)
 		sent := rival.sample(ctx, file, ahead)
 		if err := ctxtime.Sleep(ctx, time.Until(ends)); err != nil {
@@ -139,18 +151,21 @@ func (f *fetcher) race(ctx context.Context, file File, rival Source) error {
 	}
 }
 
-// sample returns how many bytes of a file, from an offset on, the machine sends in raceTime.
+// sample measures the machine's speed. It returns how many bytes of a file the machine sends within raceTime, starting
+// at offset.
 func (s Source) sample(ctx context.Context, file File, offset int64) (sent int64) {
 	ctx, cancel := context.WithTimeout(ctx, raceTime)
 	defer cancel()
-	_ = s.follow(ctx, file, offset, func(c *pb.FileChunk) error { // only the bytes count
+	// Ignore the error: only the number of bytes received matters.
+	_ = s.follow(ctx, file, offset, func(c *pb.FileChunk) error {
 		sent += int64(len(c.GetData()))
 		return nil
 	})
 	return sent
 }
 
-// follow calls use with the chunks of a file from an offset on, as the machine gets them.
+// follow streams a file from the machine, starting at offset, and calls use for each chunk. The machine forwards the
+// chunks while it is still receiving the file itself.
 func (s Source) follow(ctx context.Context, file File, offset int64, use func(*pb.FileChunk) error) error {
 	part := file.Part()
 	part.Have = offset

@@ -11,12 +11,13 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// chunkDivisor makes the chunks of a chain smaller than others, because each machine delays the file by one chunk.
+// chunkDivisor is the factor by which forwarded chunks are smaller than ordinary ones. Each machine in a forwarding
+// chain delays the file by one chunk, so smaller chunks reduce the total delay.
 const chunkDivisor = 4
 
-// forward sends a file while it arrives, to a machine that follows this one (follow.go). It waits for a file
-// that has not begun to arrive, and returns ErrDiffers if the file begins again. The bytes come from the disk,
-// so a slow follower holds up nobody before it.
+// forward streams a file to the next machine in a chain while the file is still arriving here (see follow.go). If the
+// file has not started to arrive, forward waits for it. It returns ErrDiffers if the local download restarts from the
+// beginning. The bytes are read back from disk, so a slow receiver does not slow down the machines before it.
 func (s *Store) forward(p *pb.FilePart, stream pb.Files_FetchServer) error {
 	f, link := FileOf(p), slowlink.NewMeter()
 	if err := f.check(); err != nil {
@@ -35,7 +36,7 @@ func (s *Store) forward(p *pb.FilePart, stream pb.Files_FetchServer) error {
 			select {
 			case <-written:
 				continue
-			case <-time.After(2 * idleTimeout): // the follower gives up first
+			case <-time.After(2 * idleTimeout): // Wait longer than the receiver does, so that the receiver times out first.
 				return nil
 			case <-stream.Context().Done():
 				return nil
@@ -50,8 +51,9 @@ func (s *Store) forward(p *pb.FilePart, stream pb.Files_FetchServer) error {
 	return nil
 }
 
-// readAt returns up to n bytes of a file or of its part, unverified, and how many are here. It waits for a
-// write in progress, so the last bytes of a part are read only after its check.
+// readAt reads up to n bytes at offset from a complete or partly received file, without verifying them. It also returns
+// how many bytes of the file have arrived. It waits for any write in progress, so it returns the final bytes of a file
+// only after the file has passed its hash check.
 func (s *Store) readAt(f File, offset, n int64) (data []byte, have int64, err error) {
 	if !s.HasFile(f) {
 		defer s.lockFile(f)()
@@ -63,21 +65,22 @@ func (s *Store) readAt(f File, offset, n int64) (data []byte, have int64, err er
 	if err != nil {
 		return nil, 0, err
 	}
-	defer file.Close() // read only: nothing can be lost
+	defer file.Close() // Ignore the error: the file was only read.
 	info, err := file.Stat()
 	if err != nil {
 		return nil, 0, err
 	}
 	have = min(info.Size(), f.Size)
-	data = make([]byte, min(n, max(have-offset, 0))) // gRPC may use it after Send
+	// Allocate a new buffer each time, because gRPC may still use it after Send returns.
+	data = make([]byte, min(n, max(have-offset, 0)))
 	_, err = file.ReadAt(data, offset)
 	return data, have, err
 }
 
-// signal wakes all who wait for an event. Its zero value is ready.
+// signal broadcasts an event to all goroutines that wait for it. The zero value is ready to use.
 type signal struct {
 	mu   sync.Mutex
-	wake chan struct{} // nil while nobody waits
+	wake chan struct{} // wake is closed by the next event. It is nil while no goroutine is waiting.
 }
 
 // next returns a channel that the next call of fire closes.

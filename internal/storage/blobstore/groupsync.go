@@ -7,9 +7,10 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// groupSync is a group commit: the files that are written during one sync share the next.
+// groupSync implements group commit for fsync. All files that are written while one sync is in progress are synced
+// together by the next one.
 type groupSync struct {
-	syncing sync.Mutex // is held while a group is synced
+	syncing sync.Mutex // syncing is held while a group of files is being synced.
 
 	mu   sync.Mutex // guards next and its files
 	next *syncGroup
@@ -18,10 +19,11 @@ type groupSync struct {
 type syncGroup struct {
 	files []*os.File
 	once  sync.Once
-	errs  []error // by file
+	errs  []error // errs[i] is the result of syncing files[i].
 }
 
-// wait returns once a call of flush that had the file has ended.
+// wait adds a file to the next group, blocks until that group has been synced, and returns the file's sync error. One
+// of the group's callers runs flush for all of its files.
 func (s *groupSync) wait(f *os.File, flush func([]*os.File) []error) error {
 	s.mu.Lock()
 	if s.next == nil {
@@ -43,7 +45,8 @@ func (s *groupSync) wait(f *os.File, flush func([]*os.File) []error) error {
 	return g.errs[index]
 }
 
-// syncAll makes some files of one directory durable, and returns the error of each. They may belong to several transfers.
+// syncAll makes files durable, and returns one error for each. The files must be in the same directory, but may belong
+// to different transfers.
 func syncAll(files []*os.File) []error {
 	if len(files) > maxSyncs && maySyncTogether(files[0]) {
 		if errs, ok := syncTogether(files); ok {
@@ -51,7 +54,8 @@ func syncAll(files []*os.File) []error {
 		}
 	}
 
-	for _, f := range files { // so that one commit of the file system's journal covers all
+	// Start writing all files first, so that a single commit of the file system's journal covers them all.
+	for _, f := range files {
 		startWriteback(f, 0, chunkBytes)
 	}
 	errs := make([]error, len(files))
@@ -63,6 +67,6 @@ func syncAll(files []*os.File) []error {
 			return nil
 		})
 	}
-	_ = g.Wait() // the errors are in errs
+	_ = g.Wait() // The goroutines report their errors through errs.
 	return errs
 }

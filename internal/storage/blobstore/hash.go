@@ -8,8 +8,11 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 )
 
-// HashFiles returns the hash and length of some files of this machine, as digest.Of knows or computes them, on all cores.
-// progress is as in Pack. The receiver of an upload hashes what arrives, so a wrong hash ends Send with the status Aborted.
+// HashFiles returns the SHA-256 and size of each local file. It uses cached digests where possible, and hashes the
+// remaining files in parallel. It calls progress with the number of bytes hashed so far and the total to hash.
+//
+// A stale cached digest cannot corrupt an upload: the receiver hashes what arrives, and fails the Send RPC with the
+// status Aborted.
 func HashFiles(ctx context.Context, paths []string, progress func(done, all int64)) ([]File, error) {
 	files, known := make([]File, len(paths)), make([]bool, len(paths))
 	err := digest.Each(ctx, len(paths), 0, func(ctx context.Context, i int) error {
@@ -42,7 +45,7 @@ func HashFiles(ctx context.Context, paths []string, progress func(done, all int6
 			mu.Lock()
 			defer mu.Unlock()
 			done += int64(n)
-			progress(done, max(done, all)) // a file may grow meanwhile
+			progress(done, max(done, all)) // The total may be too low if a file grows while it is hashed.
 		})
 		files[i] = File{d.SHA256, d.Size}
 		return err
@@ -50,7 +53,7 @@ func HashFiles(ctx context.Context, paths []string, progress func(done, all int6
 	return files, err
 }
 
-// hashFile hashes the file at a path, whatever is known of it.
+// hashFile reads and hashes the file at path, ignoring any cached digest.
 func hashFile(ctx context.Context, path string) (digest.Sum, error) {
 	d, err := digest.OfPath(digest.Reread(ctx), os.Open, path, nil)
 	return d.Sum, err

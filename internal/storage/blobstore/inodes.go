@@ -7,11 +7,13 @@ import (
 	"slices"
 )
 
-// maxInodeReserve bounds the twentieth of the inodes that a store leaves free for others. Without any, a coordinator cannot start.
+// maxInodeReserve caps the number of inodes that a store leaves free for other data. The store leaves 5% of all inodes
+// or maxInodeReserve, whichever is less. A coordinator cannot start on a disk without free inodes.
 const maxInodeReserve = 1 << 14
 
-// CheckInodes returns ErrFull unless the file system can take the files of a list after eviction, besides the admitted uploads.
-// A file with a sender takes two inodes.
+// CheckInodes returns ErrFull if, even after eviction, the file system would not have enough inodes for the files in a
+// list and for the uploads already admitted. If hasSender is set, each file needs a second inode for the record of who
+// sent it.
 func (s *Store) CheckInodes(l *List, hasSender bool) error {
 	files := l.files()
 	s.mu.Lock()
@@ -32,24 +34,28 @@ func (s *Store) CheckInodes(l *List, hasSender bool) error {
 
 func inodeReserve(total int64) int64 { return min(total/20, maxInodeReserve) }
 
-// freeInodesLocked evicts the least recently used files until the file system can take the missing ones among some files.
-// If that is impossible, it evicts none.
+// freeInodesLocked evicts the least recently used files until the file system has enough inodes for the missing files
+// of a transfer. It never evicts any of the transfer's own files. If it cannot free enough inodes, it evicts nothing
+// and returns ErrFull.
 func (s *Store) freeInodesLocked(files, missing []File) error {
 	free, total := s.inodes(s.dir)
-	short := 2*int64(len(missing)) + inodeReserve(total) - free // each may get a sender
-	if total <= 0 || short <= 0 || s.pins[missing[0].SHA256] {  // checkpoints and models may use the reserve
+	// Each file may need a second inode for the record of who sent it.
+	short := 2*int64(len(missing)) + inodeReserve(total) - free
+	// Pinned files, which are checkpoints and models, may use the reserved inodes.
+	if total <= 0 || short <= 0 || s.pins[missing[0].SHA256] {
 		return nil
 	}
 
 	spare, err := s.spareInodesLocked(files, short)
 	for _, k := range spare {
 		err = errors.Join(err, s.deleteLocked(k.sub, k.name))
-		_ = os.Remove(s.path("senders", k.name)) // most files have none
+		_ = os.Remove(s.path("senders", k.name)) // Ignore the error: most files have no record of their senders.
 	}
 	return err
 }
 
-// spareInodesLocked returns the n least recently used files that may be evicted for some files, or ErrFull.
+// spareInodesLocked returns the n least recently used files that can be evicted, never including any of the given
+// files. It returns ErrFull if there are fewer than n.
 func (s *Store) spareInodesLocked(files []File, n int64) ([]storedFile, error) {
 	parts, err := s.partsLocked()
 	if err != nil {

@@ -2,5 +2,5 @@
 
 package blobstore
 
-// inodes returns zeros: the usual file systems of other systems allocate inodes as needed.
+// inodes returns zeros, which means no limit. Outside Linux, the common file systems allocate inodes on demand.
 func inodes(string) (free, total int64) { return 0, 0 }

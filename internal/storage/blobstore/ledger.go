@@ -5,35 +5,46 @@ import (
 	"time"
 )
 
-// UploadGrace is how long an upload keeps its room after its last sign of life.
+// UploadGrace is how long an inactive upload keeps its reserved disk space.
 const UploadGrace = 2 * time.Minute
 
-// ledger accounts for the room of a store. It does no I/O, so that an upload costs the same however many files the
-// store has. Store.mu guards it. It is read from the disk at the start, and corrected by Inspect and Scrub.
+// ledger tracks a store's disk usage in memory. It does no I/O, so the cost of an upload does not depend on how many
+// files the store has. It is loaded from disk when the store opens, and Inspect and Scrub correct it later. Store.mu
+// guards it.
+//
+// An upload is admitted when the store promises it space for all of its files. Each file then passes through these
+// states:
 //
 //	           await             reserve          set
 //	(unknown) -------> awaited ----------> part ------> whole
 //
+// An awaited file has space reserved but no transfer running. A part is being received, and a whole file is complete.
+//
 // Invariants:
 //
-//   - A file counts once, with its full size, from the first of these steps on.
-//   - A file is not spare, and so never evicted, while it is pinned, held, in a list in use, or in an admitted upload.
-//   - An upload stays admitted until it is dismissed, or until it was neither renewed nor written for UploadGrace.
+//   - A file is counted exactly once, with its full size, as soon as it leaves the unknown state.
+//   - A file is never evicted while it is pinned, held, in a list in use, or in an admitted upload.
+//   - An upload stays admitted until it is dismissed, or until it has been inactive for UploadGrace.
+//     Renewing the upload and writing one of its files both count as activity.
 //   - Only the files of admitted uploads are awaited.
 type ledger struct {
-	sizes    map[string]int64      // of whole files, by hash
-	pins     map[string]bool       // likewise; the file need not be here
-	held     map[string]int        // hash -> the number of calls of Hold
-	reserved map[string]int64      // hash of a part -> the size of its file, so that concurrent transfers fit together
-	awaited  map[string]int64      // the same for files that have no part yet
-	uploads  map[string]*admission // by the id of their list
+	sizes map[string]int64 // sizes maps the hash of each complete file to its size in bytes.
+	pins  map[string]bool  // pins is the set of hashes of pinned files. A file can be pinned before it arrives.
+	held  map[string]int   // held counts the unreleased calls of Store.Hold for each file hash.
+	// reserved maps the hash of each file being received to its full size. Counting the full size ensures that
+	// concurrent transfers fit together.
+	reserved map[string]int64
+	// awaited maps file hashes to sizes for the files of admitted uploads that are missing and not being transferred.
+	awaited map[string]int64
+	uploads map[string]*admission // uploads holds the admitted uploads, keyed by the id of their file list.
 
 	bytes, pinnedBytes, awaitedBytes int64
 }
 
-// admission is an upload that no queued job or dataset names yet.
+// admission is an upload in progress for which the store has reserved space. It protects the upload's files from
+// eviction until a queued job or a named dataset refers to them.
 type admission struct {
-	files map[string]bool // by hash
+	files map[string]bool // files is the set of hashes of the upload's files.
 	alive time.Time
 }
 
@@ -41,7 +52,7 @@ func newLedger() ledger {
 	return ledger{pins: map[string]bool{}, held: map[string]int{}, reserved: map[string]int64{}, awaited: map[string]int64{}, uploads: map[string]*admission{}}
 }
 
-// set records the size of a file; 0 means that it is gone, or empty.
+// set records the size of a complete file. A size of 0 means that the file is empty or has been deleted.
 func (l *ledger) set(hash string, size int64) {
 	grown := size - l.sizes[hash]
 	if l.bytes += grown; l.pins[hash] {
@@ -68,7 +79,7 @@ func (l *ledger) unpin(hash string) {
 	}
 }
 
-// admit begins an upload, unless it has no files.
+// admit registers an upload and reserves space for its files. It ignores an upload without files.
 func (l *ledger) admit(upload string, files []File, now time.Time) {
 	l.expire(now)
 	if len(files) == 0 {
@@ -83,7 +94,8 @@ func (l *ledger) admit(upload string, files []File, now time.Time) {
 	l.await(files)
 }
 
-// renewUpload notes a sign of life of an upload, and reports whether it is admitted.
+// renewUpload records activity on an upload, which postpones the expiry of its reservation. It reports whether the
+// upload is currently admitted.
 func (l *ledger) renewUpload(upload string, now time.Time) bool {
 	a := l.uploads[upload]
 	if a != nil {
@@ -92,7 +104,8 @@ func (l *ledger) renewUpload(upload string, now time.Time) bool {
 	return a != nil
 }
 
-// await counts those of some files that are admitted, while no transfer of them runs.
+// await reserves space for each given file that belongs to an admitted upload and is not counted yet. The reservation
+// covers the time during which the file is not being transferred.
 func (l *ledger) await(files []File) {
 	for _, f := range files {
 		if l.sizes[f.SHA256]+l.reserved[f.SHA256]+l.awaited[f.SHA256] == 0 && l.isAdmitted(f.SHA256) {
@@ -107,7 +120,7 @@ func (l *ledger) unawait(hash string) {
 	delete(l.awaited, hash)
 }
 
-// renew notes a sign of life of the uploads that have a file.
+// renew records activity on every upload that contains the file with the given hash, which postpones their expiry.
 func (l *ledger) renew(hash string, now time.Time) {
 	for _, a := range l.uploads {
 		if a.files[hash] {
@@ -125,7 +138,7 @@ func (l *ledger) isAdmitted(hash string) bool {
 	return false
 }
 
-// dismiss ends an upload. Its files stay until their room is needed.
+// dismiss releases an upload's reservation. Files that have already arrived stay on disk until they are evicted.
 func (l *ledger) dismiss(upload string) {
 	a := l.uploads[upload]
 	if a == nil {
@@ -140,7 +153,7 @@ func (l *ledger) dismiss(upload string) {
 	}
 }
 
-// expire dismisses the uploads whose clients are gone.
+// expire releases the reservations of uploads that have been inactive for UploadGrace.
 func (l *ledger) expire(now time.Time) {
 	for upload, a := range l.uploads {
 		if now.Sub(a.alive) >= UploadGrace {
@@ -149,14 +162,16 @@ func (l *ledger) expire(now time.Time) {
 	}
 }
 
-// addAdmitted adds the files of all uploads to a set.
+// addAdmitted adds the file hashes of all admitted uploads to the given set.
 func (l *ledger) addAdmitted(to map[string]bool) {
 	for _, a := range l.uploads {
 		maps.Copy(to, a.files)
 	}
 }
 
-// usage returns the bytes of all files and of those that may be evicted, and the counted bytes that are not on the disk yet.
+// usage returns three byte counts. used is the size of all stored files and reservations. spare is the portion of used
+// that eviction could free without touching pinned files or the hashes in keep. pending is the portion of used that is
+// reserved but not yet written to disk.
 func (l *ledger) usage(parts []storedFile, keep map[string]bool) (used, spare, pending int64) {
 	used, spare = l.bytes+l.awaitedBytes, l.bytes-l.pinnedBytes
 	pending = l.awaitedBytes
@@ -168,7 +183,8 @@ func (l *ledger) usage(parts []storedFile, keep map[string]bool) (used, spare, p
 
 	for _, k := range parts {
 		used, pending = used+k.size+k.pending, pending+k.pending
-		if l.awaited[k.name] > 0 { // an earlier transfer has left it
+		// An earlier transfer left this partial file behind, and its full size is already counted in awaitedBytes.
+		if l.awaited[k.name] > 0 {
 			used, pending = used-k.size, pending-k.size
 		} else if !keep[k.name] && !l.pins[k.name] {
 			spare += k.size + k.pending
@@ -177,7 +193,8 @@ func (l *ledger) usage(parts []storedFile, keep map[string]bool) (used, spare, p
 	return used, spare, pending
 }
 
-// admittedBytes returns the room that uploads keep for some files, and in all.
+// admittedBytes returns how many bytes the admitted uploads occupy or reserve. The first result counts only the given
+// files, and the second counts all files.
 func (l *ledger) admittedBytes(files []File) (ofFiles, all int64) {
 	size := func(hash string) int64 { return max(l.sizes[hash], l.reserved[hash], l.awaited[hash]) }
 	admitted := map[string]bool{}
@@ -195,7 +212,7 @@ func (l *ledger) admittedBytes(files []File) (ofFiles, all int64) {
 	return ofFiles, all
 }
 
-// unstored returns how many files the admitted uploads and some further files still add to the disk.
+// unstored returns how many files have yet to be created on disk for the admitted uploads and for the given files.
 func (l *ledger) unstored(files []File) int {
 	n := len(l.awaited)
 	for _, f := range files {

@@ -20,41 +20,44 @@ import (
 )
 
 const (
-	// maxList bounds the bytes of a list, and so the memory that it takes. That is enough for three million files.
+	// maxList is the maximum size of an encoded file list in bytes, which also bounds its memory use. It is enough for
+	// three million files.
 	maxList = 512 << 20
-	// maxPath bounds the bytes of a path.
+	// maxPath is the maximum length of a path in bytes.
 	maxPath = 4096
 	scheme  = "sha256:"
 )
 
-// File is a file by its content.
+// File identifies a file by the hash and size of its content.
 type File struct {
-	SHA256 string `json:"sha256"` // hex
-	Size   int64  `json:"size"`   // bytes
+	SHA256 string `json:"sha256"` // in hexadecimal
+	Size   int64  `json:"size"`   // in bytes
 }
 
-// Entry is a file of a list.
+// Entry is one file in a [List], together with its path.
 type Entry struct {
 	// Path is absolute and clean, with slashes.
 	Path string `json:"path"`
 	File
 }
 
-// List names the files of a job.
+// List describes the files of a job by their paths and content hashes.
 type List struct {
-	// Root is the directory for relative paths of the job, as a Path.
+	// Root is the directory against which the job's relative paths are resolved. It is absolute and clean, with
+	// slashes.
 	Root  string  `json:"root"`
-	Files []Entry `json:"files"` // by path, ascending
+	Files []Entry `json:"files"` // sorted by path
 }
 
-// Unsent is the data root of data that are not sent yet. A request with it asks whether the
-// coordinators would take them: they refuse it for that reason, or for a better one.
+// Unsent is a placeholder data root for a job whose data have not been uploaded yet. A client submits it to find out
+// whether the coordinators would accept the job. They always refuse the request, either because the data are missing or
+// because of a more important problem.
 const Unsent = scheme
 
-// IsID reports whether the data root of a job is the id of a list.
+// IsID reports whether a job's data root is the id of an uploaded file list rather than a path.
 func IsID(root string) bool { return strings.HasPrefix(root, scheme) }
 
-// ListFile returns the file that an id names.
+// ListFile parses the id of a file list, and returns the hash and size of the file that stores the list.
 func ListFile(id string) (f File, err error) {
 	rest, known := strings.CutPrefix(id, scheme)
 	if !known {
@@ -72,7 +75,7 @@ func isHash(text string) bool {
 	return len(text) == 2*sha256.Size && strings.TrimLeft(text, "0123456789abcdef") == ""
 }
 
-// encode returns the list as a file, with its id.
+// encode returns the list's JSON encoding and the id derived from it.
 func (l *List) encode() (text []byte, id string, err error) {
 	if text, err = json.Marshal(l); err != nil {
 		return nil, "", err
@@ -84,8 +87,8 @@ func (l *List) encode() (text []byte, id string, err error) {
 	return text, fmt.Sprintf("%s%x:%d", scheme, sum, len(text)), nil
 }
 
-// PutList stores the list of some files, and returns its id. Their paths may be relative to root,
-// and in any order. The files themselves need not be here.
+// PutList builds a list from the given entries, stores it, and returns its id. The entries may be in any order, and
+// their paths may be relative to root. The store does not need to have the listed files.
 func (s *Store) PutList(ctx context.Context, root string, files []Entry) (id string, err error) {
 	if s.noUploads {
 		return "", errNoUploads
@@ -152,15 +155,15 @@ func decodeList(text []byte) (*List, error) {
 	return l, nil
 }
 
-// isPath reports whether a path of another machine is absolute and clean, and can be put below
-// a folder of this one.
+// isPath reports whether a path from another machine is absolute and clean, and can safely be placed below a local
+// directory.
 func isPath(p string) bool {
 	return len(p) <= maxPath && strings.HasPrefix(p, "/") && path.Clean(p) == p && !strings.ContainsAny(p, "\x00\\") &&
 		(p == "/" || filepath.IsLocal(filepath.FromSlash(p[1:])))
 }
 
-// pathOf returns the absolute path of a file of this machine as lists have it. A volume such as C:
-// becomes a folder.
+// pathOf converts a local path to the form used in file lists: absolute and with slashes. A volume name such as C:
+// becomes a directory.
 func pathOf(file string) (_ string, err error) {
 	if !pathscope.IsAbs(file) {
 		if file, err = filepath.Abs(file); err != nil {
@@ -174,9 +177,9 @@ func pathOf(file string) (_ string, err error) {
 	return p, nil
 }
 
-// Part returns the file as a message.
+// Part converts the file's hash and size to a protobuf message.
 func (f File) Part() *pb.FilePart {
-	raw, _ := hex.DecodeString(f.SHA256) // the receiver refuses an invalid one
+	raw, _ := hex.DecodeString(f.SHA256) // Ignore the error: the receiver rejects an invalid hash.
 	return &pb.FilePart{Sha256: raw, Size: f.Size}
 }
 

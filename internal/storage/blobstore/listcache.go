@@ -7,15 +7,16 @@ import (
 )
 
 const (
-	// minCachedList is the size in bytes from which a list is worth keeping. One of a million files takes seconds to decode.
+	// minCachedList is the smallest encoded size, in bytes, at which a file list is worth caching. A list of a million
+	// files takes seconds to decode.
 	minCachedList = 1 << 20
-	// listCacheIdle is the time without a use after which the cache is emptied.
+	// listCacheIdle is how long the cache of file lists may go unused before it is emptied.
 	listCacheIdle = 10 * time.Minute
 )
 
-// listCache keeps large lists decoded, up to maxList bytes of their text.
+// listCache caches large file lists in decoded form. Their encoded sizes add up to at most maxList bytes.
 type listCache struct {
-	mu    sync.Mutex // guards what follows
+	mu    sync.Mutex // mu guards the fields below.
 	lists map[File]*List
 	bytes int64
 	idle  *time.Timer
@@ -23,7 +24,7 @@ type listCache struct {
 
 func (l *List) clone() *List { return &List{l.Root, slices.Clone(l.Files)} }
 
-// get returns a copy of a list, or nil.
+// get returns a copy of the cached list that is stored in the given file, or nil if it is not cached.
 func (c *listCache) get(f File) *List {
 	c.mu.Lock()
 	defer c.mu.Unlock()

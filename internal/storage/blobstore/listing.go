@@ -10,10 +10,12 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// errListing quotes nothing, because the file may be another user's.
+// errListing is the error for a malformed JSON list of files. It does not quote the content, because the file may
+// belong to another user.
 var errListing = fmt.Errorf("%w: upload.list must be a JSON array of objects with path, sha256 in hex, and size", ErrInvalid)
 
-// Expand returns an upload that has the files of its field list, which it fetches if necessary.
+// Expand handles an Upload message whose List field refers to a JSON file that enumerates the uploaded files. It
+// fetches that JSON file if necessary, and returns an equivalent message with the Files field filled in.
 func (s *Store) Expand(ctx context.Context, u *pb.Upload, from []Source) (*pb.Upload, error) {
 	f := FileOf(u.GetList())
 	if len(u.GetFiles()) > 0 {
@@ -35,7 +37,8 @@ func (s *Store) Expand(ctx context.Context, u *pb.Upload, from []Source) (*pb.Up
 	return &pb.Upload{Root: u.GetRoot(), Files: files}, err
 }
 
-// decodeListing stops at the first invalid entry, so that a text of empty objects takes no memory.
+// decodeListing parses a JSON array of file entries. It stops at the first invalid entry, so that a huge array of empty
+// objects cannot exhaust memory.
 func decodeListing(text io.Reader) (files []*pb.UploadFile, _ error) {
 	d := json.NewDecoder(text)
 	d.DisallowUnknownFields()

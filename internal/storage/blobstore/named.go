@@ -12,10 +12,11 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 )
 
-// A named dataset is a list whose root is pathscope.DataRoot of its name.
+// A named dataset is stored as a file list whose root is pathscope.DataRoot(name).
 
-// PackNamed reads files of this machine for a named dataset. files maps their paths within the
-// dataset, with slashes, to those on this machine. progress is as in Pack.
+// PackNamed hashes local files, and returns an upload that stores them as a named dataset. The files map goes from each
+// slash-separated path within the dataset to the local path. progress is called with the number of bytes hashed so far
+// and the total.
 func PackNamed(ctx context.Context, name string, files map[string]string, progress func(done, all int64)) (*Upload, error) {
 	if _, err := pathscope.ParseName(name); err != nil {
 		return nil, err
@@ -34,12 +35,12 @@ func PackNamed(ctx context.Context, name string, files map[string]string, progre
 
 // Contents describes the files of a named dataset.
 type Contents struct {
-	// Names are the paths within the dataset, with slashes, ascending.
+	// Names holds the slash-separated paths of the files within the dataset, in ascending order.
 	Names []string
 	Bytes int64
 }
 
-// Contents returns what a named dataset has. Its list must be here.
+// Contents returns the file names and total size of a named dataset. The store must have the dataset's file list.
 func (s *Store) Contents(name, id string) (*Contents, error) {
 	l, err := s.list(id)
 	if err != nil {
@@ -61,8 +62,9 @@ func (s *Store) Contents(name, id string) (*Contents, error) {
 	return c, nil
 }
 
-// Join returns the id of a list with the files of a named dataset and those of another list,
-// which a user sent with a job. Both must be here. Relative paths start from the dataset.
+// Join merges the file list of a named dataset with a list that a user sent with a job, and returns the id of the
+// merged list. The store must have both lists. The merged list keeps the dataset's root, so relative paths refer to the
+// dataset.
 func (s *Store) Join(named, sent string) (id string, err error) {
 	l, err := s.list(named)
 	if err != nil {
@@ -81,7 +83,7 @@ func (s *Store) Join(named, sent string) (id string, err error) {
 	return s.putList(context.Background(), l)
 }
 
-// Place returns the absolute path, within a list, of a file that a job names.
+// Place resolves a file name from a job against the root of the list with the given id, and returns the absolute path.
 func (s *Store) Place(id, name string) (string, error) {
 	l, err := s.list(id)
 	if err != nil {
@@ -90,10 +92,11 @@ func (s *Store) Place(id, name string) (string, error) {
 	return pathscope.UploadPath(l.Root, name), nil
 }
 
-// Drop removes the files of a list, except those that are in use.
+// Drop deletes a file list and the files in it, except for files that are still in use.
 func (s *Store) Drop(id string) error {
 	l, err := s.list(id)
-	if errors.Is(err, os.ErrNotExist) || errors.Is(err, ErrDiffers) { // eviction takes what is left
+	// Without a readable list, the files cannot be found. They will be evicted eventually.
+	if errors.Is(err, os.ErrNotExist) || errors.Is(err, ErrDiffers) {
 		return nil
 	}
 	if err != nil {
@@ -103,9 +106,9 @@ func (s *Store) Drop(id string) error {
 	return errors.Join(err, s.remove(s.unadmitted(append(l.files(), list))))
 }
 
-// remove deletes whole files, except those that are in use.
+// remove deletes the given complete files, except for those that are pinned or in use.
 func (s *Store) remove(files []File) (err error) {
-	const maxLocked = 1 << 15 // about a second, for which all transfers wait
+	const maxLocked = 1 << 15 // Deleting this many files takes about a second, and all transfers are blocked meanwhile.
 
 	for some := range slices.Chunk(files, maxLocked) {
 		err = errors.Join(err, s.removeAtOnce(some))
@@ -125,8 +128,8 @@ func (s *Store) removeAtOnce(files []File) (err error) {
 	return err
 }
 
-// Lost explains ErrAbsent for a job or a command that needs a named dataset. It returns other
-// errors as they are.
+// Lost turns an ErrAbsent into a message that explains how to add the named dataset ref again. It returns err unchanged
+// if it is any other error, or if ref is empty.
 func Lost(ref string, err error) error {
 	if ref == "" || !errors.Is(err, ErrAbsent) {
 		return err
@@ -137,10 +140,10 @@ func Lost(ref string, err error) error {
 
 type lost struct {
 	message string
-	certain bool // every machine has answered
+	certain bool // certain is true if every machine answered that it lacks the files.
 }
 
 func (e lost) Error() string { return e.message }
 
-// Is makes it an ErrAbsent, and an ErrLost if its cause was one.
+// Is makes the error match ErrAbsent. It also matches ErrLost if the original error did.
 func (e lost) Is(target error) bool { return target == ErrAbsent || target == ErrLost && e.certain }

@@ -5,8 +5,9 @@ import (
 	"slices"
 )
 
-// evictOldestLocked removes the least recently used files until it has freed short bytes. A large store
-// remembers their order, since it would otherwise list all files for each announcement of an upload.
+// evictOldestLocked evicts the least recently used files until it has freed the number of bytes given by short. A large
+// store caches the eviction order between calls. Otherwise it would have to list all of its files each time an upload
+// reserves space.
 func (s *Store) evictOldestLocked(short int64, parts []storedFile, keep map[string]bool) error {
 	short, err := s.evictListedLocked(short, keep, s.usedSince)
 	if short <= 0 || err != nil {
@@ -17,7 +18,8 @@ func (s *Store) evictOldestLocked(short int64, parts []storedFile, keep map[stri
 	slices.SortFunc(s.oldest, func(a, b storedFile) int { return a.used.Compare(b.used) })
 	_, err = s.evictListedLocked(short, keep, func(storedFile) bool { return false })
 
-	// Files that are skipped now may be free soon, and must then go before the newest ones.
+	// Cache only the older half of the order. Files that were skipped because they are in use may soon become
+	// evictable, and should then be evicted before the newest files.
 	s.oldest = s.oldest[:len(s.oldest)/2]
 	if len(s.oldest) < MaxAnnounced {
 		s.oldest = nil
@@ -25,7 +27,8 @@ func (s *Store) evictOldestLocked(short int64, parts []storedFile, keep map[stri
 	return err
 }
 
-// evictListedLocked takes files from Store.oldest, and returns how many bytes are still to be freed.
+// evictListedLocked evicts files in the cached order (Store.oldest), skipping protected and outdated entries. It
+// returns how many bytes remain to be freed.
 func (s *Store) evictListedLocked(short int64, keep map[string]bool, outdated func(storedFile) bool) (int64, error) {
 	for ; short > 0 && len(s.oldest) > 0; s.oldest = s.oldest[1:] {
 		k := s.oldest[0]

@@ -10,15 +10,15 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 )
 
-// Pin protects a checkpoint or model from eviction until Unpin, also across restarts: a
-// coordinator that has just started does not know yet which files its jobs need.
+// Pin protects a checkpoint or model from eviction until Unpin is called. Pins survive restarts, because a coordinator
+// that has just started does not yet know which files its jobs need.
 func (s *Store) Pin(f File) error {
 	if err := f.check(); err != nil {
 		return err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.HasFile(f) { // an operator may have copied it here
+	if s.HasFile(f) { // Update the ledger, in case an operator copied the file into the store manually.
 		s.set(f.SHA256, f.Size)
 	}
 	if s.pins[f.SHA256] {
@@ -39,15 +39,15 @@ func (s *Store) Pinned() []string {
 	return slices.Collect(maps.Keys(s.pins))
 }
 
-// Keeps reports whether a file is pinned and has arrived. It does not look at the disk; HasFile does.
+// Keeps reports whether a file is pinned and has arrived completely. Unlike HasFile, it does not check the disk.
 func (s *Store) Keeps(f File) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.pins[f.SHA256] && s.sizes[f.SHA256] == f.Size
 }
 
-// Unpin deletes pinned files, unless an upload in use has the same content, and the parts that broken transfers
-// have left of them. Each call reads all lists in use.
+// Unpin removes the pins of files and deletes the files, unless an upload in use has the same content. It also deletes
+// any partial copies left by interrupted transfers. Each call reads all file lists that are in use.
 func (s *Store) Unpin(hashes ...string) (err error) {
 	if len(hashes) == 0 {
 		return nil

@@ -6,7 +6,8 @@ import (
 	"os"
 )
 
-// recount lists the whole files, and corrects the ledger. The store stays usable while they are listed.
+// recount lists the complete files on disk, and corrects the sizes recorded in the ledger. It does not hold the store's
+// lock while it reads the directory.
 func (s *Store) recount() ([]storedFile, error) {
 	files, err := s.stored("files")
 	if err != nil {
@@ -19,7 +20,7 @@ func (s *Store) recount() ([]storedFile, error) {
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.sizes == nil { // the store is being opened
+	if s.sizes == nil { // This is the first count, made while the store is being opened.
 		s.sizes = make(map[string]int64, len(files))
 		for hash, size := range listed {
 			s.set(hash, size)
@@ -35,7 +36,7 @@ func (s *Store) recount() ([]storedFile, error) {
 	return files, nil
 }
 
-// measureLocked records the size that a file has now.
+// measureLocked updates the ledger with a file's current size on disk.
 func (s *Store) measureLocked(hash string) {
 	if info, err := os.Stat(s.path("files", hash)); err == nil {
 		s.set(hash, info.Size())
@@ -44,14 +45,15 @@ func (s *Store) measureLocked(hash string) {
 	}
 }
 
-// Count returns the number of whole files that are not empty.
+// Count returns the number of complete, non-empty files in the store.
 func (s *Store) Count() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.sizes)
 }
 
-// deleteLocked deletes a file, which may be gone already.
+// deleteLocked deletes a file from a subdirectory of the store, and updates the ledger. A file that does not exist is
+// not an error.
 func (s *Store) deleteLocked(sub, name string) error {
 	if err := os.Remove(s.path(sub, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err

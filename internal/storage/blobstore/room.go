@@ -8,8 +8,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Unreserved returns the entries of a list that need a part of Room, whether they have arrived or not, and
-// the bytes that they take. The others are in use already.
+// Unreserved returns the entries of a list that would consume capacity reported by [Store.Room], and their total size.
+// It omits only the files that the store already has and protects from eviction because they are pinned or in use.
 func (s *Store) Unreserved(l *List) (rest *List, bytes int64) {
 	s.mu.Lock()
 	keep := s.needed()
@@ -17,7 +17,7 @@ func (s *Store) Unreserved(l *List) (rest *List, bytes int64) {
 	rest.Files = slices.DeleteFunc(rest.Files, func(e Entry) bool { return (keep[e.SHA256] || s.pins[e.SHA256]) && s.sizes[e.SHA256] == e.Size })
 	s.mu.Unlock()
 
-	const maxBytes = 1 << 60 // the sizes are the sender's claims
+	const maxBytes = 1 << 60 // Cap the sum to prevent overflow, because the sizes come from the sender and are not verified.
 	for _, f := range rest.files() {
 		bytes = min(bytes+min(f.Size, maxBytes), maxBytes)
 	}
@@ -26,29 +26,34 @@ func (s *Store) Unreserved(l *List) (rest *List, bytes int64) {
 
 type jobKey struct{}
 
-// uploadJob is the job that reads an upload.
+// uploadJob describes the job for which an upload is sent.
 type uploadJob struct {
 	request    *pb.SubmitRequest
 	tableBytes func() int64
 }
 
-// WithJob returns a context in which an upload must leave room for the shards of a job.
-// tableBytes estimates those of its table. That takes a pass over the table, so it is called only if room is scarce,
-// or if the upload has MaxAnnounced files or more.
+// WithJob returns a context that associates an upload with a job, so that the check for disk space also allows for the
+// job's shards.
 //
-// The coordinator does not read the files that it has. So the caller must send again if the job is refused for missing data.
+// tableBytes estimates the size of the shards of the job's table. The estimate requires a pass over the table, so it is
+// called only if disk space is scarce or if the upload has at least MaxAnnounced files.
+//
+// With this context, the coordinator does not verify the files that it already has. The caller must therefore send the
+// upload again if the job is refused because of missing data.
 func WithJob(ctx context.Context, r *pb.SubmitRequest, tableBytes func() int64) context.Context {
 	return context.WithValue(ctx, jobKey{}, uploadJob{r, sync.OnceValue(tableBytes)})
 }
 
-// RoomRequest returns the request of Uploads.CheckRoom, without TableBytes. It needs SendList first.
+// RoomRequest builds the request for the Uploads.CheckRoom RPC, leaving its TableBytes field unset. The file list must
+// have been sent with SendList before the RPC is made.
 func (p *Upload) RoomRequest(ctx context.Context) *pb.SubmitRequest {
 	j, _ := ctx.Value(jobKey{}).(uploadJob)
 	r := j.request
 	return &pb.SubmitRequest{DataRoot: p.ID, JobYaml: r.GetJobYaml(), FileName: r.GetFileName(), Overrides: r.GetOverrides(), PackedImages: r.GetPackedImages()}
 }
 
-// TableBytes returns the estimate of [WithJob], or 0.
+// TableBytes returns the estimated size of the job's table shards, using the function given to [WithJob]. It returns 0
+// if the context has no job.
 func TableBytes(ctx context.Context) int64 {
 	if j, ok := ctx.Value(jobKey{}).(uploadJob); ok {
 		return j.tableBytes()

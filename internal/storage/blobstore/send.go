@@ -22,30 +22,31 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Upload is data of this machine that a job needs elsewhere.
+// Upload is a set of local files that can be sent to a coordinator.
 type Upload struct {
-	// ID is the data root of the job on the cluster.
+	// ID is the id of the upload's file list. It serves as the job's data root on the cluster.
 	ID string
-	// Files and Bytes are the numbers of files and of their bytes.
+	// Files is the number of files, and Bytes is their total size.
 	Files int
 	Bytes int64
-	// AtOnce makes Send announce all files together. A leader of release 0.8 checks the room only for those of one
-	// announcement, and would evict the earlier ones.
+	// AtOnce makes Send reserve space for all files in a single request. A leader of release 0.8 checks the space for
+	// each request separately, so it would evict the files of earlier requests.
 	AtOnce bool
 
-	content Content // of the list, or of the only file of an Output
+	content Content // content opens the encoded file list or, in an upload made by Output, the only file.
 	output  bool
-	files   []File            // every content once, and then the list
-	paths   map[string]string // hash -> a file with that content
+	files   []File            // files holds each distinct file once, followed by the file list itself.
+	paths   map[string]string // paths maps a content hash to a local file with that content.
 }
 
-// Pack reads files of this machine for a job with this data root. It calls progress with the
-// number of bytes that it has read and that of all.
+// Pack hashes local files, and returns an upload for a job with the given data root. It calls progress with the number
+// of bytes hashed so far and the total to hash.
 func Pack(ctx context.Context, root string, paths []string, progress func(done, all int64)) (*Upload, error) {
 	return PackPlaced(ctx, root, paths, nil, progress)
 }
 
-// PackPlaced is Pack with further files: placed maps their paths in the list to those on this machine.
+// PackPlaced is like [Pack], but also adds files under paths that the caller chooses. The placed map goes from each
+// path in the upload to the local path.
 func PackPlaced(ctx context.Context, root string, paths []string, placed map[string]string, progress func(done, all int64)) (*Upload, error) {
 	top, err := pathOf(root)
 	if err != nil {
@@ -68,7 +69,8 @@ func PackPlaced(ctx context.Context, root string, paths []string, placed map[str
 	return packFiles(ctx, top, files, progress)
 }
 
-// packFiles reads files of this machine, which the list has at the paths that are the keys.
+// packFiles hashes local files and builds an upload from them. The files map goes from each path in the upload to the
+// local path.
 func packFiles(ctx context.Context, root string, files map[string]string, progress func(done, all int64)) (*Upload, error) {
 	l := &List{Root: root}
 	p := &Upload{Files: len(files), paths: map[string]string{}}
@@ -96,9 +98,9 @@ func packFiles(ctx context.Context, root string, files map[string]string, progre
 	return p, err
 }
 
-// Send sends a coordinator what it lacks of the upload. It calls progress with the number of
-// bytes that are there and that of all. worked reports whether it sent anything before an
-// error; another call continues.
+// Send transfers the parts of the upload that the coordinator does not have yet. It calls progress with the number of
+// bytes that the coordinator has and the total. After an error, worked reports whether any bytes were sent, and calling
+// Send again resumes the transfer.
 func (p *Upload) Send(ctx context.Context, to grpc.ClientConnInterface, progress func(done, all int64)) (worked bool, err error) {
 	chunk := MaxAnnounced
 	if p.AtOnce {
@@ -116,7 +118,7 @@ func (p *Upload) Send(ctx context.Context, to grpc.ClientConnInterface, progress
 	return worked, nil
 }
 
-// SendList is Send for the list alone.
+// SendList is like [Upload.Send], but sends only the file list and not the files in it.
 func (p *Upload) SendList(ctx context.Context, to grpc.ClientConnInterface) (worked bool, err error) {
 	return p.sendSome(ctx, to, p.files[len(p.files)-1:], func(int64) {})
 }
@@ -128,22 +130,25 @@ func sizeOf(files []File) (bytes int64) {
 	return bytes
 }
 
-// sendSome is Send for the files of one announcement.
+// sendSome reserves space on the coordinator for one group of files, and sends the bytes that are missing there.
 func (p *Upload) sendSome(ctx context.Context, to grpc.ClientConnInterface, files []File, progress func(done int64)) (worked bool, err error) {
 	worked, continued, err := p.attempt(ctx, to, files, progress)
-	// The beginning of a file may have come from a damaged copy. The coordinator has dropped it now.
+	// A resumed file fails its hash check if its first bytes came from a damaged copy. The coordinator then discards
+	// those bytes, so retry once for each resumed file.
 	for ; continued > 0 && status.Code(err) == codes.Aborted; continued-- {
 		_, _, err = p.attempt(ctx, to, files, progress)
 	}
 	return worked, err
 }
 
-// attempt is one try of sendSome. It also returns the number of files whose beginning the coordinator had.
+// attempt asks the coordinator which bytes of the files it lacks, and sends them. It reports whether it sent anything,
+// and how many files it resumed from a partial copy.
 func (p *Upload) attempt(ctx context.Context, to grpc.ClientConnInterface, files []File, progress func(done int64)) (worked bool, continued int, err error) {
 	all := sizeOf(files)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	quiet := time.AfterFunc(idleTimeout+ReadTime(all), func() { // the coordinator verifies what it has
+	// Allow extra time for the coordinator to verify the files that it already has.
+	quiet := time.AfterFunc(idleTimeout+ReadTime(all), func() {
 		cancel(status.Error(codes.Unavailable, "the coordinator has stopped taking data"))
 	})
 	defer quiet.Stop()
@@ -166,7 +171,8 @@ func (p *Upload) attempt(ctx context.Context, to grpc.ClientConnInterface, files
 	return worked, continued, cause(ctx, err)
 }
 
-// sendAll sends the rest of some files. After each chunk it resets quiet, and calls sent.
+// sendAll streams the missing bytes of files to the coordinator. After each chunk it resets the idle timer, quiet, and
+// calls sent with the chunk's size.
 func (p *Upload) sendAll(ctx context.Context, to grpc.ClientConnInterface, missing []*pb.FilePart, quiet *time.Timer, sent func(bytes int)) error {
 	stream, err := pb.NewFilesClient(to).Send(ctx)
 	if err != nil {
@@ -179,12 +185,13 @@ func (p *Upload) sendAll(ctx context.Context, to grpc.ClientConnInterface, missi
 			if err := stream.Send(c); err != nil {
 				return err
 			}
-			timeout = max(timeout, storeTime(c)) // the coordinator takes nothing meanwhile
+			// The coordinator receives nothing while it verifies a completed file, so extend the timeout.
+			timeout = max(timeout, storeTime(c))
 			quiet.Reset(timeout + link.Backlog())
 			sent(len(c.GetData()))
 			return nil
 		})
-		if errors.Is(err, io.EOF) { // the coordinator's own error comes from CloseAndRecv
+		if errors.Is(err, io.EOF) { // The coordinator has closed the stream. CloseAndRecv returns its actual error.
 			break
 		}
 		if err != nil {
@@ -195,8 +202,9 @@ func (p *Upload) sendAll(ctx context.Context, to grpc.ClientConnInterface, missi
 	return err
 }
 
-// advancing reports progress to ctx until stop is called. A sender cannot see its buffers drain, which takes minutes
-// on a slow link. The transfer's own deadline and the keepalive of its connection supervise it meanwhile.
+// advancing reports progress to ctx every second until stop is called, so that a slow upload is not mistaken for a
+// hang. The sender cannot observe its network buffers draining, which can take minutes on a slow link. A real stall is
+// still caught by the transfer's own timeout and by the connection's keepalive.
 func advancing(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var reporting sync.WaitGroup
@@ -211,7 +219,7 @@ func advancing(ctx context.Context) (stop func()) {
 	}
 }
 
-// sendOne sends the rest of a file.
+// sendOne sends the bytes of one file that the receiver does not have yet.
 func (p *Upload) sendOne(m *pb.FilePart, link *slowlink.Meter, send func(*pb.FileChunk) error) error {
 	f := FileOf(m)
 	path, ok := p.paths[f.SHA256]
@@ -239,7 +247,7 @@ func (p *Upload) sendOne(m *pb.FilePart, link *slowlink.Meter, send func(*pb.Fil
 	return err
 }
 
-// cause returns why ctx ended if it has, otherwise err.
+// cause replaces a non-nil err with the context's cancellation cause if the context has ended.
 func cause(ctx context.Context, err error) error {
 	if why := context.Cause(ctx); err != nil && why != nil {
 		return why

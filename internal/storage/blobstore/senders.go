@@ -12,14 +12,16 @@ import (
 	"sync"
 )
 
-// Hashes are not secret, so they give no right to a file: a user must have sent all its bytes, even if
-// the store has them from somebody else. senders/HASH lists who has. It is not synced: if it is lost, the
-// user is asked for the file again.
+// Hashes are not secret, so knowing a hash does not entitle a user to a file. The user must have sent all of the file's
+// bytes, even if the store already has them from somebody else. The file senders/HASH lists the users who have done so.
+// It is not synced to disk, because losing it only means that a user is asked to send the file again.
 
-// maxProofs bounds the unfinished transfers that are remembered. One that is forgotten begins anew.
+// maxProofs limits the number of unfinished transfers whose progress is tracked per user. A transfer that is no longer
+// tracked restarts from the beginning.
 const maxProofs = 4096
 
-// proofs holds the checksums of what users have sent of files so far.
+// proofs holds a running hash of the bytes that each user has sent of each file. A complete, matching hash proves that
+// the user has the file's content.
 type proofs struct {
 	mu      sync.Mutex // guards running
 	running map[proofKey]*proof
@@ -31,7 +33,7 @@ type proofKey struct {
 }
 
 type proof struct {
-	mu   sync.Mutex // guards what follows
+	mu   sync.Mutex // mu guards the fields below.
 	hash hash.Hash
 	have int64
 }
@@ -67,12 +69,13 @@ func (p *proofs) forget(key proofKey) {
 	delete(p.running, key)
 }
 
-// prove takes note of bytes that a user has sent, and records the user as a sender after the last.
+// prove adds a chunk that a user has sent to that user's running hash of the file. After the last chunk, it records the
+// user as a sender of the file if the hash matches.
 func (s *Store) prove(key proofKey, offset int64, data []byte) error {
 	p := s.proofs.of(key)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if s.sentBy(key.user, key.File) { // perhaps by another transfer, meanwhile
+	if s.sentBy(key.user, key.File) { // The user has already sent the whole file, perhaps in a concurrent transfer.
 		s.proofs.forget(key)
 		return nil
 	}
@@ -91,7 +94,8 @@ func (s *Store) prove(key proofKey, offset int64, data []byte) error {
 	return s.addSender(key.user, key.File)
 }
 
-// NoteSender records that a user has sent a file that is here to another coordinator.
+// NoteSender records a user as a sender of a file that the user uploaded to another coordinator. It does nothing if
+// this store lacks the file.
 func (s *Store) NoteSender(user string, f File) error {
 	if user == "" || !s.HasFile(f) || s.sentBy(user, f) {
 		return nil
@@ -114,12 +118,12 @@ func (s *Store) sentBy(user string, f File) bool {
 	if !isHash(f.SHA256) {
 		return false
 	}
-	list, _ := os.ReadFile(s.path("senders", f.SHA256)) // nobody has sent most files
+	list, _ := os.ReadFile(s.path("senders", f.SHA256)) // Ignore the error: most files have no record of their senders.
 	return strings.Contains(string(list), senderLine(user))
 }
 
-// NotSentBy returns those of some files that a user has not sent to this store, and that are not in
-// the lists with the given ids.
+// NotSentBy returns the files that a user is not entitled to use. A user is entitled to the files that they have sent
+// to this store, and to the files in the lists with the given ids.
 func (s *Store) NotSentBy(user string, files []File, lists []string) (others []File) {
 	foreign := map[File]bool{}
 	for _, f := range files {
@@ -131,7 +135,7 @@ func (s *Store) NotSentBy(user string, files []File, lists []string) (others []F
 	for i := 0; i < len(lists) && len(foreign) > 0; i++ {
 		itself, _ := ListFile(lists[i])
 		delete(foreign, itself)
-		if l, err := s.list(lists[i]); err == nil { // a list that is gone gives no right
+		if l, err := s.list(lists[i]); err == nil { // A list that is no longer stored does not grant access to its files.
 			for _, e := range l.Files {
 				delete(foreign, e.File)
 			}
@@ -140,7 +144,7 @@ func (s *Store) NotSentBy(user string, files []File, lists []string) (others []F
 	return slices.DeleteFunc(slices.Clone(files), func(f File) bool { return !foreign[f] })
 }
 
-// Files returns every content of a list that is here, once.
+// Files returns the distinct files in the list with the given id. The store must have the list.
 func (s *Store) Files(id string) ([]File, error) {
 	l, err := s.list(id)
 	if err != nil {
@@ -149,7 +153,7 @@ func (s *Store) Files(id string) ([]File, error) {
 	return l.files(), nil
 }
 
-// forgetSenders deletes the senders of files that are gone.
+// forgetSenders deletes the sender records of files that are no longer in the store.
 func (s *Store) forgetSenders() error {
 	lists, err := os.ReadDir(s.path("senders", ""))
 	for _, list := range lists {

@@ -21,15 +21,17 @@ import (
 )
 
 const (
-	// chunkBytes is the largest size of the parts in which files are sent.
+	// chunkBytes is the maximum size of the chunks in which files are sent.
 	chunkBytes = slowlink.MaxChunk
 	// idleTimeout is how long either side of a transfer may send nothing.
 	idleTimeout = time.Minute
-	// minDiskSpeed is the least speed, in bytes per second, at which receivers check files.
+	// minDiskSpeed is the lowest speed, in bytes per second, at which a machine is assumed to verify files. Timeouts
+	// are derived from it.
 	minDiskSpeed = 20 << 20
-	// maxSyncs is the number of files that are synced at once, so that they share the disk's waits.
+	// maxSyncs is the number of files that are synced concurrently, so that their disk latencies overlap.
 	maxSyncs = 32
-	// maxPending and maxPendingBytes bound the small files of a transfer that wait for a sync.
+	// maxPending and maxPendingBytes limit the number and total size of the small files in one transfer that are
+	// waiting to be synced.
 	maxPending      = 512
 	maxPendingBytes = 32 * chunkBytes
 )
@@ -41,18 +43,19 @@ func ReadTime(bytes int64) time.Duration { return time.Duration(bytes/minDiskSpe
 type Server struct {
 	pb.UnimplementedFilesServer
 	Store *Store
-	// Accepts is true for coordinators, which take files from users.
+	// Accepts enables uploads. It is true on coordinators and false on workers.
 	Accepts bool
-	// Sender, unless it is nil, returns who makes a call.
+	// Sender, if not nil, returns the user who is making an RPC.
 	Sender func(context.Context) Sender
-	// Received, unless it is nil, is called when a file has arrived from a Sender. It must not block.
+	// Received, if not nil, is called when an uploaded file has arrived completely. It must not block.
 	Received func(user string, f File)
 }
 
-// Sender is a user who may use only files of their own. The zero value may use all.
+// Sender identifies a user who may only use files that they have uploaded themselves. The zero value stands for a
+// caller who may use all files.
 type Sender struct {
 	Name string
-	// Lists has the ids of the lists whose files they need not send.
+	// Lists holds the ids of file lists whose files the user may use without uploading them.
 	Lists []string
 }
 
@@ -63,7 +66,8 @@ func (s *Server) sender(ctx context.Context) Sender {
 	return s.Sender(ctx)
 }
 
-// Missing makes room for files, and says which have not arrived, or not from this user.
+// Missing reserves space for files, and returns the ones that the caller has to send. These are the files that the
+// store lacks or that this user has not sent before.
 func (s *Server) Missing(ctx context.Context, r *pb.MissingRequest) (*pb.MissingResponse, error) {
 	if !s.Accepts {
 		return nil, status.Error(codes.Unimplemented, "this is a worker; send files to a coordinator")
@@ -72,7 +76,8 @@ func (s *Server) Missing(ctx context.Context, r *pb.MissingRequest) (*pb.Missing
 		return nil, toStatus(errNoUploads)
 	}
 	files := FilesOf(r.GetFiles())
-	if !r.GetResends() { // the sender's copy may be gone when these are used
+	// This sender cannot send a file again if it later turns out to be damaged, so verify the stored copies now.
+	if !r.GetResends() {
 		if err := s.Store.verify(ctx, files...); err != nil {
 			return nil, toStatus(err)
 		}
@@ -91,7 +96,7 @@ func (s *Server) Missing(ctx context.Context, r *pb.MissingRequest) (*pb.Missing
 	return &pb.MissingResponse{Files: s.Store.parts(missing)}, nil
 }
 
-// partsFor returns the files that a user must send, with how much of each has come from them.
+// partsFor returns the files that a user still has to send, each with the offset at which to resume.
 func (s *Store) partsFor(who Sender, files []File) (parts []*pb.FilePart) {
 	usable := map[File]bool{}
 	for _, f := range files {
@@ -122,18 +127,21 @@ func (s *Server) Send(stream pb.Files_SendServer) error {
 	if !s.Accepts {
 		return status.Error(codes.Unimplemented, "this is a worker; send files to a coordinator")
 	}
-	timeout := idleTimeout + slowlink.Time(chunkBytes) // not all clients adapt their chunks to the link
-	// The sender cannot tell a disk that hangs from a slow link, so it would wait much longer than stuck.
+	// Allow time for a full chunk on a slow link, because not all clients adapt their chunk size.
+	timeout := idleTimeout + slowlink.Time(chunkBytes)
+	// The quiet timer limits the wait for the sender, and the stuck timer limits the wait for the disk. The sender
+	// cannot distinguish a hung disk from a slow link, so its own timeout would fire much later.
 	quiet, stuck, ended := time.NewTimer(timeout), time.NewTimer(idleTimeout), make(chan error, 1)
 	defer quiet.Stop()
 	defer stuck.Stop()
-	go func() { // ends with the stream, at the latest when Send returns
+	go func() { // This goroutine exits when the stream ends, which happens at the latest when Send returns.
 		ended <- s.Store.receive(stream.Context(), s.sender(stream.Context()).Name, func() (*pb.FileChunk, error) {
 			stuck.Stop()
 			quiet.Reset(timeout)
 			c, err := stream.Recv()
 			quiet.Stop()
-			stuck.Reset(storeTime(c)) // also at the end, when small files still wait for the disk
+			// Start the timer even at the end of the stream, because small files may still be waiting for the disk.
+			stuck.Reset(storeTime(c))
 			return c, err
 		}, s.Received)
 	}()
@@ -155,7 +163,8 @@ func (s *Server) Send(stream pb.Files_SendServer) error {
 // isLast reports whether a chunk completes its file.
 func isLast(c *pb.FileChunk) bool { return c.GetOffset()+int64(len(c.GetData())) == c.GetSize() }
 
-// storeTime returns how long a receiver may take to store a chunk. With the last one it checks the file.
+// storeTime returns how long a receiver may take to store a chunk. The last chunk of a file gets extra time, because
+// the receiver then verifies the whole file.
 func storeTime(c *pb.FileChunk) time.Duration {
 	if isLast(c) {
 		return idleTimeout + ReadTime(c.GetSize())
@@ -163,12 +172,14 @@ func storeTime(c *pb.FileChunk) time.Duration {
 	return idleTimeout
 }
 
-// receive stores chunks until there are no more. If the disk is full, it deletes the files that came
-// before, because others need the room, such as the log of Raft. Unless user is "", it records who has sent them.
-// received is Server.Received.
+// receive stores the chunks that next returns, until the stream ends. If user is not empty, it records that user as the
+// sender of the files. It calls received, if not nil, for each completed file.
+//
+// If the disk fills up, receive deletes the files that this transfer has completed, because other data such as the Raft
+// log needs the space.
 func (s *Store) receive(ctx context.Context, user string, next func() (*pb.FileChunk, error), received func(string, File)) (err error) {
 	var whole []File
-	var large File // the last one
+	var large File // large is the most recent file that was big enough to get a running hash.
 	small, healthy := errgroup.WithContext(ctx)
 	small.SetLimit(maxPending)
 	memory := semaphore.NewWeighted(maxPendingBytes)
@@ -189,9 +200,11 @@ func (s *Store) receive(ctx context.Context, user string, next func() (*pb.FileC
 			}
 			return err
 		}
+		// Write small files concurrently, so that they can share one sync.
 		if isLast(c) && f.Size <= chunkBytes {
 			size := min(int64(len(c.GetData())), chunkBytes)
-			_ = memory.Acquire(context.WithoutCancel(ctx), size) // it fails only with its context
+			// Acquire fails only if its context ends, and this context never does.
+			_ = memory.Acquire(context.WithoutCancel(ctx), size)
 			small.Go(func() error {
 				defer memory.Release(size)
 				return write()
@@ -223,7 +236,8 @@ func (s *Store) writeFor(ctx context.Context, user string, f File, c *pb.FileChu
 	return s.prove(proofKey{user, f}, c.GetOffset(), c.GetData())
 }
 
-// Fetch sends the requested files that are here, or with Follow also those that arrive. It leaves a damaged one incomplete.
+// Fetch streams the requested files that the store has. If the request sets Follow, it also forwards files that are
+// still arriving. The last bytes of a damaged file are withheld, so that the receiver never sees it as complete.
 func (s *Server) Fetch(r *pb.FetchRequest, stream pb.Files_FetchServer) error {
 	link := slowlink.NewMeter()
 	for _, p := range r.GetFiles() {
@@ -244,7 +258,7 @@ func (s *Server) Fetch(r *pb.FetchRequest, stream pb.Files_FetchServer) error {
 	return nil
 }
 
-// skip moves a reader on by n bytes.
+// skip advances a reader by n bytes.
 func skip(r io.Reader, n int64) (err error) {
 	if s, ok := r.(io.Seeker); ok {
 		_, err = s.Seek(n, io.SeekCurrent)
@@ -254,13 +268,14 @@ func skip(r io.Reader, n int64) (err error) {
 	return err
 }
 
-// sendFile sends a file from byte p.Have on, in chunks that suit the link.
+// sendFile sends a file starting at byte offset p.Have. It adapts the chunk size to the speed of the link.
 func sendFile(file io.Reader, f File, p *pb.FilePart, link *slowlink.Meter, send func(*pb.FileChunk) error) error {
 	if err := skip(file, max(p.GetHave(), 0)); err != nil {
 		return err
 	}
 	for offset := max(p.GetHave(), 0); ; {
-		data := make([]byte, min(link.Chunk(), max(f.Size-offset, 0))) // gRPC may use it after Send
+		// Allocate a new buffer each time, because gRPC may still use it after Send returns.
+		data := make([]byte, min(link.Chunk(), max(f.Size-offset, 0)))
 		if err := readChunk(file, f, offset, data); err != nil {
 			return err
 		}
@@ -283,7 +298,7 @@ func FilesOf(parts []*pb.FilePart) []File {
 	return files
 }
 
-// Parts returns files as messages.
+// Parts converts the hashes and sizes of files to protobuf messages.
 func Parts(files []File) []*pb.FilePart {
 	out := make([]*pb.FilePart, len(files))
 	for i, f := range files {
@@ -292,7 +307,7 @@ func Parts(files []File) []*pb.FilePart {
 	return out
 }
 
-// parts returns messages that say how much of each file is here.
+// parts converts files to protobuf messages that include how many bytes of each file have already arrived.
 func (s *Store) parts(files []File) []*pb.FilePart {
 	out := Parts(files)
 	for i, f := range files {

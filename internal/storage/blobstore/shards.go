@@ -19,12 +19,13 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 )
 
-// shardScheme begins the id of a list of shards. Such an id is not a data root, so no job can name it.
+// shardScheme is the prefix of the id of a shard list. An id with this prefix is not a valid data root, so a job cannot
+// refer to it directly.
 const shardScheme = "shards:"
 
-// PutShards adds the shards of a prepared dataset, and returns the id of their list. A shard is named by
-// its SHA-256, and is in the file that path returns, which must never change. The store keeps the shards
-// until release is called.
+// PutShards adds the shards of a prepared dataset to the store, and returns the id of their list. Each name is a
+// shard's SHA-256, and the path function returns the local file that holds the shard. That file must never change,
+// because the store may hard-link it. The shards are protected from eviction until release is called.
 func (s *Store) PutShards(ctx context.Context, names []string, path func(name string) string) (id string, release func(), err error) {
 	l := &List{Root: "/"}
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
@@ -39,8 +40,9 @@ func (s *Store) PutShards(ctx context.Context, names []string, path func(name st
 	if err != nil {
 		return "", nil, err
 	}
-	list, _ := ListFile(id)                  // encode has made it
-	release = s.Hold(append(files, list)...) // a deleted job may have had the same list
+	list, _ := ListFile(id) // This cannot fail, because encode has just produced the id.
+	// Hold the list too, because a deleted job may have had an identical list that is now being removed.
+	release = s.Hold(append(files, list)...)
 	if err = s.adoptAll(ctx, files, path); err == nil {
 		err = s.Put(ctx, list, bytes.NewReader(text))
 	}
@@ -51,7 +53,8 @@ func (s *Store) PutShards(ctx context.Context, names []string, path func(name st
 	return shardScheme + strings.TrimPrefix(id, scheme), release, nil
 }
 
-// adoptAll adds those of some held files of this machine that are missing. They need disk space only if they must be copied.
+// adoptAll adds local files to the store if it lacks them. It hard-links each file where possible, which needs no disk
+// space, and copies it otherwise. The caller must protect the files with Hold.
 func (s *Store) adoptAll(ctx context.Context, files []File, path func(name string) string) error {
 	missing := s.Missing(files)
 	if err := s.makeRoomForLinks(missing); err != nil {
@@ -75,7 +78,8 @@ func (s *Store) adoptAll(ctx context.Context, files []File, path func(name strin
 	return errors.Join(s.copyAll(ctx, s.Missing(missing), path), s.syncNames())
 }
 
-// makeRoomForLinks evicts files until some that are on the disk already fit into the limit.
+// makeRoomForLinks evicts files until the given files fit into the store's limit. They will be hard-linked, so they
+// need no additional disk space.
 func (s *Store) makeRoomForLinks(files []File) error {
 	var size int64
 	for _, f := range files {
@@ -104,7 +108,7 @@ func (s *Store) copyAll(ctx context.Context, files []File, path func(name string
 			if err != nil {
 				return err
 			}
-			defer file.Close() // opened for reading only
+			defer file.Close() // Ignore the error: the file was only read.
 			defer progress.Advance(ctx)
 			return s.Put(ctx, f, file)
 		})
@@ -112,9 +116,9 @@ func (s *Store) copyAll(ctx context.Context, files []File, path func(name string
 	return g.Wait()
 }
 
-// link adds a file of this machine without copying it. That fails if it is on another file system.
+// link adds a local file to the store as a hard link, and verifies it. It fails if the file is on another file system.
 func (s *Store) link(ctx context.Context, f File, path string) error {
-	file, err := os.OpenFile(path, os.O_RDWR, 0) // Windows syncs only such files
+	file, err := os.OpenFile(path, os.O_RDWR, 0) // Windows can only sync a file that is open for writing.
 	if err != nil {
 		return err
 	}
@@ -132,11 +136,12 @@ func (s *Store) link(ctx context.Context, f File, path string) error {
 		return cmp.Or(err, ErrDiffers)
 	}
 	defer s.lockFile(f)()
-	_ = os.Remove(s.path("parts", f.SHA256)) // of an earlier transfer; if it stays, it is evicted
+	// Remove any partial copy from an earlier transfer. If that fails, the copy is evicted later.
+	_ = os.Remove(s.path("parts", f.SHA256))
 	return nil
 }
 
-// Hold protects files from eviction until release is called. They need not be here yet.
+// Hold protects files from eviction until release is called. Files can be held before they arrive.
 func (s *Store) Hold(files ...File) (release func()) {
 	add := func(n int) {
 		s.mu.Lock()
@@ -151,14 +156,15 @@ func (s *Store) Hold(files ...File) (release func()) {
 	return sync.OnceFunc(func() { add(-1) })
 }
 
-// HoldList is Hold for a list and its files. It holds nothing if the store lacks a list with this id.
+// HoldList protects a file list and all files in it from eviction until release is called. It protects nothing if the
+// store lacks the list.
 func (s *Store) HoldList(id string) (release func()) { return s.Hold(s.withList(id)...) }
 
-// Limit returns the number of bytes that the store keeps at most.
+// Limit returns the store's size limit in bytes.
 func (s *Store) Limit() int64 { return s.limit }
 
-// OpenFile verifies a file, marks it as used, and opens it for random access. A damaged file is dropped,
-// and the error is then that of a missing one.
+// OpenFile verifies a file, marks it as recently used, and opens it for random access. If the file is damaged, OpenFile
+// deletes it and returns os.ErrNotExist.
 func (s *Store) OpenFile(ctx context.Context, f File) (*os.File, error) {
 	if err := s.verify(ctx, f); err != nil {
 		return nil, err
@@ -169,8 +175,8 @@ func (s *Store) OpenFile(ctx context.Context, f File) (*os.File, error) {
 	return atomicfile.Open(s.path("files", f.SHA256))
 }
 
-// FetchShardList returns the file of a list of shards, and the shards. It asks each machine once, and
-// needs no room on the disk.
+// FetchShardList reads the shard list with the given id, and returns the file that stores the list and the shards in
+// it. If the store lacks the list, FetchShardList asks each machine for it once. It succeeds even if the disk is full.
 func (s *Store) FetchShardList(ctx context.Context, id string, from []Source) (list File, shards []File, err error) {
 	if list, err = ListFile(id); err != nil {
 		return list, nil, err
@@ -186,7 +192,8 @@ func (s *Store) FetchShardList(ctx context.Context, id string, from []Source) (l
 	if err != nil {
 		return list, nil, err
 	}
-	_ = s.Put(ctx, list, bytes.NewReader(text)) // only for other machines
+	// Ignore the error: the list is stored only so that other machines can fetch it from here.
+	_ = s.Put(ctx, list, bytes.NewReader(text))
 	return list, l.files(), nil
 }
 

@@ -20,19 +20,19 @@ import (
 )
 
 var (
-	// ErrFull means that files do not fit: free space, or raise the limit.
+	// ErrFull means that the files do not fit into the store. Free disk space or raise the store's limit.
 	ErrFull = errors.New("no room for the data")
-	// ErrDiffers means that a file is not what its hash says: send it again.
+	// ErrDiffers means that a file's content does not match its hash. Send the file again.
 	ErrDiffers = errors.New("a file changed on its way: send it again")
 	// ErrInvalid means that a hash, a path or an id is malformed: correct the request.
 	ErrInvalid = errors.New("invalid upload")
 	// ErrAbsent means that no machine has the files: send them again.
 	ErrAbsent    = errors.New("no other machine has these files")
 	errNoUploads = fmt.Errorf("%w: this machine accepts none (flag --sent-data)", ErrFull)
-	// ErrLost is an ErrAbsent after every machine has answered: asking again will not help.
+	// ErrLost is an ErrAbsent for which every machine has answered that it lacks the files. Retrying will not help.
 	ErrLost = fmt.Errorf("%w", ErrAbsent)
-	// errGap means that bytes before the given ones have not arrived, or that the file was not
-	// expected: ask where to continue.
+	// errGap means that a chunk cannot be stored, because earlier bytes of the file are missing or no space was
+	// reserved for it. The sender should call the Missing RPC to learn where to resume.
 	errGap = errors.New("earlier parts of the file are missing, or it was not announced; Files.Missing says where to continue")
 )
 
@@ -40,66 +40,70 @@ var (
 // end would stall the Raft log on the same disk.
 const syncBytes = 16 << 20
 
-// DefaultLimit is the usual limit of a store, in bytes.
+// DefaultLimit is the default size limit of a store, in bytes.
 const DefaultLimit = 100 << 30
 
-// Store keeps files below a directory:
+// Store is a content-addressed file store in a directory with this layout:
 //
-//	files/HASH   whole files; the time of change is that of the last use
-//	parts/HASH   the beginnings of others
-//	pins/HASH    empty; marks a checkpoint or model that must be kept
+//	files/HASH   complete files; the modification time records the last use
+//	parts/HASH   partly received files
+//	pins/HASH    empty markers for checkpoints and models that must be kept
 //	senders/HASH the users who have sent the file
-//	trees/…      the files of jobs in use, under their names
+//	trees/…      hard links to the files of jobs in use, under their original paths
 //
 // Its methods may be called from any goroutine. Only one process may use the directory.
 type Store struct {
-	// OnDamage, if not nil, is called after a damaged file was dropped. Set it and the next five
-	// fields before the first use.
+	// OnDamage, if not nil, is called after a damaged file has been deleted. Like all exported fields, it must be set
+	// before the store is first used.
 	OnDamage func(File)
-	// Reclaim, if not nil, deletes other files of the disk when eviction cannot make room there. It must
-	// not call the store.
+	// Reclaim, if not nil, is called when eviction cannot free enough disk space. It should delete other files on the
+	// same disk, and must not call the store.
 	Reclaim func()
-	// BeforeGrowth, if not nil, is called before files of some size arrive. It may call the store.
+	// BeforeGrowth, if not nil, is called with the number of bytes that the store is about to receive. It may call the
+	// store.
 	BeforeGrowth func(size int64)
 	Faults       machine.Faults
-	// Disposable means that others may delete even the trees that are in use, which Deletions then checks.
+	// Disposable means that other programs may delete even the files of jobs that are in use. If it is set, Deletions
+	// also checks the hard links of open trees.
 	Disposable bool
-	// Cache is the machine's data cache, or by default the store's own directory. It has the index of digests, and the offers of other processes.
+	// Cache is the machine's data cache, and defaults to the store's own directory. It holds the digest index and the
+	// files that other local processes offer for copying.
 	Cache datacache.Dir
 
 	noUploads bool
 	dir       string
 	limit     int64
-	inUse     func() []string // the ids of further lists to keep, or nil
+	inUse     func() []string // inUse, if not nil, returns the ids of file lists whose files must not be evicted.
 	hash      func(ctx context.Context, path string) (digest.Sum, error)
 	inodes    func(dir string) (free, total int64)
 	proofs    proofs
 	lists     listCache
 	sums      checksums
-	syncs     groupSync // of small files
-	written   signal    // a part has changed
+	syncs     groupSync // syncs batches the syncs of small files.
+	written   signal    // written fires whenever a partly received file changes.
 
-	mu sync.Mutex // guards what follows, and which files are whole
+	mu sync.Mutex // mu guards the fields below. It is also held while a complete file is added or deleted.
 	ledger
 	open      map[*Tree]bool
 	deletions int
-	oldest    []storedFile       // the next files to evict, as a large store last listed them
-	writers   map[string]*writer // hash -> those who write this file now
+	oldest    []storedFile // oldest caches the eviction order in a large store, least recently used first.
+	// writers maps a file's hash to its write lock, while any goroutine holds or waits for that lock.
+	writers map[string]*writer
 }
 
-// writer is held by whoever writes a file. The others wait for it.
+// writer is a reference-counted lock that serializes the writes to one file.
 type writer struct {
 	sync.Mutex
 	users int // guarded by Store.mu
 }
 
-// NewStore opens the store in a directory, which it creates if necessary. It keeps at most
-// limit bytes; 0 selects DefaultLimit, and a negative limit does too but refuses uploads. inUse returns the
-// ids of lists whose files must be kept; it may be nil.
+// NewStore opens the store in a directory, which it creates if necessary. The store keeps at most limit bytes, and 0
+// selects DefaultLimit. A negative limit also selects DefaultLimit, but makes the store refuse uploads. inUse, if not
+// nil, returns the ids of file lists whose files must not be evicted.
 func NewStore(dir string, limit int64, inUse func() []string) (*Store, error) {
 	s := &Store{Cache: datacache.Dir(dir), dir: dir, limit: cmp.Or(max(limit, 0), DefaultLimit), noUploads: limit < 0, inUse: inUse, hash: hashFile,
 		inodes: inodes, ledger: newLedger(), open: map[*Tree]bool{}, writers: map[string]*writer{}}
-	err := os.RemoveAll(s.path("trees", "")) // of a process that was killed
+	err := os.RemoveAll(s.path("trees", "")) // Remove any hard links that a killed process left behind.
 	_, unmade := s.makeFolders()
 	_, uncounted := s.recount()
 	if err = errors.Join(err, unmade, uncounted, s.readPins(), atomicfile.SyncDir(dir)); err != nil {
@@ -112,7 +116,7 @@ func (s *Store) path(sub, name string) string { return filepath.Join(s.dir, sub,
 
 func (s *Store) index() digest.Index { return digest.Index(s.Cache) }
 
-// HasFile reports whether a file is here. It does not read it.
+// HasFile reports whether the store has a complete file with the given hash and size. It does not verify the content.
 func (s *Store) HasFile(f File) bool {
 	if !isHash(f.SHA256) || f.Size == 0 && f.SHA256 != emptyHash {
 		return false
@@ -124,10 +128,10 @@ func (s *Store) HasFile(f File) bool {
 // emptyHash is the SHA-256 of an empty file.
 const emptyHash = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
 
-// syncNames makes the names of the files that have arrived survive a power failure.
+// syncNames syncs the directory of complete files, so that newly added files survive a power failure.
 func (s *Store) syncNames() error { return atomicfile.SyncDir(s.path("files", "")) }
 
-// arrived returns how many bytes of an incomplete file are here.
+// arrived returns how many bytes of a partly received file are on disk.
 func (s *Store) arrived(f File) int64 {
 	info, err := os.Stat(s.path("parts", f.SHA256))
 	if err != nil {
@@ -136,7 +140,7 @@ func (s *Store) arrived(f File) int64 {
 	return info.Size()
 }
 
-// arrivedOf returns how many bytes of some incomplete files are here.
+// arrivedOf returns the total number of bytes on disk for the given partly received files.
 func (s *Store) arrivedOf(files []File) (n int64) {
 	for _, f := range files {
 		n += s.arrived(f)
@@ -144,7 +148,7 @@ func (s *Store) arrivedOf(files []File) (n int64) {
 	return n
 }
 
-// Missing returns the files that are not here. It marks the others as used.
+// Missing returns the files that the store lacks. It marks the files that the store has as recently used.
 func (s *Store) Missing(files []File) []File {
 	var out []File
 	now := time.Now()
@@ -152,13 +156,14 @@ func (s *Store) Missing(files []File) []File {
 		if !s.HasFile(f) {
 			out = append(out, f)
 		} else {
-			_ = os.Chtimes(s.path("files", f.SHA256), now, now) // only the order of removal depends on it
+			// Ignore the error: the time only affects the eviction order.
+			_ = os.Chtimes(s.path("files", f.SHA256), now, now)
 		}
 	}
 	return out
 }
 
-// lockFile waits until nobody else writes a file, and returns a function that lets the next one.
+// lockFile acquires the exclusive write lock for a file, and returns a function that releases it.
 func (s *Store) lockFile(f File) (release func()) {
 	s.mu.Lock()
 	w := s.writers[f.SHA256]
@@ -179,8 +184,8 @@ func (s *Store) lockFile(f File) (release func()) {
 	}
 }
 
-// write stores bytes of a file from offset on, except those that have arrived already. With the last
-// ones it checks the file, until ctx ends. Several users may send the same file.
+// write stores a chunk of a file at offset. It skips bytes that have already arrived, because several users may send
+// the same file at once. After the last chunk it verifies the file, and ctx can cancel that verification.
 func (s *Store) write(ctx context.Context, f File, offset int64, data []byte) error {
 	if err := f.check(); err != nil {
 		return err
@@ -202,6 +207,7 @@ func (s *Store) write(ctx context.Context, f File, offset int64, data []byte) er
 		return errGap
 	}
 	data = data[min(have-offset, int64(len(data))):]
+	// Hash the chunk while it is being written, so that the complete file need not be read back.
 	var hashing sync.WaitGroup
 	running := s.sums.receiving(f, have)
 	if running == nil && int64(len(data)) == f.Size {
@@ -217,14 +223,15 @@ func (s *Store) write(ctx context.Context, f File, offset int64, data []byte) er
 	return s.finish(ctx, f, running)
 }
 
-// restart empties the part of a file.
+// restart discards the received bytes of an incomplete file, so that its transfer starts over.
 func (s *Store) restart(f File) {
 	defer s.written.fire()
 	defer s.lockFile(f)()
-	_ = os.Truncate(s.path("parts", f.SHA256), 0) // write notices if it is gone
+	// Ignore the error: if the partial file is gone, the next write reports that.
+	_ = os.Truncate(s.path("parts", f.SHA256), 0)
 }
 
-// add appends bytes to a part of which have bytes are here.
+// add appends data to a partly received file, whose current length must be have bytes.
 func (s *Store) add(f File, have int64, data []byte) error {
 	part, err := os.OpenFile(s.path("parts", f.SHA256), os.O_WRONLY, 0o600)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -233,7 +240,8 @@ func (s *Store) add(f File, have int64, data []byte) error {
 	if err != nil {
 		return err
 	}
-	if info, err := part.Stat(); err == nil && info.Size() != have { // it was evicted, and begun again
+	// The partial file was evicted, and another transfer has started it again.
+	if info, err := part.Stat(); err == nil && info.Size() != have {
 		return errors.Join(errGap, part.Close())
 	}
 	_, err = part.WriteAt(data, have)
@@ -247,13 +255,15 @@ func (s *Store) add(f File, have int64, data []byte) error {
 		startWriteback(part, have, int64(len(data)))
 	}
 	if err = errors.Join(err, part.Close()); err != nil {
-		err = errors.Join(err, os.Remove(part.Name())) // others need the room, such as the log of Raft
+		// Delete the partial file, because other data such as the Raft log needs the space.
+		err = errors.Join(err, os.Remove(part.Name()))
 		return fmt.Errorf("%w: %w; free space on the disk of this machine", ErrFull, err)
 	}
 	return nil
 }
 
-// sumOfPart describes a complete part. It reads the part unless running has seen it arrive.
+// sumOfPart returns the checksums of a file whose bytes have all arrived. It takes them from the running hash if there
+// is one, and otherwise reads the file back.
 func (s *Store) sumOfPart(ctx context.Context, f File, running *checker) (digest.Sum, error) {
 	if running != nil {
 		return running.hasher.Sum(), nil
@@ -263,7 +273,8 @@ func (s *Store) sumOfPart(ctx context.Context, f File, running *checker) (digest
 	return sum, err
 }
 
-// finish checks a file that has arrived.
+// finish verifies a file whose bytes have all arrived, and moves it among the complete files. If the hash does not
+// match, it discards the bytes and returns ErrDiffers.
 func (s *Store) finish(ctx context.Context, f File, running *checker) error {
 	part := s.path("parts", f.SHA256)
 	sum, err := s.sumOfPart(ctx, f, running)
@@ -273,16 +284,17 @@ func (s *Store) finish(ctx context.Context, f File, running *checker) error {
 	if err == nil {
 		err = s.promote(part, sum)
 	}
-	if errors.Is(err, fs.ErrNotExist) { // removed to make room for others
+	if errors.Is(err, fs.ErrNotExist) { // The partial file was evicted to make space for other files.
 		return errGap
 	}
 	return err
 }
 
-// promote makes a verified part a whole file.
+// promote moves a verified file from the directory of partial files to the directory of complete files.
 func (s *Store) promote(part string, f digest.Sum) error {
 	s.index().Note(f)
-	_ = os.Chtimes(part, time.Time{}, time.Now()) // a file server's clock may differ from that of later uses
+	// Set the time from the local clock, as later uses do. A file server's clock may differ.
+	_ = os.Chtimes(part, time.Time{}, time.Now())
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -293,7 +305,7 @@ func (s *Store) promote(part string, f digest.Sum) error {
 	return err
 }
 
-// list reads a list that is here. The caller may change it.
+// list returns the stored file list with the given id. The caller may modify the result.
 func (s *Store) list(id string) (*List, error) {
 	f, err := ListFile(id)
 	if err != nil {
@@ -304,13 +316,13 @@ func (s *Store) list(id string) (*List, error) {
 	}
 
 	l, err := readList(s.path("files", f.SHA256))
-	if err == nil && s.HasFile(f) { // the id may state another size
+	if err == nil && s.HasFile(f) { // Cache the list only if the size in the id matches the stored file.
 		s.lists.put(f, l)
 	}
 	return l, err
 }
 
-// readList reads a list from a file that has its hash as a name.
+// readList reads a file list from path, and verifies it against the file's name, which is its SHA-256.
 func readList(path string) (*List, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
@@ -322,7 +334,7 @@ func readList(path string) (*List, error) {
 	return decodeList(text)
 }
 
-// files returns every content of a list once.
+// files returns the list's files, with duplicates of the same content removed.
 func (l *List) files() []File {
 	seen := make(map[string]bool, len(l.Files))
 	all := make([]File, 0, len(l.Files))
@@ -335,7 +347,7 @@ func (l *List) files() []File {
 	return all
 }
 
-// Has reports whether the list with this id and all its files are here.
+// Has reports whether the store has the list with the given id and all files in that list.
 func (s *Store) Has(id string) bool {
 	l, err := s.list(id)
 	return err == nil && len(s.Missing(l.files())) == 0

@@ -11,13 +11,14 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Single files as streams, for checkpoints and models. They take a few MiB of memory whatever
-// their size, and no disk space on the worker.
+// This file transfers single files, such as checkpoints and models, as streams. A transfer takes a few MiB of memory
+// regardless of the file's size, and needs no disk space on the worker.
 
-// Content opens the bytes of a file, anew for each attempt to send it.
+// Content opens a file's bytes for reading. It is called again for each attempt to send the file.
 type Content func() (io.ReadCloser, error)
 
-// Generated returns the content that write produces. Closing the reader waits for write.
+// Generated returns a Content whose bytes are produced by calling write in a goroutine. Closing the reader waits for
+// that call to return.
 func Generated(write func(io.Writer) error) Content {
 	return func() (io.ReadCloser, error) {
 		r, w := io.Pipe()
@@ -50,19 +51,20 @@ func (c Content) Describe() (File, error) {
 	})
 }
 
-// Describe returns the hash and length of what write produces.
+// Describe returns the hash and length of the bytes that the write callback produces.
 func Describe(write func(io.Writer) error) (File, error) {
 	h := digest.New()
 	err := write(h)
 	return File{h.Sum().SHA256, h.Size()}, err
 }
 
-// Output returns an upload with a checkpoint or model.
+// Output returns an upload that consists of a single checkpoint or model, without a file list.
 func Output(f File, content Content) *Upload {
 	return &Upload{Files: 1, Bytes: f.Size, files: []File{f}, content: content, output: true}
 }
 
-// Receive returns a reader of the parts that next returns until io.EOF.
+// Receive returns a reader that concatenates the byte slices returned by next, until next returns an error such as
+// io.EOF.
 func Receive(next func() ([]byte, error)) io.Reader { return &received{next: next} }
 
 type received struct {
@@ -81,8 +83,8 @@ func (r *received) Read(p []byte) (n int, err error) {
 	return n, nil
 }
 
-// Read calls use with a file of the other machine. It returns ErrAbsent if that has none.
-// Reading a damaged file ends with ErrDiffers.
+// Read streams a file from the remote machine, and passes a reader of it to use. It returns ErrAbsent if the machine
+// does not have the file. If the content does not match the hash, the reader fails with ErrDiffers.
 func (s Source) Read(ctx context.Context, f File, use func(io.Reader) error) error {
 	return s.fetch(ctx, []*pb.FilePart{f.Part()}, func(next func() (*pb.FileChunk, error)) error {
 		first, err := next()
@@ -100,18 +102,19 @@ func (s Source) Read(ctx context.Context, f File, use func(io.Reader) error) err
 	})
 }
 
-// Put stores a file from a reader, unless it is here already.
+// Put stores a file from a reader, unless the store already has an intact copy.
 func (s *Store) Put(ctx context.Context, f File, r io.Reader) error {
 	if missing, err := s.expect(ctx, []File{f}); len(missing) == 0 || err != nil {
 		return err
 	}
-	s.restart(f) // a damaged copy may have left bytes
+	s.restart(f) // Discard any bytes from an earlier transfer, which may have come from a damaged copy.
 	defer s.sums.received(f)
 	defer s.release([]File{f})
 	return errors.Join(s.writeAll(ctx, f, r), s.syncNames())
 }
 
-// writeAll writes a file that the store expects, through one buffer.
+// writeAll copies a file from a reader into the store, one chunk at a time. Space for the file must already be
+// reserved.
 func (s *Store) writeAll(ctx context.Context, f File, r io.Reader) error {
 	buffer := make([]byte, min(f.Size, chunkBytes))
 	for offset := int64(0); ; offset += chunkBytes {
@@ -125,7 +128,8 @@ func (s *Store) writeAll(ctx context.Context, f File, r io.Reader) error {
 	}
 }
 
-// readChunk fills data with the next bytes of a file, of which r has given offset bytes.
+// readChunk fills data with the next bytes from the reader. The file and the current offset are used only in the error
+// message.
 func readChunk(r io.Reader, f File, offset int64, data []byte) error {
 	_, err := io.ReadFull(r, data)
 	if err == io.EOF {

@@ -16,12 +16,12 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 )
 
-// Tree is the data of a job in use, under the names that the job gives them.
+// Tree is a temporary directory of hard links, in which a job can read its uploaded files under their original paths.
 type Tree struct {
-	// Root is the data root of the job, for Scope.
+	// Root is the job's data root, as a path to be resolved through Scope.
 	Root  string
 	Scope *pathscope.Scope
-	// List is the path of the list of the files, for TreeScope.
+	// List is the local path of the stored file list. Another process passes it to [TreeScope].
 	List string
 
 	store *Store
@@ -30,8 +30,8 @@ type Tree struct {
 	links []string // guarded by Store.mu
 }
 
-// Open makes the files of a list readable. All must be here, and Scope takes them for intact. The caller must close the tree;
-// until then the store keeps them.
+// Open creates a Tree for the file list with the given id. The store must have all of the files, and the tree's Scope
+// assumes that they are intact. The files are protected from eviction until the caller closes the tree.
 func (s *Store) Open(ctx context.Context, id string) (*Tree, error) {
 	s.repair(nil)
 	t := &Tree{store: s, id: id}
@@ -53,7 +53,7 @@ func (t *Tree) link(ctx context.Context) (err error) {
 	if t.dir, err = os.MkdirTemp(t.store.path("trees", ""), "job-*"); err != nil {
 		return err
 	}
-	list, _ := ListFile(t.id) // it was parsed above
+	list, _ := ListFile(t.id) // This cannot fail, because the id was already parsed above.
 	t.Root, t.List = l.Root, t.store.path("files", list.SHA256)
 	t.Scope = pathscope.Below(t.dir).WithIndex(t.store.index()).WithUpload(l.sumsBelow(t.dir), true)
 	last, copies := "", map[File]string{}
@@ -72,7 +72,9 @@ func (t *Tree) link(ctx context.Context) (err error) {
 		}
 		from := cmp.Or(copies[e.File], t.store.path("files", e.SHA256))
 		err := os.Link(from, path)
-		if machine.KindOf(err) == machine.TooManyLinks { // files of labels are often equal
+		// Many files can have the same content, as label files often do. At the file system's link limit, make a copy
+		// and link further duplicates to that copy.
+		if machine.KindOf(err) == machine.TooManyLinks {
 			copies[e.File], err = path, copyFile(from, path)
 		}
 		if err != nil {
@@ -101,7 +103,8 @@ func copyFile(from, to string) error {
 	return errors.Join(err, out.Close())
 }
 
-// TreeScope returns the scope of a Tree for another process, given its Dir and List. It verifies the files that are used.
+// TreeScope lets another process read the files of a [Tree], given the tree's Dir and List. The returned scope verifies
+// the files that are used.
 func TreeScope(dir, list string, index digest.Index) (*pathscope.Scope, error) {
 	l, err := readList(list)
 	if err != nil {
@@ -110,7 +113,7 @@ func TreeScope(dir, list string, index digest.Index) (*pathscope.Scope, error) {
 	return pathscope.Below(dir).WithIndex(index).WithUpload(l.sumsBelow(dir), false), nil
 }
 
-// sumsBelow returns the hashes and lengths of the files by their paths in a tree.
+// sumsBelow returns the hash and size of each listed file, keyed by the file's local path in a tree rooted at dir.
 func (l *List) sumsBelow(dir string) map[string]digest.Sum {
 	sums := make(map[string]digest.Sum, len(l.Files))
 	for _, e := range l.Files {
@@ -119,13 +122,14 @@ func (l *List) sumsBelow(dir string) map[string]digest.Sum {
 	return sums
 }
 
-// Dir returns the directory of Scope.
+// Dir returns the local directory that holds the tree's hard links.
 func (t *Tree) Dir() string { return t.dir }
 
-// Local returns a message with the paths as on the machine that sent the files.
+// Local removes the tree's directory from the paths in a message, so that they appear as on the machine that sent the
+// files.
 func (t *Tree) Local(message string) string { return strings.ReplaceAll(message, t.dir, "") }
 
-// Close removes the names. It must be called once.
+// Close deletes the tree's hard links, and allows its files to be evicted again. It must be called exactly once.
 func (t *Tree) Close() error {
 	t.store.mu.Lock()
 	t.checkLocked()

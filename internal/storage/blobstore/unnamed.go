@@ -13,17 +13,19 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 )
 
-// PutUnnamed stores a file of which the sender knows only the size and the CRC-32C, so that it is hashed only here.
-// The file is held until release, which the caller must call also after an error.
+// PutUnnamed stores a file whose SHA-256 is not known in advance. The sender provides only the size and the CRC-32C, so
+// the SHA-256 is computed just once, by the store. The file is protected from eviction until release is called. The
+// caller must call release even after an error.
 func (s *Store) PutUnnamed(ctx context.Context, size int64, crc uint32, r io.Reader) (f File, release func(), err error) {
 	var name [sha256.Size]byte
-	_, _ = rand.Read(name[:]) // it never fails
+	_, _ = rand.Read(name[:]) // crypto/rand.Read never fails.
 	part, release := File{hex.EncodeToString(name[:]), size}, func() {}
 	if _, err := s.expect(ctx, []File{part}); err != nil {
 		return f, release, err
 	}
 	defer s.release([]File{part})
-	defer os.Remove(s.path("parts", part.SHA256)) // no transfer can continue it
+	// The partial file has a random name, so no later transfer could resume it.
+	defer os.Remove(s.path("parts", part.SHA256))
 
 	sum, err := s.fill(part, r, s.sums.checker(part, digest.New()))
 	if err != nil {
@@ -40,7 +42,8 @@ func (s *Store) PutUnnamed(ctx context.Context, size int64, crc uint32, r io.Rea
 	return f, release, errors.Join(s.promote(s.path("parts", part.SHA256), sum), s.syncNames())
 }
 
-// fill writes all of an empty part, and returns the sum that c gives its bytes.
+// fill copies a whole file from the reader into an empty partial file. It passes the bytes through the checker, and
+// returns their checksums.
 func (s *Store) fill(part File, r io.Reader, c *checker) (digest.Sum, error) {
 	buffer := make([]byte, min(part.Size, chunkBytes))
 	for have := int64(0); have < part.Size; have = c.hasher.Size() {
@@ -56,7 +59,8 @@ func (s *Store) fill(part File, r io.Reader, c *checker) (digest.Sum, error) {
 	return c.hasher.Sum(), nil
 }
 
-// takeOffer copies an expected file if another process of this machine offers it, and reports whether the store has it now.
+// takeOffer copies a file from another local process that offers it through the data cache, which avoids a network
+// transfer. Space for the file must already be reserved. It reports whether the store now has the file.
 func (s *Store) takeOffer(f File) bool {
 	offer, ok := s.Cache.Offered(f.SHA256)
 	if !ok || offer.Size != f.Size {
@@ -66,17 +70,19 @@ func (s *Store) takeOffer(f File) bool {
 	if err != nil {
 		return false
 	}
-	defer from.Close() // opened for reading only
+	defer from.Close() // Ignore the error: the file was only read.
 
 	defer s.written.fire()
 	defer s.lockFile(f)()
-	if s.HasFile(f) || s.arrived(f) > 0 { // another transfer was first
+	if s.HasFile(f) || s.arrived(f) > 0 { // Another transfer has already started or completed the file.
 		return s.HasFile(f)
 	}
 
 	part := s.path("parts", f.SHA256)
 	if sum, _ := s.fill(f, from, s.sums.checker(f, digest.Expect(offer.Sum))); sum != offer.Sum {
-		_ = os.Truncate(part, 0) // the sender begins there, or learns that the part is gone
+		// Discard the bad copy, so that the sender starts at offset 0. If the partial file is gone, the sender's next
+		// write reports that.
+		_ = os.Truncate(part, 0)
 		return false
 	}
 	return errors.Join(s.promote(part, offer.Sum), s.syncNames()) == nil

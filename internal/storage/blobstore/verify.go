@@ -15,19 +15,20 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 )
 
-// readBytes is the size of a read that stays in the cache while it is hashed.
+// readBytes is the buffer size for verifying files. It is small enough that the data stay in the CPU cache while they
+// are hashed.
 const readBytes = 128 << 10
 
-// scrubThrottle is how much longer Scrub rests than it reads.
+// scrubThrottle is the ratio of the time that Scrub sleeps to the time that it spends reading.
 const scrubThrottle = 50
 
-// verified reads a file and compares it with its hash. It returns ErrDiffers instead of the last
-// bytes of a damaged file, so that nobody receives one that looks complete.
+// verified is a reader that checks a file against its hash. If the file is damaged, it returns ErrDiffers instead of
+// the last bytes, so that a damaged file never looks complete.
 type verified struct {
 	io.ReadCloser
 	*checker
 	read    int64
-	damaged func() // may be nil
+	damaged func() // damaged, if not nil, is called when the check fails.
 }
 
 func (v *verified) Read(p []byte) (int, error) {
@@ -47,13 +48,13 @@ func (v *verified) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Verify returns a reader of r that ends with ErrDiffers unless r has the content of the file.
+// Verify wraps a reader so that it fails with ErrDiffers if its content does not match the file's hash and size.
 func (f File) Verify(r io.Reader) io.Reader {
 	return &verified{ReadCloser: io.NopCloser(r), checker: &checker{file: f, hasher: digest.New()}}
 }
 
-// Read opens a file of the store. If it is damaged, reading ends with ErrDiffers and the store
-// drops it, so that it is fetched again.
+// Read opens a stored file for verified reading. If the file is damaged, the reader fails with ErrDiffers and the store
+// deletes the file, so that it will be fetched again.
 func (s *Store) Read(f File) (io.ReadCloser, error) {
 	return s.read(f, s.index().Check(f.SHA256, f.Size))
 }
@@ -71,7 +72,7 @@ func (s *Store) read(f File, h *digest.Hasher) (io.ReadCloser, error) {
 		return nil, errors.Join(err, file.Close())
 	}
 	return &verified{ReadCloser: file, checker: s.sums.checker(f, h), damaged: func() {
-		_ = file.Close() // Windows does not remove open files
+		_ = file.Close() // Close the file first, because Windows cannot delete an open file.
 		s.discard(f, opened)
 	}}, nil
 }
@@ -96,19 +97,21 @@ func (s *Store) discard(f File, damaged fs.FileInfo) {
 	}
 }
 
-// VerifyList reads the files of a list, and reports whether it has dropped a damaged one.
+// VerifyList verifies the stored files in the list with the given id, and deletes the damaged ones. It reports whether
+// it found any.
 func (s *Store) VerifyList(ctx context.Context, id string) (damaged bool) {
 	files, err := s.Files(id)
 	had := len(files) - len(s.Missing(files))
 	return err == nil && s.verify(ctx, files...) == nil && len(files)-len(s.Missing(files)) < had
 }
 
-// HasIntact is HasFile after reading the file.
+// HasIntact reports whether the store has an undamaged copy of a file. Unlike HasFile, it reads the content.
 func (s *Store) HasIntact(ctx context.Context, f File) bool {
 	return s.verify(ctx, f) == nil && s.HasFile(f)
 }
 
-// verify reads those of the files that are here, and so drops the damaged ones.
+// verify checks each of the given files that the store has, and deletes the damaged ones. Missing and damaged files are
+// not errors.
 func (s *Store) verify(ctx context.Context, files ...File) error {
 	return digest.Each(ctx, len(files), 0, func(ctx context.Context, i int) error {
 		if !s.HasFile(files[i]) {
@@ -135,8 +138,8 @@ func (s *Store) verifyBy(ctx context.Context, f File, h *digest.Hasher) error {
 	return cmp.Or(err, ctx.Err())
 }
 
-// Scrub verifies the SHA-256 of every file, to find damage while other machines still have good copies. It
-// reads for about 2 % of the time.
+// Scrub verifies the SHA-256 of every file, to find damage while other machines still have good copies. It throttles
+// itself to read for only about 2% of the time.
 func (s *Store) Scrub(ctx context.Context) error {
 	all, err := s.recount()
 	err = cmp.Or(err, s.forgetSenders())

@@ -5,17 +5,20 @@ import (
 	"time"
 )
 
-// trimAge is how long a file must have been unused for Trim. No job names an upload before all of it has arrived.
+// trimAge is how long a file must have been unused before Trim may evict it. The delay protects unfinished uploads,
+// because no job refers to an upload until all of it has arrived.
 const trimAge = 24 * time.Hour
 
-// UseWholeDisk leaves only the disk as a limit, if its size is known. Call it before the first use, and Trim now and then.
+// UseWholeDisk lifts the store's size limit, so that only the disk's capacity bounds it. It does nothing if the disk's
+// size is unknown. Call it before the store is first used, and then call Trim periodically.
 func (s *Store) UseWholeDisk() {
 	if _, total := s.Faults.DiskSpace(s.dir); total > 0 {
-		s.limit = 1 << 60 // sums of two sizes do not overflow
+		s.limit = 1 << 60 // This limit is effectively infinite, but the sum of two sizes still cannot overflow.
 	}
 }
 
-// Trim evicts files that nothing needs and that were not used for a day, the oldest first, while the store exceeds a size.
+// Trim shrinks the store toward the given size by evicting the least recently used files. It evicts only files that are
+// not protected and have not been used for a day.
 func (s *Store) Trim(size int64, now time.Time) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -8,22 +8,26 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// startWriteback lets the disk begin to write a range of a file, so that the next sync has little left to wait for.
+// startWriteback asks the kernel to start writing a range of a file to disk, so that the next sync has little left to
+// wait for.
 func startWriteback(f *os.File, offset, size int64) {
-	_ = unix.SyncFileRange(int(f.Fd()), offset, size, unix.SYNC_FILE_RANGE_WRITE) // the sync reports errors of the disk
+	// Ignore the error: the later sync reports any disk error.
+	_ = unix.SyncFileRange(int(f.Fd()), offset, size, unix.SYNC_FILE_RANGE_WRITE)
 }
 
-// maxDirty bounds the unwritten bytes of the machine for syncTogether, which waits for those of other programs too.
+// maxDirty is the largest amount of unwritten data in the page cache, in bytes, at which syncTogether is used. Syncing
+// a whole file system also waits for the data of other programs.
 const maxDirty = 128 << 20
 
-// maySyncTogether reports whether syncTogether is quick now, and durable on the file system of f. With FUSE it is not.
+// maySyncTogether reports whether syncing the file's whole file system would be both quick and durable. It accepts only
+// ext4 and XFS, because syncfs does not guarantee durability everywhere, for example on FUSE.
 func maySyncTogether(f *os.File) bool {
 	var fs unix.Statfs_t
 	if unix.Fstatfs(int(f.Fd()), &fs) != nil || fs.Type != unix.EXT4_SUPER_MAGIC && fs.Type != unix.XFS_SUPER_MAGIC {
 		return false
 	}
 
-	memory, _ := os.ReadFile("/proc/meminfo") // otherwise Sscan fails
+	memory, _ := os.ReadFile("/proc/meminfo") // Ignore the error: without the text, Sscan fails below.
 	var unwritten int64
 	for _, name := range []string{"\nDirty:", "\nWriteback:"} {
 		_, value, _ := strings.Cut(string(memory), name)
@@ -36,13 +40,13 @@ func maySyncTogether(f *os.File) bool {
 	return unwritten <= maxDirty
 }
 
-// syncTogether syncs the whole file system of some files, and returns the error of each. It reports false
-// if that fails, which any file of any program can cause.
+// syncTogether makes files durable with a single sync of their whole file system, and returns one error for each file.
+// It reports false if that sync fails, which may be due to an unrelated file of another program.
 func syncTogether(files []*os.File) (errs []error, ok bool) {
 	if unix.Syncfs(int(files[0].Fd())) != nil {
 		return nil, false
 	}
-	for _, f := range files { // before Linux 5.8, syncfs does not report failed writes
+	for _, f := range files { // Check each file separately, because before Linux 5.8 syncfs does not report failed writes.
 		errs = append(errs, os.NewSyscallError("syncfs", unix.SyncFileRange(int(f.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WAIT_BEFORE)))
 	}
 	return errs, true
