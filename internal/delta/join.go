@@ -16,21 +16,23 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 )
 
-// File is an open model: a self-contained file, or a delta with its base.
+// File is an open model file. On disk the model is either self-contained, or a delta that takes its frozen weights from
+// base files. Reading a File always yields the self-contained form.
 type File struct {
 	io.Reader
 	io.ReaderAt
-	// Delta is nil for a self-contained file.
+	// Delta describes the delta file. It is nil if the model is self-contained.
 	Delta *Delta
 
 	size  int64
-	files []*os.File // the model or delta, then the base
+	files []*os.File // files holds the model or delta file, followed by any base files.
 }
 
-// A Finder opens a file of a base. It must have verified the content, unless the caller verifies the model.
+// A Finder opens one of the base files that a delta refers to. It must verify the file's content, unless the caller
+// verifies the checksum of the whole model.
 type Finder func(Base) (*os.File, error)
 
-// Open opens the model or delta at a path. It looks for a base as JoinAt does.
+// Open opens the model at path. If the file is a delta, Open searches for its base files as [JoinAt] does.
 func Open(path string) (*File, error) {
 	f, err := atomicfile.Open(path)
 	if err != nil {
@@ -39,12 +41,14 @@ func Open(path string) (*File, error) {
 	return JoinAt(f, nil, path)
 }
 
-// JoinAt is Join for the file at a path. It looks for the base as Search does, and for stand-ins for a missing Result.
+// JoinAt is like [Join], but locates the base files of the delta at path with [Search]. If a missing base file is
+// itself a trained model, JoinAt also accepts other files that contain the same tensors.
 func JoinAt(f *os.File, scope *pathscope.Scope, path string) (*File, error) {
 	return join(f, func(d *Delta) ([]*os.File, error) { return d.openBase(Search(scope, path), standIns(scope, path)) })
 }
 
-// Join returns the model that a file holds, or of which it is the delta. It takes over f, also after an error.
+// Join returns the model stored in an open file. If the file is a delta, Join opens its base files with find. Join
+// takes ownership of the file, and closes it after an error.
 func Join(f *os.File, find Finder) (*File, error) {
 	return join(f, func(d *Delta) ([]*os.File, error) { return d.openBase(find, nil) })
 }
@@ -53,7 +57,7 @@ func join(f *os.File, openBase func(*Delta) ([]*os.File, error)) (_ *File, err e
 	m := &File{Reader: f, ReaderAt: f, files: []*os.File{f}}
 	defer func() {
 		if err != nil {
-			_ = m.Close() // read only: nothing can be lost
+			_ = m.Close() // Ignore the error: the files were only read.
 			err = &fs.PathError{Op: "open", Path: f.Name(), Err: err}
 		}
 	}()
@@ -61,7 +65,7 @@ func join(f *os.File, openBase func(*Delta) ([]*os.File, error)) (_ *File, err e
 	if err != nil {
 		return nil, err
 	}
-	if m.size = info.Size(); !info.Mode().IsRegular() { // a pipe can be read only once
+	if m.size = info.Size(); !info.Mode().IsRegular() { // A pipe can be read only once, so do not inspect its header.
 		return m, nil
 	}
 	if m.Delta, err = Read(f, m.size); err != nil {
@@ -79,8 +83,9 @@ func join(f *os.File, openBase func(*Delta) ([]*os.File, error)) (_ *File, err e
 	return m, nil
 }
 
-// openBase opens the files of the base, and makes Base and the tensors refer to those that it has found. others
-// may be nil. The caller must close the files, also after an error.
+// openBase opens the delta's base files, and updates d.Base and the tensors to refer to the files that it found. If a
+// base file that is a trained model is missing, the others function, if not nil, supplies substitute files to search
+// for its tensors. The caller must close the returned files, even after an error.
 func (d *Delta) openBase(find Finder, others func(Base) iter.Seq[*os.File]) (files []*os.File, _ error) {
 	var base []Base
 	byFile := map[int][]*shared{}
@@ -103,7 +108,7 @@ func (d *Delta) openBase(find Finder, others func(Base) iter.Seq[*os.File]) (fil
 		for f := range others(b) {
 			before := len(left)
 			if left = (source{f}).supply(left, len(files)); len(left) == before {
-				_ = f.Close() // read only: nothing can be lost
+				_ = f.Close() // Ignore the error: the file was only read.
 				continue
 			}
 			name := filepath.Base(filepath.Dir(f.Name())) + "/" + filepath.Base(f.Name())
@@ -122,10 +127,11 @@ func (d *Delta) openBase(find Finder, others func(Base) iter.Seq[*os.File]) (fil
 // Name returns the path of the model or delta.
 func (f *File) Name() string { return f.files[0].Name() }
 
-// Size returns the length of the self-contained file.
+// Size returns the size of the model in its self-contained form, in bytes.
 func (f *File) Size() int64 { return f.size }
 
-// Verify returns ErrDamaged if f is a delta, and its model should have another hex SHA-256.
+// Verify returns ErrDamaged if the file is a delta whose manifest records a model SHA-256 other than sum, which is in
+// hex. It does not read the tensors.
 func (f *File) Verify(sum string) error {
 	if f.Delta != nil && f.Delta.Model.SHA256 != sum {
 		return ErrDamaged
@@ -141,7 +147,7 @@ func (f *File) Close() (err error) {
 	return err
 }
 
-// join returns the model, given the delta and then its base.
+// join returns a reader of the self-contained model. files must hold the delta file, followed by its base files.
 func (d *Delta) join(files []*os.File) *io.SectionReader {
 	c := concatenation{{bytes.NewReader(d.header), 0, int64(len(d.header))}}
 	for _, t := range d.tensors {
@@ -152,7 +158,8 @@ func (d *Delta) join(files []*os.File) *io.SectionReader {
 	return io.NewSectionReader(c, 0, d.Model.Size)
 }
 
-// reader returns the bytes that the model has for the tensor.
+// reader returns a reader of the tensor's bytes in the given file, converted to F32 if the model stores the tensor that
+// way.
 func (t shared) reader(f io.ReaderAt) io.ReaderAt {
 	r := io.NewSectionReader(f, t.Offset, t.Size)
 	if t.Widened {
@@ -161,13 +168,13 @@ func (t shared) reader(f io.ReaderAt) io.ReaderAt {
 	return r
 }
 
-// segment is the bytes [begin, end) of a concatenation.
+// segment supplies the byte range [begin, end) of a concatenation.
 type segment struct {
 	io.ReaderAt
 	begin, end int64
 }
 
-// concatenation has no gaps. Reads must lie within it.
+// concatenation presents contiguous segments as a single io.ReaderAt. Reads must not extend past its end.
 type concatenation []segment
 
 func (c concatenation) ReadAt(p []byte, offset int64) (n int, err error) {
@@ -191,7 +198,7 @@ func (c concatenation) ReadAt(p []byte, offset int64) (n int, err error) {
 	return n, nil
 }
 
-// widened reads elements of 16 bits as F32.
+// widened is a reader that converts F16 or BF16 elements to F32.
 type widened struct {
 	elements io.ReaderAt
 	from     safetensors.DType

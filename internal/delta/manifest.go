@@ -1,22 +1,29 @@
-// Package delta stores a model without the weights that it has in common with the files that it started from.
+// Package delta stores a fine-tuned model without the frozen weights that it shares with the files that training
+// started from.
 //
 // # Terms
 //
-//	model  a self-contained model file
-//	base   the safetensors files that its frozen weights came from, unchanged; each is named by its SHA-256
-//	delta  a safetensors file with the model's metadata, its other tensors, and a manifest
+//   - The model is a self-contained model file.
+//   - The base is the set of unmodified safetensors files that the model's frozen weights came from.
+//     Each base file is identified by its SHA-256.
+//   - The delta is a safetensors file with the model's metadata, its remaining tensors, and a manifest.
 //
-// The manifest has the SHA-256 of the model, and says where in the base each missing tensor is. Delta and base
-// together thus give the model byte for byte, without writing it. Since the base consists of the original files, a
-// blob store that has them as an upload needs no second copy.
+// The manifest records the SHA-256 of the model, and where each omitted tensor is in the base. Together, the delta and
+// the base reproduce the model byte for byte, without writing it to disk. Because the base consists of the original
+// files, a blob store that already has them as an upload needs no second copy.
 //
-// A base that is itself a result of training is soon replaced by the next one. So the manifest also has the checksums
-// of the tensors in such a file, and any files with those tensors will do in its place, above all the published model.
+// In a cluster, the worker finds the shared tensors and uploads only the delta. The replicated state refers to the
+// model, its delta and its base files, so a base is kept for as long as any job needs it. The leader joins the parts
+// while it serves a download. The temporary cluster of `lockstep train` reads the base in place.
+//
+// A base file that is itself a trained model is often soon replaced by the next result. For such a file, the manifest
+// also records the checksum of each tensor. Any files that contain those tensors can then substitute for it, in
+// particular the published pretrained model.
 //
 // # Cost
 //
-// Split hashes the base and compares it with the model. Open hashes the base files that it finds. Both need
-// only buffers.
+// Split hashes the base files and compares them with the model. Open hashes the base files that it finds. Both stream
+// the data, and need memory only for buffers.
 package delta
 
 import (
@@ -32,23 +39,26 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 )
 
-// metaKey is the metadata that holds the manifest, as JSON.
+// metaKey is the safetensors metadata key under which a delta stores its JSON manifest.
 const metaKey = "lockstep.base"
 
-// maxUses is the number of tensors of a model that may be one tensor of its base, as a head that was tied to the embedding is.
+// maxUses is the maximum number of model tensors that may refer to the same tensor of a base file. Two are needed for
+// an output head that was tied to the embedding.
 const maxUses = 2
 
-// ErrDamaged means that a delta does not describe a model: get the file again.
+// ErrDamaged means that a delta file is corrupt. Download or copy the file again.
 var ErrDamaged = errors.New("the file is damaged; download or copy it again")
 
-// Base is one file of a base.
+// Base identifies one of the files from which a delta takes its frozen weights.
 type Base struct {
 	blobstore.File
-	// Name is its folder and name, or its Hugging Face reference and name.
+	// Name is the file's name, preceded by its parent directory or its Hugging Face reference.
 	Name string `json:"name"`
-	// Path is where it was, if the delta was made for the same machine.
+	// Path is the file's local path when the delta was written. It is set only if the delta is meant to be used on the
+	// same machine.
 	Path string `json:"path,omitempty"`
-	// Result means that it is a model of lockstep, for which other files may stand in.
+	// Result is true if the file is a model that lockstep trained. Other files with the same tensors may then
+	// substitute for it.
 	Result bool `json:"result,omitempty"`
 }
 
@@ -56,36 +66,40 @@ type Base struct {
 type manifest struct {
 	Model   blobstore.File `json:"model"`
 	Base    []Base         `json:"base"`
-	Tensors []shared       `json:"tensors"` // by Index
+	Tensors []shared       `json:"tensors"` // sorted by Index
 }
 
-// shared is a tensor of the model that is in its base. Its Entry has the name in the model, and otherwise describes the base.
+// shared describes a model tensor that is stored in a base file. The embedded Entry has the tensor's name in the model,
+// but its type, shape and location in the base file.
 type shared struct {
 	safetensors.Entry
-	Index   int  `json:"index"`             // among all tensors of the model
-	File    int  `json:"file"`              // in manifest.Base
-	Widened bool `json:"widened,omitempty"` // the model has it as F32
-	// Key and SHA256 identify the tensor as the model has it, if its file is a Result.
+	Index int `json:"index"` // Index is the tensor's position among all tensors of the model.
+	File  int `json:"file"`  // File is the index of the tensor's file in manifest.Base.
+	// Widened is true if the base stores 16-bit elements and the model has them as F32.
+	Widened bool `json:"widened,omitempty"`
+	// Key is a CRC of the tensor's first bytes, and SHA256 is the hash of all its bytes, both as they appear in the
+	// model. They are set only if the base file is a trained model, and are used to find the tensor in a substitute
+	// file.
 	Key    uint32 `json:"key,omitempty"`
 	SHA256 string `json:"sha256,omitempty"`
 }
 
-// Delta is the header of a delta.
+// Delta is the parsed header of a delta file, which describes how to reconstruct the full model.
 type Delta struct {
-	// Model identifies the self-contained file.
+	// Model is the hash and size of the model in its self-contained form.
 	Model blobstore.File
 	Base  []Base
 
-	header  []byte   // of the model
-	tensors []shared // all of the model; File is -1 for those in the delta
+	header  []byte   // header is the safetensors header of the self-contained model.
+	tensors []shared // tensors lists all tensors of the model. Those stored in the delta file itself have File set to -1.
 }
 
-// Read reads the header of a file. It returns nil, and no error, unless that is a safetensors file with a manifest.
+// Read parses the header of a delta file. If the file is not a delta, Read returns nil and no error.
 func Read(f io.ReaderAt, size int64) (*Delta, error) {
 	own, metadata, err := safetensors.ReadLayout(f, size)
 	text, ok := metadata[metaKey]
 	if err != nil || !ok {
-		return nil, nil // the reader of a model explains what is wrong with it
+		return nil, nil // If the file is malformed, the code that loads it as a model reports the error.
 	}
 	var m manifest
 	if err := json.Unmarshal([]byte(text), &m); err != nil {
@@ -98,7 +112,8 @@ func Read(f io.ReaderAt, size int64) (*Delta, error) {
 	return d, nil
 }
 
-// merge lays out the model, given the tensors and the metadata of its delta.
+// merge reconstructs the layout of the full model from the manifest and from the tensors and metadata stored in the
+// delta file.
 func (m *manifest) merge(own []safetensors.Entry, metadata map[string]string) (*Delta, error) {
 	if err := m.check(); err != nil {
 		return nil, err
@@ -126,7 +141,8 @@ func (m *manifest) merge(own []safetensors.Entry, metadata map[string]string) (*
 	return d, nil
 }
 
-// inModel returns the tensor as the model has it, except for the offset.
+// inModel returns the tensor's entry with the type and size that it has in the model. The offset still refers to the
+// source file.
 func (t shared) inModel() safetensors.Entry {
 	if t.Widened {
 		t.DType, t.Size = safetensors.F32, 2*t.Size
@@ -137,7 +153,8 @@ func (t shared) inModel() safetensors.Entry {
 // These limits keep sums of sizes from overflowing.
 const maxFiles, maxFileSize = 1 << 12, 1 << 46
 
-// check makes sure that all tensors lie within their files, and that the model is at most a few times their size.
+// check validates the manifest. All tensors must lie within their base files, and together they may be at most a few
+// times as large as those files.
 func (m *manifest) check() error {
 	invalid := func(f blobstore.File) bool {
 		sum, err := hex.DecodeString(f.SHA256)
@@ -164,7 +181,7 @@ func (m *manifest) check() error {
 	return nil
 }
 
-// narrow reports whether safetensors.Widen takes a type.
+// narrow reports whether t is a 16-bit float type that can be widened to F32.
 func narrow(t safetensors.DType) bool { return t == safetensors.F16 || t == safetensors.BF16 }
 
 // Names returns the names of all tensors of the model.

@@ -16,18 +16,19 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 )
 
-// PathVariable is the environment variable that lists further files and folders in which to look for a base.
+// PathVariable is the environment variable that lists additional files and directories to search for the base files of
+// a delta.
 const PathVariable = "LOCKSTEP_BASE_PATH"
 
-// UploadDir is the folder of an upload that has the base of a delta, each file under its SHA-256.
+// UploadDir is the directory within an upload that holds a delta's base files. Each file is named by its SHA-256.
 const UploadDir = "/@@base"
 
-// ErrNoBase means that a file of a base was not found: provide it.
+// ErrNoBase means that one of a delta's base files was not found. The user must provide the file.
 var ErrNoBase = errors.New("its base is missing")
 
-// Search returns the Finder for the delta at a path. It takes the first file with the right size and SHA-256 from:
-// the place where the base was, PathVariable, the Hugging Face cache, and the folder of the delta. In an upload it
-// looks only in UploadDir.
+// Search returns a Finder that locates the base files of the delta at the given path. The Finder opens the first file
+// with the right size and SHA-256. It tries the base file's original path, the Hugging Face cache, the entries of
+// [PathVariable], and the delta's directory, in that order. In an upload, it looks only in [UploadDir].
 func Search(scope *pathscope.Scope, delta string) Finder {
 	return func(b Base) (*os.File, error) {
 		places := []string{scope.Path("/", path.Join(UploadDir, b.SHA256))}
@@ -51,7 +52,7 @@ func Search(scope *pathscope.Scope, delta string) Finder {
 	}
 }
 
-// listBase adds the names of all files of a sharded base to the error of a missing one.
+// listBase adds the names of all base files to an ErrNoBase, if the base consists of several files.
 func (d *Delta) listBase(err error) error {
 	if len(d.Base) == 1 || !errors.Is(err, ErrNoBase) {
 		return err
@@ -63,7 +64,8 @@ func (d *Delta) listBase(err error) error {
 	return fmt.Errorf("%w. The base has %d files: %s", err, len(names), strings.Join(names, ", "))
 }
 
-// String returns the path of the file if that says more than its name.
+// String returns the base file's path for use in messages. It returns the name instead if the path is unknown or the
+// file comes from Hugging Face.
 func (b Base) String() string {
 	if b.Path == "" || hub.IsRef(b.Name) {
 		return b.Name
@@ -82,14 +84,15 @@ func (b Base) remedy(scope *pathscope.Scope) string {
 	return how + ", or set " + PathVariable + " to its folder; `lockstep download` without --without-base gives a model that needs none"
 }
 
-// places lists the files that may be b, for a delta in dir.
+// places lists the candidate paths for the base file, given the directory that contains the delta.
 func (b Base) places(dir string) (all []string) {
 	if b.Path != "" {
 		all = append(all, b.Path)
 	}
 	folders := append(filepath.SplitList(os.Getenv(PathVariable)), dir)
 	cache := hub.ConfigFromEnv(os.Getenv).CacheDir
-	blobs, _ := fs.Glob(os.DirFS(cache), "models--*/blobs/"+b.SHA256) // the pattern is valid
+	// Glob fails only for a malformed pattern, and this one is valid.
+	blobs, _ := fs.Glob(os.DirFS(cache), "models--*/blobs/"+b.SHA256)
 	for _, blob := range blobs {
 		all = append(all, filepath.Join(cache, blob))
 	}
@@ -98,7 +101,7 @@ func (b Base) places(dir string) (all []string) {
 	}
 	for _, folder := range folders {
 		all = append(all, folder)
-		entries, _ := os.ReadDir(folder) // it may be a file
+		entries, _ := os.ReadDir(folder) // Ignore the error: the entry may be a file rather than a directory.
 		for _, e := range entries {
 			if strings.HasSuffix(e.Name(), ".safetensors") || e.Name() == b.SHA256 {
 				all = append(all, filepath.Join(folder, e.Name()))
@@ -115,7 +118,7 @@ func (b Base) places(dir string) (all []string) {
 
 var errOther = errors.New("it has changed since the model was trained")
 
-// Open opens a file if it has the content of b.
+// Open opens the file at path if its size and SHA-256 match this base file, and otherwise returns an error.
 func (b Base) Open(scope *pathscope.Scope, path string) (*os.File, error) {
 	info, err := scope.Stat(path)
 	if err != nil {
@@ -140,7 +143,8 @@ func (b Base) Open(scope *pathscope.Scope, path string) (*os.File, error) {
 
 func describe(f io.ReaderAt, size int64) (blobstore.File, error) { return describeIn(nil, "", f, size) }
 
-// describeIn is describe for an open file of a scope, which may know its hash.
+// describeIn returns the SHA-256 and size of an open file. It does not read the file if the scope already knows the
+// hash for path.
 func describeIn(scope *pathscope.Scope, path string, f io.ReaderAt, size int64) (found blobstore.File, err error) {
 	if sum := scope.KnownHash(path); sum != "" {
 		return blobstore.File{SHA256: sum, Size: size}, nil
@@ -153,7 +157,7 @@ func describeIn(scope *pathscope.Scope, path string, f io.ReaderAt, size int64) 
 	return found, err
 }
 
-// Peek is Read for the file at a path.
+// Peek parses the header of the delta file at path. If the file is not a delta, Peek returns nil and no error.
 func Peek(scope *pathscope.Scope, path string) (*Delta, error) {
 	info, err := scope.Stat(path)
 	if err != nil || !info.Mode().IsRegular() {
@@ -163,11 +167,12 @@ func Peek(scope *pathscope.Scope, path string) (*Delta, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer f.Close() // read only: nothing can be lost
+	defer f.Close() // Ignore the error: the file was only read.
 	return Read(f, info.Size())
 }
 
-// Locate returns the base of the delta at a path, with the paths at which JoinAt finds it. It returns nil for other files.
+// Locate finds the base files of the delta at path, and returns them with their Path fields set. It returns nil if the
+// file is not a delta.
 func Locate(scope *pathscope.Scope, path string) ([]Base, error) {
 	d, err := Peek(scope, path)
 	if d == nil {
@@ -175,11 +180,11 @@ func Locate(scope *pathscope.Scope, path string) ([]Base, error) {
 	}
 	files, err := d.openBase(Search(scope, path), standIns(scope, path))
 	for _, f := range files {
-		defer f.Close() // read only: nothing can be lost
+		defer f.Close() // Ignore the error: the file was only read.
 	}
 	for i := 0; err == nil && i < len(files); i++ {
 		b := &d.Base[i]
-		if b.Path = files[i].Name(); b.SHA256 == "" { // a stand-in
+		if b.Path = files[i].Name(); b.SHA256 == "" { // A substitute file has not been hashed yet.
 			b.File, err = describe(files[i], maxFileSize)
 		}
 	}

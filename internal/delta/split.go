@@ -15,12 +15,13 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 )
 
-// minTensor is the size in bytes below which a tensor is no larger than its line in the manifest.
+// minTensor is the smallest tensor, in bytes, that is worth taking from a base file. A smaller tensor takes no more
+// space than its entry in the manifest would.
 const minTensor = 256
 
-// Parts is a model as a delta and its base.
+// Parts is a model split into a delta, which holds the changed tensors, and the base files that hold the rest.
 type Parts struct {
-	Base []Base // with their paths
+	Base []Base // Base lists the base files, with their local paths set.
 
 	own      []safetensors.Tensor
 	metadata map[string]string
@@ -29,15 +30,16 @@ type Parts struct {
 // Write writes the delta.
 func (p *Parts) Write(w io.Writer) error { return safetensors.Write(w, p.own, p.metadata) }
 
-// Sources are the files that a model may have started from. Earlier ones are preferred.
+// Sources lists the files from which a model's frozen weights may have come. If several files contain a tensor, the
+// earliest is used.
 type Sources struct {
 	Scope *pathscope.Scope
-	Files []Base // Name and Path
-	// InPlace puts their paths into the delta. Without them it is the same on all machines.
+	Files []Base // Only the Name and Path of each file need to be set.
+	// InPlace records the files' local paths in the delta. Without the paths, the delta is identical on all machines.
 	InPlace bool
 }
 
-// Find is a Finder.
+// Find implements [Finder] by searching the source files.
 func (from Sources) Find(b Base) (*os.File, error) {
 	for _, s := range from.Files {
 		if f, err := b.Open(from.Scope, s.Path); err == nil {
@@ -47,9 +49,12 @@ func (from Sources) Find(b Base) (*os.File, error) {
 	return nil, fmt.Errorf("%w: %s", ErrNoBase, b.Name)
 }
 
-// Split looks for the tensors of a model in the files, by their content. It skips those that it cannot read. model
-// describes what safetensors.Write makes of tensors and metadata. The result is nil unless at least half of the
-// model is in the files. A file counts only if the model has a quarter of it, because it will be kept for the model.
+// Split divides a model into a delta and base files, by searching the source files for tensors with identical content.
+// Unreadable files are skipped. The model parameter is the hash and size of the file that safetensors.Write would
+// produce from tensors and metadata.
+//
+// Split returns nil unless the sources contain at least half of the model. A source file is used only if the model
+// needs at least a quarter of it, because the whole file must then be kept.
 func (from Sources) Split(model blobstore.File, tensors []safetensors.Tensor, metadata map[string]string) (*Parts, error) {
 	header, tensors, err := safetensors.Header(tensors, metadata)
 	if err != nil {
@@ -64,7 +69,7 @@ func (from Sources) Split(model blobstore.File, tensors []safetensors.Tensor, me
 		}
 		var found []shared
 		found, err = source{f}.find(from.Scope, &b, tensors, taken)
-		_ = f.Close() // read only: nothing can be lost
+		_ = f.Close() // Ignore the error: the file was only read.
 		if err != nil || found == nil || slices.ContainsFunc(m.Base, func(other Base) bool { return other.File == b.File }) {
 			continue
 		}
@@ -91,8 +96,8 @@ func (from Sources) Split(model blobstore.File, tensors []safetensors.Tensor, me
 	return p, nil
 }
 
-// setMetadata adds the manifest to the metadata of the model. It makes sure that the delta gives the model's header,
-// which text that is not UTF-8 would prevent.
+// setMetadata sets the delta's metadata to the model's metadata plus the manifest. It then checks that the delta
+// reproduces the model's header exactly, which can fail if some text is not valid UTF-8.
 func (p *Parts) setMetadata(metadata map[string]string, m manifest, want []byte) error {
 	slices.SortFunc(m.Tensors, func(a, b shared) int { return a.Index - b.Index })
 	text, err := json.Marshal(m)
@@ -116,10 +121,11 @@ func (p *Parts) setMetadata(metadata map[string]string, m manifest, want []byte)
 	return err
 }
 
-// source is an open file that may have tensors of a model.
+// source is an open safetensors file that may contain some tensors of a model.
 type source struct{ *os.File }
 
-// find returns the tensors that are in the file and not yet taken, and describes the file in b. It returns none if they are too few.
+// find returns the model tensors that the file contains, skipping those marked in taken, and stores the file's hash and
+// size in b. It returns nil if the matches make up less than a quarter of the file.
 func (s source) find(scope *pathscope.Scope, b *Base, tensors []safetensors.Tensor, taken map[int]bool) (found []shared, err error) {
 	info, err := s.File.Stat()
 	if err != nil {
@@ -160,14 +166,16 @@ func (s source) find(scope *pathscope.Scope, b *Base, tensors []safetensors.Tens
 	return found, err
 }
 
-// key is equal for equal tensors, and rarely for others.
+// key is a cheap fingerprint of a tensor: its type, shape and first bytes. Equal tensors have equal keys, and different
+// tensors rarely do.
 type key struct {
 	dtype safetensors.DType
 	shape string
 	start [minTensor]byte
 }
 
-// index returns the tensors of a file by their keys, in each type that a model may have them in.
+// index returns the file's tensors grouped by fingerprint. A 16-bit tensor is indexed twice: as stored, and widened to
+// F32.
 func (s source) index(entries []safetensors.Entry) (map[key][]shared, error) {
 	all := map[key][]shared{}
 	for _, e := range entries {
@@ -185,7 +193,7 @@ func (s source) index(entries []safetensors.Entry) (map[key][]shared, error) {
 	return all, nil
 }
 
-// errEnough stops the writing of a tensor.
+// errEnough makes safetensors.WriteData stop early when the rest of a tensor is not needed.
 var errEnough = errors.New("the rest is not needed")
 
 type writerFunc func([]byte) (int, error)
@@ -194,7 +202,8 @@ func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
 func keyOf(t safetensors.Tensor) key {
 	k, n := key{dtype: t.DType(), shape: fmt.Sprint(t.Shape)}, 0
-	_ = safetensors.WriteData(writerFunc(func(p []byte) (int, error) { // a tensor that cannot be read is equal to none
+	// Ignore the error: an unreadable tensor will not compare equal to any other.
+	_ = safetensors.WriteData(writerFunc(func(p []byte) (int, error) {
 		if n += copy(k.start[n:], p); n == minTensor {
 			return 0, errEnough
 		}
@@ -203,7 +212,7 @@ func keyOf(t safetensors.Tensor) key {
 	return k
 }
 
-// equal reports whether r has the bytes of t.
+// equal reports whether the reader's content matches the tensor's bytes.
 func equal(t safetensors.Tensor, r io.ReaderAt) bool {
 	var buffer []byte
 	var offset int64

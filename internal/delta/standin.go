@@ -15,15 +15,17 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 )
 
-// jobKey is metadata that every model of lockstep has.
+// jobKey is a metadata key that is present in every model that lockstep has trained.
 const jobKey = "lockstep.job"
 
-// isAdapter reports whether a tensor belongs to LoRA. No published base has it, even if a job leaves it unchanged.
+// isAdapter reports whether a tensor belongs to a LoRA adapter. A published base model never contains such a tensor,
+// even if a job leaves the tensor unchanged.
 func isAdapter(name string) bool { return strings.Contains(name, ".lora_") }
 
 func (k key) sum() uint32 { return crc32.ChecksumIEEE(k.start[:]) }
 
-// sum returns the hex SHA-256 of a tensor of f as the model has it, or "" if it cannot be read.
+// sum reads the tensor from the given file, and returns the hex SHA-256 of its bytes as they appear in the model. It
+// returns "" if reading fails.
 func (t shared) sum(f io.ReaderAt) string {
 	content, err := describe(t.reader(f), t.inModel().Size)
 	if err != nil {
@@ -32,8 +34,9 @@ func (t shared) sum(f io.ReaderAt) string {
 	return content.SHA256
 }
 
-// standIns returns a function that opens, in turn, the files that may have the tensors of a Result, for the delta at a
-// path: the models in the Hugging Face cache and in the folders beside the delta, and all that Search looks at.
+// standIns returns a function that iterates over possible substitutes for a missing base file of the delta at the given
+// path. The candidates are the models in the Hugging Face cache, those in subdirectories next to the delta, and all
+// files that Search tries.
 func standIns(scope *pathscope.Scope, delta string) func(Base) iter.Seq[*os.File] {
 	return func(b Base) iter.Seq[*os.File] {
 		var places []string
@@ -56,28 +59,30 @@ func standIns(scope *pathscope.Scope, delta string) func(Base) iter.Seq[*os.File
 	}
 }
 
-// glob returns the absolute paths below dir that match a pattern, as far as they can be listed.
+// glob returns the absolute paths below dir that match a pattern. It ignores directories that cannot be read.
 func glob(scope *pathscope.Scope, dir, pattern string) []string {
-	dir, _ = filepath.Abs(dir) // on failure nothing is found
+	dir, _ = filepath.Abs(dir) // Ignore the error: nothing will be found in that case.
 	folder, done, err := scope.Folder(dir)
 	if err != nil {
 		return nil
 	}
-	defer done()                         // read only: nothing can be lost
-	names, _ := fs.Glob(folder, pattern) // the patterns are valid
+	defer done()                         // Ignore the error: the directory was only read.
+	names, _ := fs.Glob(folder, pattern) // Glob fails only for a malformed pattern, and all callers pass valid ones.
 	for i, name := range names {
 		names[i] = filepath.Join(dir, name)
 	}
 	return names
 }
 
-// supply makes those of some tensors that are in the file refer to it, by a number, and returns the others.
+// supply searches a substitute file for the given tensors by checksum. It updates each tensor that it finds to point
+// into this file, whose index among the base files is number. It returns the tensors that are still missing.
 func (s source) supply(tensors []*shared, number int) []*shared {
 	info, err := s.Stat()
 	if err != nil {
 		return tensors
 	}
-	entries, _, _ := safetensors.ReadLayout(s.File, info.Size()) // a file that cannot be read has none
+	// Ignore the error: an unreadable file simply supplies no tensors.
+	entries, _, _ := safetensors.ReadLayout(s.File, info.Size())
 	index, _ := s.index(entries)
 	candidates, uses := map[uint32][]shared{}, map[string]int{}
 	for k, all := range index {
