@@ -22,35 +22,37 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 )
 
-// TempSuffix ends the names of temporary files. A crash may leave one behind; the next write to
-// the same path overwrites it.
+// TempSuffix is the suffix of temporary file names. A crash may leave such a file behind, and the next write to the
+// same path overwrites it.
 const TempSuffix = ".partial"
 
 // busyTimeout bounds the wait for other programs to close a file on Windows.
 const busyTimeout = 2 * time.Second
 
-// A file that has grown by syncBytes is synced while it is written; syncInterval is the time between two looks.
+// A large file is synced in the background while it is being written. Its size is checked every syncInterval, and it is
+// synced whenever it has grown by syncBytes.
 const (
 	syncBytes    = 16 << 20
 	syncInterval = 20 * time.Millisecond
 )
 
-// Write durably replaces the file at path with the output of write. If write fails or the disk is
-// full, the old file is unchanged and no temporary file remains. A path takes one writer at a time.
+// Write durably replaces the file at path with the output of the write callback. If the callback fails or the disk is
+// full, the old file is unchanged and no temporary file remains. Concurrent writes to the same path are not allowed.
 func Write(path string, write func(io.Writer) error) error { return writeTemp(path, write, true) }
 
-// WriteUnsynced is Write without fsync, for files that may be lost in a power failure.
+// WriteUnsynced is like [Write], but skips fsync. Use it for files that may be lost in a power failure.
 func WriteUnsynced(path string, write func(io.Writer) error) error {
 	return writeTemp(path, write, false)
 }
 
-// WriteVia is Write through a temporary file that the caller has created in the directory of path,
-// for example under a unique name. It closes tmp, and removes it after an error.
+// WriteVia is like [Write], but uses a temporary file that the caller has created, for example under a unique name.
+// That file must be in the same directory as path. WriteVia closes it, and removes it after an error.
 func WriteVia(tmp *os.File, path string, write func(io.Writer) error) error {
 	return commit(tmp, path, write, true)
 }
 
-// WritePrivate durably replaces a file that only its owner may read. Several processes may do so at once.
+// WritePrivate durably replaces a file, and makes it readable only by its owner. Several processes may write the same
+// path at once.
 func WritePrivate(path string, content []byte) error {
 	tmp, err := os.CreateTemp(filepath.Dir(path), "*"+TempSuffix)
 	if err != nil {
@@ -59,7 +61,7 @@ func WritePrivate(path string, content []byte) error {
 	return commit(tmp, path, Bytes(content), true)
 }
 
-// Bytes returns a write function that writes data.
+// Bytes returns a callback for [Write] that writes the given data.
 func Bytes(data []byte) func(io.Writer) error {
 	return func(w io.Writer) error {
 		_, err := w.Write(data)
@@ -89,7 +91,7 @@ func commit(tmp *os.File, path string, write func(io.Writer) error, sync bool) e
 		err = Rename(tmp.Name(), path)
 	}
 	if err != nil {
-		_ = os.Remove(tmp.Name()) // a leftover is never read
+		_ = os.Remove(tmp.Name()) // Ignore the error: a leftover temporary file is never read.
 		return err
 	}
 	if !sync {
@@ -98,13 +100,15 @@ func commit(tmp *os.File, path string, write func(io.Writer) error, sync bool) e
 	return SyncDir(filepath.Dir(path))
 }
 
-// writeSyncing calls write, and meanwhile syncs what it has written, so that the disk works in parallel.
+// writeSyncing calls write, and syncs the file periodically in the background, so that disk I/O overlaps with producing
+// the data.
 func writeSyncing(f *os.File, write func(io.Writer) error) (err error) {
 	written, failed := make(chan struct{}), make(chan error, 1)
 	go func() { failed <- syncUntil(f, written) }()
 	defer func() {
 		close(written)
-		err = cmp.Or(err, <-failed) // a later sync would not report it again
+		// Report a failed background sync now, because a later fsync would not return the error again.
+		err = cmp.Or(err, <-failed)
 	}()
 	return write(f)
 }
@@ -127,13 +131,15 @@ func syncUntil(f *os.File, written <-chan struct{}) error {
 	}
 }
 
-// Rename moves a finished file or directory into place. Follow it with SyncDir if the new name must
-// be durable. If that name is a directory, the error is [fs.ErrExist]. Rename waits as [WhileBusy] does.
+// Rename moves a finished file or directory into place. Call SyncDir afterwards if the new name must be durable. If the
+// destination is an existing directory, the error is [fs.ErrExist]. On Windows, Rename retries while the file is busy
+// (see [WhileBusy]).
 func Rename(from, to string) error {
 	return WhileBusy(func() error { return rename(from, to) })
 }
 
-// Open is os.Open for a file that others may rename, replace or delete while it is read. On Windows, os.Open forbids that.
+// Open is like os.Open, but lets others rename, replace or delete the file while it is open. On Windows, os.Open does
+// not allow that.
 func Open(path string) (f *os.File, err error) {
 	err = WhileBusy(func() error {
 		f, err = openShared(path)
@@ -142,8 +148,9 @@ func Open(path string) (f *os.File, err error) {
 	return f, err
 }
 
-// WhileBusy calls an operation on a file. On Windows, renaming and deleting fail while a reader or a virus scanner
-// has the file open, and opening fails while it is renamed or deleted. So there it retries for two seconds.
+// WhileBusy runs a file operation, and on Windows retries it for up to two seconds while the file is busy. There,
+// renaming and deleting fail while a reader or a virus scanner has the file open. Opening fails while the file is being
+// renamed or deleted.
 func WhileBusy(operation func() error) error {
 	for began := time.Now(); ; time.Sleep(5 * time.Millisecond) {
 		err := operation()

@@ -10,7 +10,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 )
 
-// openShared is os.Open with FILE_SHARE_DELETE.
+// openShared is like os.Open, but passes FILE_SHARE_DELETE so that others can rename or delete the open file.
 func openShared(path string) (*os.File, error) {
 	name, err := windows.UTF16PtrFromString(path)
 	var handle windows.Handle
@@ -24,7 +24,7 @@ func openShared(path string) (*os.File, error) {
 	return os.NewFile(uintptr(handle), path), nil
 }
 
-// rename is os.Rename, as close to that of Unix as Windows allows.
+// rename is like os.Rename, but follows Unix semantics as closely as Windows allows.
 func rename(from, to string) error {
 	err := os.Rename(from, to)
 	if machine.KindOf(err) != machine.FileBusy {
@@ -37,7 +37,8 @@ func rename(from, to string) error {
 		return err
 	}
 
-	// A Root asks for POSIX semantics, with which NTFS replaces a file whose readers have used openShared.
+	// os.Root renames with POSIX semantics. NTFS can then replace a file that is still open, provided that its readers
+	// used openShared.
 	if dir, _ := os.OpenRoot(filepath.Dir(to)); dir != nil {
 		defer dir.Close()
 		if dir.Rename(filepath.Base(from), filepath.Base(to)) == nil {
