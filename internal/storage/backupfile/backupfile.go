@@ -1,10 +1,12 @@
-// Package backupfile is the format of the coordinators' state in a backup.
+// Package backupfile defines the file format in which a backup stores the coordinators' state.
 //
-// The file is a snapshot in gzip, whose checksum reveals damage. Empty gzip members may precede it. Their extra fields
-// together hold the attachment, which is gzipped JSON too, and the Texts. Other readers of gzip skip both.
+// The file is a gzip-compressed snapshot, so gzip's checksum detects damage. Empty gzip members may precede the
+// snapshot. Their extra header fields carry two further items: the attachment, which is gzipped JSON, and the [Texts].
+// Ordinary gzip readers skip both.
 //
-// The backup commands of releases 0.3 to 0.5 parse the snapshot to find the models, and reject fields that they do not know.
-// For them a list of the jobs takes its place, and the snapshot is in the attachment.
+// The backup commands of releases 0.3 to 0.5 parse the snapshot to find the models, and reject any fields that they do
+// not know. A file for those releases has a plain list of jobs in place of the snapshot, and carries the real snapshot
+// in the attachment.
 package backupfile
 
 import (
@@ -25,52 +27,59 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 )
 
-// MaxBytes bounds what is unpacked, so that a damaged file cannot fill the memory.
+// MaxBytes limits the decompressed size of a backup file, so that a damaged file cannot exhaust memory.
 const MaxBytes = 4 << 30
 
 const (
-	subfieldID    = "LS" // followed by the length of the data, in two bytes (RFC 1952)
-	textsID       = "LT" // likewise, for Texts
+	// subfieldID tags the gzip extra fields that hold the attachment. A two-byte length follows the tag (RFC 1952).
+	subfieldID    = "LS"
+	textsID       = "LT" // textsID tags the gzip extra fields that hold the Texts.
 	subfieldBytes = 60_000
-	// unwritableTime can be decoded but not encoded. A coordinator of an earlier release encodes what it restores,
-	// so it refuses the list of jobs instead of taking it for a state without settings or revocations.
+	// unwritableTime is a timestamp that Go can decode but not encode. It is planted in the job list that stands in for
+	// the snapshot. A coordinator of an earlier release re-encodes whatever it restores, so it fails on this timestamp.
+	// Otherwise it would mistake the list for a full state without settings or revocations.
 	unwritableTime = "2000-01-01T00:00:00+24:00"
 )
 
-// State is what a backup holds besides models.
+// State is everything that a backup contains except the models.
 type State struct {
 	Snapshot json.RawMessage `json:"snapshot,omitempty"`
-	// Lists has the lists of files of the named datasets, by which copies of private files are recognized.
+	// Lists holds the file lists of the named datasets. They are used to recognize copies of private files.
 	Lists []*blobstore.List `json:"lists,omitempty"`
-	// Texts has the large job files and manifests, except some of the jobs and searches whose ids are in Incomplete.
+	// Texts holds the large job files and manifests, which are stored outside the snapshot. Incomplete lists the ids of
+	// the jobs and searches for which some of these texts are missing.
 	Texts      Texts    `json:"-"`
 	Incomplete []string `json:"incomplete,omitempty"`
-	// TextsCRC is set by Pack, because gzip has no checksum for extra fields.
+	// TextsCRC is the checksum of the Texts, which Pack sets. It is needed because gzip's checksum does not cover extra
+	// fields.
 	TextsCRC uint32 `json:"texts_crc,omitempty"`
 }
 
-// Index is what commands need to know of a snapshot of any release.
+// Index is the subset of a snapshot that the backup commands need. It can be decoded from a snapshot of any release.
 type Index struct {
-	Version int      `json:"v"` // 0 for other JSON than a snapshot
-	Deleted []string // the keys of the jobs that were deleted last
+	Version int      `json:"v"` // Version is the snapshot's format version. It is 0 if the JSON is not a snapshot.
+	Deleted []string // Deleted holds the keys of the most recently deleted jobs.
 	Jobs    []Job
-	IDs     []string // of the cluster, and of those from which it was restored; none before release 0.6
+	// IDs holds the cluster's id, followed by the ids of the clusters from which it was restored. It is empty before
+	// release 0.6.
+	IDs     []string
 	Revoked []Revocation
-	// Incomplete is as in State.
+	// Incomplete lists the ids of the jobs and searches whose job files or manifests are missing from the backup.
 	Incomplete []string `json:"-"`
 }
 
-// Revocation is the part of a cluster.Revocation that identifies it.
+// Revocation holds the fields of a cluster.Revocation that identify it.
 type Revocation struct {
 	Name string
 	At   time.Time
 }
 
-// Continues reports whether x may be a later state of the cluster of old: it has its id and its revocations, and
-// each of its jobs or the record of their deletion. It lacks no job file that old has.
+// Continues reports whether x could be a later state of the same cluster as old, with nothing lost. That requires x to
+// have the old cluster id, all old revocations, and either each old job or a record of its deletion. x must also have
+// every job file that old has.
 func (x Index) Continues(old Index) bool {
 	known := map[string]bool{}
-	for _, key := range x.Deleted { // also the keys that rollbacks have replaced
+	for _, key := range x.Deleted { // Deleted also includes the keys that rollbacks have replaced.
 		known[key] = true
 	}
 	for _, j := range x.Jobs {
@@ -82,7 +91,7 @@ func (x Index) Continues(old Index) bool {
 		len(x.LacksRevocations(old)) == 0
 }
 
-// LacksRevocations returns the names that other has revoked, and x has not or only earlier.
+// LacksRevocations returns the names whose revocation in other is missing from x, or is newer than the one in x.
 func (x Index) LacksRevocations(other Index) (names []string) {
 	revoked := map[string]time.Time{}
 	for _, r := range x.Revoked {
@@ -96,35 +105,37 @@ func (x Index) LacksRevocations(other Index) (names []string) {
 	return names
 }
 
-// Job is the part of a cluster.Job that describes its model.
+// Job holds the fields of a cluster.Job that describe its model.
 type Job struct {
 	ID, Phase  string
-	Key        string // empty in release 0.1, where it is the id
+	Key        string // Key is empty in snapshots of release 0.1, where the ID serves as the key.
 	Number     uint64
 	Submitted  string `json:"submitted_at"`
 	WeightsSHA string `json:"weights_sha256"`
 	Model      blobstore.File
 	Parts      []blobstore.File `json:"model_parts"`
-	Optimizer  blobstore.File   // its last state; zero for most jobs
+	Optimizer  blobstore.File   // Optimizer is the file with the final optimizer state. Most jobs have none.
 }
 
-// Origin identifies a job in all states, although a restore may change its id, and a rollback the end of its key.
+// Origin returns an identifier for the job that is stable across snapshots. The ID is not stable, because a restore may
+// change it, and a rollback changes the suffix of the Key.
 func (j Job) Origin() string {
 	key := cmp.Or(j.Key, j.ID)
 	return strings.TrimSuffix(key, path.Ext(key)) + " " + j.Submitted
 }
 
-// Base returns the files that the model shares with others.
+// Base returns the base files of a model that is stored as a delta. Other models may share these files.
 func (j Job) Base() []blobstore.File { return j.Parts[min(len(j.Parts), 1):] }
 
-// Index reads the snapshot.
+// Index decodes the fields of the snapshot that the backup commands need.
 func (s State) Index() (index Index, err error) {
 	index.Incomplete = s.Incomplete
 	err = json.Unmarshal(s.Snapshot, &index)
 	return index, err
 }
 
-// Pack returns the file. forStrictReader selects the form that the commands of earlier releases can parse.
+// Pack encodes the state as a backup file. If forStrictReader is true, it uses the form that the backup commands of
+// releases 0.3 to 0.5 can parse.
 func (s State) Pack(forStrictReader bool) (file []byte, err error) {
 	content := []byte(s.Snapshot)
 	if !forStrictReader {
@@ -145,7 +156,8 @@ func (s State) Pack(forStrictReader bool) (file []byte, err error) {
 	return append(appendExtra(file, textsID, s.Texts.packed), last...), nil
 }
 
-// appendExtra appends empty gzip members whose extra fields hold some data.
+// appendExtra appends data to a file as a series of empty gzip members, which carry the data in their extra header
+// fields.
 func appendExtra(file []byte, id string, data []byte) []byte {
 	for part := range slices.Chunk(data, subfieldBytes) {
 		file = append(file, member(nil, append(binary.LittleEndian.AppendUint16([]byte(id), uint16(len(part))), part...))...)
@@ -169,12 +181,12 @@ func member(content, extra []byte) []byte {
 	var b bytes.Buffer
 	w := gzip.NewWriter(&b)
 	w.Extra = extra
-	_, _ = w.Write(content) // a buffer takes everything
+	_, _ = w.Write(content) // Writing to a bytes.Buffer cannot fail.
 	_ = w.Close()
 	return b.Bytes()
 }
 
-// Unpack reads a file of any release.
+// Unpack decodes a backup file that was written by any release.
 func Unpack(file []byte) (s State, err error) {
 	content, extra, err := members(file)
 	if attachment := extra[subfieldID]; err == nil && attachment != nil {
@@ -191,7 +203,8 @@ func Unpack(file []byte) (s State, err error) {
 	return s, err
 }
 
-// members returns the content of a gzip file, and the data in its extra fields by their ids.
+// members decompresses all members of a gzip file. It also returns the data in their extra header fields, concatenated
+// by subfield ID.
 func members(file []byte) (content []byte, extra map[string][]byte, err error) {
 	extra = map[string][]byte{}
 	var text bytes.Buffer

@@ -7,29 +7,31 @@ import (
 	"io"
 )
 
-// maxText bounds one text, so that a damaged file cannot fill the memory. It is the size of a gRPC message.
+// maxText limits the decompressed size of one job file or manifest, so that a damaged backup cannot exhaust memory. It
+// equals the maximum size of a gRPC message.
 const maxText = 64 << 20
 
-// Texts holds the files that the snapshot names in cluster.Texts. Each is a gzip member, so that only one at a time
-// takes its full size in memory.
+// Texts holds the large job files and manifests to which a snapshot refers (see cluster.Texts). Each is compressed as a
+// separate gzip member, so only one has to be decompressed in memory at a time.
 type Texts struct {
 	packed []byte
-	writer *gzip.Writer // reused, because it is large
+	writer *gzip.Writer // writer is reused, because a gzip.Writer is expensive to allocate.
 }
 
-// Add appends a text.
+// Add compresses and appends one job file or manifest.
 func (t *Texts) Add(text []byte) {
 	if t.writer == nil {
-		t.writer, _ = gzip.NewWriterLevel(nil, gzip.BestSpeed) // the level is valid
+		t.writer, _ = gzip.NewWriterLevel(nil, gzip.BestSpeed) // This fails only for an invalid compression level.
 	}
 	b := bytes.NewBuffer(t.packed)
 	t.writer.Reset(b)
-	_, _ = t.writer.Write(text) // a buffer takes everything
+	_, _ = t.writer.Write(text) // Writing to a bytes.Buffer cannot fail.
 	_ = t.writer.Close()
 	t.packed = b.Bytes()
 }
 
-// Each calls use with each text, which is valid during the call, until that returns an error.
+// Each decompresses the texts one by one and calls use for each, stopping at the first error. The slice is valid only
+// during the call.
 func (t *Texts) Each(use func(text []byte) error) error {
 	var r gzip.Reader
 	var text bytes.Buffer
