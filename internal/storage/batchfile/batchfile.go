@@ -1,15 +1,20 @@
-// Package batchfile is the format in which the batches of a fed job are stored and sent.
+// Package batchfile defines the format for storing and sending the batches of a fed job, which is a job whose client
+// streams the training batches to the cluster.
 //
-//	shard    batches of consecutive steps, one after the other
-//	batch    a header, then its records
-//	header   the number of records, the bytes of one, the bytes of the layout; the digest; the layout; spans; a CRC-32C
-//	layout   JSON: the name, dtype, shape and size that each array has in one record, sorted by name
-//	spans    only in a packed batch, whose third number has its highest bit set: the tables of pack.go
-//	record   its part of each array; a CRC-32C
+//	shard    the batches of consecutive steps, concatenated
+//	batch    a header, followed by the records
+//	header   three counts (records, bytes per record, bytes of the layout), the digest,
+//	         the layout, the spans, and a CRC-32C
+//	layout   JSON with the name, dtype, and per-record shape and size of each array, sorted by name
+//	spans    lookup tables that compress a packed batch; absent in other batches
+//	record   the record's slice of each array, followed by a CRC-32C
 //
-// Numbers are little-endian uint32. Each record has a checksum of its own, so a worker reads and verifies only its
-// lanes. The digest of a batch is the SHA-256 of its other bytes when it is unpacked, without the checksums. It does not
-// depend on the shard, the step, the lanes or the packing.
+// Numbers are little-endian uint32. In a packed batch, the highest bit of the third count is set. Packing replaces each
+// value of a channel that has at most 256 distinct values with a one-byte index into a table (see pack.go).
+//
+// Each record has its own checksum, so a worker needs to read and verify only the records of its own lanes, the slices
+// of the batch that it computes. The digest of a batch is the SHA-256 of its unpacked bytes, excluding the digest
+// itself and the checksums. It does not depend on the shard, the step, the lanes or the packing.
 package batchfile
 
 import (
@@ -23,11 +28,13 @@ import (
 )
 
 const (
-	// MaxBytes bounds the arrays of one batch together.
+	// MaxBytes is the maximum total size of the arrays in one batch.
 	MaxBytes int64 = 16 << 30
-	// MaxSteps bounds the batches of a shard, because a reader skips them one by one.
+	// MaxSteps is the maximum number of batches in a shard. It is small because a reader has to skip over batches one
+	// by one.
 	MaxSteps = 64
-	// ChunkBytes is the data of one message. For a message above 32 KiB, gRPC clears a buffer of 1 MiB.
+	// ChunkBytes is the payload size of one gRPC message. It keeps messages below 32 KiB, because for any larger
+	// message gRPC zeroes a buffer of 1 MiB.
 	ChunkBytes = 32<<10 - 64
 
 	maxRecords     = 1 << 20
@@ -35,24 +42,24 @@ const (
 	maxLayoutBytes = 1 << 20
 
 	countsBytes   = 12
-	fixedBytes    = countsBytes + sha256.Size // of a header, before the layout
+	fixedBytes    = countsBytes + sha256.Size // fixedBytes is the size of the part of a header that precedes the layout.
 	checksumBytes = 4
 	packedFlag    = 1 << 31
 )
 
-// ErrDamaged means that the bytes are not a batch: read another copy.
+// ErrDamaged means that the bytes are not a valid batch. Read another copy.
 var ErrDamaged = errors.New("the stored batch is damaged")
 
-// ErrUnfit means that no worker can train on a batch: fail the job.
+// ErrUnfit means that a batch does not match the job, so no worker can train on it. Fail the job.
 var ErrUnfit = errors.New("the loader's batch does not fit the job")
 
-// Array is one array of a batch.
+// Array is one named tensor of a batch, such as the inputs or the targets.
 type Array struct {
 	Name  string `json:"name"`
-	DType string `json:"dtype"` // as in safetensors
-	Shape []int  `json:"shape"` // of one record
-	Bytes int    `json:"bytes"` // of one record
-	// Data has all records; only Encode reads it.
+	DType string `json:"dtype"` // DType is a safetensors type name, such as "F32".
+	Shape []int  `json:"shape"` // Shape is the shape of one record, without the batch dimension.
+	Bytes int    `json:"bytes"` // Bytes is the size of one record of this array.
+	// Data holds the values of all records. It is only used as input to Encode.
 	Data []byte `json:"-"`
 }
 
@@ -65,7 +72,8 @@ func (b Batch) Records() int { return int(binary.LittleEndian.Uint32(b)) }
 // Digest returns the digest in the header.
 func (b Batch) Digest() Digest { return Digest(b[countsBytes:fixedBytes]) }
 
-// Encode returns the batch of some arrays, packed where that is possible. Each must have Bytes bytes for every record.
+// Encode builds a batch from arrays, and compresses channels with lookup tables where possible. The Data of each array
+// must hold records × Bytes bytes.
 func Encode(records int, arrays []Array) (Batch, error) {
 	arrays = slices.SortedFunc(slices.Values(arrays), func(a, b Array) int { return cmp.Compare(a.Name, b.Name) })
 	layout, err := json.Marshal(arrays)
@@ -115,7 +123,7 @@ func appendCounts(b []byte, records, recordBytes int, layoutBytes uint32) []byte
 	return b
 }
 
-// appendHeader fills an empty slice. spans is nil unless the batch is packed.
+// appendHeader encodes a batch header into b, which must be empty. spans is nil unless the batch is packed.
 func appendHeader(b []byte, records, recordBytes int, digest Digest, layout, spans []byte) []byte {
 	layoutBytes := uint32(len(layout))
 	if spans != nil {

@@ -7,22 +7,25 @@ import (
 	"io"
 )
 
-// copyBytes is the size of the pieces in which records are copied. A leader has one for each read of each worker.
+// copyBytes is the size of the buffer through which records are copied. The leader needs one such buffer for each
+// concurrent read by a worker.
 const copyBytes = 64 << 10
 
-// Lanes selects the records first, first+Count and so on of a batch, for each of Firsts.
+// Lanes selects some of a batch's lanes, which are interleaved slices of its records. For each value first in Firsts,
+// it selects the records first, first+Count, first+2*Count, and so on.
 type Lanes struct {
 	Firsts []uint32
 	Count  int
-	// Unpacked asks for the batch without tables, as release 0.8 reads it.
+	// Unpacked requests the records with their lookup tables expanded, which is the only format that release 0.8 can
+	// read.
 	Unpacked bool
 }
 
-// CopyLanes verifies and writes a part of batch number index of a shard: its header, and the records of some lanes.
-// Its memory does not grow with the records.
+// CopyLanes copies part of the batch at the given index in a shard: the header, and the records of the selected lanes.
+// It verifies their checksums. Its memory use does not depend on the size of the records.
 func CopyLanes(to io.Writer, shard io.ReaderAt, index int, lanes Lanes) error {
 	var r Reader
-	var start, stride int64 // of the records
+	var start, stride int64 // start is the offset of the batch's first record, and stride is the stored size of each record.
 	for range index + 1 {
 		start += int64(r.Records) * stride
 		if err := r.ReadHeader(io.NewSectionReader(shard, start, MaxBytes)); err != nil {
@@ -52,16 +55,16 @@ func CopyLanes(to io.Writer, shard io.ReaderAt, index int, lanes Lanes) error {
 	return nil
 }
 
-// copier copies records, and unpacks their spans.
+// copier copies records, and optionally expands their packed values.
 type copier struct {
 	to            io.Writer
 	spans         []span
-	stored, plain []byte // buffers
+	stored, plain []byte // stored and plain are scratch buffers for the bytes before and after unpacking.
 }
 
 func (c *copier) copyRecord(from *io.SectionReader) error {
-	var read, written uint32 // checksums
-	var left []byte          // of c.stored
+	var read, written uint32 // These are the running CRCs of the bytes read and written.
+	var left []byte          // left is the unconsumed part of the read buffer.
 	unread := from.Size()
 	next := func(n int) (piece []byte, err error) {
 		if len(left) == 0 {
@@ -94,7 +97,8 @@ func (c *copier) copyRecord(from *io.SectionReader) error {
 		}
 	}
 
-	for left = nil; unread > 0; left = nil { // the stored checksum
+	// Read the rest of the record, so that the running CRC includes the stored checksum.
+	for left = nil; unread > 0; left = nil {
 		if _, err := next(0); err != nil {
 			return err
 		}
@@ -110,7 +114,7 @@ func update(crc uint32, data []byte) uint32 {
 	return crc32.Update(crc, crc32.MakeTable(crc32.Castagnoli), data)
 }
 
-// Unpacked returns the batch without tables, as release 0.8 reads it.
+// Unpacked returns the batch with its lookup tables expanded, which is the only format that release 0.8 can read.
 func (b Batch) Unpacked() (Batch, error) {
 	if binary.LittleEndian.Uint32(b[8:])&packedFlag == 0 {
 		return b, nil

@@ -6,10 +6,10 @@ import (
 	"fmt"
 )
 
-// Digest is a SHA-256. The zero Digest means none.
+// Digest is a SHA-256 hash. The zero value means that there is no digest.
 type Digest [sha256.Size]byte
 
-// String returns the digest in hex, or "" for none.
+// String returns the digest in hex, or "" for the zero value.
 func (d Digest) String() string {
 	if d == (Digest{}) {
 		return ""
@@ -31,11 +31,11 @@ func (d *Digest) UnmarshalText(text []byte) error {
 
 // Chain is the hash chain of the batches that a job has trained on.
 type Chain struct {
-	All  Digest `json:"all"`  // SHA-256 of the previous All and Last
-	Last Digest `json:"last"` // of the last batch alone
+	All  Digest `json:"all"`  // All is the SHA-256 of its previous value followed by Last, so it covers all batches so far.
+	Last Digest `json:"last"` // Last is the digest of the most recent batch.
 }
 
-// Add extends the chain by a batch.
+// Add appends a batch's digest to the hash chain.
 func (c *Chain) Add(batch Digest) {
 	var both [2 * sha256.Size]byte
 	copy(both[:], c.All[:])

@@ -2,17 +2,18 @@ package batchfile
 
 import "errors"
 
-// ErrEnd means that the loader has sent End in place of a batch: end the job before this step.
+// ErrEnd means that the client's data loader sent the [End] marker instead of a batch. End the job before this step.
 var ErrEnd = errors.New("the loader has ended the job")
 
-// End returns the marker with which a loader ends its job early. It is stored like a batch, so all
-// ranks meet it at the same step, also after a failure.
+// End returns the marker with which a client's data loader ends its job early. The marker is stored like a batch, so
+// all ranks reach it at the same step, even after a failure.
 func End() Batch {
-	b, _ := Encode(1, []Array{{DType: "END", Bytes: 1, Data: []byte{0}}}) // it is within the limits
+	// This cannot fail, because the tiny batch is within all limits.
+	b, _ := Encode(1, []Array{{DType: "END", Bytes: 1, Data: []byte{0}}})
 	return b
 }
 
 var endDigest = End().Digest()
 
-// IsEnd reports whether the last header belongs to End.
+// IsEnd reports whether the most recently read header is that of the [End] marker.
 func (r *Reader) IsEnd() bool { return r.Digest == endDigest }

@@ -5,28 +5,35 @@ import (
 	"slices"
 )
 
-// An image of 8 bits has at most 256 values in each channel, also after it was scaled and normalized. Such a channel
-// is packed: the header has a table of its bit patterns in the whole batch, and a record has one byte for each value.
+// Each channel of an 8-bit image has at most 256 distinct values, even after it was scaled and normalized to float32.
+// Such a channel is packed: the header holds a lookup table of the channel's bit patterns across the whole batch, and
+// each record stores a one-byte index per value.
 //
-//	spans   their bytes; then for each: its bytes in a packed record, the entries of its table, those entries
+// A record is divided into consecutive spans, each of which is either packed with its own table or stored unchanged.
+// The header describes them as follows:
 //
-// The spans cover a record in order. One without entries is stored as it is.
+//	the size of this description in bytes, and then for each span:
+//	    its stored size in one record
+//	    the number of entries in its table, or 0 if it is not packed
+//	    the entries
 
 const (
 	tableEntries = 256
-	// An array has at most maxChannels, and a batch maxTables, because every worker gets the whole header.
+	// maxChannels limits the number of lookup tables per array, and maxTables the number per batch. The limits keep the
+	// header small, since every worker receives all of it.
 	maxChannels, maxTables = 64, 256
-	// maxRowChannels is the number of rows up to which those of a matrix count as channels, as in a signal.
+	// maxRowChannels is the largest number of rows for which each row of a matrix is treated as a channel, as in a
+	// multichannel signal.
 	maxRowChannels = 8
 
-	spanBytes     = 8 // in the header, without the entries
+	spanBytes     = 8 // spanBytes is the size of a span's description in the header, excluding its table.
 	maxSpansBytes = (2*maxTables+1)*spanBytes + 4*maxTables*tableEntries
 )
 
-// span is a part of a record.
+// span describes a contiguous range of each record, which is either packed with a lookup table or stored unchanged.
 type span struct {
-	bytes   int // as stored
-	entries int // 0 if it is not packed
+	bytes   int // bytes is the span's stored size in one record.
+	entries int // entries is the number of values in the lookup table, or 0 if the span is not packed.
 	table   [tableEntries]uint32
 }
 
@@ -38,7 +45,7 @@ func (s *span) plainBytes() int {
 	return s.bytes
 }
 
-// unpack appends the plain form of some stored bytes of the span.
+// unpack expands stored bytes through the span's lookup table, and appends the result to the slice to.
 func (s *span) unpack(to, stored []byte) []byte {
 	if s.entries == 0 {
 		return append(to, stored...)
@@ -59,7 +66,7 @@ func (s *span) unpack(to, stored []byte) []byte {
 	return to
 }
 
-// column has the stored bytes of one span, or of a part of it, for all records.
+// column holds the stored bytes of one span, or of a part of a span, for all records of a batch.
 type column struct {
 	span
 	data   []byte
@@ -68,8 +75,9 @@ type column struct {
 
 func (c *column) record(i int) []byte { return c.data[i*c.stride:][:c.bytes] }
 
-// channels returns the number of equal parts of a record that may each get a table, or 0. They are the axes
-// before the last two, as in (C, H, W) and (T, C, H, W).
+// channels returns the number of channels into which a record of the array is divided for packing, or 0 if the array
+// cannot be packed. All axes before the last two count as channels. For example, an image of shape (channels, height,
+// width) gets one lookup table per color channel, and a video one per frame and color channel.
 func (a Array) channels() int {
 	if a.DType != "F32" || a.Bytes == 0 || a.Bytes%4 != 0 {
 		return 0
@@ -92,7 +100,8 @@ func (a Array) channels() int {
 	return n
 }
 
-// pack divides the records into columns, and packs those that take at most half of their bytes then.
+// pack divides the records into columns, one for each channel. It packs a column with a lookup table if that at least
+// halves its size.
 func pack(records int, arrays []Array) (columns []*column) {
 	var index indexer
 	tables := 0
@@ -114,21 +123,25 @@ func pack(records int, arrays []Array) (columns []*column) {
 	return columns
 }
 
-// slotBits keeps the hash table so sparse that collisions, which are mispredicted branches, are rare.
+// slotBits is log2 of the hash table's size. The table is kept very sparse, because each collision costs a mispredicted
+// branch.
 const slotBits = 14
 
-// indexer is a hash table from the values of a channel to their indices, with linear probing.
+// indexer builds the lookup table of a channel. It is a hash table with linear probing that maps each value to its
+// index in the lookup table.
 type indexer struct {
-	slots [1 << slotBits]uint64 // 0, or (value+1)<<8 | index
+	slots [1 << slotBits]uint64 // An empty slot is 0, and a used slot is (value+1)<<8 | index.
 	span
 }
 
-// pack replaces the values of a column by indices, unless they are too many.
+// pack replaces a column's values with one-byte indices into a lookup table. It returns false and leaves the column
+// unchanged if there are too many distinct values.
 func (x *indexer) pack(c *column, records int) bool {
 	*x = indexer{span: span{bytes: c.bytes / 4}}
 	limit := min(tableEntries, (records*x.bytes-2*spanBytes)/4)
 
-	var probe [4 * tableEntries]byte // most other channels fail here, before any allocation
+	// Try a short prefix first. Most channels that cannot be packed fail here, before anything is allocated.
+	var probe [4 * tableEntries]byte
 	if !x.add(probe[:min(len(probe), x.bytes)], c.record(0), limit) {
 		return false
 	}
@@ -143,7 +156,8 @@ func (x *indexer) pack(c *column, records int) bool {
 	return true
 }
 
-// add fills indices with those of the first values. It returns false if the table would exceed limit entries.
+// add looks up the first len(indices) values and stores their table indices, adding new values to the table. It returns
+// false if the table would exceed limit entries.
 func (x *indexer) add(indices, values []byte, limit int) bool {
 	for i := range indices {
 		value := binary.LittleEndian.Uint32(values[4*i : 4*i+4 : 4*i+4])
@@ -167,7 +181,8 @@ func (x *indexer) add(indices, values []byte, limit int) bool {
 	return true
 }
 
-// encodeSpans returns that part of the header, or nil if no column is packed.
+// encodeSpans encodes the section of a batch header that holds the lookup tables. It returns nil if no column is
+// packed.
 func encodeSpans(columns []*column) []byte {
 	if !slices.ContainsFunc(columns, func(c *column) bool { return c.entries > 0 }) {
 		return nil
@@ -191,7 +206,8 @@ func encodeSpans(columns []*column) []byte {
 	return b
 }
 
-// appendSpans parses the spans of a header, which must cover a record of recordBytes.
+// appendSpans parses the span descriptions of a header, and appends them to spans. Their unpacked sizes must add up to
+// recordBytes.
 func appendSpans(spans []span, b []byte, recordBytes int) ([]span, error) {
 	for len(b) > 0 {
 		if len(b) < spanBytes || len(spans) > 2*maxTables {

@@ -8,23 +8,25 @@ import (
 	"slices"
 )
 
-// bufferBytes is the size of the pieces in which records are read.
+// bufferBytes is the maximum number of bytes that are read at a time.
 const bufferBytes = 256 << 10
 
-// Reader reads the header of a batch, and then records. It reuses its memory; the zero value is ready.
+// Reader decodes a batch: first its header, and then its records. It reuses its buffers between calls. The zero value
+// is ready to use.
 type Reader struct {
-	// Records and Digest describe the batch of the last header.
+	// Records and Digest are the record count and the digest from the most recently read header.
 	Records int
 	Digest  Digest
 
-	layoutBytes              int
-	recordBytes, storedBytes int    // of a record when it is unpacked, and in the batch
-	spans                    []span // empty unless the batch is packed
-	header, record           []byte // with their checksums
+	layoutBytes int
+	// recordBytes is the size of a record after unpacking, and storedBytes is its size as stored in the batch.
+	recordBytes, storedBytes int
+	spans                    []span // spans holds the batch's lookup tables. It is empty unless the batch is packed.
+	header, record           []byte // header and record hold the raw bytes that were last read, including their checksums.
 	unpacked                 []byte
 }
 
-// ReadHeader begins a batch.
+// ReadHeader reads and verifies the header of the next batch.
 func (r *Reader) ReadHeader(from io.Reader) (err error) {
 	if r.header, err = appendRead(r.header[:0], from, fixedBytes); err != nil {
 		return err
@@ -38,7 +40,8 @@ func (r *Reader) ReadHeader(from io.Reader) (err error) {
 	}
 
 	r.storedBytes, r.spans = r.recordBytes, r.spans[:0]
-	if r.header, err = appendRead(r.header, from, r.layoutBytes+4); err != nil { // with the checksum, or the size of the spans
+	// The four bytes after the layout are the checksum or, in a packed batch, the size of the lookup tables' section.
+	if r.header, err = appendRead(r.header, from, r.layoutBytes+4); err != nil {
 		return err
 	}
 	if number(2)&packedFlag != 0 {
@@ -47,7 +50,7 @@ func (r *Reader) ReadHeader(from io.Reader) (err error) {
 	return verify(r.header)
 }
 
-// readSpans reads the rest of a packed header.
+// readSpans reads the remainder of a packed batch's header, which holds the lookup tables.
 func (r *Reader) readSpans(from io.Reader) (err error) {
 	start := len(r.header)
 	size := binary.LittleEndian.Uint32(r.header[start-4:])
@@ -71,7 +74,8 @@ func (r *Reader) readSpans(from io.Reader) (err error) {
 
 func (r *Reader) layout() []byte { return r.header[fixedBytes:][:r.layoutBytes] }
 
-// Arrays returns the layout of the batch. The sizes of the arrays add up to a record.
+// Arrays returns the names, types and shapes of the batch's arrays. It checks that their sizes add up to the size of a
+// record.
 func (r *Reader) Arrays() (all []Array, err error) {
 	if json.Unmarshal(r.layout(), &all) != nil {
 		return nil, ErrDamaged
@@ -90,7 +94,7 @@ func (r *Reader) Arrays() (all []Array, err error) {
 	return all, nil
 }
 
-// ReadRecord returns the next record, unpacked. It is valid until the next call.
+// ReadRecord reads, verifies and unpacks the next record. The result is valid until the next call.
 func (r *Reader) ReadRecord(from io.Reader) (_ []byte, err error) {
 	if r.record, err = appendRead(r.record[:0], from, r.storedBytes+checksumBytes); err != nil {
 		return nil, err
@@ -108,7 +112,8 @@ func (r *Reader) ReadRecord(from io.Reader) (_ []byte, err error) {
 	return r.unpacked, nil
 }
 
-// appendRead appends n bytes. The memory grows only as they arrive.
+// appendRead reads n bytes and appends them to b. It grows the slice only as data arrive, so a bogus length cannot
+// cause a huge allocation.
 func appendRead(b []byte, from io.Reader, n int) ([]byte, error) {
 	for ; n > 0; n -= bufferBytes {
 		start, size := len(b), min(n, bufferBytes)
@@ -128,7 +133,7 @@ func readFull(from io.Reader, b []byte) error {
 	return err
 }
 
-// verify checks bytes that end with their checksum.
+// verify checks a block of bytes that ends with its own CRC-32C.
 func verify(b []byte) error {
 	if checksum(b) != residue {
 		return ErrDamaged
@@ -136,5 +141,5 @@ func verify(b []byte) error {
 	return nil
 }
 
-// residue is the CRC-32C of any bytes that end with their own.
+// residue is the constant that results from computing the CRC-32C of any data followed by their own CRC-32C.
 const residue = 0x48674bc7
