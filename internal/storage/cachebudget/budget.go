@@ -1,8 +1,11 @@
-// Package cachebudget keeps several caches within one limit, and off the last bytes of their disk.
+// Package cachebudget enforces one size limit across several caches, and keeps them from filling their disk.
 //
-// Each cache lists its files with a Class. Before a cache grows, MakeRoom evicts class by class, and within
-// a class the least recently used files, until a tenth of the limit is unused again. Listing the files costs
-// one stat each, so MakeRoom does it only when the room that it found last has been used up.
+// Each cache lists its files, and assigns each a [Class] that determines its eviction priority. Before a cache grows,
+// it calls [Budget.MakeRoom]. If the limit would be exceeded, MakeRoom evicts files until a tenth of the limit is
+// unused again. It evicts class by class, and within a class the least recently used files first.
+//
+// Listing the files costs one stat call each. MakeRoom therefore lists them again only when the free capacity that it
+// found last time has been used up.
 package cachebudget
 
 import (
@@ -15,55 +18,57 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 )
 
-// DefaultLimit is the limit on a large disk, in bytes.
+// DefaultLimit is the default size limit in bytes, which applies if the disk is large enough.
 const DefaultLimit = 100 << 30
 
-// maxReserve bounds the twentieth of a disk that stays free.
+// maxReserve caps the disk space that the caches leave free. They leave 5% of the disk or maxReserve bytes, whichever
+// is less.
 const maxReserve = 256 << 20
 
-// Class says when a file may be evicted.
+// Class determines under which conditions a cached file may be evicted.
 type Class int
 
 const (
-	// Spare files can be fetched or computed again, and go when the caches exceed the limit.
+	// Spare files can be fetched or computed again. They are evicted when the caches exceed their limit.
 	Spare Class = iota
-	// Active files are spare, but belong to running work. They go only when the disk is full.
+	// Active files can also be fetched or computed again, but running work uses them. They are evicted only when the
+	// disk is full.
 	Active
-	// Unique files hold work that would have to be repeated. They go if they exceed the limit by
-	// themselves, or if running work needs their room on a full disk.
+	// Unique files hold results that exist nowhere else, so losing them means repeating work. They are evicted only if
+	// they alone exceed the limit, or if running work needs their space on a full disk.
 	Unique
 	// Pinned files are never evicted.
 	Pinned
 )
 
-// File is a file of a cache.
+// File describes one cached file and how to evict it.
 type File struct {
 	Size  int64
 	Used  time.Time
 	Class Class
 	// OtherDisk means that the file is not on the disk of Budget.Dir.
 	OtherDisk bool
-	// Evict removes the file, unless it has come into use, and reports whether it is gone.
+	// Evict deletes the file, unless it has been used since it was listed. It reports whether the file is gone.
 	Evict func() bool
 }
 
-// Budget is the limit of some caches. Its methods may be called from any goroutine.
+// Budget is a size limit that several caches share. Its methods may be called from any goroutine.
 type Budget struct {
-	// Dir is a directory on the disk of the caches.
+	// Dir is any directory on the disk that holds the caches.
 	Dir string
-	// Limit is in bytes. 0 means DefaultLimit or half of the disk space that the caches could use,
-	// whichever is less, but at least MinLimit.
+	// Limit is the maximum total size in bytes. If it is 0, the limit is DefaultLimit or half of the disk space
+	// available to the caches, whichever is less. That automatic limit is never below MinLimit.
 	Limit, MinLimit int64
 	// Files lists the files of all caches.
 	Files  func() []File
 	Faults machine.Faults
 
-	mu     sync.Mutex // guards credit, and orders evictions
-	credit int64      // bytes that may be added before the files are listed again
+	mu     sync.Mutex // mu guards credit and serializes evictions.
+	credit int64      // credit is the number of bytes that may be added before the files must be listed again.
 }
 
-// MakeRoom evicts files so that size more bytes fit, as far as their classes allow. It must not be called
-// with a lock that Files or Evict need.
+// MakeRoom evicts files, as far as their classes allow, so that size more bytes fit. The caller must not hold any lock
+// that Budget.Files or File.Evict acquires.
 func (b *Budget) MakeRoom(size int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -72,21 +77,21 @@ func (b *Budget) MakeRoom(size int64) {
 	}
 }
 
-// Trim evicts what exceeds the limit now.
+// Trim evicts files if the caches currently exceed their limit.
 func (b *Budget) Trim() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.evictLocked(0)
 }
 
-// Usage returns the bytes of all files, and the limit that applies to them now.
+// Usage returns the total size of all cached files and the current limit, in bytes.
 func (b *Budget) Usage() (used, limit int64) {
 	used, local := sizes(b.Files())
 	all, onDisk := b.limits(local)
 	return used, min(all, onDisk+used-local)
 }
 
-// room returns the bytes that may still be written to the disk.
+// room returns how many more bytes may be written to the disk before only the reserve is left.
 func (b *Budget) room() int64 {
 	free, total := b.Faults.DiskSpace(b.Dir)
 	if total == 0 {
@@ -95,7 +100,8 @@ func (b *Budget) room() int64 {
 	return free - min(total/20, maxReserve)
 }
 
-// limits returns the limit of all files, and that of those on the disk, which take local bytes.
+// limits returns two size limits: one for all cached files, and one for the files on the budget's own disk. local is
+// the current size of the files on that disk.
 func (b *Budget) limits(local int64) (all, onDisk int64) {
 	if b.Limit > 0 {
 		return b.Limit, b.Limit
@@ -144,7 +150,7 @@ func (b *Budget) evictLocked(need int64) {
 	b.credit = max(min(all-used, onDisk-local)-need, margin)
 }
 
-// sizes returns the bytes of some files, and of those among them that are not on another disk.
+// sizes returns the total size of the files, and the size of the ones on the budget's own disk.
 func sizes(files []File) (all, local int64) {
 	for _, f := range files {
 		if all += f.Size; !f.OtherDisk {
