@@ -7,8 +7,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/cachebudget"
 )
 
-// Cached lists the files for a budget that the directory shares with other caches. Those that were used
-// at or after since are pinned.
+// Cached lists the cache's files, so that a disk budget shared with other caches can evict them. Files that were used
+// at or after the time since are marked as pinned.
 func (d Dir) Cached(since time.Time) []cachebudget.File {
 	_, all := d.list(nil, time.Now())
 	files := make([]cachebudget.File, len(all))

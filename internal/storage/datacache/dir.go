@@ -1,23 +1,26 @@
-// Package datacache is the directory in which the processes of a machine keep prepared datasets.
+// Package datacache manages the directory in which the processes of a machine cache prepared datasets.
 //
 // # Terms
 //
-//	shard   the encoded records of one shard.Shard. Its name is the SHA-256 of its bytes, which is
-//	        the checksum in the manifest
-//	entry   any other result, such as manifests or an inferred table. Its name is a Key
-//	key     a hash of the build and of everything that determines an entry
-//	offer   an entry that says where on this machine a file with some SHA-256 lies
+//   - A shard file holds the encoded records of one shard.Shard. It is named by its SHA-256, which is
+//     also its checksum in the dataset's manifest.
+//   - An entry is any other cached result, such as a manifest or an inferred table. It is named by a key.
+//   - A key is a hash of the program's build and of all inputs that determine an entry (see [Key]).
+//   - An offer is an entry that records where on this machine a file with a given SHA-256 can be found.
 //
-// The directory also has the machine's digest.Index, which bounds itself.
+// The directory also holds the machine's digest.Index, which limits its own size.
 //
 // # Sharing
 //
-// A name determines its content, so processes share a directory without locks. A file is written
-// under a temporary name and then renamed. It is not synced: readers verify what they read, and a
-// file that is missing or damaged is a cache miss. Before files are added, the least recently used
-// ones are removed, so that the directory stays within Limit and within half of the disk space that
-// it could use. Files of the last hour may take nine tenths of that space: a dataset is added in several steps,
-// and its shards must still be there when the last has ended.
+// A file's name determines its content, so processes can share the directory without locks. Each file is written under
+// a temporary name and then renamed. Files are not synced to disk. Instead, readers verify what they read, and treat a
+// missing or damaged file as a cache miss.
+//
+// # Eviction
+//
+// Before files are added, the least recently used ones are evicted. This keeps the directory within [Limit], and within
+// half of the disk space available to it. Files used in the last hour may take up to nine tenths of that space. The
+// reason is that a dataset is added in several steps, and its first shards must still be there when the last step ends.
 package datacache
 
 import (
@@ -35,7 +38,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 )
 
-// Limit bounds the bytes of a directory, unless the files that are in use take more.
+// Limit is the maximum size of a cache directory in bytes. Files that are in use may exceed it.
 const Limit = 32 << 30
 
 // useTime is how long a file counts as in use after it was opened or written.
@@ -44,19 +47,22 @@ const useTime = time.Hour
 // maxFiles bounds the files of a directory, and with them the time to list it.
 const maxFiles = 1 << 15
 
-// The names of the files that belong to the cache. Others are left alone.
+// These suffixes and patterns identify the files that belong to the cache. Any other files in the directory are left
+// alone.
 const (
 	shardSuffix = ".shard"
 	entrySuffix = ".entry"
-	oldSuffix   = ".table" // of earlier versions; only ever removed
-	// tempPattern is that of unfinished files, for os.CreateTemp. They are removed after useTime.
+	oldSuffix   = ".table" // oldSuffix marks files from earlier releases. They are evicted but never read.
+	// tempPattern is the os.CreateTemp pattern for unfinished files. Such files are deleted once they are older than
+	// useTime.
 	tempPattern = "lockstep-*.tmp"
 )
 
-// ErrNoRoom means that the cache cannot take a file. Go on without the cache.
+// ErrNoRoom means that a file cannot be added to the cache. Continue without the cache.
 var ErrNoRoom = errors.New("the data cache has no room")
 
-// Dir is the path of a cache. With "" there is none: nothing is found and nothing can be added.
+// Dir is the path of a data cache directory. The empty string disables caching, so that nothing is found and nothing
+// can be added.
 type Dir string
 
 func (d Dir) path(name string) string { return filepath.Join(string(d), filepath.Base(name)) }
@@ -72,17 +78,18 @@ func (d Dir) open(name string) (*os.File, error) {
 
 func (d Dir) touch(name string) {
 	now := time.Now()
-	_ = os.Chtimes(d.path(name), now, now) // only the order of eviction depends on it
+	_ = os.Chtimes(d.path(name), now, now) // Ignore the error: the time only affects the eviction order.
 }
 
-// MarkUsed marks shards as used now.
+// MarkUsed marks shards as recently used, which postpones their eviction.
 func (d Dir) MarkUsed(shards []string) {
 	for _, name := range shards {
 		d.touch(name + shardSuffix)
 	}
 }
 
-// MakeRoom evicts files so that size more bytes fit. The shards in keep stay, even beyond Limit.
+// MakeRoom evicts files so that size more bytes fit. The shards listed in keep are never evicted, even if they exceed
+// Limit.
 func (d Dir) MakeRoom(size int64, keep []string) error {
 	if d == "" {
 		return ErrNoRoom
@@ -109,20 +116,21 @@ func (d Dir) makeRoom(size int64, keep []string, limit, free int64) error {
 		return fmt.Errorf("%w: %d bytes would fill the disk of %s", ErrNoRoom, size, d)
 	}
 	inUse := slices.DeleteFunc(slices.Clone(others), func(f os.FileInfo) bool { return time.Since(f.ModTime()) > useTime })
-	_ = d.evict(others, min(max(usual-fixed, bytesOf(inUse)), full-fixed)) // on Windows another process may have a file open
+	// Ignore the error: on Windows, a file cannot be deleted while another process has it open.
+	_ = d.evict(others, min(max(usual-fixed, bytesOf(inUse)), full-fixed))
 	return nil
 }
 
 // Clear removes all files of the cache, including unfinished ones.
 func (d Dir) Clear() error { return d.Trim(-1, time.Now().Add(2*useTime), nil) }
 
-// UnusedSince returns the files that were last used well before a time.
+// UnusedSince returns the cached files that were last used more than an hour before t.
 func (d Dir) UnusedSince(t time.Time) []os.FileInfo {
 	_, files := d.list(nil, t)
 	return slices.DeleteFunc(files, func(f os.FileInfo) bool { return t.Sub(f.ModTime()) <= useTime })
 }
 
-// ClearUnusedSince removes the files of UnusedSince.
+// ClearUnusedSince deletes the cached files that were last used more than an hour before t.
 func (d Dir) ClearUnusedSince(t time.Time) error { return d.evict(d.UnusedSince(t), -1) }
 
 // Trim marks the shards in keep as used now, and removes the least recently used of the other files
@@ -136,38 +144,39 @@ func (d Dir) Trim(limit int64, now time.Time, keep []string) error {
 	return errors.Join(append(errs, d.evict(others, limit))...)
 }
 
-// list returns the shards in keep, and the other files of the cache. It removes the temporary files
-// of processes that were killed: a live one loses at most an entry.
+// list returns the cache's files in two groups: the shards named in keep, and all others. It also deletes stale
+// temporary files, which killed processes leave behind. If such a file's writer is still alive, the only harm is one
+// lost cache entry.
 func (d Dir) list(keep []string, now time.Time) (kept, others []os.FileInfo) {
 	keep = slices.Sorted(slices.Values(keep))
-	entries, _ := os.ReadDir(string(d)) // what cannot be listed cannot be removed
+	entries, _ := os.ReadDir(string(d)) // Ignore the error: files that cannot be listed are simply not evicted.
 	for _, entry := range entries {
 		info, err := entry.Info()
 		if err != nil || !info.Mode().IsRegular() {
 			continue
 		}
 		name := entry.Name()
-		temporary, _ := filepath.Match(tempPattern, name) // the pattern is valid
+		temporary, _ := filepath.Match(tempPattern, name) // Match fails only for a malformed pattern, and this one is valid.
 		switch _, found := slices.BinarySearch(keep, strings.TrimSuffix(name, shardSuffix)); {
 		case found:
 			kept = append(kept, info)
 		case slices.Contains([]string{shardSuffix, entrySuffix, oldSuffix}, filepath.Ext(name)):
 			others = append(others, info)
 		case temporary && now.Sub(info.ModTime()) > useTime:
-			_ = os.Remove(d.path(name)) // it only takes space
+			_ = os.Remove(d.path(name)) // Ignore the error: a leftover file only wastes space.
 		}
 	}
 	return kept, others
 }
 
-// evict removes the least recently used of some files until the rest take at most limit bytes.
+// evict deletes the least recently used of the given files until the rest take at most limit bytes.
 func (d Dir) evict(files []os.FileInfo, limit int64) error {
 	slices.SortStableFunc(files, func(a, b os.FileInfo) int { return cmp.Compare(b.ModTime().UnixNano(), a.ModTime().UnixNano()) })
 	var errs []error
 	for i, f := range files {
 		if limit -= f.Size(); limit < 0 || i >= maxFiles {
 			if now, err := os.Stat(d.path(f.Name())); err == nil && now.ModTime().Sub(f.ModTime()) > useTime {
-				continue // it has come into use since it was listed
+				continue // The file has been used since it was listed, so keep it.
 			}
 			if err := os.Remove(d.path(f.Name())); !errors.Is(err, os.ErrNotExist) {
 				errs = append(errs, err)

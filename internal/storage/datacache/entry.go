@@ -19,8 +19,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 )
 
-// Key returns the name of an entry of some kind that depends on parts and on this build. It follows
-// pointers and includes unexported fields, but leaves out fields that are tagged json:"-".
+// Key returns the cache key for a result of the given kind. The key is a hash of the kind, the program's build, and the
+// values in parts. Hashing follows pointers and includes unexported fields, but skips fields tagged json:"-".
 func Key(kind string, parts ...any) string {
 	h := sha256.New()
 	fmt.Fprintln(h, kind, buildinfo.Version(), runtime.Version(), thisProgram)
@@ -28,21 +28,22 @@ func Key(kind string, parts ...any) string {
 	return hex.EncodeToString(h.Sum(nil))
 }
 
-// thisProgram tells builds from edited sources apart, which share a version. It is read at the start,
-// and on Linux from the running binary, because the next build may replace the file.
+// thisProgram distinguishes builds from modified sources, which all report the same version. The next build may replace
+// the executable, so it is computed at startup, and on Linux from /proc/self/exe.
 var thisProgram = func() string {
 	path, _ := os.Executable()
 	return cmp.Or(programID("/proc/self/exe"), programID(path), rand.Text())
 }()
 
-// programID returns the size and time of a program's file, and a checksum of its beginning, which has Go's
-// build ID: some build systems give all files one time. It returns "" if the file cannot be read.
+// programID identifies an executable by its size, its modification time, and a hash of its first bytes, which contain
+// the Go build ID. The hash is needed because some build systems give all files the same time. programID returns "" if
+// the file cannot be read.
 func programID(path string) string {
 	f, err := os.Open(path)
 	if err != nil {
 		return ""
 	}
-	defer f.Close() // opened for reading only
+	defer f.Close() // Ignore the error: the file was only read.
 	info, err := f.Stat()
 	head := sha256.New()
 	if _, failed := io.Copy(head, io.LimitReader(f, 32<<10)); err != nil || failed != nil {
@@ -51,7 +52,7 @@ func programID(path string) string {
 	return fmt.Sprintf("%d %d %x", info.Size(), info.ModTime().UnixNano(), head.Sum(nil))
 }
 
-// describe writes a text that differs for different values.
+// describe writes an unambiguous text representation of a value, for use as hash input.
 func describe(w io.Writer, v reflect.Value) {
 	fmt.Fprint(w, "(")
 	defer fmt.Fprint(w, ")")
@@ -87,17 +88,17 @@ func describe(w io.Writer, v reflect.Value) {
 	}
 }
 
-// OpenEntry opens the entry of a key, and marks it as used. The caller must verify what it reads.
+// OpenEntry opens the cache entry for a key, and marks it as recently used. The caller must verify what it reads.
 func (d Dir) OpenEntry(key string) (*os.File, error) { return d.open(key + entrySuffix) }
 
-// Put makes v the entry of a key: a checksum, followed by JSON. It refuses a value with a
-// string that is not UTF-8, which JSON would change.
+// Put stores a value under a key, as a checksum followed by JSON. It rejects a value that contains invalid UTF-8,
+// because JSON would not preserve it.
 func (d Dir) Put(key string, v any) error {
 	text, err := json.Marshal(v)
 	if err != nil {
 		return err
 	}
-	if bytes.Contains(text, []byte(`\ufffd`)) { // as Marshal writes a byte that is not UTF-8
+	if bytes.Contains(text, []byte(`\ufffd`)) { // json.Marshal writes this escape in place of invalid UTF-8.
 		return errors.New("the value has no exact form in JSON")
 	}
 	t, err := d.Create()
@@ -111,13 +112,13 @@ func (d Dir) Put(key string, v any) error {
 	return t.rename(key + entrySuffix)
 }
 
-// Get decodes what Put stored into v, and reports whether it was there and intact.
+// Get decodes the value that Put stored under a key into v. It reports whether the entry exists and is intact.
 func (d Dir) Get(key string, v any) bool {
 	f, err := d.OpenEntry(key)
 	if err != nil {
 		return false
 	}
-	defer f.Close() // opened for reading only
+	defer f.Close() // Ignore the error: the file was only read.
 	file, err := io.ReadAll(f)
 	if err != nil || len(file) < sha256.Size {
 		return false

@@ -4,5 +4,5 @@ package datacache
 
 import "errors"
 
-// Free returns the disk space of a range of the file, but only on Linux.
+// Free would release the disk space of a byte range of the file, but that is supported only on Linux.
 func (t *Temp) Free(offset, size int64) error { return errors.ErrUnsupported }

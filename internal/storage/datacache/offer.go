@@ -2,20 +2,22 @@ package datacache
 
 import "github.com/lockstep-ml/lockstep/internal/storage/digest"
 
-// Offer is a file of another process of this machine. That may delete it at any time, and a disk may damage it, so
-// compare what you read with digest.Expect.
+// Offer advertises a local file that other processes on this machine may copy. The owner may delete the file at any
+// time, and the disk may damage it, so verify the copy with digest.Expect.
 type Offer struct {
-	Path string // absolute
+	Path string // Path is the absolute path of the offered file.
 	digest.Sum
 }
 
-// Offer tells the processes that share the cache where they can copy a file, instead of asking for it through a socket.
+// Offer records where a file is, so that other processes that share the cache can copy it from disk instead of
+// receiving it over a socket.
 func (d Dir) Offer(o Offer) {
 	digest.Index(d).Note(o.Sum)
-	_ = d.Put(Key("offer", o.SHA256), o) // otherwise they ask
+	// Ignore the error: without the offer, other processes fall back to a network transfer.
+	_ = d.Put(Key("offer", o.SHA256), o)
 }
 
-// Offered returns the offer for a hex SHA-256, if there is one.
+// Offered returns the offer of a local file with the given hex SHA-256, if there is one.
 func (d Dir) Offered(sha256 string) (o Offer, ok bool) {
 	ok = d.Get(Key("offer", sha256), &o)
 	return o, ok

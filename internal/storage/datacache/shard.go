@@ -10,11 +10,11 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 )
 
-// Source gets shards by name. It is safe for concurrent use.
+// Source provides a dataset's shards by name. Implementations must be safe for concurrent use.
 type Source interface {
-	// Open waits until a shard is there and verified. It stays readable until it is closed.
+	// Open waits until a shard is available and verified, and opens it. The shard stays readable until it is closed.
 	Open(ctx context.Context, name string) (File, error)
-	// Prefetch names shards that will be opened soon, in that order. It does not block.
+	// Prefetch is a hint that the given shards will be opened soon, in that order. It does not block.
 	Prefetch(names []string)
 }
 
@@ -24,10 +24,10 @@ type File interface {
 	io.Closer
 }
 
-// ErrChecksum means that the bytes of a shard do not have its name as their SHA-256. Make it again.
+// ErrChecksum means that a shard's content does not match the SHA-256 in its name. Build the shard again.
 var ErrChecksum = errors.New("wrong checksum")
 
-// ShardPath returns the file of a shard. It is never changed, but may be evicted at any time.
+// ShardPath returns the path of a shard's file. The file is never modified, but may be evicted at any time.
 func (d Dir) ShardPath(name string) string { return d.path(name + shardSuffix) }
 
 // Open implements Source. It removes a shard that is damaged.
@@ -39,10 +39,12 @@ func (d Dir) Open(ctx context.Context, name string) (File, error) {
 	return d.Verified(ctx, name, f)
 }
 
-// OpenUnverified opens a shard, and marks it as used. Call Verified before it is read.
+// OpenUnverified opens a shard without checking it, and marks it as recently used. Pass the file to Verified before
+// reading it.
 func (d Dir) OpenUnverified(name string) (*os.File, error) { return d.open(name + shardSuffix) }
 
-// Verified returns the open file of a shard if that is intact. Otherwise it closes the file, and removes a damaged one.
+// Verified checks an open shard file against its name, and returns the file if it is intact. Otherwise it closes the
+// file, and also deletes it if the checksum is wrong.
 func (d Dir) Verified(ctx context.Context, name string, f *os.File) (File, error) {
 	var sum digest.Sum
 	info, err := f.Stat()
@@ -53,14 +55,14 @@ func (d Dir) Verified(ctx context.Context, name string, f *os.File) (File, error
 		return f, nil
 	}
 
-	_ = f.Close() // opened for reading only
+	_ = f.Close() // Ignore the error: the file was only read.
 	if err == nil {
 		err = errors.Join(fmt.Errorf("%s: %w", f.Name(), ErrChecksum), os.Remove(f.Name()))
 	}
 	return nil, err
 }
 
-// Prefetch implements Source. A directory has nothing to fetch.
+// Prefetch implements Source. It does nothing, because the shards are already local.
 func (Dir) Prefetch([]string) {}
 
 // HasShards reports whether the files of all shards exist. It does not read them.
@@ -73,32 +75,35 @@ func (d Dir) HasShards(names []string) bool {
 	return d != ""
 }
 
-// DropDamaged reads shards, and reports whether it has removed a damaged one.
+// DropDamaged verifies the given shards and deletes the damaged ones. It reports whether it found any.
 func (d Dir) DropDamaged(ctx context.Context, names []string) (dropped bool) {
 	for _, name := range names {
 		f, err := d.Open(ctx, name)
 		if err == nil {
-			_ = f.Close() // opened for reading only
+			_ = f.Close() // Ignore the error: the file was only read.
 		}
 		dropped = dropped || errors.Is(err, ErrChecksum)
 	}
 	return dropped
 }
 
-// ShardWriter hashes a shard while it adds it to a cache. Discard it in the end.
+// ShardWriter writes a new shard to the cache, and computes its SHA-256 at the same time. Always call Discard when
+// done, even after Commit.
 type ShardWriter struct {
 	hash *digest.Hasher
-	file *Temp // nil if it could not be created
-	err  error // why the cache will not get the shard
+	file *Temp // file is the shard's temporary file, or nil if that could not be created.
+	// err is the first error from creating or writing the file. If it is set, the shard is only hashed and not cached.
+	err error
 }
 
-// NewShard starts a shard. Call MakeRoom first.
+// NewShard returns a writer for a new shard. Call MakeRoom first.
 func (d Dir) NewShard() *ShardWriter {
 	file, err := d.Create()
 	return &ShardWriter{hash: digest.New(), file: file, err: err}
 }
 
-// Write never fails, because the name of a shard is needed even if the cache is full. Commit returns the error.
+// Write implements io.Writer. It never fails, because the caller needs the shard's hash even if the cache is full.
+// Commit returns any write error.
 func (w *ShardWriter) Write(p []byte) (int, error) {
 	if w.err == nil {
 		_, w.err = w.file.Write(p)
@@ -106,10 +111,11 @@ func (w *ShardWriter) Write(p []byte) (int, error) {
 	return w.hash.Write(p)
 }
 
-// Name returns the checksum of what was written.
+// Name returns the shard's name, which is the hex SHA-256 of the bytes written.
 func (w *ShardWriter) Name() string { return w.hash.Sum().SHA256 }
 
-// Commit adds the shard. An intact file of its name stays, because a blob store may have a hard link to it.
+// Commit adds the shard to the cache. If an intact copy already exists, Commit keeps that copy, because a blob store
+// may have a hard link to it.
 func (w *ShardWriter) Commit(ctx context.Context) error {
 	if w.file == nil {
 		return w.err

@@ -9,22 +9,23 @@ import (
 )
 
 const (
-	// checkBytes is how much is written to a file between two measurements of the free space.
+	// checkBytes is the number of bytes written to a file between checks of the free disk space.
 	checkBytes = 8 << 20
-	// maxReserve bounds the twentieth of a disk that stays free.
+	// maxReserve caps the disk space that the cache leaves free. It leaves 5% of the disk or maxReserve bytes,
+	// whichever is less.
 	maxReserve = 256 << 20
 )
 
-// Temp is a file that is being written. Commit or Discard it.
+// Temp is a temporary file in the cache directory. Call Commit to turn it into a cache entry, or Discard to delete it.
 type Temp struct {
 	*os.File
 	dir       Dir
 	done      bool
-	unchecked int64 // bytes that were written since the free space was measured
+	unchecked int64 // unchecked counts the bytes written since the free disk space was last checked.
 	faults    machine.Faults
 }
 
-// Create starts a file.
+// Create creates a temporary file in the cache directory.
 func (d Dir) Create() (*Temp, error) {
 	if d == "" {
 		return nil, ErrNoRoom
@@ -39,17 +40,18 @@ func (d Dir) Create() (*Temp, error) {
 	return &Temp{File: f, dir: d}, nil
 }
 
-// Scratch starts a file that is never committed. Except on Windows it has no name, so a process that is
-// killed leaves nothing behind.
+// Scratch creates a temporary file that will never be committed. Except on Windows, the file is unlinked immediately,
+// so a killed process leaves nothing behind.
 func (d Dir) Scratch() (*Temp, error) {
 	t, err := d.Create()
 	if err == nil {
-		_ = os.Remove(t.Name()) // otherwise Discard does
+		_ = os.Remove(t.Name()) // If the open file cannot be removed now, Discard removes it later.
 	}
 	return t, err
 }
 
-// Write returns ErrNoRoom instead of filling the disk, which may hold a Raft log or checkpoints too.
+// Write implements io.Writer. It returns ErrNoRoom rather than fill up the disk, which may also hold a Raft log or
+// checkpoints.
 func (t *Temp) Write(p []byte) (int, error) {
 	if err := t.checkRoom(int64(len(p))); err != nil {
 		return 0, err
@@ -57,7 +59,7 @@ func (t *Temp) Write(p []byte) (int, error) {
 	return t.File.Write(p)
 }
 
-// WriteAt is Write at an offset. It is not safe for concurrent use.
+// WriteAt is like Write, but writes at the given offset. It is not safe for concurrent use.
 func (t *Temp) WriteAt(p []byte, offset int64) (int, error) {
 	if err := t.checkRoom(int64(len(p))); err != nil {
 		return 0, err
@@ -76,7 +78,7 @@ func (t *Temp) checkRoom(size int64) error {
 	return nil
 }
 
-// Commit closes the file and makes it the entry of a key.
+// Commit closes the file, and stores it in the cache under the given key.
 func (t *Temp) Commit(key string) error {
 	defer t.Discard()
 	info, err := t.Stat()
@@ -102,7 +104,7 @@ func (t *Temp) rename(name string) error {
 func (t *Temp) Discard() {
 	if !t.done {
 		t.done = true
-		_ = t.Close()           // nobody will read it
-		_ = os.Remove(t.Name()) // a leftover is removed after an hour
+		_ = t.Close()           // Ignore the error: the content is being thrown away.
+		_ = os.Remove(t.Name()) // Ignore the error: the cache deletes leftover files after an hour.
 	}
 }
