@@ -10,19 +10,19 @@ import (
 	"time"
 )
 
-// File is the digest of one version of a file, or of several files one after the other.
+// File is the digest of one version of a file, or of the concatenation of several files.
 type File struct {
 	Sum
 	stamp   stamp
-	trusted bool // an equal stamp proves that the content is unchanged
+	trusted bool // trusted is true if unchanged file metadata (the stamp) prove that the content is unchanged.
 }
 
-// operation is what a context remembers.
+// operation is the digest cache that a context carries for the duration of an operation, such as one command.
 type operation struct {
 	index  Index
-	opened *os.File  // the index, within Each; otherwise nil
-	seen   *sync.Map // from stamp to File
-	reread bool      // the index is only written
+	opened *os.File  // opened is the index file, which Each keeps open for its lookups. It is nil otherwise.
+	seen   *sync.Map // seen caches the digests found during this operation. It maps a stamp to a File.
+	reread bool      // reread disables lookups in the index. New digests are still written to it.
 }
 
 type operationKey struct{}
@@ -32,8 +32,9 @@ func operationOf(ctx context.Context) operation {
 	return o
 }
 
-// With returns the context of an operation, such as a command, in which Of hashes a file once. It uses the index in the
-// directory dir, unless that is "". If ctx is of an operation already, that goes on.
+// With returns a context that caches digests, so that [Of] hashes each file at most once during an operation such as a
+// command. If dir is not empty, the persistent index in that directory is used too. If ctx already has a cache, the new
+// context shares it.
 func With(ctx context.Context, dir string) context.Context {
 	o := operationOf(ctx)
 	if dir != "" && Index(dir) != o.index {
@@ -43,16 +44,17 @@ func With(ctx context.Context, dir string) context.Context {
 	return context.WithValue(ctx, operationKey{}, o)
 }
 
-// Reread returns the context of an operation that believes no earlier digest. It corrects the index.
+// Reread returns a context in which files are hashed again regardless of any earlier digests. The new results replace
+// those in the index.
 func Reread(ctx context.Context) context.Context {
 	return context.WithValue(ctx, operationKey{}, operation{index: operationOf(ctx).index, seen: new(sync.Map), reread: true})
 }
 
-// Of returns the digest of some open files, one after the other. It reads them unless the operation of ctx or its index
-// knows their stamp.
+// Of returns the digest of the concatenation of open files. It does not read them if the context's cache or the
+// persistent index has a digest for their current metadata.
 func Of(ctx context.Context, files ...*os.File) (File, error) { return of(ctx, io.Discard, files) }
 
-// of is Of, and copies what it reads to a writer.
+// of is like Of, but also copies any bytes that it reads to the given writer.
 func of(ctx context.Context, read io.Writer, files []*os.File) (d File, err error) {
 	o := operationOf(ctx)
 	d.stamp = stampOf(files)
@@ -102,7 +104,8 @@ func (o operation) lookUp(s stamp) (File, bool) {
 	return d, found
 }
 
-// Known returns the digest of the file at a path if Of would not read it. It spares opening the file, and its caller has info from os.Stat.
+// Known returns the cached digest of the file at path, if there is one. Unlike [Of], it does not need to open the file.
+// info must be the result of os.Stat for path.
 func Known(ctx context.Context, path string, info fs.FileInfo) (File, bool) {
 	if !info.Mode().IsRegular() {
 		return File{}, false
@@ -112,18 +115,18 @@ func Known(ctx context.Context, path string, info fs.FileInfo) (File, bool) {
 	return operationOf(ctx).lookUp(s)
 }
 
-// contentOf reads files from their beginning.
+// contentOf rewinds the files, and returns a reader of their concatenated content.
 func contentOf(files []*os.File) io.Reader {
 	readers := make([]io.Reader, len(files))
 	for i, f := range files {
-		_, _ = f.Seek(0, io.SeekStart) // a pipe has no other position
+		_, _ = f.Seek(0, io.SeekStart) // Ignore the error: a pipe cannot seek, and is read from its current position.
 		readers[i] = f
 	}
 	return io.MultiReader(readers...)
 }
 
-// Unchanged reports whether f still has this digest, so that what was read from it meanwhile may be stored under the digest.
-// If the stamp cannot tell, it reads f again.
+// Unchanged reports whether an open file still has this digest. Call it before caching, under the digest, anything that
+// was read from the file. If the file's metadata cannot be trusted to reveal changes, Unchanged reads the file again.
 func (d File) Unchanged(ctx context.Context, f *os.File) bool {
 	files := []*os.File{f}
 	if d.stamp == (stamp{}) || stampOf(files) != d.stamp {
@@ -143,7 +146,7 @@ func (d File) Unchanged(ctx context.Context, f *os.File) bool {
 // An Opener opens a file for reading, as os.Open does.
 type Opener func(path string) (*os.File, error)
 
-// with calls use with the open files at some paths.
+// with opens the files at the given paths, passes them to use, and then closes them.
 func (open Opener) with(paths []string, use func([]*os.File)) error {
 	var files []*os.File
 	for _, path := range paths {
@@ -151,20 +154,21 @@ func (open Opener) with(paths []string, use func([]*os.File)) error {
 		if err != nil {
 			return err
 		}
-		defer f.Close() // opened for reading only
+		defer f.Close() // Ignore the error: the file was only read.
 		files = append(files, f)
 	}
 	use(files)
 	return nil
 }
 
-// Reading returns a Hasher for a caller that is about to read some files, one after the other. If the index has their
-// digest, it expects that; otherwise the index gets the result.
+// Reading returns a Hasher for a caller that is about to read the given files in order. If the index already has their
+// digest, the Hasher only checks the much cheaper CRC. Otherwise it computes the SHA-256 and adds the result to the
+// index.
 func (x Index) Reading(open Opener, paths ...string) *Hasher {
 	var before stamp
 	var trusted bool
 	if x == "" || open.with(paths, func(files []*os.File) { before, trusted = stampOf(files), areTrusted(files, time.Now()) }) != nil {
-		return New() // the caller's own attempt reports the error
+		return New() // If a file cannot be opened, the caller gets that error when it opens the file itself.
 	}
 
 	if known, ok := x.get(before.files, before.version); ok {
@@ -179,7 +183,7 @@ func (x Index) Reading(open Opener, paths ...string) *Hasher {
 
 	h := New()
 	h.done = func(sum Sum) {
-		_ = open.with(paths, func(files []*os.File) { // a file that is gone needs no record
+		_ = open.with(paths, func(files []*os.File) { // Ignore the error: a file that has disappeared needs no index record.
 			if trusted && stampOf(files) == before && sum.Size == before.size {
 				x.put(before.files, before.version, sum)
 			}

@@ -11,28 +11,30 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
 )
 
-// Sum describes some bytes.
+// Sum holds the checksums and the size of a sequence of bytes.
 type Sum struct {
-	SHA256 string // hex
+	SHA256 string // in hexadecimal
 	Size   int64
 	CRC    uint32 // CRC-32C
 }
 
-// Hasher describes the bytes that are written to it, while they pass for another purpose.
+// Hasher is an io.Writer that computes the [Sum] of the bytes written to it. It lets a caller hash data while it reads
+// or writes them for another purpose.
 type Hasher struct {
-	sha  hash.Hash // nil if only the CRC is compared with want
+	sha  hash.Hash // sha computes the SHA-256. It is nil if the Hasher only checks the CRC against an expected sum.
 	want Sum
 	got  Sum
-	done func(Sum) // gets the result; may be nil
+	done func(Sum) // done, if not nil, is called with the result of each call of Sum.
 }
 
-// New returns a Hasher for any bytes.
+// New returns a Hasher that computes both the SHA-256 and the CRC-32C.
 func New() *Hasher { return &Hasher{sha: sha256.New()} }
 
-// Expect returns a Hasher that only compares bytes with a sum, by their CRC. That finds damage, but not a forgery.
+// Expect returns a Hasher that only checks the size and CRC of the bytes against an expected sum. This detects
+// accidental damage, but not deliberate tampering.
 func Expect(want Sum) *Hasher { return &Hasher{want: want} }
 
-// Write never fails.
+// Write implements io.Writer. It never returns an error.
 func (h *Hasher) Write(p []byte) (int, error) {
 	if h.sha != nil {
 		h.sha.Write(p)
@@ -42,13 +44,14 @@ func (h *Hasher) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Size returns the number of bytes so far.
+// Size returns the number of bytes written so far.
 func (h *Hasher) Size() int64 { return h.got.Size }
 
-// Expected returns the SHA-256 that the Hasher compares bytes with, or "" if it hashes them.
+// Expected returns the SHA-256 that was passed to [Expect], or "" if the Hasher computes the SHA-256 itself.
 func (h *Hasher) Expected() string { return h.want.SHA256 }
 
-// Sum describes the bytes. Its SHA256 is "" if they are not the expected ones.
+// Sum returns the checksums of the bytes written so far. For a Hasher from [Expect], the SHA256 field is empty if the
+// bytes do not match the expected sum.
 func (h *Hasher) Sum() Sum {
 	sum := h.got
 	if h.sha != nil {
@@ -63,10 +66,11 @@ func (h *Hasher) Sum() Sum {
 	return sum
 }
 
-// readBytes is the size of a read that stays in the CPU's cache while it is hashed.
+// readBytes is the buffer size for hashing. It is small enough that the data stay in the CPU cache.
 const readBytes = 128 << 10
 
-// Read writes all of r to the Hasher, and returns its Sum. size is about the length of r. It reports progress, and stops when ctx ends.
+// Read hashes everything from the reader, and returns the Sum. size is the approximate length, and only determines the
+// buffer size. Read reports progress to ctx, and stops when ctx ends.
 func (h *Hasher) Read(ctx context.Context, r io.Reader, size int64) (Sum, error) {
 	buffer := make([]byte, min(size+512, readBytes))
 	for ctx.Err() == nil {

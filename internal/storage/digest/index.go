@@ -10,15 +10,18 @@ import (
 	"path/filepath"
 )
 
-// An index is a hash table in one file, without locks and without syncs. A record has
+// The index is a hash table in a single file, which is used without locks or syncs. Each record is about a subject,
+// which is either a file or a SHA-256, and has three fields:
 //
-//	id     8 bytes   a hash of its subject: a file, or a SHA-256
-//	sum   44 bytes
-//	check 12 bytes   a hash of the subject, its version (the stamp of a file), and the sum
+//	id     8 bytes   a hash of the subject
+//	sum   44 bytes   the SHA-256, size and CRC-32C
+//	check 12 bytes   a hash of the subject, its version (a file's size and times), and the sum
 //
-// So an outdated, torn or damaged record is a miss. The table has levels, each four times as large as the one before.
-// A subject has one bucket in each, and takes the first free record. So the file grows with its content, up to 171 MiB
-// for 2.8 million records. Then new records replace others at random.
+// The check field turns an outdated, torn or damaged record into a cache miss.
+//
+// The table has several levels, each four times as large as the previous one. A subject maps to one bucket in each
+// level, and takes the first free record in those buckets. The file therefore grows with its content, up to 171 MiB for
+// 2.8 million records. After that, new records replace old ones at random.
 const (
 	indexName = "digests-1.index"
 
@@ -27,21 +30,24 @@ const (
 	firstBuckets, levels           = 64, 7
 )
 
-// minNoted is the size in bytes below which hashing a cached file costs less than looking up its CRC.
+// minNoted is the smallest file size, in bytes, for which the index stores a CRC. Hashing a smaller file is cheaper
+// than a lookup.
 const minNoted = 16 << 10
 
-// Index is the directory of an index. With "" there is none. Any failure to read or write it only causes a miss.
+// Index is the path of the directory that holds the persistent digest cache. The empty string disables the cache. Any
+// failure to read or write it only causes a cache miss.
 type Index string
 
-// Note remembers the CRC of bytes that this machine has hashed.
+// Note records the CRC that belongs to a SHA-256, so that [Index.Check] can later verify the same bytes quickly. The
+// sum must have been computed on this machine.
 func (x Index) Note(sum Sum) {
 	if sum.Size >= minNoted {
 		x.put(sum.SHA256, "", sum)
 	}
 }
 
-// Check returns the cheapest Hasher that tells whether a cached file still has its SHA-256. It is not for
-// bytes that others send: they could forge a CRC.
+// Check returns the cheapest Hasher that can verify a cached file against its SHA-256. If the index has the file's CRC,
+// the Hasher checks only that. Do not use Check for data received from others, who could forge a CRC.
 func (x Index) Check(sha256 string, size int64) *Hasher {
 	if size >= minNoted {
 		if sum, ok := x.get(sha256, ""); ok {
@@ -64,7 +70,7 @@ func (x Index) get(subject, version string) (Sum, bool) {
 	if err != nil {
 		return Sum{}, false
 	}
-	defer f.Close() // opened for reading only
+	defer f.Close() // Ignore the error: the file was only read.
 	return getFrom(f, subject, version)
 }
 
@@ -83,7 +89,7 @@ func (x Index) put(subject, version string, sum Sum) {
 	if x == "" {
 		return
 	}
-	_ = os.MkdirAll(string(x), 0o700) // OpenFile fails too
+	_ = os.MkdirAll(string(x), 0o700) // Ignore the error: if this fails, OpenFile fails too.
 	f, err := os.OpenFile(x.path(), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return
@@ -94,14 +100,15 @@ func (x Index) put(subject, version string, sum Sum) {
 	_, _ = f.WriteAt(encode(subject, version, sum), offset)
 }
 
-// forget outdates the record of a stamp, if there is one.
+// forget invalidates the index record for a file's stamp, if there is one.
 func (x Index) forget(s stamp) {
 	if sum, ok := x.get(s.files, s.version); ok {
 		x.put(s.files, "forgotten", sum)
 	}
 }
 
-// find returns the record of a subject and its offset, or else the one that it may take.
+// find returns the index record for a subject, and its offset in the file. If the subject has no record, find returns
+// the record that a new one should overwrite.
 func find(f *os.File, subject string) (offset int64, record []byte) {
 	id := idOf(subject)
 	bucket := make([]byte, bucketRecords*recordBytes)
@@ -130,7 +137,8 @@ func idOf(subject string) uint64 {
 
 func encode(subject, version string, sum Sum) []byte {
 	record := binary.LittleEndian.AppendUint64(make([]byte, 0, recordBytes), idOf(subject))
-	record, _ = hex.AppendDecode(record, []byte(sum.SHA256)) // a malformed one makes a record that is never found
+	// Ignore the error: a malformed hash only produces a record that never matches.
+	record, _ = hex.AppendDecode(record, []byte(sum.SHA256))
 	record = binary.LittleEndian.AppendUint64(record, uint64(sum.Size))
 	record = binary.LittleEndian.AppendUint32(record, sum.CRC)
 

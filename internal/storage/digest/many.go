@@ -10,11 +10,14 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// Each calls do with the numbers below n, on some threads or with 0 on all cores, until one call fails. The index stays open meanwhile.
+// Each calls do concurrently for every i in [0, n), and stops at the first error. It uses the given number of
+// goroutines, or one per CPU if threads is 0. It keeps the digest index open during the calls, which speeds up their
+// lookups.
 func Each(ctx context.Context, n, threads int, do func(ctx context.Context, i int) error) error {
 	if o := operationOf(ctx); o.index != "" {
-		if o.opened, _ = os.Open(o.index.path()); o.opened != nil { // otherwise each lookup tries again
-			defer o.opened.Close() // opened for reading only
+		// If the index cannot be opened now, each lookup tries to open it again.
+		if o.opened, _ = os.Open(o.index.path()); o.opened != nil {
+			defer o.opened.Close() // Ignore the error: the file was only read.
 			ctx = context.WithValue(ctx, operationKey{}, o)
 		}
 	}
@@ -34,7 +37,8 @@ func Each(ctx context.Context, n, threads int, do func(ctx context.Context, i in
 	return cmp.Or(g.Wait(), context.Cause(ctx))
 }
 
-// OfPath is Of for the file at a path. read, unless it is nil, is told the length of each part that had to be read.
+// OfPath opens the file at path and returns its digest, using cached results as [Of] does. If the read callback is not
+// nil, it is called with the size of each chunk that has to be read.
 func OfPath(ctx context.Context, open Opener, path string, read func(n int)) (d File, err error) {
 	unopened := open.with([]string{path}, func(files []*os.File) { d, err = of(ctx, counter(read), files) })
 	return d, cmp.Or(unopened, err)

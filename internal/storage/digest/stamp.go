@@ -7,28 +7,30 @@ import (
 	"time"
 )
 
-// How old a file must be for its next write to change its times.
+// These are the minimum ages at which a file's next write is certain to change its timestamps.
 const (
-	tick      = 50 * time.Millisecond // on the known file systems, whose clocks step at least every 10 ms
-	writeback = 5 * time.Minute       // if it may be mapped for writing: only the first write to a clean page sets the times
+	tick = 50 * time.Millisecond // tick suffices on the supported file systems, whose clocks advance at least every 10 ms.
+	// writeback applies if the file may be memory-mapped for writing, because only the first write to a clean page
+	// updates the timestamps.
+	writeback = 5 * time.Minute
 )
 
 // rulesRevision is part of every stamp. Raise it when isTrusted becomes stricter, so that the records which
 // earlier releases have left in the index no longer match.
 const rulesRevision = 2
 
-// stamp tells the versions of a file apart, or those of several files that are hashed as one.
+// stamp is the file metadata that identify one version of a file, or of several files that are hashed together.
 type stamp struct {
 	// paths keeps files apart within an operation, because some FUSE file systems give different files the same
 	// inode number. The index needs no paths, since it only has files of file systems whose numbers are unique.
 	paths string
 
-	files   string // the devices and inodes
-	version string // the sizes and times
+	files   string // files holds the device and inode number of each file.
+	version string // version holds the size and timestamps of each file.
 	size    int64
 }
 
-// add appends a file.
+// add extends the stamp with the metadata of one more file.
 func (s *stamp) add(path string, info fs.FileInfo) {
 	id, changed := identify(info)
 	if id == "" {
@@ -41,7 +43,7 @@ func (s *stamp) add(path string, info fs.FileInfo) {
 	s.size += info.Size()
 }
 
-// stampOf returns the stamp of some files, or zero if one is not a regular file.
+// stampOf returns the combined stamp of open files. It returns the zero stamp if any of them is not a regular file.
 func stampOf(files []*os.File) (s stamp) {
 	for _, f := range files {
 		info, err := f.Stat()

@@ -35,12 +35,14 @@ func keepsChangeTimes(f *os.File) bool {
 	return false
 }
 
-// isOpenForWriting asks for a read lease, which is refused while a program has the file open or mapped for writing.
-// Only the file's owner and root get an answer.
+// isOpenForWriting reports whether any process has the file open or memory-mapped for writing. It finds out by
+// requesting a read lease, which the kernel refuses in that case. Only the file's owner and root may request a lease,
+// so known is false for other users.
 func isOpenForWriting(f *os.File) (open, known bool) {
 	_, err := unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_RDLCK)
 	if err == nil {
-		_, _ = unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_UNLCK) // closing the file ends it too
+		// Ignore the error: closing the file also releases the lease.
+		_, _ = unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_UNLCK)
 	}
 	return err == unix.EAGAIN, err == nil || err == unix.EAGAIN
 }

@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-// identify has only the modification time.
+// identify returns no file ID on this platform, and uses the modification time in place of the change time.
 func identify(info fs.FileInfo) (id string, changed time.Time) { return "", info.ModTime() }
 
-// keepsChangeTimes is false on Windows, where programs can set every time of a file.
+// keepsChangeTimes always reports false here, because on Windows a program can set all of a file's timestamps.
 func keepsChangeTimes(*os.File) bool { return false }
 
 func isOpenForWriting(*os.File) (open, known bool) { return false, false }
