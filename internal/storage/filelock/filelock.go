@@ -1,8 +1,8 @@
-// Package filelock tells whether another process is at work in a directory. It uses gofrs/flock,
-// and also excludes the processes of earlier releases. The operating system releases a lock when
-// its process ends, however it ends.
+// Package filelock provides file locks that keep several processes from working in the same directory. It uses
+// gofrs/flock, and its locks also exclude processes of earlier lockstep releases. The operating system releases a lock
+// when the process exits, even after a crash.
 //
-// Some NFS and Lustre mounts have no locks. There a Lease takes the place of the lock.
+// Some NFS and Lustre mounts do not support locks. On those, a [Lease] is used instead.
 package filelock
 
 import (
@@ -21,10 +21,10 @@ import (
 // ErrLocked means that the file is locked, by another process or by this one.
 var ErrLocked = errors.New("the file is locked")
 
-// TryLock locks the file at path until the result is closed, or returns ErrLocked. It creates the
-// file if necessary. On Windows nobody can read or write the first byte of a locked file.
+// TryLock locks the file at path until the result is closed, or returns ErrLocked. It creates the file if necessary. On
+// Windows, the first byte of a locked file cannot be read or written.
 //
-// If the file system has no locks, the result is a *Lease, and TryLock may wait as TryLease does.
+// If the file system does not support locks, the result is a *Lease, and TryLock may block as [TryLease] does.
 func TryLock(path string) (io.Closer, error) {
 	lock, err := tryFlock(path)
 	if !unsupported(err) {
@@ -37,7 +37,8 @@ func TryLock(path string) (io.Closer, error) {
 	return lease, nil
 }
 
-// Held reports whether somebody holds the lock of path. It never waits. If it cannot tell, the result is true.
+// Held reports whether any process holds the lock on path. It never blocks, and returns true if it cannot determine the
+// answer.
 func Held(path string) bool {
 	lock, err := tryFlock(path)
 	if unsupported(err) {
@@ -47,7 +48,8 @@ func Held(path string) bool {
 }
 
 func tryFlock(path string) (io.Closer, error) {
-	lock := flock.New(path, flock.SetFlag(os.O_RDWR|os.O_CREATE), flock.SetPermissions(0o644)) // NFS locks only writable files
+	// Open the file for writing, because NFS can only lock writable files.
+	lock := flock.New(path, flock.SetFlag(os.O_RDWR|os.O_CREATE), flock.SetPermissions(0o644))
 	locked, err := lock.TryLock()
 	if err != nil {
 		return nil, err
@@ -60,18 +62,20 @@ func tryFlock(path string) (io.Closer, error) {
 
 // unsupported reports whether an error of flock(2) means that the file system has no locks.
 func unsupported(err error) bool {
-	const enotsupp = syscall.Errno(524) // internal to Linux, but some file systems return it
+	// ENOTSUPP is meant to be internal to the Linux kernel, but some file systems return it.
+	const enotsupp = syscall.Errno(524)
 	return errors.Is(err, errors.ErrUnsupported) || errors.Is(err, syscall.ENOLCK) || errors.Is(err, enotsupp)
 }
 
-// SetHolder records in the file at path that this process holds its lock, in a role such as "worker w1".
-// It does nothing on Windows or on a full disk.
+// SetHolder writes a description of this process into the lock file at path, including a role such as "worker w1". It
+// has no effect on Windows or on a full disk.
 func SetHolder(path, role string) {
 	host, _ := os.Hostname()
 	_ = os.WriteFile(path, fmt.Appendf(nil, "%s, process %d on %s\n", role, os.Getpid(), cmp.Or(host, "a machine without a name")), 0o644)
 }
 
-// Holder returns what SetHolder has recorded: the role, the process and the machine. Without a record it returns unknown.
+// Holder returns the description that SetHolder wrote to a lock file: the holder's role, process ID and host. If there
+// is none, it returns the fallback text, unknown.
 func Holder(path, unknown string) string {
 	text, _ := os.ReadFile(path)
 	return cmp.Or(strings.ToValidUTF8(string(bytes.TrimSpace(text)), "?"), unknown)

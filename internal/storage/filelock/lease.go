@@ -17,15 +17,17 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 )
 
-// The lease of PATH is the directory PATH.lease with one file, which has a random name and describes the
-// holder. The holder rewrites that file every refreshEvery, with another random last line.
+// The lease for PATH is a directory PATH.lease that contains one file. The file has a random name and describes the
+// holder. As a heartbeat, the holder rewrites the file every refreshEvery with a new random last line.
 //
-//	acquire    fill a temporary directory, and rename it: that fails if a lease exists
-//	release    remove the file, then the directory
-//	take over  the same, once the holder has ended or the taker has watched the file stay unchanged for leaseTimeout
+//   - To acquire the lease, fill a temporary directory and rename it. The rename fails if a lease exists.
+//   - To release the lease, remove the file and then the directory.
+//   - To take over the lease, release it on the holder's behalf. This is allowed once the holder has
+//     exited, or once the new owner has watched the file stay unchanged for leaseTimeout.
 //
-// Only an empty directory can be removed. So if two processes take over at once, the slower one cannot
-// remove the new lease. The age of the file proves nothing: the holder's clock may have stamped it, as on Lustre.
+// Only an empty directory can be removed. If two processes take over at once, the slower one therefore cannot remove
+// the faster one's new lease. The file's modification time is not evidence of a stale lease, because it may come from
+// the holder's clock, as on Lustre.
 const (
 	leaseSuffix  = ".lease"
 	refreshEvery = time.Second
@@ -33,22 +35,24 @@ const (
 	pollEvery    = 200 * time.Millisecond
 )
 
-// ErrLost means that a lease was taken over or deleted: stop writing to what it protects.
+// ErrLost means that a lease was taken over or deleted. Stop writing to the files that it protected.
 var ErrLost = errors.New("the lock was taken over by another process, or deleted")
 
-// Lease is a lock that needs no locks from the file system. It excludes only other leases.
+// Lease is a lock for file systems that do not support locking. It excludes only other leases, not ordinary file locks.
 type Lease struct {
-	file   string // describes the holder
-	record []byte // the first line of file
+	file   string // file is the path of the file that describes the lease's holder.
+	record []byte // record is the JSON description of this process, which is the file's first line.
 
-	stop       func() // ends the refreshing goroutine, and waits for it
+	stop       func() // stop stops the goroutine that refreshes the lease, and waits for it to exit.
 	lost       chan struct{}
 	reportLost func()
 }
 
-// TryLease holds the lease of path until the result is closed, or returns ErrLocked. If the holder is on another
-// machine, in another container or from before a reboot, TryLease waits until it shows a sign of life, which takes
-// about a second, or until it has shown none for 30 seconds.
+// TryLease acquires the lease for path until the result is closed, or returns ErrLocked.
+//
+// If the current holder is on another machine, in another container or from before a reboot, TryLease cannot check its
+// process. It then waits for the holder's next heartbeat, which takes about a second. If there is no heartbeat for 30
+// seconds, it takes the lease over.
 func TryLease(path string) (*Lease, error) {
 	name := rand.Text()
 	dir, tmp := path+leaseSuffix, path+"."+name+atomicfile.TempSuffix
@@ -77,21 +81,24 @@ func TryLease(path string) (*Lease, error) {
 	return l, nil
 }
 
-// acquire writes record to the file own, and renames the directory of that file to dir.
+// acquire writes the holder's description to the file own, which is in a temporary directory. It then takes the lease
+// by renaming that directory to dir, first removing the lease of a dead holder if necessary.
 func acquire(dir, own string, record []byte) error {
 	if err := os.WriteFile(own, record, 0o644); err != nil {
 		return err
 	}
 	var first *claim
 	for began := time.Now(); ; {
-		overdue := time.Since(began) > leaseTimeout // by the monotonic clock
+		// This uses the monotonic clock, so changes of the system time do not matter.
+		overdue := time.Since(began) > leaseTimeout
 		switch c, err := readClaim(dir); {
 		case err != nil:
 			return err
 		case c == nil:
-			_ = os.Remove(dir) // succeeds only if it is empty
+			_ = os.Remove(dir) // This removes the directory only if it is empty, so it cannot destroy a live lease.
 			err := atomicfile.Rename(filepath.Dir(own), dir)
-			if taken := errors.Is(err, fs.ErrExist); taken && first != nil { // by another process that has waited
+			// Another waiting process took over the lease first.
+			if taken := errors.Is(err, fs.ErrExist); taken && first != nil {
 				return ErrLocked
 			} else if !taken || overdue {
 				return err
@@ -110,12 +117,13 @@ func acquire(dir, own string, record []byte) error {
 	}
 }
 
-// claim is a lease as other processes see it.
+// claim is the state of a lease as read from disk by a process that does not hold it.
 type claim struct {
-	file      string
-	holder    process
-	text      string
-	refreshed time.Time // the only sign of life of release 0.5
+	file   string
+	holder process
+	text   string
+	// refreshed is the file's modification time. It is the only heartbeat of holders that run release 0.5.
+	refreshed time.Time
 }
 
 // readClaim returns the lease in dir, or nil if there is none.
@@ -124,7 +132,8 @@ func readClaim(dir string) (*claim, error) {
 	err := atomicfile.WhileBusy(func() error {
 		entries, err := os.ReadDir(dir)
 		if len(entries) > 0 {
-			f, err = os.Open(filepath.Join(dir, entries[0].Name())) // unlike Stat, this makes NFS ask the server
+			// Unlike Stat, Open forces NFS to revalidate its cache with the server.
+			f, err = os.Open(filepath.Join(dir, entries[0].Name()))
 		}
 		return err
 	})
@@ -139,9 +148,10 @@ func readClaim(dir string) (*claim, error) {
 	if err != nil {
 		return nil, err
 	}
-	text, _ := io.ReadAll(io.LimitReader(f, 4096)) // the holder is then unknown
+	text, _ := io.ReadAll(io.LimitReader(f, 4096)) // Ignore the error: the holder is then treated as unknown.
 	c := &claim{file: f.Name(), text: string(text), refreshed: info.ModTime()}
-	if json.NewDecoder(bytes.NewReader(text)).Decode(&c.holder) != nil { // as after a power failure
+	// The file can be corrupt, for example after a power failure.
+	if json.NewDecoder(bytes.NewReader(text)).Decode(&c.holder) != nil {
 		c.holder = process{}
 	}
 	return c, nil
@@ -155,10 +165,11 @@ func removeClaim(file string) error {
 	return nil
 }
 
-// maxSkew is the difference between clocks that leased allows for.
+// maxSkew is the largest clock difference between machines that is tolerated when judging a lease by its age.
 const maxSkew = time.Hour
 
-// leased reports whether somebody may hold the lease of path. It cannot wait for a sign of life, and takes nothing over.
+// leased reports whether any process might hold the lease for path. It neither waits for a heartbeat nor takes the
+// lease over.
 func leased(path string) bool {
 	c, err := readClaim(path + leaseSuffix)
 	if c == nil {
@@ -179,13 +190,14 @@ func (l *Lease) keepFresh(quit <-chan struct{}) {
 		case <-quit:
 			return
 		case <-tick.C:
-			_ = l.Refresh() // Lost reports the error
+			_ = l.Refresh() // Ignore the error: a lost lease is reported through the Lost channel.
 		}
 	}
 }
 
-// Refresh renews the lease, or returns ErrLost. A lease renews itself, but not while its machine is suspended or
-// cut off from the file server. So call Refresh before a write that must never have a second writer.
+// Refresh renews the lease, or returns ErrLost. A lease is renewed automatically, but not while the machine is
+// suspended or disconnected from the file server. Call Refresh before any write that must never race with another
+// process.
 func (l *Lease) Refresh() error {
 	f, err := os.OpenFile(l.file, os.O_WRONLY, 0)
 	if err == nil {
@@ -193,7 +205,7 @@ func (l *Lease) Refresh() error {
 		err = errors.Join(err, f.Close())
 	}
 	if !gone(err) {
-		return nil // after other errors, the lease holds until somebody takes it over
+		return nil // After any other error, the lease remains valid until another process takes it over.
 	}
 	l.reportLost()
 	return ErrLost
@@ -208,6 +220,6 @@ func (l *Lease) Close() error {
 	if err := removeClaim(l.file); err != nil {
 		return err
 	}
-	_ = os.Remove(filepath.Dir(l.file)) // another process may hold it by now
+	_ = os.Remove(filepath.Dir(l.file)) // Ignore the error: another process may already have acquired the lease.
 	return nil
 }

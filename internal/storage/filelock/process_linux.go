@@ -24,10 +24,11 @@ func boot() string {
 	return strings.TrimSpace(string(id)) + " " + namespace
 }
 
-// procStat returns the state and the start time of a process, which are empty if /proc does not show it.
+// procStat returns the state and the start time of a process. Both are empty if the process is not visible in /proc.
 func procStat(pid int) (state, started string) {
 	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	fields := strings.Fields(string(text[strings.LastIndexByte(string(text), ')')+1:])) // the name before may have spaces
+	// Skip the command name in parentheses, which may contain spaces.
+	fields := strings.Fields(string(text[strings.LastIndexByte(string(text), ')')+1:]))
 	if len(fields) < 20 {
 		return "", ""
 	}
@@ -41,7 +42,8 @@ func (p process) state() liveness {
 	switch state, started := procStat(p.PID); {
 	case errors.Is(syscall.Kill(p.PID, 0), syscall.ESRCH):
 		return ended
-	case started == "" || started != p.Started: // /proc may hide the process, or belong to another namespace
+	// A mismatch proves nothing, because /proc may hide the process or belong to another PID namespace.
+	case started == "" || started != p.Started:
 		return unknown
 	case state == "Z":
 		return ended

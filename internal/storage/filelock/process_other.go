@@ -9,5 +9,5 @@ func thisProcess() process {
 	return process{Host: host, PID: os.Getpid()}
 }
 
-// state proves nothing here, so only the age of a lease counts.
+// state always returns unknown on this platform, so a lease is judged only by its heartbeat.
 func (process) state() liveness { return unknown }

@@ -8,5 +8,6 @@ import (
 	"github.com/gofrs/flock"
 )
 
-// excludeReleases has nothing to add: earlier releases call flock(2) too.
+// excludeReleases returns the lock unchanged. Earlier lockstep releases also use flock(2), so the lock already excludes
+// them.
 func excludeReleases(lock *flock.Flock) (io.Closer, error) { return lock, nil }

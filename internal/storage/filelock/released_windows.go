@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// excludeReleases also locks the byte at offset 1<<32, as earlier releases do; gofrs/flock locks
-// byte 0. After an error it releases lock.
+// excludeReleases extends a lock to exclude earlier lockstep releases. They lock the byte at offset 1<<32, whereas
+// gofrs/flock locks byte 0. After an error, excludeReleases also releases the original lock.
 func excludeReleases(lock *flock.Flock) (io.Closer, error) {
 	f, err := os.Open(lock.Path())
 	if err != nil {
