@@ -11,27 +11,29 @@ import (
 	"sync"
 )
 
-// Optional files such as modules.json change what a model computes. So a file that is not cached counts
-// as absent only on evidence:
+// Optional files such as modules.json change what a model computes. A file that is not cached is therefore treated as
+// absent only if there is evidence of one of two kinds:
 //
-//	proof    the hub answered EntryNotFound, now or earlier (.no_exist), or huggingface_hub has
-//	         cached the listing of the commit (trees)
-//	a hint   404 without that code, from a mirror that answers so for a name that no model has; or a
-//	         snapshot with .gitattributes, which only a download of the whole repository fetches
+//   - Proof: the hub answered EntryNotFound, now or earlier (.no_exist), or the file is missing from
+//     the commit's listing that huggingface_hub has cached (trees).
+//   - A hint: a mirror answered with a plain 404, and it also does so for a name that no model has.
+//     Alternatively, the cached snapshot contains .gitattributes, which suggests that it is complete,
+//     because only a download of the whole repository fetches that file.
 //
-// A hint comes with a notice, and one of an earlier process counts only if the hub cannot be asked.
+// The user gets a notice whenever a hint is relied on. A hint left by an earlier process is used only if the hub cannot
+// be reached.
 
-// hints holds what the fetches of one Snapshot have learned.
+// hints records what the downloads of one Snapshot have found out about missing files and about the hub.
 type hints struct {
 	notice sync.Once
 
 	mu      sync.Mutex      // guards the fields below
-	absent  map[string]bool // the files that were taken as absent
-	mirror  bool            // the hub has no error codes
-	failure error           // why the hub cannot be asked, or nil
+	absent  map[string]bool // absent is the set of files that are assumed not to exist, without proof.
+	mirror  bool            // mirror is true if the hub is a mirror that answers 404 without an error code.
+	failure error           // failure is the error that made the hub unusable, or nil.
 }
 
-// provenAbsent reports whether the cache knows that the commit has no such file.
+// provenAbsent reports whether the cache holds proof that the commit has no file of this name.
 func (s Snapshot) provenAbsent(name string) bool {
 	if isFile(s.cache.absent(s.Commit, name)) {
 		return true
@@ -41,7 +43,7 @@ func (s Snapshot) provenAbsent(name string) bool {
 	return files != nil && !listed
 }
 
-// listing returns the files of the commit, or nil if the cache does not list them.
+// listing returns the names of all files in the commit, or nil if huggingface_hub has not cached that listing.
 func (s Snapshot) listing() map[string]struct{} {
 	var tree struct {
 		Version int                 `json:"format_version"`
@@ -54,7 +56,8 @@ func (s Snapshot) listing() map[string]struct{} {
 	return tree.Files
 }
 
-// describe returns the metadata of a file that is not cached, or fs.ErrNotExist.
+// describe asks the hub for the metadata of a file that is not cached. It returns fs.ErrNotExist if the file is known
+// or assumed not to exist.
 func (s Snapshot) describe(ctx context.Context, name string) (meta metadata, err error) {
 	s.hints.mu.Lock()
 	defer s.hints.mu.Unlock()
@@ -72,7 +75,8 @@ func (s Snapshot) describe(ctx context.Context, name string) (meta metadata, err
 	case err == nil, ctx.Err() != nil:
 		return meta, err
 	case errors.Is(err, errNoFile):
-		_ = replaceFile(s.cache.absent(s.Commit, name), nil) // a read-only cache only costs this request again
+		// Ignore the error: with a read-only cache, the request is simply repeated next time.
+		_ = replaceFile(s.cache.absent(s.Commit, name), nil)
 		return meta, fs.ErrNotExist
 	case errors.Is(err, errPlain404) && !listed && s.lacksErrorCodesLocked(ctx):
 		_ = replaceFile(marker, nil)
@@ -86,7 +90,8 @@ func (s Snapshot) describe(ctx context.Context, name string) (meta metadata, err
 	return meta, err
 }
 
-// lacksErrorCodesLocked reports whether a plain 404 is how this hub says that a file is absent, and not a fault.
+// lacksErrorCodesLocked reports whether this hub uses a plain 404 to mean that a file does not exist. If it does not, a
+// plain 404 indicates a server problem. The test is to request one file that cannot exist and one that must.
 func (s Snapshot) lacksErrorCodesLocked(ctx context.Context) bool {
 	if !s.hints.mirror {
 		_, absent := s.client.head(ctx, true, s.Repo, s.Commit, "no-such-file.json")

@@ -36,18 +36,19 @@ func (r repoCache) unconfirmed(commit, name string) string {
 
 func (r repoCache) tree(commit string) string { return filepath.Join(r.dir, "trees", commit+".json") }
 
-// commit returns the commit of a revision, and whether it has a snapshot folder.
+// commit looks up a revision in the cache. It returns the commit, and reports whether that commit has a snapshot
+// directory.
 func (r repoCache) commit(revision string) (string, bool) {
 	if !hashPattern.MatchString(revision) {
-		stored, _ := os.ReadFile(r.ref(revision)) // unreadable is as good as absent
+		stored, _ := os.ReadFile(r.ref(revision)) // Ignore the error: an unreadable file is treated as missing.
 		revision = strings.TrimSpace(string(stored))
 	}
 	_, err := os.Stat(r.snapshot(revision))
 	return revision, err == nil && hashPattern.MatchString(revision)
 }
 
-// setCommit creates the snapshot folder and points the revision to it. It writes nothing if the
-// cache is up to date, so that may be read-only.
+// setCommit creates the snapshot directory for a commit, and points the revision to it. It writes nothing if the cache
+// is already up to date, so it also works with a read-only cache.
 func (r repoCache) setCommit(revision, commit string) error {
 	if err := os.MkdirAll(r.snapshot(commit), 0o777); err != nil {
 		return err
@@ -58,7 +59,8 @@ func (r repoCache) setCommit(revision, commit string) error {
 	return replaceFile(r.ref(revision), []byte(commit))
 }
 
-// lock waits for the lock of a blob, and calls waiting once if somebody else holds it.
+// lock acquires the download lock of a blob. If another process holds the lock, it calls waiting once and blocks until
+// the lock is free.
 func (r repoCache) lock(ctx context.Context, checksum string, waiting func()) (io.Closer, error) {
 	if err := os.MkdirAll(r.locks, 0o777); err != nil {
 		return nil, err
@@ -77,8 +79,8 @@ func (r repoCache) lock(ctx context.Context, checksum string, waiting func()) (i
 	}
 }
 
-// link makes a blob appear at path. Where symlinks are unavailable it moves a fresh blob, and
-// copies one that other snapshots may link to.
+// link creates a symlink to a blob at path. If symlinks are not available, it moves the blob to path if it was freshly
+// downloaded. Otherwise it copies the blob, because other snapshots may link to it.
 func (c *Client) link(blob, path string, fresh bool) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o777); err != nil {
 		return err
@@ -87,8 +89,9 @@ func (c *Client) link(blob, path string, fresh bool) error {
 	if err != nil {
 		return err
 	}
-	_ = os.Remove(path)                                 // a dangling link, if anything
-	if c.symlink(target, path) == nil && isFile(path) { // Wine reports success without making a link
+	_ = os.Remove(path) // Remove any dangling symlink. Usually there is nothing to remove.
+	// Check the result, because Wine reports success without creating a link.
+	if c.symlink(target, path) == nil && isFile(path) {
 		return nil
 	}
 	if fresh {
@@ -114,7 +117,8 @@ func replaceFile(path string, data []byte) error {
 	if err != nil {
 		return err
 	}
-	_ = tmp.Chmod(0o644) // for shared caches; not every file system has modes
+	// Let other users of a shared cache read the file. Ignore the error, because not every file system supports modes.
+	_ = tmp.Chmod(0o644)
 	return atomicfile.WriteVia(tmp, path, atomicfile.Bytes(data))
 }
 

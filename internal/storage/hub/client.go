@@ -33,7 +33,7 @@ type Client struct {
 	symlink  func(target, name string) error
 	sleep    func(context.Context, time.Duration) error
 
-	rejection sync.Once // the notice that the hub rejects the token
+	rejection sync.Once // rejection ensures that the user is notified only once that the hub rejects the token.
 }
 
 // New returns a client. It touches neither the network nor the disk.
@@ -63,8 +63,9 @@ type Snapshot struct {
 // Ref returns the reference that is pinned to the snapshot's commit.
 func (s Snapshot) Ref() Ref { return Ref{Repo: s.Repo, Revision: s.Commit} }
 
-// Resolve pins ref to a commit. A cached commit needs no network. If the hub is unreachable or refuses,
-// a branch or tag resolves to the commit that it last pointed to, with a notice.
+// Resolve pins a model reference to a commit. It needs no network if the reference is a commit that is already cached.
+// If the hub is unreachable or denies access, a branch or tag resolves to the commit that it last pointed to, and the
+// user gets a notice.
 func (c *Client) Resolve(ctx context.Context, ref Ref) (Snapshot, error) {
 	if !ref.valid() {
 		return Snapshot{}, invalidRef(ref.String())
@@ -102,11 +103,11 @@ func (c *Client) offline() error {
 	return fmt.Errorf("%w: HF_HUB_OFFLINE is set and the cache %s lacks it; unset the variable to download it", ErrUnavailable, c.cfg.CacheDir)
 }
 
-// Fetch returns the path of a file of the snapshot, and downloads the file unless it is cached.
-// The name is slash-separated and cannot leave the snapshot.
+// Fetch returns the local path of one of the snapshot's files, and downloads the file if it is not cached. The name is
+// slash-separated and must stay within the snapshot.
 //
-// The error matches fs.ErrNotExist if the commit has no such file. It does not if that is unknown,
-// as for an offline client whose cache merely lacks the file.
+// The error matches fs.ErrNotExist only if the commit has no such file. It does not match if the file's existence is
+// unknown, for example when the client is offline and the file is not cached.
 func (s Snapshot) Fetch(ctx context.Context, name string) (string, error) {
 	if !localName(name) {
 		return "", fmt.Errorf("%s: the file name %q is not a path inside the model's folder", s.Ref(), name)
@@ -127,7 +128,8 @@ func (s Snapshot) fetch(ctx context.Context, name, path string) error {
 		return err
 	}
 	err = s.store(ctx, name, path, meta)
-	if errors.Is(err, fs.ErrNotExist) { // a local path vanished; the caller must not skip an optional file
+	// A local path disappeared. Hide fs.ErrNotExist, or the caller would conclude that the model has no such file.
+	if errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("the cache changed during the download; try again: %v", err)
 	}
 	return err

@@ -15,26 +15,30 @@ import (
 
 // Config configures a Client. Only CacheDir is required.
 type Config struct {
-	CacheDir  string // the folder that holds the models--* folders
-	Endpoint  string // the URL of the hub; default https://huggingface.co
-	Token     string // an access token; it is sent to Endpoint only
-	FromLogin bool   // Token comes from `hf auth login`, not from HF_TOKEN
-	Offline   bool   // use the cache and make no request
+	CacheDir  string // CacheDir is the directory that holds the models--* directories.
+	Endpoint  string // Endpoint is the hub's URL. The default is https://huggingface.co.
+	Token     string // Token is an optional access token. It is sent only to Endpoint.
+	FromLogin bool   // FromLogin is true if Token comes from `hf auth login` rather than from HF_TOKEN.
+	Offline   bool   // Offline makes the client use only the cache and send no requests.
 
-	Attempts        int           // consecutive failures without progress that end a download; default 5
-	Backoff         time.Duration // the wait after the first failure, doubled after each further one; default 500 ms
-	MetadataTimeout time.Duration // the deadline of a HEAD request; default 10 s
-	StallTimeout    time.Duration // how long a download may receive nothing before it is retried; default 30 s
+	// Attempts is the number of consecutive failures without progress after which a download gives up. The default is
+	// 5.
+	Attempts int
+	// Backoff is the pause after the first failure, and doubles with each further one. The default is 500 ms.
+	Backoff         time.Duration
+	MetadataTimeout time.Duration // MetadataTimeout is the timeout of a HEAD request. The default is 10 s.
+	// StallTimeout is how long a download may receive nothing before it is retried. The default is 30 s.
+	StallTimeout time.Duration
 
-	Transport http.RoundTripper // default http.DefaultTransport
-	Progress  func(Progress)    // optional; called often during a download, by the goroutine that fetches
-	Notice    func(string)      // optional; receives sentences for the user, such as a fallback to the cache
+	Transport http.RoundTripper // Transport defaults to http.DefaultTransport.
+	Progress  func(Progress)    // Progress, if not nil, is called frequently during a download, on the downloading goroutine.
+	Notice    func(string)      // Notice, if not nil, receives messages for the user, for example about falling back to the cache.
 }
 
 // Progress is the state of one download.
 type Progress struct {
 	Repo, File  string
-	Done, Total int64 // bytes; Total is -1 if the hub does not give it
+	Done, Total int64 // Done and Total count bytes. Total is -1 if the hub does not report the size.
 }
 
 // ConfigFromEnv reads the environment variables of huggingface_hub through getenv: HF_HOME,
@@ -52,14 +56,15 @@ func ConfigFromEnv(getenv func(string) string) Config {
 		return getenv(name)
 	}
 	seconds := func(name string) time.Duration {
-		d, _ := time.ParseDuration(getenv(name) + "s") // zero selects the default
+		d, _ := time.ParseDuration(getenv(name) + "s") // An unset or invalid value gives zero, which selects the default.
 		return max(d, 0)
 	}
 	home := cmp.Or(path("HF_HOME"), below(path("XDG_CACHE_HOME"), "huggingface"), below(user, ".cache/huggingface"))
 	token := cmp.Or(getenv("HF_TOKEN"), getenv("HUGGING_FACE_HUB_TOKEN"))
 	fromLogin := token == ""
 	if fromLogin {
-		stored, _ := os.ReadFile(cmp.Or(path("HF_TOKEN_PATH"), below(home, "token"))) // most users have none
+		// Ignore the error: most users have no token file.
+		stored, _ := os.ReadFile(cmp.Or(path("HF_TOKEN_PATH"), below(home, "token")))
 		token = string(stored)
 	}
 
@@ -78,13 +83,13 @@ func ConfigFromEnv(getenv func(string) string) Config {
 	}
 }
 
-// orTemporary returns the default cache, or a temporary one if the default does not exist and cannot be created.
-// A read-only cache stays in use, because container images bring their models in one.
+// orTemporary returns the given cache directory, or a temporary one if that directory neither exists nor can be
+// created. An existing read-only cache is still used, because container images often ship their models in one.
 func orTemporary(cache string) string {
 	if _, err := os.Stat(cache); err == nil || cache != "" && tempcache.Writable(cache) {
 		return cache
 	}
-	temporary, _ := tempcache.Dir("hub") // New reports that there is no cache
+	temporary, _ := tempcache.Dir("hub") // On failure the path is empty, and New reports that there is no cache.
 	return temporary
 }
 

@@ -20,7 +20,7 @@ import (
 
 var errChecksum = errors.New("the download does not match its checksum; try again, and check HF_ENDPOINT and your proxy")
 
-// store downloads the blob of a file, unless the cache has it, and links it to path.
+// store downloads a file's content into the cache's blob directory unless it is already there, and links it to path.
 func (s Snapshot) store(ctx context.Context, name, path string, meta metadata) error {
 	lock, err := s.cache.lock(ctx, meta.checksum, func() {
 		s.client.cfg.Notice(fmt.Sprintf("waiting for another download of %s of %s", name, s.Repo))
@@ -43,19 +43,20 @@ func (s Snapshot) store(ctx context.Context, name, path string, meta metadata) e
 	if err := s.client.link(blob, path, fresh); err != nil || fresh {
 		return err
 	}
-	return checkBlob(ctx, path) // the blob was downloaded for another commit, and may have been damaged since
+	return checkBlob(ctx, path) // The blob was downloaded for another commit, and may have been damaged since.
 }
 
-// download is the transfer of one blob, whose lock the caller holds.
+// download is the state of one blob's download. The caller must hold the blob's lock.
 type download struct {
 	Snapshot
 	name string
 	meta metadata
 	file *os.File
-	done int64 // the length of file
+	done int64 // done is the number of bytes downloaded so far, which is the current length of the file.
 }
 
-// run continues the incomplete file of the blob, verifies it and renames it.
+// run downloads a blob, resuming from its .incomplete file if there is one. It verifies the result and renames it into
+// place.
 func (d *download) run(ctx context.Context, blob string) (err error) {
 	if err := os.MkdirAll(filepath.Dir(blob), 0o777); err != nil {
 		return err
@@ -66,14 +67,14 @@ func (d *download) run(ctx context.Context, blob string) (err error) {
 	if d.done, err = d.file.Seek(0, io.SeekEnd); err == nil {
 		err = d.complete(ctx)
 	}
-	if errors.Is(err, errChecksum) { // the part from an earlier run may have been damaged
+	if errors.Is(err, errChecksum) { // The bytes from an earlier run may be damaged, so try once more from the beginning.
 		if err = d.reset(); err == nil {
 			err = d.complete(ctx)
 		}
 	}
 	if err = errors.Join(err, d.file.Sync(), d.file.Close()); err != nil {
 		if errors.Is(err, errChecksum) {
-			_ = os.Remove(d.file.Name()) // the next run would discard it too
+			_ = os.Remove(d.file.Name()) // Ignore the error: the next run would discard the corrupt file too.
 		}
 		return err
 	}
@@ -99,7 +100,7 @@ func (d *download) complete(ctx context.Context) error {
 	return verify(d.file, d.done, d.meta.checksum)
 }
 
-// get requests the missing bytes once.
+// get makes one attempt to download the remaining bytes.
 func (d *download) get(ctx context.Context) error {
 	c := d.client
 	if d.meta.size >= 0 && d.done >= d.meta.size {
@@ -116,12 +117,12 @@ func (d *download) get(ctx context.Context) error {
 	defer resp.Body.Close()
 	switch resp.StatusCode {
 	case http.StatusPartialContent:
-	case http.StatusOK: // the server ignores ranges
+	case http.StatusOK: // The server sent the whole file instead of a range, so start over.
 		if err := d.reset(); err != nil {
 			return err
 		}
 	case http.StatusRequestedRangeNotSatisfiable:
-		return nil // nothing is missing; the checksum decides
+		return nil // No bytes are missing. The checksum will show whether the file is correct.
 	default:
 		return c.statusError(resp, d.Repo)
 	}
@@ -152,8 +153,8 @@ func (d *download) receive(body io.Reader, stall *time.Timer) error {
 	}
 }
 
-// verify checks the checksum: the SHA-256 of an LFS file, or the id of a git object. That is a SHA-256
-// too if the commit is one.
+// verify checks a file against the hub's checksum. That checksum is the plain SHA-256 for an LFS file, and the git
+// object ID for any other file. A git object ID is a SHA-1, or a SHA-256 in repositories that use SHA-256 commits.
 func verify(f io.ReaderAt, size int64, checksum string) error {
 	plain, object := sha256.New(), sha256.New()
 	if len(checksum) == 2*sha1.Size {
@@ -174,7 +175,7 @@ func verify(f io.ReaderAt, size int64, checksum string) error {
 	return errChecksum
 }
 
-// maxLinks ends a cycle of symbolic links. Linux follows as many.
+// maxLinks limits how many symbolic links are followed, to break cycles. Linux has the same limit.
 const maxLinks = 40
 
 // blobName returns the name of the blob that a file of a snapshot links to, or "" if it links to none.
@@ -201,8 +202,8 @@ func blobName(path string) string {
 	return ""
 }
 
-// checkBlob compares an existing file of a snapshot with the name of its blob, if that is a SHA-256, as it is for weights.
-// People edit the small files of a cache on purpose.
+// checkBlob verifies a cached file against the name of its blob, if that name is a SHA-256, as it is for weights. It
+// does not check small files, because people sometimes edit those in the cache on purpose.
 func checkBlob(ctx context.Context, path string) error {
 	checksum := blobName(path)
 	if len(checksum) != 2*sha256.Size || !hashPattern.MatchString(checksum) {
@@ -213,15 +214,17 @@ func checkBlob(ctx context.Context, path string) error {
 	if err != nil {
 		return err
 	}
-	defer f.Close() // opened for reading only
+	defer f.Close() // Ignore the error: the file was only read.
 
 	d, err := digest.Of(ctx, f)
 	if err == nil && d.SHA256 != checksum {
 		err = verify(f, d.Size, checksum)
 	}
 	if errors.Is(err, errChecksum) {
-		// Name the file that has the bytes. If only a link were deleted, huggingface_hub would restore it from the shared store.
-		content, _ := filepath.EvalSymlinks(path) // the file has just been opened
+		// Report the path of the actual content. If the user deleted only a link, huggingface_hub would restore the
+		// damaged file from its shared store.
+		// Ignore the error: the path resolved a moment ago, when the file was opened.
+		content, _ := filepath.EvalSymlinks(path)
 		return fmt.Errorf("the cached file no longer has the hub's checksum; delete %s to download it again. To train a changed model, name a copy of its folder", content)
 	}
 	return err

@@ -13,21 +13,21 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 )
 
-// Pinned reports whether the revision is a commit.
+// Pinned reports whether the revision is a commit hash rather than a branch or tag.
 func (r Ref) Pinned() bool { return hashPattern.MatchString(r.Revision) }
 
-// UploadDir returns the folder of a pinned model among the files that are uploaded with a job. It
-// does not depend on the cache that they came from.
+// UploadDir returns the directory in which a pinned model is placed within a job's upload. The path does not depend on
+// the location of the local cache.
 func (r Ref) UploadDir() string { return "/@@hub/" + r.Repo + "/" + r.Revision }
 
-// Folder holds the files of a model that a job names. It is an fs.FS.
+// Folder is an fs.FS with the files of a model that a job refers to.
 type Folder struct {
 	Dir   string
 	scope *pathscope.Scope
 }
 
-// Locate returns the folder of a model: a path of the job, or a pinned reference. That is found in
-// the job's upload or, without one, in this process's cache. Locate downloads nothing.
+// Locate returns the directory of a model, given either a path from a job file or a pinned hf:// reference. A reference
+// is looked up in the job's upload or, if the job has no upload, in the local cache. Locate never downloads anything.
 func Locate(scope *pathscope.Scope, root, model string) Folder {
 	ref, err := ParseRef(model)
 	switch {
@@ -36,11 +36,12 @@ func Locate(scope *pathscope.Scope, root, model string) Folder {
 	case scope.Sent():
 		return Folder{scope.Path(root, ref.UploadDir()), scope}
 	}
-	cache, _ := filepath.Abs(ConfigFromEnv(os.Getenv).CacheDir) // on failure, Open finds nothing
+	cache, _ := filepath.Abs(ConfigFromEnv(os.Getenv).CacheDir) // Ignore the error: Open will then simply find no files.
 	return Folder{newRepoCache(cache, ref.Repo).snapshot(ref.Revision), scope}
 }
 
-// Open implements fs.FS. It follows links as far as the scope allows, as snapshots consist of links.
+// Open implements fs.FS. It follows symbolic links that stay within the scope, because a cached snapshot consists of
+// such links.
 func (f Folder) Open(name string) (fs.File, error) {
 	if !localName(name) {
 		return nil, &fs.PathError{Op: "open", Path: name, Err: fs.ErrInvalid}
@@ -87,7 +88,8 @@ type openFunc func(name string) (fs.File, error)
 // Open implements fs.FS.
 func (f openFunc) Open(name string) (fs.File, error) { return f(name) }
 
-// Overlay returns the files of an adapter, and those of its base model that it lacks. As in PEFT, config.json is always the base model's.
+// Overlay returns a file system with an adapter's files layered over those of its base model. As in PEFT, config.json
+// always comes from the base model.
 func Overlay(adapter, base fs.FS) fs.FS {
 	return openFunc(func(name string) (fs.File, error) {
 		if name == "config.json" {
@@ -101,15 +103,18 @@ func Overlay(adapter, base fs.FS) fs.FS {
 	})
 }
 
-// HasVocabulary reports whether a folder has a tokenizer. An adapter without one uses that of its base model.
+// HasVocabulary reports whether a model directory contains tokenizer files. An adapter without them uses its base
+// model's tokenizer.
 func HasVocabulary(files fs.FS) bool {
 	return slices.ContainsFunc([]string{"tokenizer.json", "vocab.txt", "vocab.json"}, func(name string) bool {
 		_, err := fs.Stat(files, name)
-		return !errors.Is(err, fs.ErrNotExist) // reading it reports other errors
+		// Count any other error as a tokenizer, so that the error is reported when the file is read.
+		return !errors.Is(err, fs.ErrNotExist)
 	})
 }
 
-// LocateAdapted is Locate for a model that may be an adapter, whose folder is laid over that of its base model. base is "" for others.
+// LocateAdapted is like [Locate], but also supports adapters. If base is not empty, model is an adapter, and its files
+// are layered over those of the base model.
 func LocateAdapted(scope *pathscope.Scope, root, model, base string) fs.FS {
 	if base == "" {
 		return Locate(scope, root, model)

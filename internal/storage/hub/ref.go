@@ -13,13 +13,14 @@ const Scheme = "hf://"
 
 var (
 	repoPattern = regexp.MustCompile(`^(\w[\w.-]{0,95}/)?\w[\w.-]{0,95}$`)
-	hashPattern = regexp.MustCompile(`^([0-9a-f]{40}|[0-9a-f]{64})$`) // of commits and of files
+	// hashPattern matches commit hashes and file checksums.
+	hashPattern = regexp.MustCompile(`^([0-9a-f]{40}|[0-9a-f]{64})$`)
 )
 
-// Ref names a model on the hub.
+// Ref identifies a model on the Hugging Face Hub.
 type Ref struct {
-	Repo     string // "owner/name"; a few old models have no owner
-	Revision string // a branch, tag or commit; empty means "main"
+	Repo     string // Repo is "owner/name", or just the name for a few old models.
+	Revision string // Revision is a branch, tag or commit. Empty means "main".
 }
 
 // IsRef reports whether s is meant as a reference to the hub, valid or not.
@@ -51,7 +52,7 @@ func (r Ref) valid() bool {
 		(r.Revision == "" || localName(r.Revision))
 }
 
-// localName reports whether a slash-separated name stays inside its folder on every system.
+// localName reports whether a slash-separated relative path stays inside its directory on every operating system.
 func localName(name string) bool {
 	return fs.ValidPath(name) && name != "." && !strings.ContainsAny(name, "\\:\x00") && filepath.IsLocal(name)
 }

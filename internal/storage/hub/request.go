@@ -16,19 +16,21 @@ import (
 var (
 	// errNoFile means that the hub has no file of that name.
 	errNoFile = errors.New("the hub has no such file")
-	// errPlain404 is a 404 that does not say what is missing. The file may exist.
+	// errPlain404 is a 404 response without the hub's error code, so it is unclear what is missing. The file may still
+	// exist.
 	errPlain404 = errors.New("404 Not Found")
-	// errNoRevision means that the hub knows the model, but not the revision. Do not use the cache instead.
+	// errNoRevision means that the model exists on the hub, but the revision does not. Do not fall back to the cache.
 	errNoRevision = fmt.Errorf("%w: the model has no such branch, tag or commit; check the revision after the @", ErrNotFound)
 )
 
-// metadata is what a HEAD request tells about a file.
+// metadata is the information about a file that a HEAD request returns.
 type metadata struct {
 	commit, checksum string
-	size             int64 // -1 if unknown
+	size             int64 // size is in bytes, or -1 if unknown.
 }
 
-// head asks for the metadata of a file. With errNoFile it still returns the commit, if the hub gives it.
+// head requests a file's metadata from the hub. If fallback is true, the caller has an alternative, and head gives up
+// sooner. With errNoFile, the result still includes the commit if the hub reported it.
 func (c *Client) head(ctx context.Context, fallback bool, repo, revision, name string) (meta metadata, err error) {
 	err = c.retry(ctx, fallback, func() (bool, error) {
 		ctx, cancel := context.WithTimeout(ctx, c.cfg.MetadataTimeout)
@@ -71,14 +73,15 @@ func (c *Client) fileURL(repo, revision, name string) string {
 	return c.cfg.Endpoint + "/" + repo + "/resolve/" + url.PathEscape(revision) + "/" + (&url.URL{Path: name}).EscapedPath()
 }
 
-// request asks for the bytes from offset on. The hub rejects an expired token even for a public model, so request then
-// asks without it. If that is refused too, it returns the first response, which says what is wrong with the token.
+// request sends an HTTP request for a file's bytes from offset onward. The hub rejects an expired token even for a
+// public model, so request then retries without the token. If that is refused too, it returns the first response, which
+// explains what is wrong with the token.
 func (c *Client) request(ctx context.Context, method, target string, offset int64) (*http.Response, error) {
 	first, err := c.send(ctx, method, target, offset, c.cfg.Token)
 	if err != nil || c.cfg.Token == "" || first.StatusCode != http.StatusUnauthorized {
 		return first, err
 	}
-	first.Body.Close() // its headers have the explanation
+	first.Body.Close() // The body is not needed, because the explanation is in the headers.
 
 	second, err := c.send(ctx, method, target, offset, "")
 	if err != nil {
@@ -106,7 +109,8 @@ func (c *Client) send(ctx context.Context, method, target string, offset int64, 
 		return nil, err
 	}
 	req.Header.Set("User-Agent", "lockstep")
-	req.Header.Set("Accept-Encoding", "identity") // sizes and ranges must be those of the file
+	// Disable compression, so that sizes and ranges refer to the file's actual bytes.
+	req.Header.Set("Accept-Encoding", "identity")
 	if token != "" {
 		req.Header.Set("Authorization", "Bearer "+token)
 	}
@@ -114,14 +118,14 @@ func (c *Client) send(ctx context.Context, method, target string, offset int64, 
 		req.Header.Set("Range", fmt.Sprintf("bytes=%d-", offset))
 	}
 	resp, err := (&http.Client{Transport: c.cfg.Transport, CheckRedirect: c.checkRedirect}).Do(req)
-	if e, ok := errors.AsType[*url.Error](err); ok { // its URL may be a signed one
+	if e, ok := errors.AsType[*url.Error](err); ok { // Leave the URL out of the error, because it may contain a signature.
 		return nil, fmt.Errorf("%w: %s: %v", ErrUnavailable, c.endpoint.Host, e.Err)
 	}
 	return resp, err
 }
 
-// checkRedirect keeps the token on the hub: net/http alone would pass it to subdomains and other
-// ports. A HEAD request stops at the redirect that has the metadata.
+// checkRedirect removes the token from redirects that leave the hub. By default, net/http would pass it on to
+// subdomains and other ports. checkRedirect also stops a HEAD request at the redirect that carries the file's metadata.
 func (c *Client) checkRedirect(req *http.Request, via []*http.Request) error {
 	onHub, header := req.URL.Scheme == c.endpoint.Scheme && req.URL.Host == c.endpoint.Host, req.Response.Header
 	switch {
@@ -135,7 +139,7 @@ func (c *Client) checkRedirect(req *http.Request, via []*http.Request) error {
 	return nil
 }
 
-// statusError explains an error response.
+// statusError converts an HTTP error response to an error with advice for the user.
 func (c *Client) statusError(resp *http.Response, repo string) error {
 	status, code := resp.StatusCode, resp.Header.Get("X-Error-Code")
 	says, remedy := c.explanation(resp), c.tokenRemedy()
@@ -172,7 +176,7 @@ func (c *Client) explanation(resp *http.Response) string {
 	return fmt.Sprintf(" (the hub says %.400q)", message)
 }
 
-// tokenRemedy says how to get access, depending on where the token comes from.
+// tokenRemedy returns advice on how to get access to a model, depending on where the token came from.
 func (c *Client) tokenRemedy() string {
 	switch {
 	case c.cfg.Token == "":

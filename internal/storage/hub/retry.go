@@ -11,10 +11,11 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/retry"
 )
 
-// maxRateLimitWait is the longest pause that the hub may ask for. Its rate limits last 5 minutes.
+// maxRateLimitWait is the longest pause that the client accepts when the hub asks it to wait. The hub's rate limits
+// normally last 5 minutes.
 const maxRateLimitWait = 15 * time.Minute
 
-// rateLimit is an error whose response says when to try again.
+// rateLimit is an error from a response that specifies how long to wait before retrying.
 type rateLimit struct {
 	error
 	wait time.Duration
@@ -25,7 +26,7 @@ func (r rateLimit) Unwrap() error { return r.error }
 // exhausted matches a RateLimit header that allows no more requests for some seconds.
 var exhausted = regexp.MustCompile(`;\s*r\s*=\s*0\s*;\s*t\s*=\s*(\d+)`)
 
-// withRateLimit adds to an error the pause that its response asks for, if any.
+// withRateLimit wraps an error in a rateLimit if the response's headers ask the client to wait.
 func withRateLimit(err error, resp *http.Response) error {
 	after := resp.Header.Get("Retry-After")
 	if m := exhausted.FindStringSubmatch(resp.Header.Get("RateLimit")); m != nil && resp.StatusCode == http.StatusTooManyRequests {
@@ -37,9 +38,9 @@ func withRateLimit(err error, resp *http.Response) error {
 	return err
 }
 
-// retry repeats try while it fails with ErrUnavailable, after the pause that the hub asks for or else with
-// exponential backoff. An attempt that made progress resets the count. If the caller has a fallback at
-// hand, retry gives up early.
+// retry calls try repeatedly while it fails with ErrUnavailable. Between attempts it waits as long as the hub requests,
+// or else with exponential backoff. An attempt that made progress resets the failure count. If fallback is true, the
+// caller has an alternative, so retry gives up sooner.
 func (c *Client) retry(ctx context.Context, fallback bool, try func() (progress bool, err error)) error {
 	repeats := func(err error, failures int) bool {
 		_, limited := errors.AsType[rateLimit](err)
@@ -52,7 +53,8 @@ func (c *Client) retry(ctx context.Context, fallback bool, try func() (progress 
 // wait pauses after a failed request.
 func (c *Client) wait(ctx context.Context, cause error, backoff time.Duration) error {
 	switch limit, limited := errors.AsType[rateLimit](cause); {
-	case errors.Is(cause, errPlain404): // mirrors answer so for every absent file, so confirm it at once
+	// Mirrors answer this way for every missing file, so retry immediately to confirm it.
+	case errors.Is(cause, errPlain404):
 		return nil
 	case !limited:
 		return c.sleep(ctx, backoff)
