@@ -15,11 +15,11 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
 )
 
-// An entry is a file of
+// A cache entry is a file with three sections:
 //
-//	blocks    each after its size, in 8 bytes
+//	blocks    each block is preceded by its size (8 bytes)
 //	metadata  JSON
-//	trailer   the offset of the metadata in 8 bytes, and the CRC-32C of all before it in 4
+//	trailer   the offset of the metadata (8 bytes), and the CRC-32C of all preceding bytes (4 bytes)
 const (
 	sizeBytes   = 8
 	trailerSize = sizeBytes + crc32.Size
@@ -27,24 +27,25 @@ const (
 
 func newChecksum() hash.Hash32 { return crc32.New(crc32.MakeTable(crc32.Castagnoli)) }
 
-// verified says where an entry is whose checksum is known to be right.
+// verified records the directory and checksum of a cache entry that has already been verified in this session.
 type verified struct {
 	dir datacache.Dir
 	sum uint32
 }
 
-// Writer makes an entry. It must be committed or discarded.
+// Writer creates a cache entry. The caller must finish it with Commit or Discard.
 type Writer struct {
 	file *File
 	key  string
 	dir  datacache.Dir
-	temp *datacache.Temp // nil when it has ended
-	out  *bufio.Writer   // keeps the first error
+	temp *datacache.Temp // temp is the entry's temporary file. It is nil once the entry has been committed or discarded.
+	out  *bufio.Writer   // out buffers writes. Its first error is sticky, so checking later writes is enough.
 	sum  hash.Hash32
 	size int64
 }
 
-// Create begins an entry. It returns nil if there is no place for it, or was none earlier in the session.
+// Create starts a new cache entry. It returns nil if no directory can hold the entry, or if the same entry did not fit
+// earlier in this session.
 func (f *File) Create(key string) *Writer {
 	if f.session.isRefused(key) {
 		return nil
@@ -73,13 +74,15 @@ func (w *Writer) Add(block []byte) {
 	w.size += sizeBytes + int64(len(block))
 }
 
-// refuse frees the space of an entry that does not fit, and keeps later passes from writing it again.
+// refuse discards an entry that does not fit on disk, and keeps later passes over the file from trying to write it
+// again.
 func (w *Writer) refuse() {
 	w.Discard()
 	w.file.session.setRefused(w.key)
 }
 
-// Commit completes the entry with its metadata, unless the file has changed since it was hashed.
+// Commit appends the metadata and adds the entry to the cache. It discards the entry instead if the source file has
+// changed since it was hashed.
 func (w *Writer) Commit(ctx context.Context, metadata any) {
 	defer w.Discard()
 	text, err := json.Marshal(metadata)
@@ -133,14 +136,15 @@ func (f *File) Open(ctx context.Context, key string, metadata any) *Reader {
 		ok = hasChecksum(ctx, io.NewSectionReader(file, 0, end+sizeBytes), sum)
 	}
 	if !ok || json.NewDecoder(io.NewSectionReader(file, blocks, end-blocks)).Decode(metadata) != nil {
-		_ = file.Close() // opened for reading only
+		_ = file.Close() // Ignore the error: the file was only read.
 		return nil
 	}
 	f.session.setVerified(key, verified{v.dir, sum})
 	return &Reader{file, io.NewSectionReader(file, 0, blocks)}
 }
 
-// readTrailer returns where the blocks and the metadata of an entry end, and its checksum.
+// readTrailer reads an entry's trailer. It returns the offsets at which the blocks and the metadata end, and the stored
+// checksum.
 func readTrailer(f *os.File) (blocks, end int64, sum uint32, ok bool) {
 	info, err := f.Stat()
 	if err != nil {
@@ -165,7 +169,7 @@ func hasChecksum(ctx context.Context, r io.Reader, want uint32) bool {
 	return false
 }
 
-// Next returns the next block, in buffer if it fits. It returns io.EOF after the last.
+// Next returns the next block, reusing buffer if it is large enough. It returns io.EOF after the last block.
 func (r *Reader) Next(buffer []byte) ([]byte, error) {
 	var size [sizeBytes]byte
 	if _, err := io.ReadFull(r.blocks, size[:]); err != nil {

@@ -1,10 +1,11 @@
-// Package parsecache keeps what was parsed of a file, so that later passes over the file need not
-// read it. An entry is a sequence of blocks with metadata, named by the content of the file and the
-// settings of the parser. The package knows nothing of what is in a block.
+// Package parsecache caches the result of parsing a file, so that later passes over the file need not parse it again. A
+// cache entry is a sequence of opaque blocks plus metadata. Its key is derived from the file's content and the parser's
+// settings.
 //
-// A Session spans the passes of one preparation. It hashes each file once and verifies each entry
-// once. Entries lie in a datacache.Dir, where other processes and later jobs find them; without a
-// usable one they lie in a temporary directory until the session ends. Any failure is a cache miss.
+// A [Session] covers all passes that are made while one dataset is prepared. It hashes each file once and verifies each
+// entry once. Entries are stored in a datacache.Dir, where other processes and later jobs can find them. If no such
+// directory is usable, they are kept in a temporary directory until the session ends. Any failure is treated as a cache
+// miss.
 package parsecache
 
 import (
@@ -18,26 +19,29 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 )
 
-// Of its first fewFiles files, a session keeps headSize bytes in memory. Of further ones it caches only
-// those of minSize bytes or more: adding thousands of small entries takes longer than parsing again.
+// A session keeps the first headSize bytes of each of its first fewFiles files in memory. Any further file is cached
+// only if it has at least minSize bytes, because writing thousands of small entries takes longer than parsing the files
+// again.
 const (
 	fewFiles = 32
 	headSize = 256 << 10
 	minSize  = 1 << 20
 )
 
-// Session remembers the files and entries that one preparation has seen. It is safe for concurrent use.
+// Session tracks the files and cache entries that are used while one dataset is prepared. It is safe for concurrent
+// use.
 type Session struct {
 	mu       sync.Mutex
-	temp     datacache.Dir       // "" until it is needed
-	heads    map[string][]byte   // by version
-	verified map[string]verified // by key
-	refused  map[string]bool     // the keys of entries that had no room
+	temp     datacache.Dir       // temp is the fallback cache directory. It is empty until it is first needed.
+	heads    map[string][]byte   // heads holds the first bytes of files, keyed by each file's name, size and modification time.
+	verified map[string]verified // verified holds the entries that have passed their checksum, by key.
+	refused  map[string]bool     // refused is the set of keys whose entries did not fit on disk.
 }
 
 type sessionKey struct{}
 
-// With returns a context with a session, unless ctx has one. end removes its temporary files.
+// With returns a context that carries a new Session, or ctx itself if it already has one. Calling end deletes the new
+// session's temporary files.
 func With(ctx context.Context) (_ context.Context, end func()) {
 	if ctx.Value(sessionKey{}) != nil {
 		return ctx, func() {}
@@ -47,14 +51,15 @@ func With(ctx context.Context) (_ context.Context, end func()) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if s.temp != "" {
-			_ = os.RemoveAll(string(s.temp)) // it is only space
+			_ = os.RemoveAll(string(s.temp)) // Ignore the error: leftover files only waste space.
 		}
 	}
 }
 
-// File gives access to the entries of one open file.
+// File gives access to the cached parse results of one open file.
 type File struct {
-	// Head is the beginning of the file, or nil. Parsers look at it before they know their settings.
+	// Head holds the first bytes of the file, or nil if they are not cached. Parsers inspect it to detect their
+	// settings.
 	Head []byte
 
 	session *Session
@@ -62,10 +67,11 @@ type File struct {
 	scope   *pathscope.Scope
 	file    *os.File
 	version string
-	digest  digest.File // zero without a cache directory
+	digest  digest.File // digest is the file's content hash. It is zero if there is no cache directory.
 }
 
-// Of returns the entries in dir of f, which scope has opened. It returns nil if ctx has no session, or f is not to be cached.
+// Of returns a handle to the parse results that dir caches for an open file. The file must have been opened through
+// scope. Of returns nil if ctx has no session, or if the file is not worth caching.
 func Of(ctx context.Context, dir datacache.Dir, scope *pathscope.Scope, f *os.File) *File {
 	s, _ := ctx.Value(sessionKey{}).(*Session)
 	if s == nil {
@@ -80,7 +86,8 @@ func Of(ctx context.Context, dir datacache.Dir, scope *pathscope.Scope, f *os.Fi
 		return nil
 	}
 	if dir != "" {
-		file.digest, _ = scope.DigestOf(digest.With(ctx, string(dir)), f.Name()) // after a failure there is no digest
+		// On an error the digest stays empty, which disables the shared cache below.
+		file.digest, _ = scope.DigestOf(digest.With(ctx, string(dir)), f.Name())
 	}
 	if file.digest.SHA256 == "" {
 		file.dir = ""
@@ -88,7 +95,8 @@ func Of(ctx context.Context, dir datacache.Dir, scope *pathscope.Scope, f *os.Fi
 	return file
 }
 
-// head returns the beginning of one of the session's first files, or nil.
+// head returns the first bytes of a file, and caches them in memory. It returns nil once the session has cached the
+// maximum number of other files.
 func (s *Session) head(f *os.File, version string, size int64) []byte {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -113,7 +121,7 @@ func (s *Session) setRefused(key string) {
 	s.refused[key] = true
 }
 
-// versionOf returns a text that changes when f is written.
+// versionOf returns a string with the file's name, size and modification time, which changes when the file is written.
 func versionOf(f *os.File) (version string, info os.FileInfo, err error) {
 	if info, err = f.Stat(); err != nil {
 		return "", nil, err
@@ -121,7 +129,7 @@ func versionOf(f *os.File) (version string, info os.FileInfo, err error) {
 	return fmt.Sprintf("%s %d %d", f.Name(), info.Size(), info.ModTime().UnixNano()), info, nil
 }
 
-// unchanged reports whether the file is still the one that its keys stand for.
+// unchanged reports whether the file still has the content from which its cache keys were computed.
 func (f *File) unchanged(ctx context.Context) bool {
 	version, _, _ := versionOf(f.file)
 	if version != f.version || f.dir == "" {
@@ -130,14 +138,15 @@ func (f *File) unchanged(ctx context.Context) bool {
 	return f.isAtItsPath() && f.scope.Unchanged(ctx, f.file.Name(), f.digest)
 }
 
-// isAtItsPath reports whether the open file is the one that was hashed by its path.
+// isAtItsPath reports whether the open file is still the one at its path. The digest was computed by path, so it could
+// otherwise belong to a different file.
 func (f *File) isAtItsPath() bool {
-	opened, _ := f.file.Stat() // SameFile is false after an error
+	opened, _ := f.file.Stat() // Ignore the errors: SameFile returns false if either result is nil.
 	named, _ := f.scope.Stat(f.file.Name())
 	return os.SameFile(opened, named)
 }
 
-// Key returns the name of the entry that a parser with these settings makes of the file.
+// Key returns the cache key for the result of parsing the file with the given settings.
 func (f *File) Key(settings ...any) string {
 	if f.dir == "" {
 		return datacache.Key("parsed", f.version, settings)
