@@ -13,13 +13,14 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 )
 
-// upload has the digests of the files that were sent with a job. They were checked on arrival, but a disk may damage a file later.
+// upload holds the digests of the files that were sent with a job. The files were verified on arrival, but the disk may
+// have damaged them since.
 type upload struct {
-	sums   map[string]digest.Sum // by path, without CRC
-	intact *sync.Map             // the paths that are verified; nil if all are
+	sums   map[string]digest.Sum // sums maps each file's local path to its SHA-256 and size. The CRC is not set.
+	intact *sync.Map             // intact is the set of paths that have been verified so far. It is nil if no file needs verification.
 }
 
-// WithIndex returns the scope with an index for Hasher and KnownHash.
+// WithIndex returns a copy of the scope that uses the given digest cache in Hasher and KnownHash.
 func (s *Scope) WithIndex(index digest.Index) *Scope {
 	with := Scope{anywhere: true}
 	if s != nil {
@@ -29,8 +30,9 @@ func (s *Scope) WithIndex(index digest.Index) *Scope {
 	return &with
 }
 
-// WithUpload returns the scope with the SHA-256 and size of its files, by the paths that Path returns. Unless they have just
-// been verified, Open and Unchanged verify each once.
+// WithUpload returns a copy of the scope that knows the SHA-256 and size of its uploaded files. The keys of sums are
+// paths as returned by [Scope.Path]. Unless verified is true, Open and Unchanged verify each file the first time it is
+// used.
 func (s *Scope) WithUpload(sums map[string]digest.Sum, verified bool) *Scope {
 	with := *s
 	with.upload = upload{sums: sums}
@@ -40,7 +42,8 @@ func (s *Scope) WithUpload(sums map[string]digest.Sum, verified bool) *Scope {
 	return &with
 }
 
-// uploaded returns the sum of a file of an upload.
+// uploaded returns the known checksum of an uploaded file. It reports false unless it is given exactly one path, which
+// belongs to the upload.
 func (s *Scope) uploaded(paths ...string) (sum digest.Sum, ok bool) {
 	if s != nil && len(paths) == 1 {
 		sum, ok = s.upload.sums[paths[0]]
@@ -48,7 +51,8 @@ func (s *Scope) uploaded(paths ...string) (sum digest.Sum, ok bool) {
 	return sum, ok
 }
 
-// Verify returns an error if a file of an upload is damaged, and nil for other files.
+// Verify returns an error if the file at path is part of an upload and is damaged. It returns nil for files that were
+// not uploaded.
 func (s *Scope) Verify(ctx context.Context, path string) error {
 	want, ok := s.uploaded(path)
 	if !ok || s.upload.intact == nil {
@@ -62,7 +66,7 @@ func (s *Scope) Verify(ctx context.Context, path string) error {
 	if err != nil {
 		return err
 	}
-	defer f.Close() // opened for reading only
+	defer f.Close() // Ignore the error: the file was only read.
 
 	got, err := s.index.Check(want.SHA256, want.Size).Read(ctx, f, want.Size)
 	if err != nil {
@@ -79,7 +83,8 @@ func errChanged(path string) error {
 	return fmt.Errorf("%s has changed since it was hashed; check this machine's disk and memory, then submit or resume the job again", path)
 }
 
-// DigestOf returns the digest of a file, as [digest.Of] does. It reads no file of an upload.
+// DigestOf returns the digest of a file, like [digest.Of]. For an uploaded file, it returns the known digest without
+// reading the file.
 func (s *Scope) DigestOf(ctx context.Context, path string) (digest.File, error) {
 	if sum, ok := s.uploaded(path); ok {
 		return digest.File{Sum: sum}, nil
@@ -94,7 +99,7 @@ func (s *Scope) DigestOf(ctx context.Context, path string) (digest.File, error) 
 	return digest.OfPath(ctx, s.OpenUnverified, path, nil)
 }
 
-// Unchanged reports whether a file still has the result of DigestOf.
+// Unchanged reports whether a file still matches a digest that DigestOf returned earlier.
 func (s *Scope) Unchanged(ctx context.Context, path string, d digest.File) bool {
 	if _, ok := s.uploaded(path); ok {
 		return s.Verify(ctx, path) == nil
@@ -104,11 +109,11 @@ func (s *Scope) Unchanged(ctx context.Context, path string, d digest.File) bool 
 	if err != nil {
 		return false
 	}
-	defer f.Close() // opened for reading only
+	defer f.Close() // Ignore the error: the file was only read.
 	return d.Unchanged(ctx, f)
 }
 
-// Digest returns the hex SHA-256 over the content of some files and their paths relative to top.
+// Digest returns a single hex SHA-256 that covers the contents of the files and their paths relative to top.
 func (s *Scope) Digest(ctx context.Context, top string, paths []string) (string, error) {
 	files := make([]digest.File, len(paths))
 	err := digest.Each(ctx, len(paths), 0, func(ctx context.Context, i int) (err error) {
@@ -130,11 +135,13 @@ func (s *Scope) Digest(ctx context.Context, top string, paths []string) (string,
 	return hex.EncodeToString(all.Sum(nil)), nil
 }
 
-// KnownHash returns the hex SHA-256 of some files, one after the other, or "" if that takes reading them.
+// KnownHash returns the hex SHA-256 of the concatenated files if it is known without reading them. Otherwise it returns
+// "".
 func (s *Scope) KnownHash(paths ...string) string { return s.hasher(paths).Expected() }
 
-// Hasher returns a writer for the content of some files, one after the other, and a function that returns its hex
-// SHA-256. If that is known, the content is only compared with it, at many times the speed; sum fails if it differs.
+// Hasher lets a caller hash files while it reads them. Write their concatenated content to the returned writer, and
+// then call sum to get the hex SHA-256. If the SHA-256 is already known, the writer only checks a CRC, which is many
+// times faster. In that case sum fails if the content differs.
 func (s *Scope) Hasher(paths ...string) (content io.Writer, sum func() (string, error)) {
 	h := s.hasher(paths)
 	return h, func() (string, error) {
@@ -149,7 +156,9 @@ func (s *Scope) hasher(paths []string) *digest.Hasher {
 	if sum, ok := s.uploaded(paths...); ok {
 		return s.index.Check(sum.SHA256, sum.Size)
 	}
-	if s == nil || s.Sent() { // every job links the files of its upload anew, which changes their stamps
+	// Skip the index for uploads. Each job creates new hard links to the files, which changes their ctime and would
+	// invalidate the cached digests.
+	if s == nil || s.Sent() {
 		return digest.New()
 	}
 	return s.index.Reading(s.OpenUnverified, paths...)

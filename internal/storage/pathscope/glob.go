@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// SplitGlob splits a path of a job before its first element with *, ? or [. The pattern is "" if
-// there is none.
+// SplitGlob splits a path into a plain directory and a glob pattern. The pattern starts at the first path element that
+// contains *, ? or [. If there is no such element, the pattern is "".
 func SplitGlob(name string) (folder, pattern string) {
 	slashed := ToSlash(name)
 	first := strings.IndexAny(slashed, "*?[")
@@ -17,8 +17,8 @@ func SplitGlob(name string) (folder, pattern string) {
 	return path.Clean(slashed[:cut]), path.Clean(slashed[cut:])
 }
 
-// Glob is SplitGlob for a job with this data root. A name that exists is never a pattern, and
-// neither are the folders on its way that exist.
+// Glob is like [SplitGlob], but consults the file system, resolving name against the job's data root. A file or
+// directory that exists is taken literally, even if its name contains wildcard characters.
 func (s *Scope) Glob(root, name string) (folder, pattern string) {
 	for folder, pattern = SplitGlob(name); pattern != ""; {
 		first, rest, _ := strings.Cut(pattern, "/")
@@ -30,11 +30,13 @@ func (s *Scope) Glob(root, name string) (folder, pattern string) {
 	return name, ""
 }
 
-// Match reports whether a pattern matches a path or a folder on its way, and otherwise whether it
-// may match something below the path. Elements match as for path.Match; ** is any number of them.
+// Match reports whether a glob pattern matches a path or one of its parent directories. If it does not, the second
+// result reports whether the pattern could match something below the path. Elements are matched with path.Match, and **
+// matches any number of elements.
 func Match(pattern, name string) (matches, below bool) {
 	elements := strings.Split(pattern, "/")
-	reached := make([]bool, len(elements)+1) // reached[i]: the first i elements match the path so far
+	// reached[i] is true if the first i elements of the pattern match the part of the path seen so far.
+	reached := make([]bool, len(elements)+1)
 	reached[0] = true
 	for rest, more := name, true; ; {
 		for i, e := range elements {
@@ -49,7 +51,7 @@ func Match(pattern, name string) (matches, below bool) {
 		var part string
 		part, rest, more = strings.Cut(rest, "/")
 		for i := len(elements) - 1; i >= 0; i-- {
-			ok, _ := path.Match(elements[i], part) // a malformed pattern matches nothing
+			ok, _ := path.Match(elements[i], part) // Ignore the error: a malformed pattern matches nothing.
 			reached[i+1] = reached[i+1] || reached[i] && ok
 			reached[i] = reached[i] && elements[i] == "**"
 		}

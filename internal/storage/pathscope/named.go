@@ -25,7 +25,7 @@ func ParseData(ref string) (name string, version int, err error) {
 	return name, version, nil
 }
 
-// ParseName returns the name of a dataset to which files are added. It must have no version.
+// ParseName validates the name of a dataset to which files are being added. The name must not include a version.
 func ParseName(ref string) (string, error) {
 	name, version, err := ParseData(ref)
 	if err == nil && version != 0 {
@@ -34,6 +34,6 @@ func ParseName(ref string) (string, error) {
 	return name, err
 }
 
-// DataRoot is the directory of the files of a named dataset, for the jobs that use it. No
-// machine that sends files has such a directory.
+// DataRoot returns the virtual directory in which jobs see the files of a named dataset. Its name is chosen so that it
+// does not clash with a real directory on a user's machine.
 func DataRoot(name string) string { return "/@" + name }

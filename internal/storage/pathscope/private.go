@@ -10,12 +10,12 @@ import (
 	"sync"
 )
 
-// keySuffix ends the names of the private keys that `lockstep certs` writes.
+// keySuffix is the file name suffix of the private keys that `lockstep certs` writes.
 const keySuffix = "-key.pem"
 
-// ForNode returns the scope of one job on a coordinator or worker: the files below dirs, or all
-// files if there are no dirs. It always excludes the files and directories in secrets, private keys
-// from `lockstep certs`, the credentials for AWS, and /proc, which has the environment.
+// ForNode returns the scope for one job on a coordinator or worker. It allows the files below dirs, or all files if
+// dirs is empty. It always excludes the files and directories in secrets, private keys from `lockstep certs`, AWS
+// credentials, and /proc, which exposes environment variables.
 func ForNode(dirs []string, secrets ...string) (*Scope, error) {
 	s, err := Within(dirs)
 	if err != nil {
@@ -37,18 +37,18 @@ func ForNode(dirs []string, secrets ...string) (*Scope, error) {
 	return s, nil
 }
 
-// private is a set of files and directories. They are compared by identity, so that a link or
-// another spelling of the path makes no difference.
+// private is a set of files and directories that jobs must not read. They are compared by file identity, so a link or a
+// different spelling of the path cannot bypass the check.
 type private struct{ files []fs.FileInfo }
 
-// is reports whether a file is in the set, or is a key.
+// is reports whether a file is in the private set, or is named like a private key.
 func (p *private) is(info fs.FileInfo) bool {
 	return strings.HasSuffix(strings.ToLower(info.Name()), keySuffix) ||
 		slices.ContainsFunc(p.files, func(f fs.FileInfo) bool { return os.SameFile(f, info) })
 }
 
-// covers reports whether a path leads to a private file or into a private directory. The file need
-// not exist, so errors do not reveal which ones do.
+// covers reports whether a path leads to a private file or into a private directory. It also works for paths that do
+// not exist, so that error messages do not reveal which private files exist.
 func (p *private) covers(path string) bool {
 	for resolved := false; ; path = filepath.Dir(path) {
 		if !resolved {
@@ -65,7 +65,8 @@ func (p *private) covers(path string) bool {
 	}
 }
 
-// isDataDir recognizes the data directory of any node on this machine by its blob store.
+// isDataDir reports whether dir is the data directory of any lockstep node. It recognizes one by the subdirectories of
+// its blob store.
 func isDataDir(dir string) bool {
 	return !slices.ContainsFunc([]string{"files", "parts", "trees"}, func(sub string) bool {
 		_, err := os.Stat(filepath.Join(dir, "sent", sub))
@@ -78,11 +79,12 @@ func (s *Scope) checkPrivate(path string) error {
 	if s == nil || s.private == nil {
 		return nil
 	}
-	if !filepath.IsAbs(path) && !strings.HasPrefix(path, string(filepath.Separator)) { // a drive, on Unix
+	// The path starts with a Windows drive letter, which cannot exist on Unix.
+	if !filepath.IsAbs(path) && !strings.HasPrefix(path, string(filepath.Separator)) {
 		return &fs.PathError{Op: "open", Path: path, Err: fs.ErrNotExist}
 	}
 	if !s.anywhere {
-		path = filepath.Clean(path) // as enter does
+		path = filepath.Clean(path) // Clean the path, because Scope.enter does the same before the file is opened.
 	}
 	if s.private.covers(path) {
 		return fmt.Errorf("%s: %w: a node's data directory and keys are private; keep data in another directory", path, ErrOutside)
@@ -90,7 +92,7 @@ func (s *Scope) checkPrivate(path string) error {
 	return nil
 }
 
-// guard hides the private files of the folder at a path.
+// guard wraps the file system of the directory at path, so that private files in it cannot be opened.
 func (s *Scope) guard(files fs.FS, path string) fs.FS {
 	if s == nil || s.private == nil {
 		return files
@@ -101,12 +103,14 @@ func (s *Scope) guard(files fs.FS, path string) fs.FS {
 	return &guardedFS{files: files, scope: s, prefix: path + string(filepath.Separator)}
 }
 
-// guardedFS is a folder that may contain private files, or links to them.
+// guardedFS is a file system that refuses to open private files, or links to them.
 type guardedFS struct {
 	files  fs.FS
 	scope  *Scope
 	prefix string
-	public sync.Map // subfolders that passed the check, so that their regular files cost one Lstat each
+	// public caches the subdirectories that have passed the full check, so that each further regular file in them costs
+	// only one Lstat.
+	public sync.Map
 }
 
 // Open implements fs.FS.

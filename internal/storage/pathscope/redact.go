@@ -7,7 +7,8 @@ import (
 
 var (
 	urlForm = regexp.MustCompile(`(?i)(https?|s3)://[^\s"]+`)
-	// The secret key of S3 may contain slashes.
+	// userinfoForm matches the credentials in a URL. It treats s3:// separately, because an S3 secret key may contain
+	// slashes.
 	userinfoForm = regexp.MustCompile(`(?i)^(?:(https?://)[^/?#]*|(s3://)[^/]*:[^@]*)@`)
 )
 

@@ -1,11 +1,11 @@
-// Package pathscope opens the files that jobs name, within the limits that an operator sets.
+// Package pathscope opens the files that jobs refer to, within the limits that an operator has set.
 //
-// A job names files by absolute paths, or relative to its data root. Usually these are files
-// of this machine. Files that a user sent with a job lie below a folder that stands for the
-// root directory of the user's machine, so that the job finds them by the same names.
+// A job refers to files by absolute paths, or by paths relative to its data root. Usually these are files on the local
+// machine. If the user uploaded files with the job, they are placed below a directory that stands in for the root
+// directory of the user's machine. The job then finds them under the same paths.
 //
-// Files are opened with os.Root: neither ".." nor a link leads out of the directories that a
-// Scope allows. The scope of a node also excludes its private files (see ForNode).
+// Files are opened with os.Root, so neither ".." nor a symbolic link can escape the directories that a [Scope] allows.
+// The scope on a coordinator or worker also excludes that node's private files (see [ForNode]).
 package pathscope
 
 import (
@@ -22,23 +22,23 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/digest"
 )
 
-// ErrOutside means that a file is not in a directory that jobs may read here: name another
-// one, or have the operator allow it.
+// ErrOutside means that a file is outside the directories that jobs may read on this machine. Use another file, or ask
+// the operator to allow its directory.
 var ErrOutside = errors.New("jobs may not read this on this machine")
 
-// Scope says which files jobs may read and where these lie. The nil *Scope allows every file
-// of this machine. A Scope never changes.
+// Scope defines which files a job may read, and maps the job's paths to local ones. A nil *Scope allows every file on
+// this machine. A Scope is immutable.
 type Scope struct {
-	anywhere bool     // dirs is not a limit
-	dirs     []string // what may be read lies below these
-	top      string   // the folder that stands for the root directory; "" is that itself
-	private  *private // what may not be read even there; nil for nothing
+	anywhere bool     // anywhere allows files in any directory, regardless of dirs.
+	dirs     []string // dirs lists the directories below which files may be read.
+	top      string   // top is the local directory that stands in for the root directory of an upload. It is empty for local files.
+	private  *private // private holds the files that may never be read, or is nil if there are none.
 	index    digest.Index
 	upload   upload
 }
 
-// Within returns a scope for the files below some directories. If there are none, it is nil
-// and allows every file.
+// Within returns a scope that allows the files below the given directories. If there are no directories, it returns a
+// nil scope, which allows every file.
 func Within(dirs []string) (*Scope, error) {
 	if len(dirs) == 0 {
 		return nil, nil
@@ -56,10 +56,11 @@ func Within(dirs []string) (*Scope, error) {
 // None returns a scope that allows no file.
 func None() *Scope { return &Scope{} }
 
-// Below returns a scope for the files below top, which stands for the root directory.
+// Below returns a scope for uploaded files, in which the local directory top stands in for the root directory.
 func Below(top string) *Scope { return &Scope{dirs: []string{top}, top: top} }
 
-// Open opens the file or folder at a path that Path returned.
+// Open opens a file or directory, given a path returned by [Scope.Path]. It first verifies the checksum of an uploaded
+// file.
 func (s *Scope) Open(path string) (*os.File, error) {
 	if err := s.Verify(context.Background(), path); err != nil {
 		return nil, err
@@ -67,22 +68,25 @@ func (s *Scope) Open(path string) (*os.File, error) {
 	return s.OpenUnverified(path)
 }
 
-// OpenUnverified is Open for data files, of which a job that finds its dataset in a cache reads little or nothing. Call
-// Verify before their records are used.
+// OpenUnverified is like Open, but does not verify uploaded files. It is meant for data files, which a job may barely
+// read if its prepared dataset is cached. Call Verify before using any records from the file.
 func (s *Scope) OpenUnverified(path string) (*os.File, error) {
 	f, err := s.open(path)
-	if machine.KindOf(err) == machine.InvalidName { // such as a pattern, which is absent on every other system
+	// Windows rejects names such as glob patterns as invalid. Report them as missing, as other systems do.
+	if machine.KindOf(err) == machine.InvalidName {
 		return nil, &fs.PathError{Op: "open", Path: path, Err: fs.ErrNotExist}
 	}
 	return f, err
 }
 
 func (s *Scope) open(path string) (*os.File, error) {
-	const flags = os.O_RDONLY | syscall.O_NONBLOCK // opening a named pipe would wait for a writer
+	// Without O_NONBLOCK, opening a named pipe would block until it has a writer.
+	const flags = os.O_RDONLY | syscall.O_NONBLOCK
 	if err := s.checkPrivate(path); err != nil {
 		return nil, err
 	}
-	if _, listed := s.uploaded(path); listed || s == nil || s.anywhere { // an upload has no links
+	// An uploaded file can be opened directly, because an upload contains no symbolic links.
+	if _, listed := s.uploaded(path); listed || s == nil || s.anywhere {
 		return os.OpenFile(path, flags, 0)
 	}
 	root, name, err := s.enter(path)
@@ -93,7 +97,7 @@ func (s *Scope) open(path string) (*os.File, error) {
 	return f, errors.Join(s.explain(err), root.Close())
 }
 
-// Stat describes the file or folder at a path that Path returned.
+// Stat returns the FileInfo of a file or directory, given a path returned by [Scope.Path].
 func (s *Scope) Stat(path string) (fs.FileInfo, error) {
 	f, err := s.OpenUnverified(path)
 	if err != nil {
@@ -103,8 +107,8 @@ func (s *Scope) Stat(path string) (fs.FileInfo, error) {
 	return f.Stat()
 }
 
-// Folder returns the files below a path that Path returned. They can be read until done is
-// called, as by OpenUnverified.
+// Folder returns a file system for a directory, given a path returned by [Scope.Path]. The files can be read until done
+// is called. As with OpenUnverified, uploaded files are not verified.
 func (s *Scope) Folder(path string) (files fs.FS, done func() error, err error) {
 	if err := s.checkPrivate(path); err != nil {
 		return nil, nil, err
@@ -116,7 +120,9 @@ func (s *Scope) Folder(path string) (files fs.FS, done func() error, err error) 
 	if err != nil {
 		return nil, nil, err
 	}
-	if s.Sent() { // an upload has no links, so its files need not be opened through all folders above
+	// An upload contains no symbolic links, so use the directory itself as the root. That avoids walking through all
+	// parent directories for each file.
+	if s.Sent() {
 		if inner, err := root.OpenRoot(name); err == nil {
 			return inner.FS(), inner.Close, root.Close()
 		}
@@ -127,7 +133,8 @@ func (s *Scope) Folder(path string) (files fs.FS, done func() error, err error) 
 	return s.guard(files, path), root.Close, nil
 }
 
-// enter opens the directory that holds a path and may be read.
+// enter finds the allowed directory that contains path, and opens it as an os.Root. It also returns path relative to
+// that directory.
 func (s *Scope) enter(path string) (root *os.Root, name string, err error) {
 	for _, dir := range s.dirs {
 		if name, err = filepath.Rel(dir, path); err == nil && filepath.IsLocal(name) {
@@ -145,7 +152,7 @@ func (s *Scope) outside(path string) error {
 	return fmt.Errorf("%s: %w; the operator allows %s", path, ErrOutside, strings.Join(s.dirs, ", "))
 }
 
-// explain says what an error of os.Root means.
+// explain converts the os.Root error for a path that escapes its directory to an ErrOutside.
 func (s *Scope) explain(err error) error {
 	var path *fs.PathError
 	if errors.As(err, &path) && strings.Contains(path.Err.Error(), "escapes") {
@@ -154,5 +161,5 @@ func (s *Scope) explain(err error) error {
 	return err
 }
 
-// Sent reports whether the files are those that a user sent, and not files of this machine.
+// Sent reports whether the scope contains files that a user uploaded, as opposed to this machine's own files.
 func (s *Scope) Sent() bool { return s != nil && s.top != "" }
