@@ -21,24 +21,24 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/retry"
 )
 
-// partTimeout bounds the time in which a server takes 16 MiB, a part of a file.
+// partTimeout is how long an S3 server may take to accept one 16 MiB part of an upload.
 const partTimeout = 5 * time.Minute
 
-// bucket is the server of the s3 addresses of one bucket: s3://BUCKET/KEY. Only open may be called
-// concurrently.
+// bucket implements the server interface for the s3://BUCKET/KEY URLs of one S3 bucket. Only its open method may be
+// called concurrently.
 type bucket struct {
 	name     string
 	endpoint *url.URL
 	keys     *credentials.Credentials
 	region   string
-	client   *minio.Client // for region
+	client   *minio.Client // client is configured for the current value of region.
 }
 
-// errKeysInURL refuses s3://KEY:SECRET@BUCKET.
+// errKeysInURL is the error for a URL with embedded credentials, such as s3://KEY:SECRET@BUCKET.
 var errKeysInURL = errors.New("an s3:// URL cannot hold keys; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE")
 
-// newBucket connects to the bucket of an address as the AWS CLI does: with the keys, endpoint and
-// region of the environment or the profile. Without keys, it can read public buckets.
+// newBucket connects to the bucket of an s3:// URL. Like the AWS CLI, it takes the credentials, endpoint and region
+// from the environment or the AWS profile. Without credentials, it can still read public buckets.
 func newBucket(ctx context.Context, address string) (*bucket, error) {
 	if pathscope.RedactURL(address) != address {
 		return nil, errKeysInURL
@@ -68,7 +68,8 @@ func (b *bucket) clientFor(region string) (*minio.Client, error) {
 	return minio.New(b.endpoint.Host, &minio.Options{Secure: b.endpoint.Scheme == "https", Region: region, Creds: b.keys})
 }
 
-// locate asks for the region of the bucket. This is the one request that minio does not retry.
+// locate looks up the bucket's region. It retries transient failures itself, because this is the only request that the
+// minio client does not retry.
 func (b *bucket) locate(ctx context.Context) (region string, err error) {
 	client, err := b.clientFor("")
 	if err != nil {
@@ -97,7 +98,7 @@ func (b *bucket) inRegion(ctx context.Context, do func() error) error {
 	err := do()
 	answer := minio.ToErrorResponse(err)
 	if answer.Region == "" && (answer.StatusCode == http.StatusMovedPermanently || answer.StatusCode == http.StatusBadRequest) {
-		answer.Region, _ = b.locate(ctx) // if this fails too, err says more
+		answer.Region, _ = b.locate(ctx) // Ignore this error: the original one is more informative.
 	}
 	if answer.Region == "" || answer.Region == b.region {
 		return explain(err)
@@ -110,7 +111,7 @@ func (b *bucket) inRegion(ctx context.Context, do func() error) error {
 	return explain(do())
 }
 
-// split returns the bucket and the key of an address.
+// split returns the bucket and the key of an s3:// URL.
 func split(address string) (bucket, key string) {
 	bucket, key, _ = strings.Cut(strings.TrimPrefix(address, "s3://"), "/")
 	return bucket, strings.Trim(key, "/")
@@ -125,7 +126,8 @@ func (b *bucket) find(ctx context.Context, address string) (all []object, err er
 	return all, err
 }
 
-// list is find within the current region.
+// list returns the object at an s3:// URL, or else all objects below it. Unlike find, it does not handle a wrong
+// region.
 func (b *bucket) list(ctx context.Context, address string) ([]object, error) {
 	name, key := split(address)
 	if key != "" {
@@ -145,7 +147,8 @@ func (b *bucket) list(ctx context.Context, address string) ([]object, error) {
 		if info.Err != nil {
 			return nil, info.Err
 		}
-		if !strings.HasSuffix(info.Key, "/") { // folders that a program has made
+		// Skip keys that end in a slash, which some programs create as directory markers.
+		if !strings.HasSuffix(info.Key, "/") {
 			all = append(all, object{"s3://" + path.Join(name, info.Key), info.Size, info.LastModified.Truncate(time.Second)})
 		}
 	}
@@ -165,17 +168,19 @@ func (b *bucket) open(ctx context.Context, o object, from int64) (io.ReadCloser,
 		}
 	}
 	r, info, _, err := minio.Core{Client: b.client}.GetObject(ctx, name, key, opts)
-	if err != nil && ctx.Err() != nil { // the server was silent; minio has retried other failures
+	// The request timed out, so retry it. The minio client has already retried all other failures.
+	if err != nil && ctx.Err() != nil {
 		return nil, 0, transient{error: err}
 	}
-	if err == nil && from > 0 && !info.LastModified.Equal(o.changed) { // the bytes so far are of another version
+	// The object has changed since the earlier bytes were downloaded, so start over.
+	if err == nil && from > 0 && !info.LastModified.Equal(o.changed) {
 		r.Close()
 		return b.open(ctx, o, 0)
 	}
 	return r, from, explain(err)
 }
 
-// Put writes a file, from its beginning, to an address of S3.
+// Put uploads the whole content of a file to an s3:// URL.
 func Put(ctx context.Context, address string, f *os.File) error {
 	size, err := f.Seek(0, io.SeekEnd)
 	if err != nil {
@@ -184,8 +189,8 @@ func Put(ctx context.Context, address string, f *os.File) error {
 	return put(ctx, address, f, size)
 }
 
-// Try writes an empty file beside an address of S3 and removes it, to show early that files can
-// be written there.
+// Try checks early that an s3:// URL can be written. It uploads an empty file next to the URL, and then deletes that
+// file.
 func Try(ctx context.Context, address string) error {
 	ctx, cancel := context.WithTimeout(ctx, idleTimeout)
 	defer cancel()
@@ -200,11 +205,11 @@ func Try(ctx context.Context, address string) error {
 	if err != nil {
 		return err
 	}
-	_ = b.remove(ctx, beside) // some may write, but not delete
+	_ = b.remove(ctx, beside) // Ignore the error: some credentials allow writing but not deleting.
 	return nil
 }
 
-// writable says what an address must look like.
+// writable returns an error unless the address has the form s3://bucket/name.
 func writable(address string) error {
 	if _, key := split(address); !isS3(address) || key == "" {
 		return errorAt(address, errors.New("only addresses such as s3://bucket/name can be written"))
@@ -229,7 +234,7 @@ func put(ctx context.Context, address string, r io.ReaderAt, size int64) error {
 		content := io.NewSectionReader(r, 0, size)
 		body := struct {
 			io.Reader
-			io.Seeker // minio retries only what it can rewind
+			io.Seeker // The minio client retries an upload only if it can rewind the body.
 		}{&progressReader{r: content, read: func(int) { quiet.Reset(partTimeout); progress.Advance(ctx) }}, content}
 		_, err := b.client.PutObject(ctx, name, key, body, size, minio.PutObjectOptions{})
 		return err
@@ -240,7 +245,7 @@ func put(ctx context.Context, address string, r io.ReaderAt, size int64) error {
 	return errorAt(address, err)
 }
 
-// explain adds what helps to an error of S3.
+// explain adds advice for the user to common S3 errors.
 func explain(err error) error {
 	if err == nil {
 		return nil

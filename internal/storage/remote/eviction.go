@@ -12,19 +12,22 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/cachebudget"
 )
 
-// usedDir has an empty file for each path that Get has returned, whose time is that of the last call. The copies
-// themselves have the times of their sources.
+// usedDir is the subdirectory that tracks when each download was last used. It has an empty file for each path that Get
+// has returned, whose modification time is the time of the last use. The downloads' own times cannot serve this
+// purpose, because they are set to those of their sources.
 const usedDir = "used"
 
-// useTime is the period after Get in which a command may still read a copy.
+// useTime is how long a download is protected from eviction after Get returns it, because a command may still be
+// reading it.
 const useTime = 24 * time.Hour
 
 func (c *Copies) usedFile(path string) string {
-	name, _ := filepath.Rel(c.Dir, path) // it is below Dir
+	name, _ := filepath.Rel(c.Dir, path) // This cannot fail, because the path is below c.Dir.
 	return filepath.Join(c.Dir, usedDir, fmt.Sprintf("%.16x", sha256.Sum256([]byte(name))))
 }
 
-// markUsed records the use of a file or folder. If that fails, it is only evicted sooner.
+// markUsed records that a downloaded file or directory has just been used. It ignores errors, which can only cause
+// earlier eviction.
 func (c *Copies) markUsed(place string) {
 	file := c.usedFile(place)
 	if os.MkdirAll(filepath.Dir(file), 0o755) == nil && os.WriteFile(file, nil, 0o644) == nil {
@@ -32,16 +35,19 @@ func (c *Copies) markUsed(place string) {
 	}
 }
 
-// makeRoom evicts the least recently used copies, so that size more bytes fit. The folder must be locked.
+// makeRoom evicts the least recently used downloads, so that size more bytes fit. The caller must hold the directory's
+// lock.
 func (c *Copies) makeRoom(size int64) {
 	(&cachebudget.Budget{Dir: c.Dir, Limit: c.limit, Files: c.cached}).MakeRoom(max(size, 1))
 }
 
-// cached lists the copies. The last use of one is the latest of itself and the folders above it.
+// cached lists the downloaded files for eviction. A file counts as used whenever it or any of its parent directories is
+// used.
 func (c *Copies) cached() (files []cachebudget.File) {
-	used := map[string]time.Time{} // of folders
+	used := map[string]time.Time{} // used maps each directory to the time of its last use.
 	for _, scheme := range []string{"http", "https", "s3"} {
-		_ = filepath.WalkDir(filepath.Join(c.Dir, scheme), func(path string, _ fs.DirEntry, _ error) error { // skips what it cannot read
+		// Ignore errors: unreadable entries are skipped.
+		_ = filepath.WalkDir(filepath.Join(c.Dir, scheme), func(path string, _ fs.DirEntry, _ error) error {
 			last := used[filepath.Dir(path)]
 			if mark, err := os.Stat(c.usedFile(strings.TrimSuffix(path, partSuffix))); err == nil && mark.ModTime().After(last) {
 				last = mark.ModTime()
@@ -61,11 +67,11 @@ func (c *Copies) cached() (files []cachebudget.File) {
 	return files
 }
 
-// evict removes a copy, and the folders that it leaves empty.
+// evict deletes a downloaded file, along with any directories that become empty.
 func (c *Copies) evict(path string) (gone bool) {
 	for ; path != filepath.Clean(c.Dir) && os.Remove(path) == nil; path = filepath.Dir(path) {
 		gone = true
-		_ = os.Remove(c.usedFile(path)) // most have none
+		_ = os.Remove(c.usedFile(path)) // Ignore the error: most paths have no usage marker.
 	}
 	return gone
 }

@@ -13,11 +13,11 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 )
 
-// Folder is the address of a folder in S3 in which this machine keeps series of files: each series
-// is a folder there, and the names of its files rise.
+// Folder is the s3:// URL of a directory that holds series of files, such as the checkpoints of jobs. Each series is a
+// subdirectory, in which newer files have names that sort later.
 type Folder string
 
-// Check returns an error unless f is an address of S3.
+// Check returns an error unless the folder is an s3:// URL without embedded credentials.
 func (f Folder) Check() error {
 	if bucket, _ := split(string(f)); !isS3(string(f)) || bucket == "" {
 		return fmt.Errorf("%q: give an address such as s3://bucket/folder", pathscope.RedactURL(string(f)))
@@ -28,14 +28,13 @@ func (f Folder) Check() error {
 	return nil
 }
 
-// Put writes a file, from its beginning, to a series.
+// Put uploads the whole content of a file to a series, under the given name.
 func (f Folder) Put(ctx context.Context, series, name string, from *os.File) error {
 	return Put(ctx, Join(string(f), series+"/"+name), from)
 }
 
-// Newest copies the last file of a series to a folder of this machine and returns its path. After an
-// error, the next call continues where this one broke off. If the series is empty, the error is
-// ErrAbsent.
+// Newest downloads the newest file of a series into the local directory dir, and returns its path. After an error, the
+// next call resumes the download. If the series is empty, the error is ErrAbsent.
 func (f Folder) Newest(ctx context.Context, series, dir string) (path string, err error) {
 	all, err := f.list(ctx, series)
 	if err != nil {
@@ -44,7 +43,7 @@ func (f Folder) Newest(ctx context.Context, series, dir string) (path string, er
 	return (&Copies{Dir: dir}).Get(ctx, all[len(all)-1])
 }
 
-// Prune deletes all files of a series except the last keep.
+// Prune deletes the oldest files of a series, so that at most keep files remain.
 func (f Folder) Prune(ctx context.Context, series string, keep int) error {
 	all, err := f.list(ctx, series)
 	if errors.Is(err, ErrAbsent) {
@@ -65,7 +64,7 @@ func (f Folder) Prune(ctx context.Context, series string, keep int) error {
 	return nil
 }
 
-// list returns the addresses of the files of a series, in order, or ErrAbsent.
+// list returns the sorted URLs of the files in a series, or ErrAbsent if there are none.
 func (f Folder) list(ctx context.Context, series string) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, idleTimeout)
 	defer cancel()

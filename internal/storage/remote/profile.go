@@ -49,16 +49,16 @@ func awsProfile(name string) (endpoint, region string, err error) {
 	return endpoint, get("region"), nil
 }
 
-// awsFile reads the file that an environment variable names, by default ~/.aws/NAME. A missing file
-// is empty.
+// awsFile parses the AWS configuration file whose path is in the given environment variable, or by default ~/.aws/NAME.
+// A missing file is treated as empty.
 func awsFile(variable, name string) (*ini.File, error) {
 	path := os.Getenv(variable)
 	if home, err := os.UserHomeDir(); err == nil && path == "" {
 		path = filepath.Join(home, ".aws", name)
 	}
-	text, _ := os.ReadFile(path) // a service may not even have access to its home directory
+	text, _ := os.ReadFile(path) // Ignore the error: a service account may not even be able to read its home directory.
 	file, err := ini.LoadSources(ini.LoadOptions{AllowNestedValues: true, SkipUnrecognizableLines: true}, text)
-	if err != nil { // its message may quote a key
+	if err != nil { // Leave out the parser's message, because it may quote a secret key.
 		return nil, fmt.Errorf("%s is not a valid INI file: correct it, or name another in %s", path, variable)
 	}
 	return file, nil

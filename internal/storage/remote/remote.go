@@ -1,12 +1,12 @@
-// Package remote copies the data of jobs from web servers and S3 to this machine, and writes
-// files to S3.
+// Package remote downloads the data of jobs from web servers and S3, and uploads files to S3.
 //
-// An address is a path that begins with https://, http:// or s3://. Its copy lies in a folder
-// at the same path, so https://host/digits/train.csv becomes https/host/digits/train.csv there.
-// A copy has the time and size of its source. As long as these are the same, nothing is copied
-// again. What has arrived of a file before a transfer broke is kept, and the next one continues
-// there. Transient failures are retried. The credentials in a URL appear neither in errors nor in
-// the path of its copy. Before a copy is made, old ones are evicted as package cachebudget does by default.
+// An address is a URL that begins with https://, http:// or s3://. Its local copy is stored under a matching path in a
+// cache directory, so https://host/digits/train.csv becomes https/host/digits/train.csv. A copy has the same
+// modification time and size as its source, and is downloaded again only if either changes.
+//
+// An interrupted download resumes where it stopped, and transient failures are retried. Credentials in a URL never
+// appear in errors or in the path of the copy. Before a download, old copies are evicted under the default limits of
+// package cachebudget.
 package remote
 
 import (
@@ -28,32 +28,33 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/tempcache"
 )
 
-// ErrAbsent means that nothing is at an address.
+// ErrAbsent means that no file exists at a URL.
 var ErrAbsent = errors.New("there is nothing at this address")
 
 const (
-	// idleTimeout bounds the time in which a server sends nothing.
+	// idleTimeout is how long a server may send nothing before a request fails.
 	idleTimeout = 30 * time.Second
-	// maxDownloads is the number of files that are copied at the same time.
+	// maxDownloads is the maximum number of concurrent downloads.
 	maxDownloads = 8
-	// lockPoll is the pause after another process was found at work.
+	// lockPoll is the interval between attempts to lock the download directory while another process holds it.
 	lockPoll = 200 * time.Millisecond
-	// partSuffix ends the name of a copy that is not complete.
+	// partSuffix is appended to a file's name while its download is incomplete.
 	partSuffix = ".part"
 )
 
-// Copies is a folder with copies of remote files.
+// Copies is a directory that caches downloaded files.
 type Copies struct {
 	Dir string
-	// Update is called from time to time with the bytes copied so far, and with all that are
-	// known to come. It may be called by several goroutines at once.
+	// Update, if not nil, is called periodically with the number of bytes downloaded and the total known so far. It may
+	// be called by several goroutines at once.
 	Update func(done, all int64)
 
 	done, all atomic.Int64
-	limit     int64 // replaces the default budget in tests
+	limit     int64 // limit overrides the default cache size in tests.
 }
 
-// DefaultDir returns the folder for the copies of this user. It is a temporary one if the user has no writable home.
+// DefaultDir returns the current user's directory for downloads. If the user has no writable home directory, it returns
+// a temporary one.
 func DefaultDir() (string, error) {
 	cache, err := os.UserCacheDir()
 	if dir := filepath.Join(cache, "lockstep", "data"); err == nil && tempcache.Writable(dir) {
@@ -65,19 +66,20 @@ func DefaultDir() (string, error) {
 // object is a file on a server.
 type object struct {
 	address string
-	size    int64     // -1 if the server does not say
-	changed time.Time // in seconds; zero if the server does not say
+	size    int64     // size is in bytes, or -1 if the server does not report it.
+	changed time.Time // changed is the modification time in whole seconds, or zero if the server does not report it.
 }
 
 // server reads the files of a web server or of S3.
 type server interface {
-	// find returns the file at an address, or those below it.
+	// find returns the file at a URL or, if the URL is a directory, all files below it.
 	find(ctx context.Context, address string) ([]object, error)
-	// open returns the content of a file from a byte on, or from the beginning: it says which.
+	// open returns a file's content starting at the offset from, or starting at 0 if the download cannot be resumed.
+	// begin is the actual starting offset.
 	open(ctx context.Context, o object, from int64) (r io.ReadCloser, begin int64, err error)
 }
 
-// lock waits until no other process copies to the folder.
+// lock acquires the directory's lock, waiting until no other process is downloading into it.
 func (c *Copies) lock(ctx context.Context) (io.Closer, error) {
 	if err := os.MkdirAll(c.Dir, 0o755); err != nil {
 		return nil, err
@@ -95,9 +97,8 @@ func (c *Copies) lock(ctx context.Context) (io.Closer, error) {
 	}
 }
 
-// Get copies the file at an address, or the files below it, unless the copies are as new as
-// their sources. Copies of files that are no longer there are removed. It returns the path of
-// the copy.
+// Get downloads the file at a URL, or all files below it, and returns the local path. It skips files whose copies are
+// up to date, and deletes the copies of files that no longer exist on the server.
 func (c *Copies) Get(ctx context.Context, address string) (_ string, err error) {
 	locked, err := c.lock(ctx)
 	if err != nil {
@@ -129,7 +130,8 @@ func (c *Copies) Get(ctx context.Context, address string) (_ string, err error) 
 	})
 }
 
-// update copies those of some files that have changed, and returns the paths of all copies.
+// update downloads the files whose local copies are missing or outdated. It returns the set of local paths of all the
+// given files.
 func (c *Copies) update(ctx context.Context, s server, files []object) (there map[string]bool, err error) {
 	there = map[string]bool{}
 	var copies []func(context.Context) error
@@ -159,14 +161,15 @@ func (c *Copies) update(ctx context.Context, s server, files []object) (there ma
 	return there, work.Wait()
 }
 
-// copy brings one file. Until it is complete, it has another name.
+// copy downloads one file. It writes to a temporary name, and renames the file once it is complete.
 func (c *Copies) copy(ctx context.Context, s server, o object, file string) (err error) {
 	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
 		return err
 	}
 	part := file + partSuffix
 	var have int64
-	// A part belongs to the source that has its time.
+	// Resume a partial download only if its modification time matches the source's, which shows that it is the same
+	// version.
 	if info, err := os.Stat(part); err == nil && info.ModTime().Equal(o.changed) && info.Size() < o.size {
 		have = info.Size()
 	}
@@ -196,14 +199,15 @@ func (c *Copies) copy(ctx context.Context, s server, o object, file string) (err
 		}
 	}})
 	defer func() {
-		if err != nil { // the next try counts again
+		if err != nil { // Undo the progress count, because the next attempt counts these bytes again.
 			c.done.Add(-begin - arrived)
 		}
 	}()
 	if err != nil && context.Cause(ctx) != nil {
 		err = context.Cause(ctx)
 	}
-	if err != nil && !errors.As(err, new(*fs.PathError)) { // the connection failed, not the disk
+	// The connection failed rather than the local disk, so a retry may succeed.
+	if err != nil && !errors.As(err, new(*fs.PathError)) {
 		err = transient{error: err}
 	}
 	if err = errors.Join(err, f.Close(), os.Chtimes(part, time.Time{}, o.changed)); err != nil {
@@ -220,7 +224,7 @@ func seek(f *os.File, to int64) error {
 	return err
 }
 
-// progressReader tells how much is read.
+// progressReader calls a function with the number of bytes that each Read returns.
 type progressReader struct {
 	r    io.Reader
 	read func(n int)

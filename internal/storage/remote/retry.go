@@ -12,23 +12,24 @@ import (
 )
 
 const (
-	// tries is the number of attempts at a request. A transfer continues where the last one broke.
+	// tries is the maximum number of attempts for a request. A retried download resumes where the previous attempt
+	// stopped.
 	tries = 5
-	// minBackoff is the pause after the first failure, before jitter. It doubles with each one.
+	// minBackoff is the pause after the first failure, before jitter. It doubles with each further failure.
 	minBackoff = 200 * time.Millisecond
-	// maxRetryAfter bounds the pause that a server can ask for.
+	// maxRetryAfter caps the pause that a server can request with the Retry-After header.
 	maxRetryAfter = time.Minute
 )
 
 // transient marks an error after which the request should be retried.
 type transient struct {
 	error
-	after time.Duration // the pause that the server asks for
+	after time.Duration // after is the pause that the server requested with Retry-After, or 0.
 }
 
 func (e transient) Unwrap() error { return e.error }
 
-// persist calls do again after transient errors.
+// persist calls do, and retries it with backoff after transient errors.
 func persist(ctx context.Context, do func() error) error {
 	return retry.Policy{
 		Attempts: tries, Backoff: minBackoff,
@@ -40,8 +41,8 @@ func persist(ctx context.Context, do func() error) error {
 	}.Do(ctx, func() (bool, error) { return false, do() })
 }
 
-// transportError marks the error of a request that got no response as transient, unless the host
-// is unknown or untrusted.
+// transportError classifies the error of a request that got no response. It marks the error as transient, unless the
+// host name does not exist or its certificate is not trusted.
 func transportError(err error) error {
 	dns, ok := errors.AsType[*net.DNSError](err)
 	if ok && dns.IsNotFound || errors.As(err, new(*tls.CertificateVerificationError)) {

@@ -14,7 +14,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 )
 
-// Is reports whether a path is a URL.
+// Is reports whether a path is an http://, https:// or s3:// URL.
 func Is(name string) bool {
 	scheme, _, ok := strings.Cut(name, "://")
 	return ok && (scheme == "https" || scheme == "http" || scheme == "s3")
@@ -22,7 +22,7 @@ func Is(name string) bool {
 
 func isS3(address string) bool { return strings.HasPrefix(address, "s3://") }
 
-// Join returns the URL of a file below another URL, with the same query.
+// Join appends a file name to the path of a URL, and preserves the URL's query.
 func Join(address, name string) string {
 	name = strings.TrimPrefix(filepath.ToSlash(name), "/")
 	if !isS3(address) {
@@ -34,7 +34,7 @@ func Join(address, name string) string {
 	return strings.TrimSuffix(address, "/") + "/" + name
 }
 
-// errorAt adds a URL to an error, without its credentials.
+// errorAt prefixes an error with a URL, from which any credentials are removed.
 func errorAt(address string, err error) error {
 	if err == nil {
 		return nil
@@ -42,7 +42,7 @@ func errorAt(address string, err error) error {
 	return fmt.Errorf("%s: %w", pathscope.RedactURL(address), err)
 }
 
-// withoutURL returns the cause of a *url.Error, whose own message quotes the query.
+// withoutURL unwraps a *url.Error, because its message includes the URL's query, which may contain credentials.
 func withoutURL(err error) error {
 	if e, ok := errors.AsType[*url.Error](err); ok {
 		return e.Err
@@ -50,19 +50,20 @@ func withoutURL(err error) error {
 	return err
 }
 
-// Place returns the path of the copy of a URL. The path becomes part of the job, so it holds no
+// Place returns the local path to which a URL is downloaded. The path becomes part of the job, so it never contains
 // credentials.
 func (c *Copies) Place(address string) (_ string, err error) {
 	u := &url.URL{Scheme: "s3"}
-	if isS3(address) { // keys of S3 may have any letter, as they are
+	if isS3(address) { // Do not parse an s3:// URL, because S3 keys may contain any character without escaping.
 		u.Host, u.Path = split(address)
 	} else if u, err = url.Parse(address); err != nil {
 		return "", errorAt(address, withoutURL(err))
 	}
 	name := strings.ReplaceAll(u.Host, ":", "_") + queryTag(u.RawQuery) + path.Clean("/"+u.Path)
-	const byName = filekind.AnyJSON | filekind.Model // other formats are known by their content
+	// These formats are recognized by their extension. All others are recognized by their content.
+	const byName = filekind.AnyJSON | filekind.Model
 	if !filekind.Holds(name, byName) && filekind.Holds(u.RawQuery, byName) {
-		name += filekind.Extension(u.RawQuery) // download?file=model.onnx
+		name += filekind.Extension(u.RawQuery) // Take the extension from the query, as in download?file=model.onnx.
 	}
 	if !Is(address) || strings.Trim(u.Host, ".") == "" || !filepath.IsLocal(filepath.FromSlash(name)) || strings.ContainsAny(name, "\\\x00") {
 		return "", errorAt(address, errors.New("this address cannot be the name of a file"))
@@ -70,8 +71,9 @@ func (c *Copies) Place(address string) (_ string, err error) {
 	return filepath.Join(c.Dir, u.Scheme, filepath.FromSlash(name)), nil
 }
 
-// queryTag returns a digest that separates the copies of URLs with different queries. It ignores
-// the signatures of S3 and Google Cloud Storage, so that a URL that is signed again finds its copy.
+// queryTag returns a short hash of a URL's query, so that URLs that differ only in their query get separate local
+// copies. It ignores the signature parameters of S3 and Google Cloud Storage, so that a re-signed URL maps to the same
+// copy.
 func queryTag(query string) string {
 	params := slices.DeleteFunc(strings.Split(query, "&"), func(p string) bool {
 		p = strings.ToLower(p)

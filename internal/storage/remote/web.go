@@ -13,14 +13,14 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/retry"
 )
 
-// errFolder refuses the page that a web server shows for a folder.
+// errFolder is the error for a URL that returns the HTML index page of a directory.
 var errFolder = errors.New("this is a folder, whose files a web server does not list for programs: name each of them, or pack them into a .tar file")
 
-// web is the server of http and https addresses. Requests go through the proxy of the
-// environment, if there is one.
+// web implements the server interface for http:// and https:// URLs. Requests use the proxy from the environment, if
+// one is set.
 type web struct{}
 
-// find implements server. Web servers have no lists of files, so there is always one.
+// find implements server. HTTP has no standard way to list a directory, so the result is always a single file.
 func (web) find(ctx context.Context, address string) ([]object, error) {
 	var o object
 	err := persist(ctx, func() (err error) {
@@ -30,13 +30,14 @@ func (web) find(ctx context.Context, address string) ([]object, error) {
 	return []object{o}, err
 }
 
-// stat returns the size and time of a file.
+// stat requests the size and modification time of the file at a URL.
 func stat(ctx context.Context, address string) (object, error) {
 	ctx, cancel := context.WithTimeout(ctx, idleTimeout)
 	defer cancel()
 	o := object{address: address, size: -1}
 	answer, err := request(ctx, http.MethodHead, address, nil)
-	if err == nil && answer.StatusCode != http.StatusOK && !retry.Transient(answer.StatusCode) { // a presigned URL allows only GET
+	// Fall back to a one-byte GET, because a presigned URL does not allow HEAD.
+	if err == nil && answer.StatusCode != http.StatusOK && !retry.Transient(answer.StatusCode) {
 		answer.Body.Close()
 		answer, err = request(ctx, http.MethodGet, address, http.Header{"Range": {"bytes=0-0"}})
 	}
@@ -48,13 +49,15 @@ func stat(ctx context.Context, address string) (object, error) {
 	case http.StatusOK:
 		o.size = answer.ContentLength
 	case http.StatusPartialContent:
-		_, _ = fmt.Sscanf(answer.Header.Get("Content-Range"), "bytes 0-0/%d", &o.size) // the size may be unknown
-	case http.StatusRequestedRangeNotSatisfiable: // the file is empty
+		// Ignore the error: the server may not report the total size.
+		_, _ = fmt.Sscanf(answer.Header.Get("Content-Range"), "bytes 0-0/%d", &o.size)
+	case http.StatusRequestedRangeNotSatisfiable: // Even the first byte is out of range, so the file is empty.
 		return o, nil
 	default:
 		return o, statusError(answer)
 	}
-	o.changed, _ = http.ParseTime(answer.Header.Get("Last-Modified")) // without it, the file is copied each time
+	// Ignore the error: without a modification time, the file is downloaded every time.
+	o.changed, _ = http.ParseTime(answer.Header.Get("Last-Modified"))
 	if strings.HasPrefix(answer.Header.Get("Content-Type"), "text/html") {
 		return o, page(address, answer.Request.URL)
 	}
@@ -75,8 +78,8 @@ func statusError(answer *http.Response) error {
 	return err
 }
 
-// page returns an error if a web server answers an address with the page at another one, or with one
-// for a folder.
+// page checks an HTML response, given the requested URL and the final URL after redirects. It returns an error if the
+// request was redirected to another path, such as a login page, or if the response is a directory index.
 func page(address string, from *url.URL) error {
 	asked, err := url.Parse(address)
 	switch {
@@ -119,9 +122,10 @@ func request(ctx context.Context, method, address string, head http.Header) (*ht
 	if head != nil {
 		r.Header = head
 	}
-	// The file as it is stored: its length must be that of the copy.
+	// Disable compression, so that the reported length matches that of the local copy.
 	r.Header.Set("Accept-Encoding", "identity")
-	if r.URL.RawQuery != "" { // by default, the target of a redirect gets the query in this header
+	// Set the Referer explicitly. By default, a redirect would leak the query to its target through this header.
+	if r.URL.RawQuery != "" {
 		r.Header.Set("Referer", pathscope.RedactURL(address))
 	}
 	answer, err := http.DefaultClient.Do(r)

@@ -1,5 +1,5 @@
-// Package s3test runs versitygw, an S3 server, on this machine, so that tests can copy files to a real
-// bucket. Tests that need it are skipped if it is not installed. It starts within a second.
+// Package s3test runs a local S3 server, versitygw, so that tests can copy files to a real bucket. The server starts
+// within a second. Tests that need it are skipped if it is not installed.
 package s3test
 
 import (
@@ -13,8 +13,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/testing/tier"
 )
 
-// Start starts an S3 server with the bucket "sets", and sets the environment for it. It returns the
-// folder with the files of the bucket.
+// Start starts an S3 server with a bucket named "sets", and points the AWS environment variables at it. It returns the
+// local directory that holds the bucket's files.
 func Start(t *testing.T) (bucket string) {
 	t.Helper()
 	tier.From(t, tier.All)
@@ -39,8 +39,8 @@ func Start(t *testing.T) (bucket string) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = cmd.Wait() }) // killed when the test's context ends
-	for range 600 {                      // a busy machine may need long to load the program
+	t.Cleanup(func() { _ = cmd.Wait() }) // The server is killed when the test's context ends, so ignore its exit status.
+	for range 600 {                      // Wait for up to 30 seconds, because a busy machine may be slow to start the server.
 		if c, err := net.Dial("tcp", address); err == nil {
 			c.Close()
 			return bucket
