@@ -1,7 +1,7 @@
-// Package retry repeats HTTP requests that fail for a transient reason, with exponential backoff and jitter.
+// Package retry retries HTTP requests that fail for a transient reason, with exponential backoff and jitter.
 //
-// A Policy counts the failures in a row and computes the backoff. Its user decides which errors are transient,
-// and how to honor a pause that the server asks for, such as with the header Retry-After.
+// A [Policy] counts consecutive failures and computes the backoff. The caller decides which errors are transient, and
+// how to honor a pause that the server requests, for example with the Retry-After header.
 package retry
 
 import (
@@ -12,15 +12,17 @@ import (
 	"time"
 )
 
-// Policy says when a request is repeated.
+// Policy configures when and how often a request is retried.
 type Policy struct {
 	// Attempts is the number of failures in a row after which Do gives up.
 	Attempts int
-	// Backoff is the pause after the first failure, before jitter. It doubles with each of the next six.
+	// Backoff is the pause after the first failure, before jitter. It doubles with each further failure, up to 64 times
+	// its initial value.
 	Backoff time.Duration
-	// Repeats reports whether an error may pass, after so many failures in a row.
+	// Repeats reports whether to retry after an error, given the number of consecutive failures so far.
 	Repeats func(err error, failures int) bool
-	// Wait pauses before the next attempt: for backoff, or as long as the server asks. Its error ends Do.
+	// Wait pauses before the next attempt, either for the computed backoff or for as long as the server requests. If
+	// Wait returns an error, Do stops and returns that error.
 	Wait func(ctx context.Context, cause error, backoff time.Duration) error
 }
 
@@ -46,12 +48,13 @@ func (p Policy) Do(ctx context.Context, try func() (progress bool, err error)) e
 	}
 }
 
-// Transient reports whether an HTTP status may change by itself.
+// Transient reports whether an HTTP status indicates a temporary failure that is worth retrying.
 func Transient(status int) bool {
 	return status == http.StatusRequestTimeout || status == http.StatusTooManyRequests || status >= 500 && status != http.StatusNotImplemented
 }
 
-// After parses the header Retry-After, which is a date or a number of seconds. It returns 0 if there is none.
+// After parses a Retry-After header, which is either a date or a number of seconds. It returns 0 if the header is empty
+// or invalid.
 func After(header string) time.Duration {
 	if at, err := http.ParseTime(header); err == nil {
 		return time.Until(at)
