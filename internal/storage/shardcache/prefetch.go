@@ -8,10 +8,11 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
 )
 
-// batchBytes bounds the shards of one request, unless it has only one. Open waits for the whole request.
+// batchBytes limits the total size of the shards in one prefetch request, although a single shard may be larger. The
+// limit matters because Open waits for the whole request that contains its shard.
 const batchBytes = 8 << 20
 
-// Prefetch implements datacache.Source. The shards come before those of earlier calls.
+// Prefetch implements datacache.Source. The given shards are fetched before any that earlier calls have queued.
 func (s *Source) Prefetch(names []string) {
 	names = slices.DeleteFunc(slices.Clone(names), func(name string) bool {
 		return slices.ContainsFunc(s.conf.Local, func(dir datacache.Dir) bool { return dir.HasShards([]string{name}) })
@@ -35,7 +36,8 @@ func (s *Source) Prefetch(names []string) {
 	}
 }
 
-// Forget cancels the calls of Prefetch so far, because the worker has other lanes now.
+// Forget clears the prefetch queue. Call it when the worker is assigned different lanes (slices of each batch), and
+// therefore needs different shards.
 func (s *Source) Forget() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -48,7 +50,8 @@ func (s *Source) dequeueLocked(name string) {
 	}
 }
 
-// prefetch fetches the shards of the queue until the source is closed. It leaves errors to Open.
+// prefetch runs in the background, and fetches the queued shards until the source is closed. It ignores errors, because
+// Open retries the shard and reports them.
 func (s *Source) prefetch() {
 	for {
 		select {
@@ -66,7 +69,8 @@ func (s *Source) prefetch() {
 	}
 }
 
-// startBatch starts to fetch the first shards of the queue that are missing and fit. It returns nil if there are none.
+// startBatch starts fetching the next queued shards that are missing and that fit into the cache. It returns nil if
+// there are none.
 func (s *Source) startBatch() *flight {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -100,7 +104,8 @@ func (s *Source) startBatch() *flight {
 	}
 	return s.startLocked(func(ctx context.Context) error {
 		defer s.conf.Store.Hold(fitting...)()
-		_ = s.conf.Store.FetchFiles(ctx, batch, s.conf.From()) // Open asks again, and then reports why it fails
+		// Ignore the error: Open fetches the shard again, and reports any failure then.
+		_ = s.conf.Store.FetchFiles(ctx, batch, s.conf.From())
 		return nil
 	}, names...)
 }

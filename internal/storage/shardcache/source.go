@@ -1,21 +1,25 @@
-// Package shardcache gives a worker the shards of a job, from a bounded cache that it fills from other machines.
+// Package shardcache provides a worker with the dataset shards of a job. It keeps them in a size-limited cache, which
+// it fills from other machines ahead of need.
 //
-// A shard is looked for in this order:
+// A shard is looked up in these places, in order:
 //
-//	local     the prepared datasets of this machine (datacache), which are read in place
-//	cache     the worker's blob store for shards
-//	fetched   from peers and coordinators into the cache, or into memory if the disk is full
-//	rebuilt   from the data files, if no machine has it any more
+//   - in the prepared datasets on this machine (package datacache), where it is read in place;
+//   - in the cache, which is the worker's blob store for shards;
+//   - on other workers and coordinators, from which it is fetched into the cache, or into memory if
+//     the disk is full;
+//   - in the original data files, from which it is rebuilt if no machine has it any more.
 //
-// # Room
+// # Eviction
 //
-// An open shard is never evicted, so the open ones must fit the cache. Prefetching uses the rest of it, and
-// never evicts a shard for one that is needed later. Other shards go in the order of their last use.
+// An open shard is never evicted, so all open shards must fit into the cache together. Prefetching uses the remaining
+// capacity, and never evicts a shard to make space for one that is needed later. Other shards are evicted in least
+// recently used order.
 //
-// # Waiting
+// # Timeouts
 //
-// A transfer may take any time while it advances. If machines do not answer, Open asks again for
-// onlineTimeout, not counting the time in which the worker has no coordinator, and for offlineTimeout in all.
+// A transfer may take any amount of time as long as it makes progress. If machines do not answer, Open keeps retrying
+// for onlineTimeout. Time during which the worker has no coordinator does not count toward that limit, but Open gives
+// up after offlineTimeout in total.
 package shardcache
 
 import (
@@ -38,61 +42,69 @@ const (
 	onlineTimeout  = time.Minute
 	offlineTimeout = time.Hour
 	retryPause     = time.Second
-	// maxMemory bounds the bytes of open shards for which a shard may stay in memory while the disk is full.
+	// maxMemory limits the fallback for a full disk. A shard is kept in memory only if all open shards together take at
+	// most this many bytes.
 	maxMemory = 256 << 20
-	// maxFetches bounds the fetches of one shard that succeed without leaving an intact file.
+	// maxFetches limits how often a shard is fetched again when each fetch succeeds but the file on disk turns out to
+	// be damaged or missing.
 	maxFetches = 4
 )
 
-// ErrTooSmall means that the shards in use do not fit the cache: enlarge it, or add workers.
+// ErrTooSmall means that the shards in use do not fit into the cache together. Enlarge the cache, or add workers.
 var ErrTooSmall = errors.New("the shard cache is too small")
 
-// Config says where the shards of a job are.
+// Config specifies where a Source finds the shards of a job.
 type Config struct {
-	// List is the id of the list of the shards.
+	// List is the blob store id of the file that lists the job's shards.
 	List  string
 	Store *blobstore.Store
 	// Local lists directories that may have the shards already.
 	Local []datacache.Dir
-	// From returns the machines to ask, in order.
+	// From returns the machines from which to fetch shards, in order of preference.
 	From func() []blobstore.Source
-	// Online reports whether the worker has a coordinator.
+	// Online reports whether the worker is currently connected to a coordinator.
 	Online func() bool
-	// Rebuild prepares the dataset from its files, into one of Local.
+	// Rebuild prepares the dataset again from its original files, and writes the shards to one of the Local
+	// directories.
 	Rebuild func(context.Context) error
-	// Warn, if set, is called once if the shards in use and the next ones do not fit the cache. It must not use the Source.
+	// Warn, if not nil, is called once if the cache is too small for the open shards plus those to be prefetched. It
+	// must not call the Source.
 	Warn func(advice string)
 }
 
-// Source is the datacache.Source of one job.
+// Source provides the shards of one job. It implements datacache.Source.
 type Source struct {
 	conf   Config
-	ctx    context.Context // of the transfers, which outlive the calls that start them
+	ctx    context.Context // ctx is the context for transfers, which may outlive the calls that start them.
 	cancel context.CancelFunc
 	work   sync.WaitGroup
-	wake   chan struct{} // tells the prefetcher that the queue has changed
+	wake   chan struct{} // wake notifies the prefetch goroutine that the queue has changed.
 
-	mu        sync.Mutex       // guards what follows
-	sizes     map[string]int64 // by shard; nil until the list is here, and unchanged afterwards
+	mu sync.Mutex // mu guards the fields below.
+	// sizes maps each shard's name to its size in bytes. It is nil until the shard list has been loaded, and immutable
+	// afterwards.
+	sizes     map[string]int64
 	listBytes int64
-	dropList  func()         // ends the hold on the list
-	open      map[string]int // shard -> the number of its open files
-	openBytes int64          // of those shards and the list
+	dropList  func()         // dropList allows the blob store to evict the file with the shard list again.
+	open      map[string]int // open counts the open handles of each shard, by name.
+	openBytes int64          // openBytes is the total size of the open shards and the shard list.
 	flights   map[string]*flight
-	queue     []string        // shards that will be opened, in order
-	tried     map[string]bool // those of them that the prefetcher has asked for
+	queue     []string        // queue holds the names of the shards to prefetch, in the order in which they will be opened.
+	tried     map[string]bool // tried is the set of queued shards that the prefetcher has already requested.
 	warned    bool
 }
 
-// flight is work that several callers wait for. Its key is a shard, or one of the constants below.
+// flight is an operation in progress whose result several callers share, as in package singleflight. Flights are keyed
+// by a shard's name, listKey or rebuildKey.
 type flight struct {
-	done chan struct{} // closed when err is set
+	done chan struct{} // done is closed when the operation has finished and err is set.
 	err  error
 }
 
 const listKey, rebuildKey = "list", "rebuild"
 
-// New returns a source, which must be closed. Its transfers report their progress to ctx, but do not end with it.
+// New returns a Source, which the caller must close. Its transfers report progress to ctx, but are not canceled when
+// ctx ends.
 func New(ctx context.Context, c Config) *Source {
 	s := &Source{conf: c, wake: make(chan struct{}, 1), dropList: func() {}, open: map[string]int{}, flights: map[string]*flight{}, tried: map[string]bool{}}
 	s.ctx, s.cancel = context.WithCancel(context.WithoutCancel(ctx))
@@ -100,7 +112,7 @@ func New(ctx context.Context, c Config) *Source {
 	return s
 }
 
-// Close ends all transfers, and waits for them. No call of Open may be running.
+// Close cancels all transfers and waits for them to end. It must not be called concurrently with Open.
 func (s *Source) Close() {
 	s.cancel()
 	s.work.Wait()
@@ -134,7 +146,7 @@ func (s *Source) openLocal(ctx context.Context, name string) datacache.File {
 	return nil
 }
 
-// heldFile is an open shard of the cache.
+// heldFile is an open shard that is protected from eviction until it is closed.
 type heldFile struct {
 	datacache.File
 	release func()
@@ -164,7 +176,7 @@ func (s *Source) openFetched(ctx context.Context, name string) (datacache.File, 
 	return heldFile{f, release}, nil
 }
 
-// loadList sets sizes.
+// loadList fetches the job's list of shards and records their sizes, unless that has already been done.
 func (s *Source) loadList(ctx context.Context) error {
 	s.mu.Lock()
 	loaded := s.sizes != nil
@@ -188,7 +200,8 @@ func (s *Source) loadList(ctx context.Context) error {
 	}))
 }
 
-// hold keeps a shard in the cache until release is called. inUse is the size of all that are held.
+// hold protects a shard from eviction until release is called. inUse is the total size of all shards that are currently
+// protected.
 func (s *Source) hold(name string) (shard blobstore.File, inUse int64, release func(), err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -218,8 +231,9 @@ func (s *Source) hold(name string) (shard blobstore.File, inUse int64, release f
 	}), nil
 }
 
-// adviceLocked names the cache size for the open shards, the queued ones and one that does not fit. That is an
-// estimate, because lanes move between workers, so it also names the size that always suffices.
+// adviceLocked returns advice on the cache size, given a shard that did not fit. The suggested size covers that shard,
+// the open shards and the queued ones. This is only an estimate, because work moves between workers. The advice
+// therefore also gives the size that holds all shards, which is always enough.
 func (s *Source) adviceLocked(refused string) string {
 	need := s.openBytes + s.sizes[refused]
 	for _, name := range s.queue {
@@ -229,7 +243,7 @@ func (s *Source) adviceLocked(refused string) string {
 	}
 
 	all := s.listBytes + s.totalLocked()
-	need = min(need+need/4, all) // other windows may overlap more shards
+	need = min(need+need/4, all) // Add a 25% margin, because later parts of the epoch may need more shards at once.
 	gib := func(n int64) float64 { return math.Ceil(float64(n)/(1<<30)*100) / 100 }
 	return fmt.Sprintf("raise --shard-cache to about %g (%g holds all shards), or give the job more workers", gib(need), gib(all))
 }
@@ -242,7 +256,7 @@ func (s *Source) totalLocked() (n int64) {
 	return n
 }
 
-// fetch opens a shard of the cache, which it first fetches if it is missing or damaged.
+// fetch opens a shard in the cache, and first downloads it if it is missing or damaged.
 func (s *Source) fetch(ctx context.Context, shard blobstore.File) (datacache.File, error) {
 	for fetches := 0; ; fetches++ {
 		f, err := s.conf.Store.OpenFile(ctx, shard)
@@ -260,7 +274,7 @@ func (s *Source) fetch(ctx context.Context, shard blobstore.File) (datacache.Fil
 	}
 }
 
-// memoryFile is a shard for which the disk has no room.
+// memoryFile is a shard that is kept in memory because the disk is full.
 type memoryFile struct{ io.ReaderAt }
 
 func (memoryFile) Close() error { return nil }
@@ -274,7 +288,8 @@ func (s *Source) download(ctx context.Context, shard blobstore.File) (datacache.
 	return memoryFile{bytes.NewReader(content)}, err
 }
 
-// share starts the work of a key unless it is running, and waits for it. The work goes on if ctx ends.
+// share runs do in the background and waits for the result. If an operation with the same key is already running, share
+// waits for that one instead. If ctx ends, share returns early and the operation continues.
 func (s *Source) share(ctx context.Context, key string, do func(context.Context) error) error {
 	s.mu.Lock()
 	f := s.flights[key]
@@ -310,7 +325,8 @@ func (s *Source) startLocked(do func(context.Context) error, keys ...string) *fl
 	return f
 }
 
-// retrying returns a function that repeats ask while a machine that may have the file does not answer.
+// retrying wraps a fetch function so that it is retried, up to the timeouts, while a machine that may have the file
+// does not answer.
 func (s *Source) retrying(ask func(context.Context) error) func(context.Context) error {
 	return func(ctx context.Context) error {
 		var online time.Duration
@@ -321,7 +337,7 @@ func (s *Source) retrying(ask func(context.Context) error) func(context.Context)
 			if !unanswered || online >= onlineTimeout || time.Since(began) >= offlineTimeout {
 				return err
 			}
-			progress.Advance(ctx) // this wait has its own deadline
+			progress.Advance(ctx) // Report progress, so that this wait is not mistaken for a hang. It has its own timeouts.
 			select {
 			case <-time.After(retryPause):
 			case <-ctx.Done():
