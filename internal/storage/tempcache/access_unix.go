@@ -13,7 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Writable reports whether this process can write to a folder, or create it. It changes nothing on the disk.
+// Writable reports whether this process can write to a directory, or could create it. It does not change anything on
+// disk.
 func Writable(dir string) bool {
 	err := unix.Access(dir, unix.W_OK|unix.X_OK)
 	if parent := filepath.Dir(dir); errors.Is(err, fs.ErrNotExist) && parent != dir {
@@ -22,7 +23,8 @@ func Writable(dir string) bool {
 	return err == nil
 }
 
-// checkPrivate returns an error unless dir is a folder, not a link, that only this user can write to.
+// checkPrivate returns an error unless dir is a real directory, not a symbolic link, to which only the current user can
+// write.
 func checkPrivate(dir string) error {
 	info, err := os.Lstat(dir)
 	if err != nil {

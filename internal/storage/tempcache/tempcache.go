@@ -1,7 +1,8 @@
-// Package tempcache gives downloads a place when the user has no writable home, as in many containers.
+// Package tempcache provides a directory for downloads when the user has no writable home directory, as in many
+// containers.
 //
-// The place is a private folder in the temporary directory. Its name is fixed, so that all processes of a
-// user find the same files. The system removes it together with other temporary files.
+// It uses a private directory inside the system's temporary directory. The name is fixed, so all processes of a user
+// find the same files. The system deletes it along with other temporary files.
 package tempcache
 
 import (
