@@ -1,13 +1,15 @@
-// Package congestion keeps the congestion window of distant TCP connections open while workers compute.
+// Package congestion keeps the TCP congestion window of long-distance connections from collapsing while workers
+// compute.
 //
-// With Linux's default, CUBIC and net.ipv4.tcp_slow_start_after_idle=1, the window halves for every retransmission timeout
-// in which a connection does not fill it, so pings do not help. Each all-reduce then begins with slow start. BBR keeps
-// its estimate of the link, and a process may choose it for its own sockets. Once the module tcp_bbr is loaded that needs
-// no privileges, also in a container; for root the kernel loads it.
+// By default Linux uses CUBIC with net.ipv4.tcp_slow_start_after_idle=1. The window then halves for every
+// retransmission timeout during which the connection does not fill it, so keepalive pings do not help. As a result,
+// each all-reduce begins with slow start. BBR instead keeps its estimate of the link, and a process may select BBR for
+// its own sockets. This needs no privileges once the tcp_bbr module is loaded, even in a container. For root, the
+// kernel loads the module on demand.
 //
-// Only the sender's choice counts, and tunnels send on accepted connections too. A connection stays as it is if its round trip
-// is below [cost.DistantRoundTrip]: there slow start takes little time, and BBR's pacing and probing would cost more. Other
-// systems than Linux offer no choice.
+// Only the sender's algorithm matters. Accepted connections are tuned too, because tunnels send data on them. A
+// connection is left alone if its round-trip time is below [cost.DistantRoundTrip], because slow start is then quick,
+// and BBR's pacing and probing would cost more. On systems other than Linux the package does nothing.
 package congestion
 
 import (
@@ -17,16 +19,18 @@ import (
 	"time"
 )
 
-// Remedy says what an administrator can do if a Tuner is refused.
+// Remedy is the advice for an administrator whose system does not allow a [Tuner] to select BBR.
 const Remedy = `run "sysctl -w net.ipv4.tcp_slow_start_after_idle=0" there (in a container: --sysctl), or "modprobe tcp_bbr" on its host`
 
-// Tuner tunes new connections. Its zero value is ready, and safe for concurrent use.
+// Tuner switches new long-distance TCP connections to BBR congestion control. The zero value is ready to use, and is
+// safe for concurrent use.
 type Tuner struct{ refused atomic.Int64 }
 
-// Refused returns the round trip of a distant connection that the system would not tune since the last call, or 0.
+// Refused reports whether the system has refused to switch a long-distance connection to BBR since the last call. It
+// returns that connection's round-trip time, or 0 if there was no refusal.
 func (t *Tuner) Refused() time.Duration { return time.Duration(t.refused.Swap(0)) }
 
-// tune tunes the result of dialing or accepting, and returns it.
+// tune switches a newly dialed or accepted connection to BBR if needed. It returns its arguments unchanged.
 func (t *Tuner) tune(conn net.Conn, err error) (net.Conn, error) {
 	if err == nil {
 		if trip := keepWindow(conn); trip > 0 {
@@ -36,12 +40,12 @@ func (t *Tuner) tune(conn net.Conn, err error) (net.Conn, error) {
 	return conn, err
 }
 
-// Dialer connects to other machines, as *net.Dialer does.
+// Dialer opens connections to other machines. *net.Dialer implements it.
 type Dialer interface {
 	DialContext(ctx context.Context, network, address string) (net.Conn, error)
 }
 
-// Dialer returns d, with its connections tuned.
+// Dialer wraps d so that its long-distance connections are switched to BBR.
 func (t *Tuner) Dialer(d Dialer) Dialer { return dialer{d, t} }
 
 type dialer struct {
@@ -54,7 +58,7 @@ func (d dialer) DialContext(ctx context.Context, network, address string) (net.C
 	return d.tuner.tune(d.Dialer.DialContext(ctx, network, address))
 }
 
-// Listener returns l, with its connections tuned.
+// Listener wraps l so that the long-distance connections it accepts are switched to BBR.
 func (t *Tuner) Listener(l net.Listener) net.Listener { return listener{l, t} }
 
 type listener struct {

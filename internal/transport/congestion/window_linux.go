@@ -12,8 +12,9 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/perf/cost"
 )
 
-// keepWindow gives a distant TCP connection BBR, if it would restart slowly otherwise. It returns the round trip if the
-// system refuses, and 0 in all other cases.
+// keepWindow switches a long-distance TCP connection to BBR if it would otherwise fall back to slow start after each
+// idle period. If the system refuses the switch, keepWindow returns the connection's round-trip time. In all other
+// cases it returns 0.
 func keepWindow(conn net.Conn) (refused time.Duration) {
 	socket, ok := conn.(syscall.Conn)
 	if !ok {
@@ -23,12 +24,13 @@ func keepWindow(conn net.Conn) (refused time.Duration) {
 	if err != nil {
 		return 0
 	}
-	_ = raw.Control(func(fd uintptr) { // the first read or write reports a closed socket
+	_ = raw.Control(func(fd uintptr) { // Ignore the error: if the socket is closed, the first read or write reports that.
 		info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
 		if err != nil {
 			return
 		}
-		trip := time.Duration(info.Rtt) * time.Microsecond // of the handshake
+		// The kernel measured this round-trip time during the TCP handshake.
+		trip := time.Duration(info.Rtt) * time.Microsecond
 		if trip >= cost.DistantRoundTrip && restarts(int(fd)) && unix.SetsockoptString(int(fd), unix.IPPROTO_TCP, unix.TCP_CONGESTION, "bbr") != nil {
 			refused = trip
 		}
@@ -36,7 +38,8 @@ func keepWindow(conn net.Conn) (refused time.Duration) {
 	return refused
 }
 
-// restarts reports whether a socket begins with slow start after a pause. What cannot be read has Linux's default.
+// restarts reports whether a socket falls back to slow start after an idle period. If a setting cannot be read,
+// restarts assumes the Linux default.
 func restarts(fd int) bool {
 	algorithm, _ := unix.GetsockoptString(fd, unix.IPPROTO_TCP, unix.TCP_CONGESTION)
 	setting, _ := os.ReadFile("/proc/sys/net/ipv4/tcp_slow_start_after_idle")
