@@ -6,11 +6,12 @@ import (
 	"time"
 )
 
-// lookupTimeout bounds the lookup of the names of all coordinators in OwnAddress.
+// lookupTimeout limits the total time that OwnAddress spends resolving the coordinators' host names.
 const lookupTimeout = 3 * time.Second
 
-// OwnAddress returns the IP address at which the machines of a cluster are most likely to reach this one: the one
-// from which it calls the coordinators, and without a route to them that of its first network. It sends nothing.
+// OwnAddress returns the IP address at which other machines of the cluster are most likely to reach this one. That is
+// the local address of the route to the coordinators or, if there is no such route, the address of the first network
+// interface. OwnAddress sends no packets to the coordinators.
 func OwnAddress(ctx context.Context, coordinators []string) net.IP {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
@@ -30,9 +31,9 @@ func OwnAddress(ctx context.Context, coordinators []string) net.IP {
 	return Addresses()[0]
 }
 
-// Addresses returns the IP addresses of this machine in its networks, followed by loopback.
+// Addresses returns this machine's global unicast IP addresses, followed by the loopback address.
 func Addresses() (all []net.IP) {
-	networks, _ := net.InterfaceAddrs() // without any there is loopback
+	networks, _ := net.InterfaceAddrs() // Ignore the error: the loopback address is always returned.
 	for _, a := range networks {
 		if network, ok := a.(*net.IPNet); ok && network.IP.IsGlobalUnicast() {
 			all = append(all, network.IP)
@@ -41,5 +42,5 @@ func Addresses() (all []net.IP) {
 	return append(all, net.IPv4(127, 0, 0, 1))
 }
 
-// Unspecified reports whether the host of a listener stands for all addresses of the machine.
+// Unspecified reports whether a listen host, such as "" or 0.0.0.0, means all addresses of the machine.
 func Unspecified(host string) bool { return host == "" || net.ParseIP(host).IsUnspecified() }

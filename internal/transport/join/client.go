@@ -25,9 +25,10 @@ import (
 )
 
 const (
-	// callTimeout bounds one call, in which a coordinator may wait seven seconds for a leader.
+	// callTimeout is the timeout for one RPC. It allows for a coordinator waiting up to seven seconds for a leader to
+	// be elected.
 	callTimeout = 10 * time.Second
-	// stagger is the time after which the next coordinator is called, too.
+	// stagger is the delay before the next coordinator is called in parallel with the previous ones.
 	stagger = 250 * time.Millisecond
 )
 
@@ -37,28 +38,31 @@ var ErrUnreachable = errors.New("no coordinator answers")
 // ErrRefused means that the cluster no longer accepts the certificate: join again, with a new key.
 var ErrRefused = errors.New("the cluster refuses the certificate")
 
-// ErrOtherCluster accompanies ErrUnreachable if all coordinators belong to another cluster with the same authority:
-// wait until that is restored from a backup, or join it with a token. Their answer begins with its text.
+// ErrOtherCluster is returned together with ErrUnreachable if all coordinators belong to a different cluster that uses
+// the same certificate authority. Either wait until the original cluster is restored from a backup, or join the new one
+// with a token. The coordinators' refusal begins with the text of this error.
 var ErrOtherCluster = errors.New("another cluster answers")
 
 // Request describes how to join a cluster.
 type Request struct {
-	// Dir receives the identity, in place of one that it has.
+	// Dir is the directory in which the identity is saved. Any existing identity there is replaced.
 	Dir string
 	// Coordinators lists host:port of one or more coordinators.
 	Coordinators []string
 	Token        Token
-	// Name is the name that a worker would like. It gets a number if another has it.
+	// Name is the preferred name of a worker. If the name is taken, the cluster adds a number to it.
 	Name string
-	// KeepKey keeps the key in Dir, and with it the name of a worker.
+	// KeepKey reuses the private key in Dir, which lets a worker keep its name.
 	KeepKey bool
-	// Way says how to connect; its files are not used.
+	// Way holds the connection settings, such as the proxy. Its certificate files are ignored.
 	Way secure.Config
-	// Retry is asked whether to try again after ErrUnreachable; nil means no.
+	// Retry is called after each ErrUnreachable, and reports whether to try again. If Retry is nil, Join does not
+	// retry.
 	Retry func(error) bool
 }
 
-// Join exchanges a token for an identity. If the cluster refuses, r.Dir keeps what it has.
+// Join exchanges a token for an identity, which it saves in r.Dir. If the cluster refuses the token, the directory's
+// contents are unchanged.
 func Join(ctx context.Context, r Request) (*Identity, error) {
 	key, err := keyFor(r.Dir, !r.KeepKey)
 	if err != nil {
@@ -91,12 +95,13 @@ func Join(ctx context.Context, r Request) (*Identity, error) {
 	}
 }
 
-// call sends the request to one coordinator, but only after the handshake has verified it.
+// call sends the join request to one coordinator. The token's secret is sent only after the TLS handshake has
+// authenticated the coordinator.
 func (r Request) call(ctx context.Context, address string, request *pb.JoinRequest) (*pb.Credentials, error) {
-	host, _, _ := net.SplitHostPort(address) // callAny has checked it
+	host, _, _ := net.SplitHostPort(address) // This cannot fail, because callAny has validated the address.
 	conf := secure.JoinTLS(r.Token.Authority, host)
 	verify := conf.VerifyConnection
-	var distrust atomic.Pointer[error] // gRPC keeps only the text
+	var distrust atomic.Pointer[error] // Save the typed verification error, because gRPC keeps only its text.
 	conf.VerifyConnection = func(s tls.ConnectionState) error {
 		err := verify(s)
 		if err != nil {
@@ -125,8 +130,8 @@ func (r Request) call(ctx context.Context, address string, request *pb.JoinReque
 	return nil, err
 }
 
-// Renew asks the cluster for its coordinators and authorities, and for a new certificate if that is due. If
-// addresses are given, it calls only those, and remembers them.
+// Renew fetches the current coordinator addresses and CA certificates from the cluster, and a new certificate if
+// renewal is due. If addresses are given, Renew calls only those addresses and remembers them.
 func (id *Identity) Renew(ctx context.Context, way secure.Config, given ...string) (renewed bool, err error) {
 	options, err := secure.DialOptions(id.Security(way))
 	if err != nil {
@@ -164,8 +169,9 @@ func (id *Identity) Renew(ctx context.Context, way secure.Config, given ...strin
 	return len(got.Certificate) > 0, err
 }
 
-// callAny returns the first answer of the coordinators. The calls overlap, because one to a machine that is
-// powered off takes long to fail. Without an answer it returns the first refusal, or else ErrUnreachable.
+// callAny calls the coordinators and returns the first successful response. The calls overlap, because a call to a
+// machine that is powered off takes a long time to fail. If no call succeeds, callAny returns the first refusal, or
+// ErrUnreachable if there was none.
 func callAny(ctx context.Context, addresses []string, call func(context.Context, string) (*pb.Credentials, error)) (*pb.Credentials, error) {
 	if err := CheckAddresses(addresses); err != nil {
 		return nil, err
@@ -203,7 +209,7 @@ func callAny(ctx context.Context, addresses []string, call func(context.Context,
 			if rest, ok := oldtext.CutOtherCluster(s.Message()); ok {
 				foreign = append(foreign, r.address+": "+rest)
 			}
-		case answered: // the others would say the same
+		case answered: // A coordinator rejected the request, and the others would reject it too.
 			return nil, errors.New(s.Message())
 		case refusal == nil:
 			refusal = fmt.Errorf("%s: %w", r.address, r.err)
@@ -218,7 +224,7 @@ func callAny(ctx context.Context, addresses []string, call func(context.Context,
 	return nil, fmt.Errorf("%w: %s", ErrUnreachable, strings.Join(silent, "; "))
 }
 
-// CheckAddresses returns an error unless there are addresses, each host:port in ASCII.
+// CheckAddresses returns an error if the list is empty or if any address is not an ASCII host:port.
 func CheckAddresses(addresses []string) error {
 	if len(addresses) == 0 {
 		return errors.New("give the address of a coordinator, such as 10.0.0.1:7400")

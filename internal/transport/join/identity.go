@@ -23,27 +23,31 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
-// recordFile is written last and removed first: a directory without it has no identity.
+// recordFile is the name of the file that marks an identity as complete. It is written last and removed first, so a
+// directory without it holds no identity.
 const recordFile = "cluster.json"
 
-// Identity is what a worker or user remembers of its cluster. It is safe for concurrent use.
+// Identity is a worker's or user's membership in a cluster: a directory with its TLS files and the coordinators'
+// addresses. It is safe for concurrent use.
 type Identity struct {
 	dir string
 
-	mu     sync.Mutex // guards what follows, and the file of record
+	mu     sync.Mutex // mu guards the fields below and writes to cluster.json.
 	record Record
-	spare  string // see SetSpareToken
+	spare  string // spare is the ID of a token with which the owner could join again. SetSpareToken sets it.
 }
 
 // Record is the content of cluster.json. The Python client reads it too.
 type Record struct {
-	// Coordinators has the Aliases, and the addresses of the coordinators as last heard.
+	// Coordinators lists the Aliases, followed by the coordinator addresses that the cluster last reported.
 	Coordinators []string `json:"coordinators"`
-	// Aliases are addresses that the owner gave and the cluster does not know, such as a forwarded port.
+	// Aliases are coordinator addresses that the user supplied and that the cluster does not advertise, such as a
+	// forwarded port.
 	Aliases []string `json:"aliases,omitempty"`
 	Name    string   `json:"name"`
 	Role    string   `json:"role"`
-	// TokenID is empty if the owner has the key of the authority, and needed no token.
+	// TokenID identifies the token that was used to join. It is empty if the certificate was signed directly with the
+	// CA's key.
 	TokenID string `json:"token_id,omitempty"`
 }
 
@@ -59,7 +63,7 @@ func Home(name string) (string, error) {
 	return filepath.Join(home, ".lockstep", name), nil
 }
 
-// NodeDir returns the directory of the identity of a node with this data directory.
+// NodeDir returns the directory in which a node with the given data directory keeps its identity.
 func NodeDir(dataDir string) string { return filepath.Join(dataDir, "identity") }
 
 // Load reads the identity in dir. It returns nil if there is none.
@@ -92,17 +96,18 @@ func Forget(dir string) error {
 	return nil
 }
 
-// Files returns base with the files of the identity in dir.
+// Files returns a copy of base whose CA, certificate and key paths point to the identity in dir.
 func Files(dir string, base secure.Config) secure.Config {
 	files := secure.Files(dir, "cert")
 	base.CA, base.Cert, base.Key = files.CA, files.Cert, files.Key
 	return base
 }
 
-// Security returns base with the files of the identity.
+// Security returns a copy of base whose CA, certificate and key paths point to this identity's files.
 func (id *Identity) Security(base secure.Config) secure.Config { return Files(id.dir, base) }
 
-// Record returns what the identity knows now. The caller must not change its slices.
+// Record returns the identity's current name, role and coordinator addresses. The caller must not modify the slices in
+// the result.
 func (id *Identity) Record() Record {
 	id.mu.Lock()
 	defer id.mu.Unlock()
@@ -117,7 +122,8 @@ func (id *Identity) SetSpareToken(tokenID string) {
 	id.spare = tokenID
 }
 
-// Check returns an error if the certificate cannot be used, so that its owner must join again.
+// Check returns an error if the identity's certificate is damaged or expired, which means that its owner must join
+// again.
 func (id *Identity) Check(now time.Time) error {
 	r := id.Record()
 	switch ends := id.Security(secure.Config{}).Ends(); {
@@ -129,7 +135,7 @@ func (id *Identity) Check(now time.Time) error {
 	return nil
 }
 
-// again says how to get a new certificate.
+// again returns instructions for getting a new certificate, for use in error messages.
 func (r Record) again(addresses ...string) string {
 	if r.TokenID == "" {
 		return "restart `lockstep up` to get a new one"
@@ -137,11 +143,12 @@ func (r Record) again(addresses ...string) string {
 	return fmt.Sprintf("get a new token from an administrator (`lockstep token create`), and run `lockstep join %s --token …`", strings.Join(addresses, ","))
 }
 
-// Learn remembers the addresses of the coordinators, and returns them with the aliases. After an error
-// they are in use, but not saved.
+// Learn saves the coordinator addresses that the cluster has reported, and returns them together with the user's
+// aliases. If saving fails, the new addresses are still used by this process.
 func (id *Identity) Learn(members []string) ([]string, error) { return id.learn(members, nil) }
 
-// learn is Learn for members that were named by a coordinator that was called at one of the addresses given.
+// learn is like Learn, but also takes addresses that the user supplied. It keeps them as aliases if the cluster does
+// not advertise them.
 func (id *Identity) learn(members, given []string) ([]string, error) {
 	id.mu.Lock()
 	defer id.mu.Unlock()
@@ -175,14 +182,15 @@ func keyFor(dir string, fresh bool) (*ecdsa.PrivateKey, error) {
 		return nil, err
 	}
 	files := Files(dir, secure.Config{})
-	pair, _ := tls.LoadX509KeyPair(files.Cert, files.Key) // damaged files have no key
+	// Ignore the error: if the files are missing or damaged, a new key is generated.
+	pair, _ := tls.LoadX509KeyPair(files.Cert, files.Key)
 	if key, ok := pair.PrivateKey.(*ecdsa.PrivateKey); ok && !fresh {
 		return key, nil
 	}
 	return ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 }
 
-// create writes a whole identity.
+// create writes all files of an identity to dir.
 func create(dir string, r Record, key *ecdsa.PrivateKey, cert, authorities []byte) (*Identity, error) {
 	der, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {
@@ -198,8 +206,8 @@ func create(dir string, r Record, key *ecdsa.PrivateKey, cert, authorities []byt
 	return id, id.saveRecord(r)
 }
 
-// saveCertificate replaces the authorities and the certificate, unless they are empty or unchanged. The key stays,
-// so running processes never see files that do not fit.
+// saveCertificate writes the certificate if it is not empty, and the CA certificates if they are not empty and have
+// changed. The private key stays the same, so a running process never sees a certificate that does not match its key.
 func (id *Identity) saveCertificate(cert, authorities []byte) error {
 	files := id.Security(secure.Config{})
 	if old, _ := os.ReadFile(files.CA); len(authorities) > 0 && !bytes.Equal(old, authorities) {
@@ -213,8 +221,9 @@ func (id *Identity) saveCertificate(cert, authorities []byte) error {
 	return atomicfile.WritePrivate(files.Cert, cert)
 }
 
-// Issue creates or renews an identity in dir without a token, with the authority in authorityDir.
-// It sets the key of the subject. For aliases see Record.
+// Issue creates or renews an identity in dir without a token, by signing a certificate directly with the CA in
+// authorityDir. It ignores the subject's Key, and uses the key in dir or a new one. aliases are additional coordinator
+// addresses (see [Record.Aliases]).
 func Issue(dir, authorityDir string, s secure.Subject, coordinators []string, now time.Time, aliases ...string) (*Identity, error) {
 	authority, err := secure.OpenAuthority(authorityDir)
 	if err != nil {

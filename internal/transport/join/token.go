@@ -15,23 +15,24 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// The text of a token is lks_KIND_ID_AUTHORITY_SECRET, whose last three parts are lower-case base32.
+// A token has the form lks_KIND_ID_AUTHORITY_SECRET. Its last three parts are in lower-case base32.
 const (
 	tokenPrefix  = "lks_"
 	idLength     = 8
-	secretLength = 26 // 130 bits, as has the fingerprint of the authority
+	secretLength = 26 // 26 base32 characters hold 130 bits. The CA's fingerprint has the same length.
 )
 
-// maxTokenFile is the number of bytes that ReadToken reads of a file.
+// maxTokenFile is the maximum number of bytes that ReadToken reads from a file.
 const maxTokenFile = 4096
 
-// Token lets its owner join a cluster. Printing it shows only its ID; Text reveals it.
+// Token is a credential with which a worker or user joins a cluster. Printing a Token shows only its ID. Use Text to
+// get the full token with its secret.
 type Token struct {
-	// Worker is true for a token of workers, and false for that of a user.
+	// Worker is true if the token is for workers, and false if it is for a user.
 	Worker bool
-	// ID names the token in lists and logs.
+	// ID identifies the token in listings and logs.
 	ID string
-	// Authority is the secure.Fingerprint of the cluster's authority.
+	// Authority is the fingerprint of the cluster's certificate authority (see [secure.Fingerprint]).
 	Authority string
 
 	secret string
@@ -42,7 +43,8 @@ func NewToken(worker bool) Token {
 	return Token{Worker: worker, ID: strings.ToLower(rand.Text()[:idLength]), secret: strings.ToLower(rand.Text()[:secretLength])}
 }
 
-// ParseToken is the inverse of Text; it ignores space around the token. Errors do not quote the text.
+// ParseToken parses the output of [Token.Text], ignoring surrounding white space. Its errors never quote the text,
+// which may contain a secret.
 func ParseToken(text string) (Token, error) {
 	rest, ok := strings.CutPrefix(strings.TrimSpace(text), tokenPrefix)
 	if !ok {
@@ -55,7 +57,8 @@ func ParseToken(text string) (Token, error) {
 	return Token{Worker: p[0] == Kind(true), ID: p[1], Authority: p[2], secret: p[3]}, nil
 }
 
-// ReadToken returns the token that value is, or the one in the file that it names.
+// ReadToken parses value as a token if it looks like one. Otherwise it treats value as the path of a file that contains
+// the token.
 func ReadToken(value string) (Token, error) {
 	if bare := strings.Trim(strings.TrimSpace(value), `"'“”‘’`); strings.HasPrefix(bare, tokenPrefix) {
 		return ParseToken(bare)
@@ -66,20 +69,20 @@ func ReadToken(value string) (Token, error) {
 		defer f.Close()
 		text, err = io.ReadAll(io.LimitReader(f, maxTokenFile))
 	}
-	if err != nil { // without the path, which may be most of a token
+	if err != nil { // Leave the path out of the error, because it may be a mistyped token.
 		return Token{}, fmt.Errorf("expected a token, which begins with %s, or a file that has one (%w)", tokenPrefix, errors.Unwrap(err))
 	}
 	return ParseToken(string(text))
 }
 
-// ValidID reports whether id has the form of the ID of a token.
+// ValidID reports whether id is a well-formed token ID.
 func ValidID(id string) bool { return base32Of(idLength, id) }
 
 func base32Of(length int, s string) bool {
 	return len(s) == length && !strings.ContainsFunc(s, func(r rune) bool { return (r < 'a' || r > 'z') && (r < '2' || r > '7') })
 }
 
-// Kind returns the word for a worker or a user.
+// Kind returns "worker" or "user".
 func Kind(worker bool) string {
 	if worker {
 		return "worker"
@@ -95,7 +98,7 @@ func (t Token) Text() string {
 // Format implements fmt.Formatter, so that no verb prints the secret.
 func (t Token) Format(f fmt.State, _ rune) { fmt.Fprint(f, "token ", t.ID) }
 
-// Hash returns what the cluster keeps of the token's secret.
+// Hash returns the hash of the token's secret. The cluster stores only this hash.
 func (t Token) Hash() string { return HashSecret(t.secret) }
 
 // HashSecret returns the SHA-256 of a secret in hex. Secrets are random, so they need no salt.
@@ -104,23 +107,23 @@ func HashSecret(secret string) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// Redact hides the tokens in a message, such as one that quotes a token in the wrong place.
+// Redact masks any tokens in a message, for example in an error that quotes a token passed as the wrong argument.
 func Redact(message string) string {
 	return regexp.MustCompile(`(?i)(lks_(?:worker|user)_)\w+`).ReplaceAllString(message, "${1}…")
 }
 
-// MaxName is the largest number of bytes in the name of a worker or user.
+// MaxName is the maximum length of a worker's or user's name, in bytes.
 const MaxName = 63
 
-// ValidName reports whether a worker or user that joins may have this name.
+// ValidName reports whether name is allowed for a worker or user that joins a cluster.
 func ValidName(name string) bool {
 	return name != "" && name == CleanName(name) && !strings.HasPrefix(name, tokenPrefix)
 }
 
-// WorkerName returns a valid name that resembles wish, which may be any host name: büro-pc becomes buro-pc.
+// WorkerName converts any host name to a similar valid worker name. For example, büro-pc becomes buro-pc.
 func WorkerName(wish string) string {
 	name := CleanName(strings.Map(func(r rune) rune {
-		if unicode.Is(unicode.Mn, r) { // an accent
+		if unicode.Is(unicode.Mn, r) { // Drop accents, which Unicode normalization has split off as combining marks.
 			return -1
 		}
 		return r
@@ -131,7 +134,8 @@ func WorkerName(wish string) string {
 	return name
 }
 
-// CleanName returns name without the characters that names may not have.
+// CleanName replaces each character that is not allowed in a name with a hyphen. It also removes leading punctuation
+// and truncates the result to MaxName bytes.
 func CleanName(name string) string {
 	name = strings.TrimLeft(strings.Map(func(r rune) rune {
 		if 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9' || strings.ContainsRune("._@", r) {
