@@ -1,5 +1,6 @@
-// Package oldtext reads facts from the messages of release 0.8 and older, whose coordinators and stored runs have no
-// fields for them. It is frozen: its texts are those of these releases, whatever today's messages say.
+// Package oldtext extracts structured facts from the message texts of release 0.8 and older. The coordinators and
+// stored runs of those releases have no fields for these facts. The package is frozen: it matches the wording of those
+// releases, however today's messages are worded.
 package oldtext
 
 import (
@@ -14,16 +15,17 @@ var (
 	ready   = regexp.MustCompile(`^ready: \d+ free, \d+ needed$`)
 )
 
-// OtherCluster begins a coordinator's refusal of a member of another cluster. Released clients recognize the refusal
-// only by these words, so coordinators still send them.
+// OtherCluster is the prefix of the error with which a coordinator refuses a member of another cluster. Released
+// clients recognize the refusal only by these words, so coordinators still send them.
 const OtherCluster = "another cluster answers: "
 
-// CutOtherCluster returns the rest of such a refusal, and reports whether the message is one.
+// CutOtherCluster reports whether a message begins with [OtherCluster], and returns the text after that prefix.
 func CutOtherCluster(message string) (rest string, ok bool) {
 	return strings.CutPrefix(message, OtherCluster)
 }
 
-// ClientWait returns the wait of a job for its callback or its batches, or nil. From a text, it lacks epoch and step.
+// ClientWait reports whether a job is waiting for its client to answer a callback or to send batches. It returns nil if
+// the job is not. If the wait had to be parsed from an old reason text, its epoch and step are not set.
 func ClientWait(j *pb.Job) *pb.Wait {
 	if w := j.GetWait(); w != nil && w.Kind != pb.Wait_KIND_MEMORY {
 		return w
@@ -40,7 +42,7 @@ func ClientWait(j *pb.Job) *pb.Wait {
 	return w
 }
 
-// WarningOf returns the first of a job's warnings that a worker has given, or "".
+// WarningOf returns the first of a job's warnings that came from the given worker, or "" if there is none.
 func WarningOf(j *pb.Job, worker string) string {
 	workers := j.GetWarningWorkers()
 	for i, warning := range j.GetWarnings() {
@@ -51,13 +53,14 @@ func WarningOf(j *pb.Job, worker string) string {
 	return ""
 }
 
-// Routine reports whether an event is about a checkpoint that went well.
+// Routine reports whether an event message only records a successful checkpoint.
 func Routine(message string) bool { return routine.MatchString(message) }
 
-// UsualStart reports whether a reason says only that enough workers were free.
+// UsualStart reports whether the reason for starting a job is simply that enough workers were free.
 func UsualStart(reason string) bool { return ready.MatchString(reason) }
 
-// Outcome reports whether the job of a release has ended or is unknown, and whether it has succeeded.
+// Outcome reports how a job stands, according to the message that releases a worker from it. ended is true if the job
+// has ended or is unknown to the coordinator, and succeeded is true if it finished successfully.
 func Outcome(r *pb.Release) (ended, succeeded bool) {
 	switch r.GetReason() {
 	case "the job is succeeded":
