@@ -10,22 +10,30 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/perf/cost"
 )
 
-// divisionSteps is the number of all-gathers that are timed, at once and in stages. The ring tries both of its algorithms in them.
+// divisionSteps is the number of steps that are timed for each way of running the all-gather: all at once, and in
+// stages. The ring tries both of its algorithms during these steps.
 const divisionSteps = 6
 
-// division finds out whether dividing the update pays, and whether stages do. Small matrices take less time than the latency of a
-// slow link, and then every rank rather computes all of them, with the same result. Every stage pays that latency again.
+// division measures whether it pays to split the optimizer update among the ranks and all-gather the results. Updating
+// small matrices can take less time than the latency of a slow link. It is then faster for every rank to compute the
+// whole update, which gives the same result.
+//
+// division also measures whether to run the all-gather in stages. Stages overlap with the computation, but each one
+// pays the link latency again.
 type division struct {
 	steps  int
 	over   bool
-	futile bool // every rank computes all parts
-	staged bool // the next all-gather goes in stages
-	// times has rows of microseconds by rank, the shortest of all steps: for its part, for that and the all-gather
-	// at once, and if stages are allowed for both in stages. Those of other ranks are 0 until summed.
+	futile bool // futile is true if splitting the update does not pay, so that every rank computes all of it.
+	staged bool // staged is true if the next all-gather runs in stages.
+	// times is a table of the shortest durations seen so far, in microseconds, with one column per rank. Row 0 is the
+	// time to compute the rank's part of the update. Row 1 is that time plus a single all-gather. Row 2, which exists
+	// only if stages are allowed, is the total with a staged all-gather. The columns of other ranks are 0 until the
+	// table is all-reduced.
 	times []int32
 }
 
-// record notes the times of a step on a rank. If stages are allowed, they take every other step.
+// record stores this rank's timings for one step: the time to compute its part of the update, and the total including
+// the all-gather. If stages are allowed, steps alternate between a single and a staged all-gather.
 func (d *division) record(rank, ranks int, part, all time.Duration) {
 	row := 1
 	if d.staged {
@@ -37,14 +45,15 @@ func (d *division) record(rank, ranks int, part, all time.Duration) {
 	d.steps++
 }
 
-// keepShorter lowers some microseconds, of which 0 means none yet.
+// keepShorter updates a running minimum in microseconds. A stored value of 0 means that there is no measurement yet.
 func keepShorter(us *int32, took time.Duration) {
 	if now := int32(min(took.Microseconds(), math.MaxInt32)); *us == 0 || now < *us {
 		*us = now
 	}
 }
 
-// decide chooses, from the times of all ranks, the way in which the slowest has finished first.
+// decide chooses among an unsplit update, a single all-gather and a staged all-gather. It picks the method with which
+// the slowest rank finishes soonest.
 func (d *division) decide(ranks int) {
 	alone := int64(0)
 	for _, us := range d.times[:ranks] {
@@ -56,11 +65,12 @@ func (d *division) decide(ranks int) {
 	d.futile = int64(min(staged, atOnce)) > alone
 }
 
-// AllowStages lets the all-gather of an update overlap with its computation, where that proves faster. Either no rank
-// calls it, or all do before the first step. Ranks of release 0.9 cannot.
+// AllowStages lets the all-gather of an optimizer update overlap with computing the update, if that proves faster.
+// Either all ranks must call it before the first step, or none. Ranks that run release 0.9 do not support it.
 func (p *Pipeline) AllowStages() { p.division.times = make([]int32, 3*p.ring.Size()) }
 
-// Division returns the number of parts into which the ranks divide the update of this step, and the part of this rank.
+// Division returns how this step's optimizer update is split among the ranks: the index of this rank's part, and the
+// number of parts.
 func (p *Pipeline) Division() (own, parts int) {
 	if p == nil || p.division.futile {
 		return 0, 1
@@ -68,7 +78,8 @@ func (p *Pipeline) Division() (own, parts int) {
 	return p.ring.Rank(), p.ring.Size()
 }
 
-// gather is the all-gather of an update. Each stage has an equal slice of every rank's part, and starts when this rank's slice is final:
+// gather is the state of the all-gather that distributes the parts of an optimizer update. It may run in stages. Each
+// stage carries an equal fraction of every rank's part, and starts as soon as this rank has computed its own fraction:
 //
 //	rank   |- matrix 0 -|- matrix 1 -|- matrix 2 -|
 //	ring                |- 0 -|- 1 -| |- 2 -|- 3 -|- 4 -|
@@ -76,25 +87,27 @@ type gather struct {
 	parts          [][]int32
 	began          time.Duration
 	stages, queued int
-	// These belong to the goroutine that runs the ring.
+	// Only the goroutine that runs the ring operations uses the fields below.
 	done   int
 	slices [][]int32
 }
 
-// BeginGather is called after Wait, before this rank computes its part of an update.
+// BeginGather prepares the all-gather of an optimizer update, given the buffer for each rank's part. Call it after
+// Wait, and before this rank computes its own part.
 func (p *Pipeline) BeginGather(parts [][]int32) {
 	words := 0
 	for _, part := range parts {
 		words += len(part)
 	}
 	p.gather = gather{parts: parts, began: p.times.Now(), stages: 1, slices: p.gather.slices}
-	if p.division.staged { // also if this rank is near its neighbor, because others may not be
+	if p.division.staged { // Use stages even if this rank shares a machine with its neighbor, because other ranks may not.
 		p.gather.stages = cost.GatherStages(float64(4 * words))
 	}
 }
 
-// Computed hands the stages to the ring that lie within the first words of this rank's part, and returns at once.
-// It does nothing unless it comes between BeginGather and Gather.
+// Computed reports that the given number of leading words of this rank's part of the update are final. It queues the
+// all-gather stages that these words complete, and returns without waiting. It has an effect only between BeginGather
+// and Gather.
 func (p *Pipeline) Computed(words int) {
 	g := &p.gather
 	for g.queued+1 < g.stages && len(g.parts[p.ring.Rank()])*(g.queued+1)/g.stages <= words {
@@ -103,7 +116,8 @@ func (p *Pipeline) Computed(words int) {
 	}
 }
 
-// Gather returns when the parts of the other ranks are filled in. All of this rank's part must be final.
+// Gather finishes the all-gather of an optimizer update, and returns when the parts of all other ranks have arrived.
+// This rank must have computed its whole part.
 func (p *Pipeline) Gather() error {
 	took := p.times.Now() - p.gather.began
 	p.Computed(math.MaxInt)
@@ -128,7 +142,8 @@ func (p *Pipeline) gatherStage(ctx context.Context) error {
 	return nil
 }
 
-// reviewDivision decides, once enough steps are timed, how updates are divided. All ranks decide alike.
+// reviewDivision decides whether to keep splitting optimizer updates among the ranks, once enough steps have been
+// timed. The ranks exchange their timings first, so they all reach the same decision.
 func (p *Pipeline) reviewDivision() error {
 	d, ranks := &p.division, p.ring.Size()
 	if ways := len(d.times)/ranks - 1; d.over || d.steps < ways*divisionSteps {

@@ -2,20 +2,22 @@ package overlap
 
 import "slices"
 
-// Grouping divides the parts of a step, which are its buckets and then its statistics, into
-// groups that are each summed at once. Element i is true if a group ends with part i.
+// Grouping describes which data of a step are all-reduced together. The parts of a step are its gradient buckets,
+// followed by its statistics. Each group of consecutive parts takes one all-reduce. Element i is true if part i is the
+// last of its group.
 type Grouping []bool
 
-// maxCopiedWords is the largest number of words in a group whose parts are not adjacent in memory, and
-// must therefore be copied: 8 MiB.
+// maxCopiedWords limits the size of a group of buckets that must be copied into one buffer because they are not
+// adjacent in memory. It counts 32-bit words, and equals 8 MiB.
 const maxCopiedWords = 2 << 20
 
-// Groupings returns the groupings that a Pipeline tries. In the first, every part is summed by
-// itself. The others have groups of 1, 2, 4 … buckets, and the statistics join the last group.
+// Groupings returns the candidate groupings that a Pipeline tries. In the first, each bucket and the statistics get an
+// all-reduce of their own. The others combine 1, 2, 4 … buckets per all-reduce, and add the statistics to the last
+// group.
 //
-// Buckets of floats are never grouped, because their sums would then depend on the choice. Nor is a
-// sparse bucket, whose length changes. Packed buckets are rounded in blocks, so they form groups only with
-// their neighbours in memory. Parts that are not packed can follow them in a group.
+// Float buckets are never grouped, because their sums would then depend on the chosen grouping. Sparse buckets are
+// never grouped either, because their length changes. Packed (quantized) buckets are rounded in blocks, so they can
+// only be grouped with their neighbors in memory. Unpacked parts may follow them in the same group.
 func Groupings(l Learner) []Grouping {
 	parts := partsOf(l)
 	all := []Grouping{slices.Repeat(Grouping{true}, len(parts))}
@@ -27,13 +29,13 @@ func Groupings(l Learner) []Grouping {
 	return all
 }
 
-// part is a bucket or the statistics.
+// part is one piece of data that a step all-reduces: either a gradient bucket or the step's statistics.
 type part struct {
-	words []int32 // nil for the buckets that are never grouped
-	bits  int     // as in nn.Bucket
+	words []int32 // words holds the part's values. It is nil for float and sparse buckets, which are never grouped.
+	bits  int     // bits is the width to which the values are quantized for transport, or 0 if they are not quantized.
 }
 
-// partsOf returns the parts of a step.
+// partsOf returns the learner's gradient buckets, followed by its statistics.
 func partsOf(l Learner) []part {
 	var parts []part
 	for _, b := range l.Buckets() {
@@ -45,7 +47,7 @@ func partsOf(l Learner) []part {
 	return append(parts, part{words: l.Stats()})
 }
 
-// groupsOf returns the grouping with at most size buckets in a group.
+// groupsOf returns the grouping that puts at most size buckets into each group.
 func groupsOf(size int, parts []part) Grouping {
 	g, stats := make(Grouping, len(parts)), len(parts)-1
 	for from, next := 0, 1; next <= stats; next++ {
@@ -57,7 +59,7 @@ func groupsOf(size int, parts []part) Grouping {
 	return g
 }
 
-// canGroup reports whether parts can be summed at once.
+// canGroup reports whether the given parts can be combined into one all-reduce.
 func canGroup(group []part) bool {
 	if slices.ContainsFunc(group, func(p part) bool { return len(p.words) == 0 }) {
 		return false
@@ -76,7 +78,7 @@ func canGroup(group []part) bool {
 	return ok || words <= maxCopiedWords
 }
 
-// splitPacked returns the first parts of a group as far as they are packed to the same width, and the rest.
+// splitPacked splits a group into its leading parts that are quantized to the same bit width, and the remaining parts.
 func splitPacked(group []part) (packed, rest []part) {
 	n := 0
 	for n < len(group) && group[n].bits != 0 && group[n].bits == group[0].bits {
@@ -85,7 +87,8 @@ func splitPacked(group []part) (packed, rest []part) {
 	return group[:n], group[n:]
 }
 
-// adjacent returns the parts as one slice, if they follow each other in memory. Only the first may be empty.
+// adjacent returns a single slice that covers all parts, if they are contiguous in memory. Only the first part may be
+// empty.
 func adjacent(parts []part) (all []int32, ok bool) {
 	if len(parts) == 0 {
 		return nil, true

@@ -1,27 +1,34 @@
-// Package overlap sums gradients over a ring while the backward pass continues.
+// Package overlap all-reduces gradients over a ring of workers while the backward pass is still running.
 //
-// A bucket is a run of the gradient that becomes final at once (see package nn). The last
-// layer's gradients are final first, so their bucket goes round the ring while earlier
-// layers are still computed. Only what the ring does after the backward pass costs time. A step
-// allocates nothing.
+// A bucket is a contiguous range of the gradient that becomes final at one point of the backward pass (see package nn).
+// The last layer's gradients are final first, so their bucket is all-reduced while earlier layers are still being
+// computed. Only the communication that remains after the backward pass adds to the step time. A step allocates no
+// memory.
 //
-// Every sum pays the latency of the links again. Small sums therefore hide best behind computing,
-// but large ones use distant links best. In the first steps the ranks try groups of 1, 2, 4 …
-// buckets, until that gets clearly slower, and then keep the [Grouping] with which they waited least. The order
-// needs no trial: the plan of the network lays the gradient out in the order in which it becomes final.
+// # Grouping buckets
 //
-// Packed sums have short messages, so two of them travel at once: the all-gather of one, and the
-// reduce-scatter of the next.
+// Every all-reduce pays the latency of the links. Small all-reduces overlap best with computation, but large ones use
+// high-latency links more efficiently. During the first steps, the ranks therefore try groups of 1, 2, 4 … buckets per
+// all-reduce, until steps get clearly slower. They then keep the [Grouping] with which they waited least. The order of
+// the buckets needs no tuning, because the network lays out the gradient in the order in which it becomes final.
 //
-// Layers such as batch_norm also exchange words in the middle of a step, and cannot continue without
-// the result. Meanwhile the learner catches up on work that it has postponed for this purpose.
+// A packed all-reduce quantizes its values to fewer bits. Its messages are short, so two are pipelined: the all-gather
+// of one group travels together with the reduce-scatter of the next.
 //
-// With the optimizer muon, each rank computes a part of the update, and the ranks gather the parts before they commit.
-// A large update travels in stages, so that the first matrices are gathered while the next ones iterate.
-// The ranks stop dividing if the first steps show that the all-gather takes longer than it saves.
+// # Other communication
 //
-// Ranks that are near each other share the processors: then the ring would only take time from
-// the backward pass, and each sum waits until the caller needs a result.
+// Layers such as batch_norm also all-reduce statistics in the middle of a step, and cannot continue without the result.
+// We call this an exchange. While it waits, the learner does work that it has postponed for this purpose.
+//
+// With the muon optimizer, each rank computes a part of the update, and the ranks all-gather the parts before they
+// commit the step. A large update is gathered in stages, so that the first matrices travel while the next ones are
+// computed. The ranks stop splitting the update if the first steps show that the all-gather costs more time than it
+// saves.
+//
+// # Ranks on one machine
+//
+// Ranks on the same machine share its CPUs, so background communication would only slow down the backward pass. In that
+// case each all-reduce is deferred until the caller needs a result.
 package overlap
 
 import (
@@ -36,15 +43,16 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// Ring sums vectors over the ranks of one generation. *allreduce.Ring implements it.
+// Ring runs collective operations over the workers that currently train a job. *allreduce.Ring implements it.
 type Ring interface {
 	SumInt32(ctx context.Context, v []int32) error
 	SumFloat32(ctx context.Context, v []float32) error
-	// SumPackedWith sums v, rounded to a width, and exact.
+	// SumPackedWith all-reduces two vectors in one operation. It quantizes v to width bits, and sums exact without
+	// rounding.
 	SumPackedWith(ctx context.Context, v []int32, width int, exact []int32) error
-	// StartPacked sums only v, and the next sum of any kind completes it.
+	// StartPacked starts an all-reduce of v, quantized to width bits. The next all-reduce of any kind completes it.
 	StartPacked(ctx context.Context, v []int32, width int) error
-	// Gather fills in the parts of the other ranks.
+	// Gather is an all-gather: it fills in each parts[i] with the values from rank i.
 	Gather(ctx context.Context, parts [][]int32) error
 	// Sent returns the number of bytes that this rank has sent so far.
 	Sent() int64
@@ -56,65 +64,72 @@ type Ring interface {
 // Learner is the part of nn.Trainer that a Pipeline needs.
 type Learner interface {
 	CatchUp()
-	// Buckets and Stats return the same memory in every step. Gradient sets the length of a sparse
-	// bucket before the bucket is ready.
+	// Buckets and Stats return the gradient buckets and the step's statistics, backed by the same memory in every step.
+	// The length of a sparse bucket changes, but the backward pass sets it before the bucket is reported as ready.
 	Buckets() []nn.Bucket
 	Stats() []int32
 }
 
-// Pipeline sums a learner's gradients while its backward pass continues:
+// Pipeline all-reduces a learner's gradients while its backward pass continues:
 //
 //	backward   |- bucket 0 -|- bucket 1 -|- bucket 2 -|
 //	ring                    |--- 0 ---|  |-- 1 --|    |-- 2 --|- stats -|
 //
-// Its goroutine, or the caller if the ranks are near, runs the ring operations in the order of
-// the buckets, which is the same on all ranks. It handles one step at a time, and cannot be
-// used after an error. A step is Begin, Ready for each bucket, and Wait. A nil Pipeline stands for a rank that
-// trains alone: there these do nothing.
+// For each step, call Begin, then Ready for each bucket, and then Wait. The ring operations run in bucket order, which
+// is the same on all ranks. They run on a background goroutine, or on the caller's goroutine if the ranks share a
+// machine.
+//
+// A Pipeline handles one step at a time, and cannot be used after an error. A rank that trains alone uses a nil
+// Pipeline, on which Begin, Ready and Wait do nothing.
 type Pipeline struct {
 	ring    Ring
 	learner Learner
 	times   *timeline.Recorder
-	failed  func(error) error // wraps errors of the ring
+	failed  func(error) error // failed wraps the errors that the ring returns.
 	buckets []nn.Bucket
-	queue   chan int   // final buckets and other operations; len(buckets) stands for the stats
-	words   []int32    // the operand of the current exchange
-	summed  chan error // one result per step, exchange and all-gather; closed when the goroutine ends
-	ended   chan struct{}
-	cancel  context.CancelFunc
+	// queue holds the pending ring operations. A value is the index of a finished bucket, len(buckets) for the step's
+	// statistics, or one of the constants exchange, stage and lastStage.
+	queue chan int
+	words []int32 // words is the vector that the current call of Share all-reduces.
+	// summed delivers one result for each call of Wait, Share and Gather. It is closed when the background goroutine
+	// exits.
+	summed chan error
+	ended  chan struct{}
+	cancel context.CancelFunc
 
 	trial       *trial
 	division    division
 	gather      gather
-	kind        Kind          // of the current step
-	waited      time.Duration // in the current step
-	parts       []part        // see Grouping
-	summedParts int           // of the current step
-	copied      []int32       // a group whose parts are not adjacent
-	// interrupted is set once an exchange has come between two groups. It would have to wait for a packed
-	// sum that was only started, so from then on each is completed at once.
+	kind        Kind          // kind is the kind of the current step.
+	waited      time.Duration // waited is how long the current step has waited for the ring.
+	parts       []part        // parts holds the gradient buckets, followed by the step's statistics.
+	summedParts int           // summedParts counts the parts that the current step has all-reduced so far.
+	copied      []int32       // copied is a scratch buffer for a group whose parts are not adjacent in memory.
+	// interrupted is set once a mid-step exchange, as for batch_norm, has occurred between two groups of buckets. Such
+	// an exchange would have to wait for any quantized all-reduce that is only half done. From then on, each quantized
+	// all-reduce is therefore completed immediately.
 	interrupted bool
 
 	near bool
 	ctx  context.Context
-	err  error // of the first operation that failed
+	err  error // err is the error of the first operation that failed.
 }
 
-// The operations in the queue besides the parts of a step.
+// These values in Pipeline.queue stand for operations other than the all-reduce of a bucket or of the statistics.
 const (
-	exchange  = -1 - iota // sums Pipeline.words
-	stage                 // gathers the next stage of an update
-	lastStage             // likewise, and reports the result
+	exchange  = -1 - iota // exchange all-reduces Pipeline.words.
+	stage                 // stage runs the next stage of the all-gather of an optimizer update.
+	lastStage             // lastStage runs the final stage of that all-gather, and reports the result.
 )
 
-// New starts a pipeline, which the caller must close. times records when it waits for the ring,
-// and failed wraps errors of the ring.
+// New starts a pipeline, which the caller must close. The pipeline records the time that it waits for the ring in
+// times, and passes the ring's errors through the failed function.
 func New(ctx context.Context, r Ring, l Learner, times *timeline.Recorder, failed func(error) error) *Pipeline {
 	ctx, cancel := context.WithCancel(ctx)
 	buckets := l.Buckets()
 	p := &Pipeline{
 		ring: r, learner: l, times: times, failed: failed, buckets: buckets,
-		// There is room for a whole step, so backward waits for the ring only in an exchange.
+		// The queue can hold the operations of a whole step, so handing over a bucket never blocks the backward pass.
 		queue:    make(chan int, len(buckets)+2+cost.MaxGatherStages),
 		summed:   make(chan error, 1),
 		ended:    make(chan struct{}),
@@ -134,19 +149,20 @@ func New(ctx context.Context, r Ring, l Learner, times *timeline.Recorder, faile
 	return p
 }
 
-// Kind says what a step needs of the ring.
+// Kind specifies which all-reduces a training step needs.
 type Kind int
 
 // The kinds of steps.
 const (
 	Plain Kind = iota
-	// Exact leaves packed sums unrounded, so that their checksums add up. The learner rounds them, with the same result.
+	// Exact sends quantized buckets at full precision, so that their checksums add up. The learner then rounds them
+	// itself, with the same result.
 	Exact
-	// Probe sums only the stats, and has no calls of Ready: see nn.Trainer.Probing.
+	// Probe all-reduces only the statistics and no gradients, so Ready is not called (see nn.Trainer.Probing).
 	Probe
 )
 
-// Begin begins a step.
+// Begin starts a training step of the given kind.
 func (p *Pipeline) Begin(kind Kind) (err error) {
 	if p == nil {
 		return nil
@@ -158,14 +174,15 @@ func (p *Pipeline) Begin(kind Kind) (err error) {
 	return err
 }
 
-// Ready hands a bucket that is final to the ring, and returns at once.
+// Ready queues a bucket for all-reduce once its gradients are final. It does not block.
 func (p *Pipeline) Ready(bucket int) {
 	if p != nil {
 		p.queue <- bucket
 	}
 }
 
-// Wait hands the stats to the ring, and returns when they and the buckets are summed over all ranks.
+// Wait queues the step's statistics for all-reduce, and blocks until the statistics and all buckets have been summed
+// over all ranks.
 func (p *Pipeline) Wait() error {
 	switch {
 	case p == nil:
@@ -183,20 +200,22 @@ func (p *Pipeline) Wait() error {
 	return nil
 }
 
-// SumAtOnce ends the trial before the first step, and chooses the largest groups. They suit a learner that computes
-// nothing between its buckets.
+// SumAtOnce selects the largest groups of buckets without measuring the alternatives. Call it before the first step if
+// the learner computes nothing between its buckets, so that there is nothing to overlap.
 func (p *Pipeline) SumAtOnce() { p.trial.current, p.trial.over = len(p.trial.groupings)-1, true }
 
-// Settled reports whether the ranks have chosen their grouping, and whether to divide updates. Steps before that may be slower.
+// Settled reports whether the ranks have finished tuning how to group buckets and whether to split optimizer updates.
+// Steps may be slower until then.
 func (p *Pipeline) Settled() bool {
 	return p == nil || p.trial.over && (p.division.over || p.division.steps == 0)
 }
 
-// await puts the last operation of a step, an exchange or an all-gather into the queue and waits for it.
+// await queues an operation whose result the caller needs, and waits for it. The operation is a step's final
+// all-reduce, a mid-step exchange, or the last stage of an all-gather.
 func (p *Pipeline) await(operation int) error {
 	p.queue <- operation
 	if operation == exchange && !p.near {
-		runtime.Gosched() // lets the sum begin, even if there is only one processor
+		runtime.Gosched() // Yield, so that the all-reduce can start even if there is only one CPU.
 		p.learner.CatchUp()
 	}
 	was, began := p.times.Enter(timeline.Waiting), p.times.Now()
@@ -212,8 +231,8 @@ func (p *Pipeline) await(operation int) error {
 	return err
 }
 
-// Share sums words over all ranks in the middle of a step, after the groups that are
-// already final.
+// Share all-reduces words in the middle of a step, and waits for the result. It runs after the groups of buckets that
+// are already queued.
 func (p *Pipeline) Share(words []int32) error {
 	p.words = words
 	return p.await(exchange)
@@ -232,7 +251,8 @@ func (p *Pipeline) run() {
 	}
 }
 
-// handle runs an operation of the queue.
+// handle runs one queued operation, unless an earlier one has failed. If the caller is waiting for the operation,
+// handle delivers the result.
 func (p *Pipeline) handle(i int) {
 	if p.err == nil {
 		p.err = p.sum(p.ctx, i)
@@ -242,7 +262,8 @@ func (p *Pipeline) handle(i int) {
 	}
 }
 
-// sum runs an exchange or a stage, or sums the group that ends with part i, if there is one.
+// sum runs the queued operation i. If i is the index of a bucket or of the statistics, sum all-reduces the group that
+// ends there, and does nothing if the group is not complete yet.
 func (p *Pipeline) sum(ctx context.Context, i int) (err error) {
 	defer panics.Catch(&err)
 	if i == stage || i == lastStage {
@@ -273,7 +294,8 @@ func (p *Pipeline) sum(ctx context.Context, i int) (err error) {
 	return nil
 }
 
-// sumInts sums a vector, which is packed unless bits is 0. Only a packed one can have exact words with it.
+// sumInts all-reduces v, quantized to the given number of bits, or unquantized if bits is 0. The exact vector is summed
+// in the same operation without rounding, and must be empty if bits is 0.
 func (p *Pipeline) sumInts(ctx context.Context, v []int32, bits int, exact []int32) error {
 	if bits != 0 && p.kind == Exact {
 		bits = 32
@@ -284,10 +306,11 @@ func (p *Pipeline) sumInts(ctx context.Context, v []int32, bits int, exact []int
 	case p.interrupted || len(exact) > 0:
 		return p.ring.SumPackedWith(ctx, v, bits, exact)
 	}
-	return p.ring.StartPacked(ctx, v, bits) // the stats complete the last one of a step
+	// The next all-reduce completes this one. The statistics always come last, so none is left unfinished.
+	return p.ring.StartPacked(ctx, v, bits)
 }
 
-// sumGroup sums several parts in one operation of the ring.
+// sumGroup all-reduces a group of parts in a single ring operation.
 func (p *Pipeline) sumGroup(ctx context.Context, group []part) error {
 	packed, parts := splitPacked(group)
 	sum := func(exact []int32) error {

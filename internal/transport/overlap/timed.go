@@ -8,15 +8,15 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/perf/timeline"
 )
 
-// timed is a ring that records its sums.
+// timed wraps a Ring to record the duration and traffic of each operation.
 type timed struct {
 	Ring
 	times *timeline.Recorder
 	busy  *atomic.Int32
 }
 
-// Timed returns the ring r, which from now on records the time and the bytes of its sums.
-// During each it lowers busy by one, which tells a watchdog that the rank waits for others.
+// Timed wraps a ring so that it records the duration and the bytes sent of each operation. It decrements busy while an
+// operation runs, so that a watchdog can see that the rank is waiting for other ranks and is not hung.
 func Timed(r Ring, times *timeline.Recorder, busy *atomic.Int32) Ring { return &timed{r, times, busy} }
 
 // SumInt32 implements Ring.
@@ -37,7 +37,7 @@ func (t *timed) SumPackedWith(ctx context.Context, v []int32, width int, exact [
 	return t.Ring.SumPackedWith(ctx, v, width, exact)
 }
 
-// StartPacked implements Ring. What the next sum completes counts for that sum.
+// StartPacked implements Ring. The work that is left for the next all-reduce is recorded as part of that all-reduce.
 func (t *timed) StartPacked(ctx context.Context, v []int32, width int) error {
 	defer t.end(t.begin())
 	return t.Ring.StartPacked(ctx, v, width)
@@ -49,13 +49,14 @@ func (t *timed) Gather(ctx context.Context, parts [][]int32) error {
 	return t.Ring.Gather(ctx, parts)
 }
 
-// begin returns the time, and the bytes that the rank has sent so far.
+// begin marks the start of a ring operation. It returns the current time and the number of bytes that the rank has sent
+// so far.
 func (t *timed) begin() (time.Duration, int64) {
 	t.busy.Add(-1)
 	return t.times.Now(), t.Sent()
 }
 
-// end records a sum, given the results of begin.
+// end records a finished ring operation, given the values that begin returned.
 func (t *timed) end(began time.Duration, before int64) {
 	t.busy.Add(1)
 	t.times.Summed(began, int(t.Sent()-before))

@@ -8,33 +8,35 @@ import (
 )
 
 const (
-	// warmUp is the number of steps before a trial. They compute slowly, and so hide more of the
-	// ring than later steps can.
+	// warmUp is the number of initial steps that are not measured. These steps compute slowly, so they hide more
+	// communication than later steps can.
 	warmUp = 2
-	// trialSteps is the number of steps with each grouping. The ring needs some of them for its
-	// own choice of how to sum vectors of a new length.
+	// trialSteps is the number of steps for which each grouping is measured. The ring uses some of these steps to
+	// choose its own algorithm for the new vector lengths.
 	trialSteps = 4
-	// hopeless is the factor by which a grouping must wait longer than the best to end the trial. Larger
-	// groups would hide even less.
+	// hopeless ends the search early: if a grouping waits more than this factor longer than the best one so far, larger
+	// groups are not tried. They would overlap even less with the backward pass.
 	hopeless = 1.25
 )
 
-// trial finds the grouping with which steps wait least for the ring. After the steps of each grouping,
-// the ranks exchange their waits:
+// trial searches for the grouping of buckets with which training steps wait least for the all-reduce. It runs a few
+// steps with each candidate, and the ranks then exchange their wait times:
 //
-//	| warm-up | grouping 0 | grouping 1 | … | the last, or a hopeless one | the best grouping …
+//	| warm-up | grouping 0 | grouping 1 | … | the last, or a clearly slower one | the best grouping …
 //
-// What counts for a grouping is the shortest wait of any rank in any of its steps. Longer waits
-// are caused by slow ranks, not by the grouping.
+// A grouping's score is the shortest wait of any rank in any of its steps. Longer waits are caused by stragglers, not
+// by the grouping.
 type trial struct {
 	groupings []Grouping
-	current   int // the grouping of the next step
-	steps     int // taken so far
+	current   int // current is the index of the grouping that the next step uses.
+	steps     int // steps counts the steps recorded so far.
 	over      bool
 	rank      int
-	waits     []int32 // of the current grouping by rank, in microseconds; those of other ranks are 0 until summed
-	best      int     // of the groupings so far
-	bestWait  int32
+	// waits holds each rank's shortest wait with the current grouping, in microseconds. The entries of other ranks are
+	// 0 until the slice is all-reduced.
+	waits    []int32
+	best     int // best is the index of the best grouping so far.
+	bestWait int32
 }
 
 func newTrial(groupings []Grouping, rank, ranks int) *trial {
@@ -46,8 +48,8 @@ func newTrial(groupings []Grouping, rank, ranks int) *trial {
 // grouping returns the grouping of the next step.
 func (t *trial) grouping() Grouping { return t.groupings[t.current] }
 
-// record notes how long a step waited. It reports true after the last step of a grouping: the
-// caller then sums waits over the ranks and calls decide.
+// record stores how long a step waited for the ring. It reports true after the last step with the current grouping. The
+// caller must then all-reduce t.waits and call decide.
 func (t *trial) record(waited time.Duration) bool {
 	if t.over {
 		return false
@@ -59,7 +61,8 @@ func (t *trial) record(waited time.Duration) bool {
 	return (t.steps-warmUp)%trialSteps == 0
 }
 
-// decide goes on to the next grouping, or ends the trial. All ranks have the same waits by now, so they do the same.
+// decide moves on to the next grouping, or ends the trial with the best one. All ranks have the same wait times by now,
+// so they all make the same decision.
 func (t *trial) decide() {
 	wait := slices.Min(t.waits)
 	if wait < t.bestWait {
@@ -72,8 +75,10 @@ func (t *trial) decide() {
 	t.waits[t.rank] = math.MaxInt32
 }
 
-// TrialSteps returns the number of steps within which the ranks choose the grouping of some buckets, if those are adjacent and alike.
+// TrialSteps returns the maximum number of steps that the ranks need to choose a grouping for the given number of
+// buckets. It assumes that the buckets are of the same kind and adjacent in memory.
 func TrialSteps(buckets int) int {
-	groupings := 2 + bits.Len(uint(buckets-1)) // every part by itself, and groups of 1, 2, 4 … buckets
+	// One grouping all-reduces every part separately, and the others use groups of 1, 2, 4 … buckets.
+	groupings := 2 + bits.Len(uint(buckets-1))
 	return warmUp + groupings*trialSteps
 }
