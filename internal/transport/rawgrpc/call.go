@@ -12,27 +12,27 @@ import (
 	"google.golang.org/grpc/metadata"
 )
 
-// Call is the caller's side of a stream. One goroutine at a time may send, while
-// another waits for the answer.
+// Call is the client's side of a stream. One goroutine at a time may send, while another waits for the server's
+// response.
 type Call struct {
 	*wire
-	out   *bufio.Writer // for a connection without writev; otherwise nil
-	lead  []byte        // the first bytes of a message
-	heads []byte        // headers of frames
-	parts [][]byte      // what is written at once
-	rest  net.Buffers   // the part of it that is still to be written
+	// out buffers writes to a connection that does not support writev. It is nil for a plain TCP connection.
+	out   *bufio.Writer
+	lead  []byte      // lead holds the current message's gRPC length prefix and its head.
+	heads []byte      // heads holds the frame headers for the next write.
+	parts [][]byte    // parts lists the frame headers and payloads that the next write sends.
+	rest  net.Buffers // rest is the portion of parts that has not been written yet.
 }
 
-// Start calls a method, such as "/package.Service/Method", on a connection that has
-// carried nothing yet and belongs to the Call from now on. It does not wait for
-// an answer.
+// Start begins a call of a method such as "/package.Service/Method". The connection must be unused, and the Call takes
+// ownership of it. Start does not wait for a response.
 func Start(conn net.Conn, method string, md metadata.MD) (*Call, error) {
 	c := &Call{wire: newWire(conn)}
 	if _, ok := conn.(*net.TCPConn); !ok {
 		c.out = bufio.NewWriterSize(conn, defaultFrame)
 	}
 	err := c.write(func(out *http2.Framer) error {
-		_, _ = c.control.Write([]byte(http2.ClientPreface)) // never fails
+		_, _ = c.control.Write([]byte(http2.ClientPreface)) // Writing to the in-memory buffer never fails.
 		if err := out.WriteSettings(http2.Setting{ID: mark, Val: 1}, http2.Setting{ID: http2.SettingEnablePush, Val: 0}); err != nil {
 			return err
 		}
@@ -52,8 +52,8 @@ func Start(conn net.Conn, method string, md metadata.MD) (*Call, error) {
 	return c, nil
 }
 
-// Accepted waits for the other side to take the call, and returns what it says
-// with that. The error of a call that is refused has a gRPC status.
+// Accepted waits for the server to accept the call, and returns the response metadata. If the server refuses the call,
+// the error carries a gRPC status.
 func (c *Call) Accepted() (metadata.MD, error) {
 	_, h, err := c.next()
 	switch {
@@ -67,9 +67,8 @@ func (c *Call) Accepted() (metadata.MD, error) {
 	return metadataOf(h), nil
 }
 
-// Wait returns how the other side ends the call: nil if all is well, otherwise an
-// error with a gRPC status, or that of a lost connection. It also takes note of
-// what the other side has room for, so it must run while Send does.
+// Wait blocks until the server ends the call. It returns nil on success, and otherwise the server's gRPC status or a
+// connection error. Wait also processes the server's flow-control updates, so it must run concurrently with Send.
 func (c *Call) Wait() error {
 	_, h, err := c.next()
 	switch {
@@ -83,8 +82,8 @@ func (c *Call) Wait() error {
 	return statusOf(h)
 }
 
-// Send sends one message: head, and then body. It returns when both may be
-// overwritten, and waits for as long as the other side takes nothing.
+// Send sends one message that consists of head followed by body. Both slices may be reused once it returns. Send blocks
+// for as long as the server accepts no data.
 func (c *Call) Send(head, body []byte) error {
 	c.lead = binary.BigEndian.AppendUint32(append(c.lead[:0], 0), uint32(len(head)+len(body)))
 	c.lead = append(c.lead, head...)
@@ -108,12 +107,12 @@ func (c *Call) Send(head, body []byte) error {
 	return nil
 }
 
-// addFrame adds a DATA frame to what flush writes.
+// addFrame appends a DATA frame to the buffers that the next flush writes.
 func (c *Call) addFrame(lead, body []byte) {
 	n, at := len(lead)+len(body), len(c.heads)
 	c.heads = append(c.heads, byte(n>>16), byte(n>>8), byte(n), byte(http2.FrameData), 0, 0, 0, 0, byte(streamID))
 	c.heads = append(c.heads, lead...)
-	c.parts = append(c.parts, c.heads[at:]) // stays valid when heads moves
+	c.parts = append(c.parts, c.heads[at:]) // This slice stays valid even if a later append reallocates c.heads.
 	if len(body) > 0 {
 		c.parts = append(c.parts, body)
 	}
@@ -148,15 +147,15 @@ func (c *Call) writeParts() error {
 	return c.out.Flush()
 }
 
-// CloseSend says that no more messages follow.
+// CloseSend signals to the server that no more messages follow.
 func (c *Call) CloseSend() error {
 	return c.write(func(out *http2.Framer) error { return out.WriteData(streamID, true, nil) })
 }
 
-// Close ends the connection, and with it every call of another method. It may be
-// called more than once and at any time.
+// Close closes the connection, which unblocks any method of the Call that is in progress. It may be called at any time
+// and more than once.
 func (c *Call) Close() {
 	c.keepalive.stop()
 	c.flowWindow.close()
-	_ = c.conn.Close() // nothing is left that could be lost
+	_ = c.conn.Close() // Ignore the error: there is no buffered data to lose.
 }

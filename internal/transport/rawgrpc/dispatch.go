@@ -9,13 +9,13 @@ import (
 	"google.golang.org/grpc/credentials"
 )
 
-// mark is the setting by which a Call marks its connection. It is of the range
-// for experiments, and other servers must ignore it.
+// mark is the HTTP/2 setting with which a Call identifies its connection as coming from this package. Its ID is in the
+// experimental range, and other servers must ignore it.
 const mark http2.SettingID = 0xf4c5
 
-// Dispatch makes credentials for a server of grpc-go. They are inner, but take
-// marked connections away from the server and give them to serve, which has to
-// return at once and to close them some day.
+// Dispatch wraps the credentials of a grpc-go server so that connections opened by this package bypass grpc-go. After
+// the handshake, those connections are passed to serve. The serve function must not block, and is responsible for
+// closing them.
 func Dispatch(inner credentials.TransportCredentials, serve func(net.Conn)) credentials.TransportCredentials {
 	return &dispatcher{TransportCredentials: inner, serve: serve}
 }
@@ -48,10 +48,10 @@ func (d *dispatcher) Clone() credentials.TransportCredentials {
 	return Dispatch(d.TransportCredentials.Clone(), d.serve)
 }
 
-// peek reads the first bytes of a connection, no more than every client sends at
-// once, and reports whether it is marked.
+// peek reads the first bytes of a connection, and reports whether they contain this package's marker setting. It also
+// returns the bytes. It reads only what every client sends without waiting for the server.
 func peek(conn net.Conn) (bool, []byte, error) {
-	const settings = len(http2.ClientPreface) // where the first frame begins
+	const settings = len(http2.ClientPreface) // The first frame begins right after the client preface.
 	b := make([]byte, settings+headerSize+2)
 	n, err := io.ReadFull(conn, b[:settings])
 	if err != nil || string(b[:n]) != http2.ClientPreface {
@@ -70,7 +70,7 @@ func peek(conn net.Conn) (bool, []byte, error) {
 	return binary.BigEndian.Uint16(b[settings+headerSize:]) == uint16(mark), b, nil
 }
 
-// peekedConn is a connection whose first bytes were read already.
+// peekedConn is a connection that first replays the bytes that were already read from it.
 type peekedConn struct {
 	net.Conn
 	begin []byte

@@ -1,19 +1,17 @@
-// Package rawgrpc speaks gRPC for one stream of large messages.
+// Package rawgrpc is a minimal gRPC implementation for a single one-way stream of large messages.
 //
-// grpc-go cuts messages into HTTP/2 frames of 16 KiB, copies each several times
-// and passes it through several goroutines. A connection of this package carries
-// one call of one method in one direction, which makes most of that needless:
+// grpc-go splits messages into HTTP/2 frames of 16 KiB, copies each frame several times, and passes it through several
+// goroutines. A connection of this package carries just one call of one method, with data flowing in one direction,
+// which makes most of that work unnecessary:
 //
-//	caller  preface SETTINGS HEADERS           DATA DATA … DATA(end)  ---->
-//	callee  SETTINGS                 HEADERS   WINDOW_UPDATE … HEADERS(status)
+//	client  preface SETTINGS HEADERS           DATA DATA … DATA(end)  ---->
+//	server  SETTINGS                 HEADERS   WINDOW_UPDATE … HEADERS(status)
 //
-// [Call.Send] writes a message from the caller's memory, in frames as large as
-// the other side admits, and [Request.Read] reads one straight into the memory
-// that it is given. Neither allocates, and no goroutine stands between. With TLS,
-// [Handshake] makes a connection whose records leave in large writes.
+// [Call.Send] writes a message directly from the caller's memory, in frames as large as the peer allows. [Request.Read]
+// reads a message directly into the buffer that it is given. Neither allocates or involves another goroutine. With TLS,
+// [Handshake] creates a connection that batches many TLS records into each write.
 //
-// The bytes are those of gRPC over HTTP/2, so either side may be any other
-// implementation. A Call marks its connection with a setting that others ignore.
-// A server of grpc-go hands marked connections to [Serve] if it has the
-// credentials that [Dispatch] makes.
+// The wire format is standard gRPC over HTTP/2, so either side may be any other implementation. A Call marks its
+// connection with an HTTP/2 setting that other implementations ignore. A grpc-go server that uses the credentials from
+// [Dispatch] hands marked connections over to [Serve].
 package rawgrpc

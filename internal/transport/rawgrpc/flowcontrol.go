@@ -8,17 +8,19 @@ import (
 	"golang.org/x/net/http2"
 )
 
-// flowWindow tracks the amount that the other side accepts: flow control, and the length of frames.
+// flowWindow tracks how much data the peer will accept: its HTTP/2 flow-control windows and its maximum frame size.
 type flowWindow struct {
-	more chan struct{} // holds one element after the quota has grown
-	done chan struct{} // closed by close
+	more chan struct{} // more wakes a blocked sender after a window has grown.
+	done chan struct{} // done is closed by the close method.
 
-	mu         sync.Mutex // guards what follows
+	mu         sync.Mutex // mu guards the fields below.
 	closed     bool
-	connection int // bytes that all streams may still send
-	stream     int // bytes that the stream may still send; negative after a smaller initial window
-	initial    int // window of a new stream
-	frame      int // longest payload of a frame
+	connection int // connection is the number of bytes left in the connection's window.
+	// stream is the number of bytes left in the stream's window. It can become negative if the peer lowers the initial
+	// window size.
+	stream  int
+	initial int // initial is the peer's initial window size for a stream, in bytes.
+	frame   int // frame is the peer's maximum frame payload, in bytes.
 }
 
 func newFlowWindow() flowWindow {
@@ -28,8 +30,8 @@ func newFlowWindow() flowWindow {
 	}
 }
 
-// take waits until some of want bytes may be sent. It returns how many, and the
-// longest payload of a frame.
+// take blocks until flow control allows at least one byte to be sent, and then claims up to want bytes. It returns the
+// number of bytes claimed and the peer's maximum frame payload.
 func (q *flowWindow) take(want int) (n, frame int, err error) {
 	for {
 		q.mu.Lock()
@@ -50,7 +52,7 @@ func (q *flowWindow) take(want int) (n, frame int, err error) {
 	}
 }
 
-// set applies a setting of the other side.
+// set applies an HTTP/2 setting received from the peer.
 func (q *flowWindow) set(s http2.Setting) error {
 	if err := s.Valid(); err != nil {
 		return err
@@ -70,7 +72,8 @@ func (q *flowWindow) set(s http2.Setting) error {
 	return nil
 }
 
-// grow adds to the window of the connection (stream 0) or of the call.
+// grow adds n bytes to a flow-control window. Stream 0 selects the connection's window, and any other ID selects the
+// stream's window.
 func (q *flowWindow) grow(stream, n uint32) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -96,7 +99,7 @@ func (q *flowWindow) wake() {
 	}
 }
 
-// close ends every wait.
+// close makes all current and future waits for flow control fail.
 func (q *flowWindow) close() {
 	q.mu.Lock()
 	defer q.mu.Unlock()

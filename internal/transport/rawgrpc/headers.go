@@ -14,10 +14,10 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// contentType is that of all gRPC; what follows it names the encoding.
+// contentType is the prefix of every gRPC content type. An optional suffix specifies the message encoding.
 const contentType = "application/grpc"
 
-// writeHeaders writes the headers or, with end, the trailers of the call.
+// writeHeaders writes a HEADERS frame. If end is true, the frame holds the call's trailers and ends the stream.
 func writeHeaders(out *http2.Framer, end bool, fields []hpack.HeaderField) error {
 	var block bytes.Buffer
 	e := hpack.NewEncoder(&block)
@@ -50,7 +50,7 @@ func metadataOf(h *http2.MetaHeadersFrame) metadata.MD {
 	return md
 }
 
-// statusFields are the trailers that say how a call ended.
+// statusFields returns the gRPC trailers that report err as the call's status.
 func statusFields(err error) []hpack.HeaderField {
 	s := status.Convert(err)
 	return []hpack.HeaderField{
@@ -59,7 +59,7 @@ func statusFields(err error) []hpack.HeaderField {
 	}
 }
 
-// statusOf returns the error that trailers stand for; nil if the call went well.
+// statusOf converts the gRPC status in a call's trailers to an error. It returns nil if the call succeeded.
 func statusOf(h *http2.MetaHeadersFrame) error {
 	md := metadataOf(h)
 	code, err := strconv.ParseUint(strings.Join(md.Get("grpc-status"), ","), 10, 32)
@@ -73,7 +73,8 @@ func statusOf(h *http2.MetaHeadersFrame) error {
 	return status.Error(codes.Code(code), message)
 }
 
-// refusal is statusOf for a call that ended before it began.
+// refusal returns the error for a call that the server ended without accepting it. In this case even an OK status is an
+// error.
 func refusal(h *http2.MetaHeadersFrame) error {
 	if err := statusOf(h); err != nil {
 		return err
@@ -81,7 +82,7 @@ func refusal(h *http2.MetaHeadersFrame) error {
 	return fmt.Errorf("%w: it ended at once", ErrProtocol)
 }
 
-// escape writes a message as the grpc-message trailer wants it.
+// escape percent-encodes a message, as the grpc-message trailer requires.
 func escape(s string) string {
 	var b strings.Builder
 	for i := range len(s) {

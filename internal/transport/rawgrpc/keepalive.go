@@ -12,41 +12,42 @@ import (
 
 // Timeouts of an idle connection.
 const (
-	keepaliveTime    = 10 * time.Second // before the other side is pinged
-	keepaliveTimeout = 5 * time.Second  // for its answer, at least
+	keepaliveTime    = 10 * time.Second // keepaliveTime is how long a connection may be idle before the peer is pinged.
+	keepaliveTimeout = 5 * time.Second  // keepaliveTimeout is the minimum time that the peer gets to answer a ping.
 )
 
-// errSilent means that the other side is gone or stands still.
+// errSilent means that the peer did not answer a keepalive ping, so it is gone or hung.
 var errSilent = errors.New("no answer to a keepalive ping")
 
-// keepalive closes a connection whose other side is gone or stands still, although
-// the network does not say so:
+// keepalive closes a connection whose peer is gone or hung, even if the network reports no error:
 //
 //	          keepaliveTime              keepaliveTimeout
-//	alive ----------------------> asked --------------------> silent
+//	alive ----------------------> pinged -------------------> closed
 //	  ^                            |
-//	  +---- something has moved ---+
+//	  +------- any traffic --------+
 //
-// A callee that has no room for more messages stops reading, for as long as it computes. It then hears
-// no pings, and a caller that is stuck in a write can send none. So a callee sends a frame that needs no
-// answer at every check, and counts no silence while it does not read.
+// A server whose buffers are full stops reading for as long as it computes. It then receives no pings, and a client
+// that is blocked in a write cannot send any. To keep such a connection alive, the server sends a frame that needs no
+// answer at every check. It also does not count idle time while it is not reading.
 type keepalive struct {
-	ping     func(answer bool)
-	conn     net.Conn
-	callee   bool
-	patience atomic.Int64  // see SetPatience
-	moved    atomic.Uint64 // reads and writes that moved something
+	ping   func(answer bool)
+	conn   net.Conn
+	callee bool
+	// patience is an extended timeout for the answer to a ping, as a time.Duration. SetPatience sets it.
+	patience atomic.Int64
+	moved    atomic.Uint64 // moved counts the reads and writes that have transferred data.
 	reading  atomic.Bool
 	silent   atomic.Bool
 
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // mu guards the fields below.
 	timer   *time.Timer
-	seen    uint64    // moved when it last was looked at
-	asked   time.Time // zero if no ping is unanswered
+	seen    uint64    // seen is the value of the traffic counter, moved, at the last check.
+	asked   time.Time // asked is when the outstanding ping was sent. It is zero if no ping is outstanding.
 	stopped bool
 }
 
-// SetPatience makes the connection survive a silence of this length, if that is longer than usual.
+// SetPatience gives the peer the duration d to answer a keepalive ping before the connection is closed. It has no
+// effect if d is shorter than the default timeout.
 func (w *wire) SetPatience(d time.Duration) { w.keepalive.patience.Store(int64(d)) }
 
 func (p *keepalive) start() {
@@ -64,14 +65,15 @@ func (p *keepalive) stop() {
 	}
 }
 
-// check pings if nothing has moved since it last ran.
+// check runs when the keepalive timer fires. It pings the peer if there has been no traffic since the last check.
 func (p *keepalive) check() {
 	if ask, alive := p.advance(); ask || alive && p.callee {
-		p.ping(!ask) // may be stuck until the connection is closed
+		p.ping(!ask) // This write may block until the connection is closed.
 	}
 }
 
-// advance makes the next transition. It reports whether to ping, and whether the connection stays open.
+// advance moves the keepalive state machine on by one timer tick. It reports whether to send a ping, and whether the
+// connection is still open.
 func (p *keepalive) advance() (ask, alive bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -89,13 +91,13 @@ func (p *keepalive) advance() (ask, alive bool) {
 		p.timer.Reset(keepaliveTimeout)
 	default:
 		p.silent.Store(true)
-		_ = p.conn.Close() // nothing is left that could be lost
+		_ = p.conn.Close() // Ignore the error: there is no buffered data to lose.
 		return false, false
 	}
 	return ask, true
 }
 
-// Read implements io.Reader: it reads from the connection.
+// Read implements io.Reader. It reads from the connection, and records any received data as a sign of life.
 func (p *keepalive) Read(b []byte) (int, error) {
 	p.reading.Store(true)
 	n, err := p.conn.Read(b)
@@ -106,13 +108,15 @@ func (p *keepalive) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// ping sends a ping or, with answer, the answer to one that was never sent, which receivers ignore. It
-// does not queue behind a write that is stuck.
+// ping sends an HTTP/2 PING. If answer is true, it sends an unsolicited PING acknowledgement instead, which shows that
+// this side is alive and needs no reply. ping does nothing if another write is in progress, because that write may be
+// blocked.
 func (w *wire) ping(answer bool) {
 	select {
 	case w.writing <- struct{}{}:
 		defer func() { <-w.writing }()
-		_ = w.writeLocked(func(out *http2.Framer) error { return out.WritePing(answer, [8]byte{}) }) // the reader has the error
+		// Ignore the error: the reading goroutine will also see the broken connection.
+		_ = w.writeLocked(func(out *http2.Framer) error { return out.WritePing(answer, [8]byte{}) })
 	default:
 	}
 }

@@ -19,32 +19,32 @@ import (
 
 // Timeouts of a server.
 const (
-	handshakeTimeout = 10 * time.Second // for the headers of the call
-	closeTimeout     = 5 * time.Second  // for the caller to hang up after the end
+	handshakeTimeout = 10 * time.Second // handshakeTimeout limits the wait for the request headers.
+	closeTimeout     = 5 * time.Second  // closeTimeout limits the wait for the client to disconnect after the call has ended.
 )
 
-// Request is the callee's side of a stream. One goroutine at a time may read.
+// Request is the server's side of a stream. Only one goroutine at a time may read from it.
 type Request struct {
 	*wire
 	ctx      context.Context
-	first    chan struct{} // closed when the first data or the end has come
-	firstErr error         // of waiting for it; read it after
+	first    chan struct{} // first is closed when the first data frame or the end of the stream has arrived.
+	firstErr error         // firstErr is the error from waiting for the first data frame. Read it only after first is closed.
 
-	reading  sync.Mutex // held by Next and Read; guards what follows
-	released bool       // the handler has returned
+	reading  sync.Mutex // reading is held by Next and Read, and guards the fields below.
+	released bool       // released is true once the handler has returned.
 	prefix   [prefixSize]byte
-	frame    int  // bytes of the open frame still to be read
-	padding  int  // bytes that follow them
-	message  int  // bytes of the open message still to be read
-	over     bool // the caller sends no more
-	received int  // bytes since the window was renewed
+	frame    int  // frame is the number of unread payload bytes in the current DATA frame.
+	padding  int  // padding is the number of padding bytes at the end of the current DATA frame.
+	message  int  // message is the number of unread bytes in the current gRPC message.
+	over     bool // over is true once the client has ended the stream.
+	received int  // received counts the bytes received since the last WINDOW_UPDATE was sent.
 
-	accepted, ended bool // what was answered
+	accepted, ended bool // accepted and ended record whether the response headers and the trailers have been sent.
 }
 
-// Serve serves the one call that conn carries, and closes conn. handle gets a
-// call of the method; what it returns is the status of the call. It may return
-// while another goroutine reads, which then gets an error.
+// Serve serves the single call on conn, and then closes conn. If the call is for the given method, Serve passes it to
+// handle, whose result becomes the call's status. handle may return while another goroutine is still reading the
+// request. That read then fails.
 func Serve(conn net.Conn, method string, handle func(*Request) error) error {
 	defer conn.Close()
 	r := &Request{wire: newWire(conn), first: make(chan struct{})}
@@ -52,7 +52,8 @@ func Serve(conn net.Conn, method string, handle func(*Request) error) error {
 	r.keepalive.start()
 	defer r.keepalive.stop()
 	defer r.hangUp()
-	_ = conn.SetDeadline(time.Now().Add(handshakeTimeout)) // if it fails, so does reading
+	// Ignore the error: if the connection is broken, the next read fails too.
+	_ = conn.SetDeadline(time.Now().Add(handshakeTimeout))
 	md, err := r.handshake(method)
 	if err != nil {
 		close(r.first)
@@ -71,14 +72,14 @@ func Serve(conn net.Conn, method string, handle func(*Request) error) error {
 	return r.End(handle(r))
 }
 
-// hangUp waits for the caller to close the connection, so that the status
-// arrives before the connection goes.
+// hangUp waits for the client to close the connection first, so that the status reaches the client before the
+// connection is torn down.
 func (r *Request) hangUp() {
-	_ = r.conn.SetReadDeadline(time.Unix(1, 0)) // ends a read in progress
+	_ = r.conn.SetReadDeadline(time.Unix(1, 0)) // A deadline in the past interrupts any read in progress.
 	<-r.first
 	r.reading.Lock()
 	r.released = true
-	r.reading.Unlock() // a late reader gets its error at once
+	r.reading.Unlock() // Unlock before draining, so that a late reader fails immediately.
 	_ = r.conn.SetReadDeadline(time.Now().Add(closeTimeout))
 	_, _ = io.Copy(io.Discard, r.in)
 }
@@ -123,11 +124,11 @@ func (r *Request) handshake(method string) (metadata.MD, error) {
 	return md, nil
 }
 
-// Context has the metadata of the call. It ends with the connection, as long as
-// nothing was sent on it, and with the call.
+// Context returns a context that carries the call's metadata. It is canceled when the call ends, or if the connection
+// is lost before any data have arrived.
 func (r *Request) Context() context.Context { return r.ctx }
 
-// Accept answers that the call is taken. It must come before End.
+// Accept sends the response headers, which tell the client that the call is accepted. It must not be called after End.
 func (r *Request) Accept(md metadata.MD) error {
 	r.accepted = true
 	return r.write(func(out *http2.Framer) error {
@@ -139,7 +140,7 @@ func responseFields() []hpack.HeaderField {
 	return []hpack.HeaderField{{Name: ":status", Value: "200"}, {Name: "content-type", Value: contentType}}
 }
 
-// End sends the status of the call, once, and returns err.
+// End sends err to the client as the call's status, and returns err. Only the first call of End sends anything.
 func (r *Request) End(err error) error {
 	if r.ended {
 		return err
@@ -150,12 +151,13 @@ func (r *Request) End(err error) error {
 		trailers = append(responseFields(), trailers...)
 	}
 	_ = r.conn.SetWriteDeadline(time.Now().Add(closeTimeout))
-	_ = r.write(func(out *http2.Framer) error { return writeHeaders(out, true, trailers) }) // the caller may be gone
+	// Ignore the error: the client may already be gone.
+	_ = r.write(func(out *http2.Framer) error { return writeHeaders(out, true, trailers) })
 	return err
 }
 
-// Next waits for the next message and returns its length. Read then reads it. The
-// error is io.EOF if the caller has sent all.
+// Next waits for the next message and returns its length in bytes. Call Read to get the content. Next returns io.EOF
+// after the client's last message.
 func (r *Request) Next() (int, error) {
 	<-r.first
 	if r.firstErr != nil {
@@ -179,7 +181,7 @@ func (r *Request) Next() (int, error) {
 	return r.message, nil
 }
 
-// Read fills p with the next bytes of the message, which must have that many.
+// Read fills p with the next bytes of the current message. It fails if fewer than len(p) bytes are left.
 func (r *Request) Read(p []byte) error {
 	r.reading.Lock()
 	defer r.reading.Unlock()
@@ -193,7 +195,7 @@ func (r *Request) Read(p []byte) error {
 	return r.fill(p)
 }
 
-// fill reads len(p) bytes of data, across frames.
+// fill reads exactly len(p) bytes of payload, which may span several DATA frames.
 func (r *Request) fill(p []byte) error {
 	for len(p) > 0 {
 		if err := r.open(); err != nil {
@@ -209,7 +211,7 @@ func (r *Request) fill(p []byte) error {
 	return nil
 }
 
-// open returns when a frame with data is open, or with io.EOF if none follows.
+// open advances to a DATA frame that has unread payload. It returns io.EOF if the client has ended the stream.
 func (r *Request) open() error {
 	for r.frame == 0 {
 		if _, err := r.in.Discard(r.padding); err != nil {
@@ -233,7 +235,7 @@ func (r *Request) open() error {
 	return nil
 }
 
-// begin opens a DATA frame.
+// begin starts reading a DATA frame. It also replenishes the client's flow-control window when half of it is used up.
 func (r *Request) begin(fh http2.FrameHeader) error {
 	r.frame, r.over = int(fh.Length), fh.Flags.Has(http2.FlagDataEndStream)
 	if fh.Flags.Has(http2.FlagDataPadded) && r.frame > 0 {

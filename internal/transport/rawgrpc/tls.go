@@ -8,18 +8,19 @@ import (
 	"google.golang.org/grpc/credentials"
 )
 
-// batchSize is the number of bytes from which a batch of TLS records is written.
+// batchSize is the number of buffered bytes at which a batch of TLS records is written to the socket.
 const batchSize = 256 << 10
 
-// Handshake secures a new connection to authority with creds, for Start. Package tls makes a
-// system call for each record of 16 KiB; on this connection a Call writes many records at once.
+// Handshake runs the client's TLS handshake on a new connection to the server named by authority, and returns a
+// connection to pass to Start. Package tls normally makes one system call for each 16 KiB record. On the returned
+// connection, a Call writes many records per system call.
 func Handshake(ctx context.Context, creds credentials.TransportCredentials, authority string, raw net.Conn) (net.Conn, error) {
 	below := &batcher{Conn: raw}
 	conn, _, err := creds.ClientHandshake(ctx, authority, below)
 	switch {
 	case err != nil:
 		return nil, err
-	case conn == net.Conn(below): // no encryption
+	case conn == net.Conn(below): // The credentials do not encrypt, so there are no records to batch.
 		return raw, nil
 	}
 	return &securedConn{conn, below}, nil
@@ -31,19 +32,19 @@ type securedConn struct {
 	below *batcher
 }
 
-// Close implements net.Conn. It closes the socket first: TLS would wait behind a batch that is
-// stuck to send its closing alert, and gRPC marks the end of a call itself.
+// Close implements net.Conn. It closes the socket before the TLS layer, because sending the TLS close alert could block
+// behind a stalled write. The alert is not needed, since gRPC marks the end of a call itself.
 func (c *securedConn) Close() error {
 	err := c.below.Close()
-	_ = c.Conn.Close() // cannot send the alert
+	_ = c.Conn.Close() // Ignore the error: the close alert cannot be sent on the closed socket.
 	return err
 }
 
-// batcher is a connection that joins the writes between begin and end.
+// batcher is a connection that coalesces the writes made between calls of begin and end.
 type batcher struct {
 	net.Conn
 
-	mu       sync.Mutex // guards what follows; TLS also writes while it reads
+	mu       sync.Mutex // mu guards the fields below. It is needed because TLS can also write during a read.
 	batching bool
 	batch    []byte
 }
@@ -69,7 +70,7 @@ func (b *batcher) begin() {
 	b.batching = true
 }
 
-// end writes the bytes that are left.
+// end stops batching, and flushes the buffered bytes.
 func (b *batcher) end() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -11,39 +11,40 @@ import (
 	"golang.org/x/net/http2/hpack"
 )
 
-// ErrProtocol means that what came is not gRPC as this package understands it.
+// ErrProtocol means that the peer sent something that is not valid in the subset of gRPC that this package implements.
 var ErrProtocol = errors.New("not the gRPC stream that was expected")
 
-// Sizes, in bytes.
+// Protocol constants. All sizes are in bytes.
 const (
-	maxFrame      = 1 << 20       // of the frames that this side reads
-	maxControl    = 16 << 10      // of those that are not DATA
-	maxWindow     = 1<<31 - 1     // the largest window of HTTP/2
-	readBuffer    = 4 << 10       // holds frame headers; longer reads go past it
-	prefixSize    = 5             // of a gRPC message: a flag and the length
-	streamID      = uint32(1)     // id of the only stream of a connection
-	headerSize    = 9             // of a frame
-	defaultWindow = 1<<16 - 1     // the window until the other side names its own
-	defaultFrame  = 16 << 10      // the longest frame until the other side names its own
-	replenish     = maxWindow / 2 // received bytes after which the window is renewed
+	maxFrame      = 1 << 20       // maxFrame is the largest frame that this side accepts.
+	maxControl    = 16 << 10      // maxControl is the largest frame other than DATA that this side accepts.
+	maxWindow     = 1<<31 - 1     // maxWindow is the largest flow-control window that HTTP/2 allows.
+	readBuffer    = 4 << 10       // readBuffer is the size of the buffer for frame headers. Longer reads bypass it.
+	prefixSize    = 5             // prefixSize is the size of a gRPC message's compression flag and length.
+	streamID      = uint32(1)     // streamID is the ID of the connection's only stream.
+	headerSize    = 9             // headerSize is the size of an HTTP/2 frame header.
+	defaultWindow = 1<<16 - 1     // defaultWindow is the flow-control window until the peer announces its own.
+	defaultFrame  = 16 << 10      // defaultFrame is the maximum frame size until the peer announces its own.
+	replenish     = maxWindow / 2 // replenish is how much data is received before a WINDOW_UPDATE is sent.
 )
 
-// wire is a connection with frames, as both sides of a call need it. One
-// goroutine at a time may read.
+// wire is the HTTP/2 framing layer that the client and the server have in common. Only one goroutine at a time may read
+// from it.
 type wire struct {
 	conn       net.Conn
 	keepalive  keepalive
 	in         *bufio.Reader
-	framer     *http2.Framer // reads from in, writes to control
-	flowWindow flowWindow    // what the other side takes
+	framer     *http2.Framer // framer reads frames from the in field, and writes frames to the control buffer.
+	flowWindow flowWindow    // flowWindow tracks how much data the peer will accept.
 
-	// writing holds a token while frames are written, and guards control. It is a channel because
-	// fake time cannot pass while a goroutine waits for a mutex, and writes to a slow link take time.
+	// writing is a lock that is held while frames are written, and it guards the control buffer. It is a channel rather
+	// than a mutex for the sake of tests with a fake clock. Writes to a slow link take time, and fake time cannot
+	// advance while a goroutine waits for a mutex.
 	writing chan struct{}
 	control frames
 }
 
-// frames collects what the framer writes, so that several leave in one write.
+// frames buffers the framer's output, so that several frames can be sent in one write.
 type frames []byte
 
 // Write implements io.Writer.
@@ -63,7 +64,7 @@ func newWire(conn net.Conn) *wire {
 	return w
 }
 
-// write sends what f writes to the framer.
+// write calls f to produce frames, and sends them all in one write.
 func (w *wire) write(f func(*http2.Framer) error) error {
 	w.writing <- struct{}{}
 	defer func() { <-w.writing }()
@@ -79,8 +80,8 @@ func (w *wire) writeLocked(f func(*http2.Framer) error) error {
 	return err
 }
 
-// next handles frames until one comes that belongs to the call: headers, which it
-// returns, or DATA, whose payload is still to be read.
+// next handles control frames until a HEADERS or DATA frame of the call arrives. For HEADERS it also returns the
+// decoded fields. For DATA it returns only the frame header, and the caller must read the payload.
 func (w *wire) next() (http2.FrameHeader, *http2.MetaHeadersFrame, error) {
 	for {
 		fh, err := w.framer.ReadFrameHeader()
@@ -112,7 +113,7 @@ func (w *wire) next() (http2.FrameHeader, *http2.MetaHeadersFrame, error) {
 	}
 }
 
-// handleControl does what a frame asks that is about the connection.
+// handleControl processes a control frame, such as SETTINGS, PING or WINDOW_UPDATE.
 func (w *wire) handleControl(f http2.Frame) error {
 	switch f := f.(type) {
 	case *http2.SettingsFrame:
@@ -137,16 +138,16 @@ func (w *wire) handleControl(f http2.Frame) error {
 			return fmt.Errorf("the other side ends the connection: %s %s", f.ErrCode, f.DebugData())
 		}
 	}
-	return nil // others may be ignored
+	return nil // All other frame types can safely be ignored.
 }
 
-// explain names the cause of a failure to read a frame.
+// explain translates an error from reading a frame into one that describes the underlying cause.
 func (w *wire) explain(err error) error {
 	if w.keepalive.silent.Load() {
 		return errSilent
 	}
 	if errors.Is(err, io.EOF) {
-		return io.ErrUnexpectedEOF // there is a frame that says that nothing follows
+		return io.ErrUnexpectedEOF // A stream ends properly with an END_STREAM flag, so a bare EOF is unexpected.
 	}
 	var ofConnection http2.ConnectionError
 	var ofStream http2.StreamError
