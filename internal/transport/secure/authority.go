@@ -19,30 +19,31 @@ import (
 	"time"
 )
 
-// Certificates that renew themselves are valid for joinedLifetime, and are renewed after renewAfter.
-// So their owner may be away for the difference.
+// An automatically renewed certificate is valid for joinedLifetime, and is renewed once it is older than renewAfter.
+// Its owner can therefore be offline for the difference between the two, about eleven months.
 const (
 	joinedLifetime = 365 * 24 * time.Hour
 	renewAfter     = 30 * 24 * time.Hour
 )
 
-// renewsUnit marks the certificates that renew themselves, as an organizational unit.
+// renewsUnit is the organizational unit (OU) that marks a certificate as automatically renewed.
 const renewsUnit = "lockstep renews"
 
-// clusterPrefix marks Subject.Cluster in a certificate, as an organizational unit.
+// clusterPrefix precedes the cluster's id in an organizational unit (OU) of a certificate.
 const clusterPrefix = "lockstep cluster="
 
-// WorkerHost is the only host name in the certificates of the role Worker. No machine has it, so no
-// client takes such a worker for a coordinator, and a worker may change its address.
+// WorkerHost is the only host name in certificates with the role Worker. No real machine has this name, so a client can
+// never mistake a worker for a coordinator. It also lets a worker change its address without a new certificate.
 const WorkerHost = "worker.lockstep.invalid"
 
-// Authority signs the certificates of a cluster.
+// Authority is a cluster's certificate authority (CA).
 type Authority struct {
 	cert *x509.Certificate
 	key  crypto.PrivateKey
 }
 
-// OpenAuthority reads the authority in dir. Its ca.pem may also have the certificates of others.
+// OpenAuthority loads the certificate authority from dir. The file ca.pem may contain several CA certificates, and the
+// one that matches the private key is used.
 func OpenAuthority(dir string) (*Authority, error) {
 	certs, err := os.ReadFile(filepath.Join(dir, caCert))
 	key, keyErr := os.ReadFile(filepath.Join(dir, caKey))
@@ -69,37 +70,42 @@ func Certificates(text []byte) (all []*x509.Certificate) {
 	return all
 }
 
-// EncodeCertificate returns a certificate in PEM.
+// EncodeCertificate returns the PEM encoding of a certificate.
 func EncodeCertificate(c *x509.Certificate) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Raw})
 }
 
-// Fingerprint names an authority by 130 bits of the SHA-256 of its public key, in lower-case base32.
+// Fingerprint returns a short identifier for a certificate authority: the first 130 bits of the SHA-256 of its public
+// key, in lower-case base32.
 func Fingerprint(ca *x509.Certificate) string {
 	sum := sha256.Sum256(ca.RawSubjectPublicKeyInfo)
 	return strings.ToLower(base32.StdEncoding.EncodeToString(sum[:])[:26])
 }
 
-// Trusts reports whether the file c.CA has the authority with this fingerprint.
+// Trusts reports whether the CA file contains a certificate with the given fingerprint.
 func (c Config) Trusts(fingerprint string) bool {
-	text, _ := os.ReadFile(c.CA) // a file that cannot be read has none
+	text, _ := os.ReadFile(c.CA) // Ignore the error: an unreadable file contains no trusted certificate.
 	return slices.ContainsFunc(Certificates(text), func(ca *x509.Certificate) bool { return Fingerprint(ca) == fingerprint })
 }
 
-// Fingerprint returns the Fingerprint of the authority.
+// Fingerprint returns the identifier that is derived from the CA's public key.
 func (a *Authority) Fingerprint() string { return Fingerprint(a.cert) }
 
-// Subject describes the owner of a certificate that renews itself.
+// Subject describes the owner of an automatically renewed certificate.
 type Subject struct {
-	Name  string
-	Role  Role
-	Hosts []string // at which others reach a Machine
+	Name string
+	Role Role
+	// Hosts lists the host names and IP addresses at which others reach the owner. It is used only for the role
+	// Machine.
+	Hosts []string
 	Key   crypto.PublicKey
-	// Cluster is the id of the cluster that a worker or user has joined. Empty means all clusters of the authority.
+	// Cluster is the id of the cluster that a worker or user has joined. If it is empty, the certificate is valid in
+	// all clusters that share the CA.
 	Cluster string
 }
 
-// Sign returns a certificate that renews itself. Revocations take it as issued at the time issued.
+// Sign creates an automatically renewed certificate for the subject. Its expiry is computed from now. The issued
+// parameter is the issue time that revocations are compared with.
 func (a *Authority) Sign(s Subject, issued, now time.Time) (*x509.Certificate, error) {
 	template := &x509.Certificate{
 		Subject:     pkix.Name{CommonName: s.Name, OrganizationalUnit: []string{renewsUnit}},
@@ -119,19 +125,21 @@ func (a *Authority) Sign(s Subject, issued, now time.Time) (*x509.Certificate, e
 	if s.Role != Machine {
 		template.Subject.OrganizationalUnit = append(template.Subject.OrganizationalUnit, rolePrefix+s.Role.String(), clusterPrefix+s.Cluster)
 	}
-	der, err := x509.CreateCertificate(rand.Reader, template, a.cert, s.Key, a.key) // it draws a serial number
+	// CreateCertificate generates a random serial number.
+	der, err := x509.CreateCertificate(rand.Reader, template, a.cert, s.Key, a.key)
 	if err != nil {
 		return nil, fmt.Errorf("certificate of %s: %w", s.Name, err)
 	}
 	return x509.ParseCertificate(der)
 }
 
-// Renews reports whether a certificate is one that renews itself.
+// Renews reports whether a certificate is marked for automatic renewal.
 func Renews(c *x509.Certificate) bool {
 	return slices.Contains(c.Subject.OrganizationalUnit, renewsUnit)
 }
 
-// ClusterOf returns Subject.Cluster of a certificate. That is "unnamed" for those who have joined under release 0.5 or older.
+// ClusterOf returns the id of the cluster for which a certificate was issued, or "" if it is not tied to one. It
+// returns "unnamed" for workers and users that joined under release 0.5 or older.
 func ClusterOf(c *x509.Certificate) string {
 	for _, unit := range c.Subject.OrganizationalUnit {
 		if id, ok := strings.CutPrefix(unit, clusterPrefix); ok {
@@ -144,31 +152,36 @@ func ClusterOf(c *x509.Certificate) string {
 	return ""
 }
 
-// Due reports whether a certificate that renews itself is old enough for that, or has another issuer.
+// Due reports whether an automatically renewed certificate should be renewed now, because it is old enough or was
+// signed by a different CA.
 func (a *Authority) Due(c *x509.Certificate, now time.Time) bool {
 	old := c.NotAfter.Sub(now) < joinedLifetime-renewAfter && c.NotAfter.Before(a.cert.NotAfter)
 	return old || c.CheckSignatureFrom(a.cert) != nil
 }
 
-// Renew returns the successor of the certificate of a worker or user, or ErrRevoked. The successor counts
-// as issued when its predecessor was. So a revocation covers both, even one that is not yet among revoked.
+// Renew issues a replacement for the certificate of a worker or user, or returns ErrRevoked. The replacement keeps the
+// original's issue time. A revocation of the original therefore also covers the replacement, even if that revocation is
+// not in the revoked list yet.
 func (a *Authority) Renew(c *x509.Certificate, revoked []Revocation, now time.Time) (*x509.Certificate, error) {
 	issued := IssuedAt(c)
 	for _, r := range revoked {
 		if r.Covers(c) {
 			return nil, ErrRevoked
 		}
-		if r.Name == c.Subject.CommonName && !issued.After(r.At) { // r keeps c by its serial number
+		// This revocation exempts the old certificate by serial number. The replacement gets a new serial number, so
+		// date it after the revocation.
+		if r.Name == c.Subject.CommonName && !issued.After(r.At) {
 			issued = r.At.Truncate(time.Second).Add(time.Second)
 		}
 	}
 	return a.Sign(Subject{Name: c.Subject.CommonName, Role: CertifiedRole(c), Key: c.PublicKey, Cluster: ClusterOf(c)}, issued, now)
 }
 
-// IssuedAt returns the time at which a certificate counts as issued. A renewal does not change it.
+// IssuedAt returns the issue time of a certificate, as used for revocation. Renewing a certificate does not change this
+// time.
 func IssuedAt(c *x509.Certificate) time.Time { return c.NotBefore.Add(backdateOf(c.Issuer)) }
 
-// backdateOf returns how long before their issue the certificates of an authority begin.
+// backdateOf returns how far the given CA backdates the validity period of the certificates that it issues.
 func backdateOf(authority pkix.Name) time.Duration {
 	if authority.CommonName == caName {
 		return backdate

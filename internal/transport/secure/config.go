@@ -14,25 +14,26 @@ import (
 	"google.golang.org/grpc/resolver"
 )
 
-// Config names the files for mutual TLS. The zero Config selects the plain mode.
+// Config holds the paths of the files for mutual TLS, and other connection settings. The zero Config selects plain
+// mode, without TLS.
 type Config struct {
-	// CA is the path of the authority's certificate, PEM.
+	// CA is the path of the PEM file with the certificate authority's certificate.
 	CA string
-	// Cert and Key are the paths of this process's certificate and private key, PEM.
+	// Cert and Key are the paths of the PEM files with this process's certificate and private key.
 	Cert, Key string
 	// Insecure allows listening without TLS on addresses that other machines can reach.
 	Insecure bool
-	// Proxy makes clients call other machines through the proxy that the environment variable
-	// HTTPS_PROXY names, except those in NO_PROXY. Workers exchange gradients without it.
+	// Proxy makes clients connect through the proxy in the environment variable HTTPS_PROXY, except to the hosts in
+	// NO_PROXY. Workers never exchange gradients through the proxy.
 	Proxy bool
-	// Dialer, if not nil, connects to other machines in place of TCP.
+	// Dialer, if not nil, replaces the default TCP dialer.
 	Dialer Dialer
 
-	revoked   *RevocationList // see OpenRevocations
-	toWorkers bool            // see ToWorkers
+	revoked   *RevocationList // revoked is the list of revoked certificates to enforce, or nil. OpenRevocations sets it.
+	toWorkers bool            // toWorkers makes clients accept worker certificates from servers. ToWorkers sets it.
 }
 
-// Dialer connects to other machines, as *net.Dialer does.
+// Dialer opens connections to other machines. *net.Dialer implements it.
 type Dialer interface {
 	DialContext(ctx context.Context, network, address string) (net.Conn, error)
 }
@@ -74,10 +75,11 @@ func (c Config) Validate() error {
 	return errors.Join(errs...)
 }
 
-// ServerTLS returns the TLS configuration for a server that listens on the address
-// listen, or nil in plain mode. It accepts machines only; see ForUsers. Plain mode on an
-// address that other machines can reach is an error unless c.Insecure is set. Whoever replaces
-// GetConfigForClient must call it, because it reads renewed certificates.
+// ServerTLS returns the TLS configuration for a server on the given listen address, or nil in plain mode. The server
+// accepts only the certificates of coordinators and workers. Use [ForUsers] to admit users too.
+//
+// Plain mode is an error on an address that other machines can reach, unless c.Insecure is set. A caller that replaces
+// GetConfigForClient must still call the original, which reloads renewed certificates.
 func ServerTLS(c Config, listen string) (*tls.Config, error) {
 	if err := c.Validate(); err != nil {
 		return nil, err
@@ -105,16 +107,15 @@ func ServerTLS(c Config, listen string) (*tls.Config, error) {
 				NextProtos:            []string{"h2", "http/1.1"},
 				VerifyConnection:      machinesOnly,
 				VerifyPeerCertificate: c.revoked.verify,
-				// Every connection shows its certificate anew.
+				// Disable session resumption, so that every connection must present its certificate.
 				SessionTicketsDisabled: true,
 			}, nil
 		},
 	}, nil
 }
 
-// ClientTLS returns a function that returns the TLS configuration for the next connection to a
-// server of the cluster, or nil in plain mode. The server's certificate must name the host that the
-// client dials.
+// ClientTLS returns a function that builds the TLS configuration for each new connection to a server of the cluster. In
+// plain mode the function returns nil. The server's certificate must be valid for the host that the client dials.
 func ClientTLS(c Config) (func() *tls.Config, error) {
 	if err := c.Validate(); err != nil {
 		return nil, err
@@ -150,7 +151,8 @@ func ClientCredentials(c Config) (credentials.TransportCredentials, error) {
 	return revocable{reloadingCredentials{credentials.NewTLS(conf()), conf, c}, c.revoked}, nil
 }
 
-// reloadingCredentials is TLS for gRPC clients that asks for its configuration before each connection.
+// reloadingCredentials are gRPC client credentials that rebuild their TLS configuration for each connection, so that
+// renewed certificates take effect.
 type reloadingCredentials struct {
 	credentials.TransportCredentials
 	conf func() *tls.Config
@@ -177,17 +179,19 @@ func ServerOption(c Config, listen string) (grpc.ServerOption, error) {
 	return grpc.Creds(creds), err
 }
 
-// DialOptions returns the options for a gRPC client: the configuration of ClientTLS, and the way
-// to other machines. That is direct unless c.Proxy is set, because a proxy for web pages seldom
-// reaches the machines of a cluster. Names are looked up as other programs do, for each connection.
-// By default gRPC also asks a DNS server for its own settings, and fails if none answers; and it
-// calls the old address of a restarted container for up to half a minute.
+// DialOptions returns the options for a gRPC client of the cluster, including the TLS configuration from ClientTLS.
+//
+// The client connects directly unless c.Proxy is set, because a web proxy can rarely reach a cluster's machines.
+//
+// Host names are resolved by the system resolver for each new connection. gRPC's default resolver has two problems. It
+// also queries DNS for a service config, and fails if no DNS server answers. And it keeps dialing the old address of a
+// restarted container for up to half a minute.
 func DialOptions(c Config) ([]grpc.DialOption, error) {
 	creds, err := ClientCredentials(c)
 	return c.DialWith(creds), err
 }
 
-// DialWith returns the options of DialOptions with other credentials.
+// DialWith is like [DialOptions], but uses the given transport credentials.
 func (c Config) DialWith(creds credentials.TransportCredentials) []grpc.DialOption {
 	options := []grpc.DialOption{
 		grpc.WithTransportCredentials(creds),
@@ -205,7 +209,7 @@ func (c Config) DialWith(creds credentials.TransportCredentials) []grpc.DialOpti
 	return options
 }
 
-// byDialer replaces gRPC's own way to look up names: it leaves them to the dialer.
+// byDialer replaces gRPC's DNS resolver with one that passes host names unresolved to the dialer.
 type byDialer struct{ resolver.Builder }
 
 func (byDialer) Scheme() string { return "dns" }

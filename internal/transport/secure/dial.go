@@ -6,17 +6,17 @@ import (
 	"time"
 )
 
-// fallbackDelay is the time after which the next address of a machine is tried, too.
+// fallbackDelay is how long a connection attempt may take before the host's next IP address is tried in parallel.
 const fallbackDelay = 250 * time.Millisecond
 
-// dial connects to a machine by name or address. A name may have several addresses, some of which do
-// not answer; net.Dialer could spend all its time on the first one.
+// dial opens a TCP connection to host:port, trying the host's IP addresses in parallel. Some of the addresses may not
+// answer, and net.Dialer could spend its whole timeout on the first one.
 func dial(ctx context.Context, to string) (net.Conn, error) {
 	host, port, err := net.SplitHostPort(to)
 	if err != nil {
 		return nil, err
 	}
-	if host == "" { // this machine
+	if host == "" { // An empty host means this machine.
 		host = "localhost"
 	}
 	found, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
@@ -32,8 +32,8 @@ func dial(ctx context.Context, to string) (net.Conn, error) {
 	})
 }
 
-// race returns the first connection that one of the addresses accepts. It calls the next address when
-// one fails or takes longer than fallbackDelay.
+// race dials the addresses in order, and returns the first connection that succeeds. It starts the next attempt as soon
+// as one fails, or after fallbackDelay.
 func race(ctx context.Context, addresses []string, call func(ctx context.Context, address string) (net.Conn, error)) (net.Conn, error) {
 	type answer struct {
 		conn net.Conn
@@ -44,7 +44,8 @@ func race(ctx context.Context, addresses []string, call func(ctx context.Context
 	calling := 0
 	defer func() {
 		cancel()
-		for ; calling > 0; calling-- { // those that lost end at once
+		// The remaining attempts were canceled and return promptly. Close any that still connected.
+		for ; calling > 0; calling-- {
 			if a := <-answers; a.conn != nil {
 				a.conn.Close()
 			}

@@ -5,7 +5,7 @@ import (
 	"net"
 )
 
-// Direct returns what connects to other machines without a proxy.
+// Direct returns a dialer that connects to other machines without a proxy.
 func Direct(c Config) Dialer {
 	if c.Dialer != nil {
 		return c.Dialer

@@ -1,35 +1,38 @@
 // Package secure controls how the processes of a cluster authenticate each other.
 //
-// There are two modes, and nothing between them:
+// There are exactly two modes:
 //
-//	mutual TLS  every connection is TLS 1.3 and both sides show a certificate
-//	            signed by the cluster's own authority (CA); only browsers and
-//	            newcomers go without, and need a token for the web UI or to join
-//	plain       no encryption; servers listen on loopback addresses only,
-//	            unless Insecure is set
+//   - With mutual TLS, every connection uses TLS 1.3, and both sides present a certificate signed by
+//     the cluster's own certificate authority (CA). Only browsers and joining machines connect without
+//     a certificate. They need a token to use the web UI or to join.
+//   - In plain mode, nothing is encrypted. Servers listen only on loopback addresses, unless
+//     [Config.Insecure] is set.
 //
 // # Files
 //
 // GenerateCA and Issue create the files for mutual TLS in one directory:
 //
-//	ca.pem        the authority's certificate, which every machine needs
-//	ca-key.pem    the authority's private key, which signs certificates; only
-//	              coordinators that admit newcomers need it
+//	ca.pem        the CA's certificate, which every machine needs
+//	ca-key.pem    the CA's private key, which signs certificates; only
+//	              coordinators that admit new members need it
 //	NAME.pem      the certificate of the process NAME, valid for its hosts
 //	NAME-key.pem  the private key of that process
 //
-// A certificate gives access to the whole cluster, as server and as client, unless it
-// names a role: those of users only let them call coordinators, which check the role.
+// # Roles
 //
-// An Authority signs certificates for keys that their owners keep, and renews them (see package
-// join). Those of workers have the role Worker and name no address, so they pass for a server only
-// with clients that ask for ToWorkers.
+// A certificate without a [Role] gives access to the whole cluster, both as a server and as a client. A user's
+// certificate has a role, and only allows calls to coordinators, which check that role.
 //
-// A temporary cluster on one machine has no authority: its nodes and its owner share the one key of Private.
-// On several machines, each derives the same authority from a shared secret with FromSecret.
+// An [Authority] signs and renews certificates for private keys that never leave their owners (see package join). A
+// worker that joins this way gets the role [Worker] and a certificate without a network address. Only clients
+// configured with [Config.ToWorkers] accept such a certificate from a server.
+//
+// A temporary cluster on one machine has no CA. Its nodes and its owner share a single self-signed key, created by
+// [Private]. If a temporary cluster spans several machines, each of them derives the same CA from a shared secret with
+// [FromSecret].
 //
 // # Revocation
 //
-// Coordinators and workers have a RevocationList. They refuse revoked certificates in
-// the handshake, as server and as client, and close the connections that are open.
+// Coordinators and workers keep a [RevocationList]. They reject revoked certificates during the handshake, both as
+// servers and as clients, and they close open connections whose peer has been revoked.
 package secure

@@ -10,20 +10,20 @@ import (
 )
 
 const (
-	// expiryNotice is how long before its end a certificate should be renewed.
+	// expiryNotice is how long before a certificate expires the warnings about it begin.
 	expiryNotice = 30 * 24 * time.Hour
-	// warnInterval is the interval between equal warnings about a certificate.
+	// warnInterval is how often an unchanged warning about a certificate is repeated.
 	warnInterval = 12 * time.Hour
-	// checkInterval is the interval in which a process looks whether its files are still in order.
+	// checkInterval is how often a process checks that its certificate files are still usable.
 	checkInterval = time.Minute
 )
 
-// Unusable is the end of a certificate whose files do not work, for example because only one of them
-// was replaced. The process keeps the former certificate, but would not start again.
+// Unusable is a sentinel expiry time for certificate files that cannot be loaded, for example because the certificate
+// was replaced but not its key. A running process keeps using its previous certificate, but would fail to restart.
 var Unusable = time.Unix(0, 0)
 
-// Ends returns when the certificate of this process ends, the zero time if it has none, or Unusable.
-// It reads the files, which may have been replaced.
+// Ends returns the expiry time of this process's certificate. It rereads the files, because they may have been
+// replaced. It returns the zero time in plain mode, and Unusable if the files cannot be loaded.
 func (c Config) Ends() time.Time {
 	ends, err := c.ends()
 	if err != nil {
@@ -60,7 +60,8 @@ func ReadCertificate(path string) (*x509.Certificate, error) {
 	return cert, nil
 }
 
-// ExpiryWarning says how soon a certificate ends if it should be renewed now; otherwise it returns "".
+// ExpiryWarning returns a phrase such as "ends in 3 days, on 2030-01-02" if a certificate with the given expiry time
+// needs renewal. Otherwise it returns "".
 func ExpiryWarning(ends, now time.Time) string {
 	left := ends.Sub(now)
 	switch {
@@ -74,8 +75,8 @@ func ExpiryWarning(ends, now time.Time) string {
 	return fmt.Sprintf("ends in %d days, on %s", int(left.Hours()/24), ends.Format(time.DateOnly))
 }
 
-// Announce calls warn while the certificate of this process should be renewed or its files do not
-// work: at once, when the reason changes, and twice a day, until ctx ends.
+// Announce monitors this process's certificate until ctx ends. It calls warn if the certificate is about to expire or
+// its files cannot be loaded. The warning comes immediately, whenever the problem changes, and otherwise twice a day.
 func (c Config) Announce(ctx context.Context, warn func(problem string)) {
 	look := time.NewTicker(checkInterval)
 	defer look.Stop()
@@ -95,7 +96,7 @@ func (c Config) Announce(ctx context.Context, warn func(problem string)) {
 	}
 }
 
-// problem says what is wrong with the certificate and what to do, or returns "".
+// problem describes what is wrong with the certificate and how to fix it. It returns "" if nothing is wrong.
 func (c Config) problem(now time.Time) string {
 	ends, err := c.ends()
 	if err != nil {
@@ -111,8 +112,8 @@ func (c Config) problem(now time.Time) string {
 	return ""
 }
 
-// NotYetValid is part of the error for a certificate that is not valid at this machine's time, and
-// CheckClocks is the remedy.
+// NotYetValid is text that appears in the TLS error for a certificate that is not valid according to the local clock.
+// CheckClocks is the advice to show for that error.
 const (
 	NotYetValid = "certificate has expired or is not yet valid"
 	CheckClocks = "check the clocks of this machine and of the coordinator"

@@ -9,8 +9,8 @@ import (
 	"google.golang.org/grpc/health/grpc_health_v1"
 )
 
-// CheckHealth returns nil if the coordinator or worker at address passes the gRPC health check
-// with this name. The check without a name passes while the node serves requests.
+// CheckHealth runs the gRPC health check for the given service against a coordinator or worker, and returns nil if it
+// passes. With an empty service name, the check passes as long as the node serves requests.
 func CheckHealth(ctx context.Context, address, service string, c Config) error {
 	if _, _, err := net.SplitHostPort(address); err != nil {
 		return fmt.Errorf("give host:port: %w", err)

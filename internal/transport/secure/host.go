@@ -10,9 +10,9 @@ import (
 	"golang.org/x/net/idna"
 )
 
-// KnownHost reports whether a request over HTTP may name this host, with or without a port, as the
-// server: an IP address, localhost, or one of names. A web site can point its own name to the
-// address of a server that only this machine reaches (DNS rebinding); its requests fail here.
+// KnownHost reports whether the Host header of an HTTP request is acceptable. It must be an IP address, localhost, or
+// one of the given names, with an optional port. This check prevents DNS rebinding, in which a malicious website points
+// its own name at a server that only the victim's machine can reach.
 func KnownHost(host string, names []string) bool {
 	if name, _, err := net.SplitHostPort(host); err == nil {
 		host = name
@@ -24,21 +24,22 @@ func KnownHost(host string, names []string) bool {
 		})
 }
 
-// asciiHost returns a host name as certificates and browsers spell it: in punycode unless it is ASCII.
-// It returns "" if the name has no such spelling.
+// asciiHost converts a non-ASCII host name to punycode, as certificates and browsers require. It returns "" if the name
+// cannot be converted.
 func asciiHost(name string) string {
 	if !strings.ContainsFunc(name, func(r rune) bool { return r >= utf8.RuneSelf }) {
 		return name
 	}
-	ascii, err := idna.New(idna.MapForLookup(), idna.StrictDomainName(false)).ToASCII(name) // which allows underscores
+	// Turning off StrictDomainName allows underscores.
+	ascii, err := idna.New(idna.MapForLookup(), idna.StrictDomainName(false)).ToASCII(name)
 	if err != nil || !utf8.ValidString(name) {
 		return ""
 	}
 	return ascii
 }
 
-// HostNames returns the names of a server that others reach at the address host:port, or by
-// one of the aliases.
+// HostNames returns the names under which a server may be addressed: the aliases, the host of its advertised host:port,
+// and this machine's host name.
 func HostNames(advertised string, aliases ...string) []string {
 	names := slices.Clone(aliases)
 	if host, _, err := net.SplitHostPort(advertised); err == nil && host != "" {

@@ -17,8 +17,8 @@ import (
 	"time"
 )
 
-// Lifetimes of certificates. They start an hour in the past (backdate), for
-// machines whose clocks are behind.
+// Lifetimes of certificates. Each certificate is backdated by an hour, so that machines whose clocks are behind accept
+// it.
 const (
 	caLifetime   = 10 * 365 * 24 * time.Hour
 	leafLifetime = 2 * 365 * 24 * time.Hour
@@ -34,7 +34,7 @@ const (
 	caKey  = "ca-key.pem"
 )
 
-// Files returns the Config for the process name, with the files that Issue wrote to dir.
+// Files returns a Config with the paths of the files that Issue writes to dir for the given process name.
 func Files(dir, name string) Config {
 	return Config{
 		CA:   filepath.Join(dir, caCert),
@@ -89,8 +89,8 @@ func Issue(dir, name string, hosts []string, now time.Time) error {
 	return issue(dir, name, template, now)
 }
 
-// addHosts makes a certificate valid for these host names and IP addresses, and for loopback. It leaves
-// out the names that no certificate can hold.
+// addHosts makes a certificate valid for loopback and for the given host names and IP addresses. It skips names that
+// cannot be encoded in a certificate.
 func addHosts(template *x509.Certificate, hosts []string) {
 	for _, h := range append([]string{"localhost", "127.0.0.1", "::1"}, hosts...) {
 		if ip := net.ParseIP(h); ip != nil {
@@ -101,7 +101,7 @@ func addHosts(template *x509.Certificate, hosts []string) {
 	}
 }
 
-// issue completes the template of a certificate, and signs it.
+// issue adds the validity period and key usage to a certificate template, and signs it with the CA in dir.
 func issue(dir, name string, template *x509.Certificate, now time.Time) error {
 	if name == "" || name == "ca" || strings.ContainsAny(name, `/\ `) {
 		return fmt.Errorf("certificate name %q: expected a plain word other than ca", name)

@@ -9,18 +9,21 @@ import (
 	"slices"
 )
 
-// joinProtocol is offered in the handshake by those who have a token but no certificate.
+// joinProtocol is the ALPN protocol that a client offers in the TLS handshake if it has a join token but no
+// certificate.
 const joinProtocol = "lockstep-join"
 
-// ErrOtherCluster means that a server does not belong to the authority that a token names: send it nothing.
+// ErrOtherCluster means that the server does not belong to the certificate authority that the join token specifies. The
+// client must not send it anything.
 var ErrOtherCluster = errors.New("the token is for another cluster than the one that answers there: check the address, or ask that cluster for a token")
 
-// errNoJoining means that a server shows no authority, so it is not one of ForJoiners.
+// errNoJoining means that the server did not present a CA certificate, so it is not configured to accept join tokens.
 var errNoJoining = errors.New("this is not a coordinator that takes tokens, but probably a worker: " +
 	"give the address that `lockstep up --listen` or `lockstep token create` prints, usually with port 7400")
 
-// ForJoiners returns the configuration of ServerTLS for a server that also admits clients of JoinTLS.
-// They show no certificate, and get those of the authorities in the file ca.
+// ForJoiners extends a configuration from ServerTLS to also admit clients that are joining with a token (see
+// [JoinTLS]). Such clients present no certificate. The server sends them the CA certificates from the file at path ca,
+// along with its own certificate.
 func ForJoiners(conf *tls.Config, ca string) *tls.Config {
 	if conf == nil {
 		return nil
@@ -42,12 +45,12 @@ func ForJoiners(conf *tls.Config, ca string) *tls.Config {
 	return open
 }
 
-// JoinTLS returns the TLS configuration of a client that knows only the Fingerprint of the authority.
-// The handshake fails unless that authority has certified the server for host.
+// JoinTLS returns the TLS configuration for a joining client, which has only the fingerprint of the cluster's CA. The
+// handshake fails unless that CA has signed the server's certificate for host.
 func JoinTLS(fingerprint, host string) *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13, NextProtos: []string{"h2", joinProtocol},
-		InsecureSkipVerify: true, // VerifyConnection verifies
+		InsecureSkipVerify: true, // VerifyConnection replaces the default verification.
 		VerifyConnection: func(s tls.ConnectionState) error {
 			if len(s.PeerCertificates) == 1 {
 				return errNoJoining
@@ -64,16 +67,17 @@ func JoinTLS(fingerprint, host string) *tls.Config {
 	}
 }
 
-// ToWorkers returns c for a client that calls workers. It also accepts servers of the role Worker,
-// whose certificates name no address.
+// ToWorkers returns a copy of c for a client that calls workers. Such a client also accepts server certificates with
+// the role Worker, which are not tied to a network address.
 func (c Config) ToWorkers() Config {
 	c.toWorkers = true
 	return c
 }
 
-// acceptWorkers makes the configuration of a client that calls host accept any worker, too.
+// acceptWorkers changes a client's TLS configuration to accept the certificate of any worker, in addition to a
+// certificate for host.
 func (c Config) acceptWorkers(conf *tls.Config, host string) {
-	conf.InsecureSkipVerify = true // VerifyConnection verifies
+	conf.InsecureSkipVerify = true // VerifyConnection replaces the default verification.
 	conf.VerifyConnection = func(s tls.ConnectionState) error {
 		chains, err := verifyServer(s, conf.RootCAs, host, true)
 		if err != nil {
@@ -83,7 +87,8 @@ func (c Config) acceptWorkers(conf *tls.Config, host string) {
 	}
 }
 
-// verifyServer checks that a server has the certificate of a Machine for host, or else that of a worker.
+// verifyServer verifies a server's certificate chain. The certificate must have the role Machine and be valid for host.
+// If orWorker is true, any certificate with the role Worker is accepted too.
 func verifyServer(s tls.ConnectionState, roots *x509.CertPool, host string, orWorker bool) ([][]*x509.Certificate, error) {
 	leaf, between := s.PeerCertificates[0], x509.NewCertPool()
 	for _, c := range s.PeerCertificates[1:] {

@@ -10,13 +10,13 @@ import (
 	"sync"
 )
 
-// keys holds what the files of a Config contain. Every new connection uses their present content,
-// so replacing the files renews a certificate or an authority.
+// keys caches the parsed certificate, private key and CA certificates of a Config. The files are reread for every new
+// connection, so replacing them takes effect without a restart.
 type keys struct {
 	conf Config
 
-	mu   sync.Mutex // guards what follows
-	text [3]string  // of the certificate, the key and the authorities
+	mu   sync.Mutex // mu guards the fields below.
+	text [3]string  // text holds the contents of the certificate, key and CA files, to detect changes.
 	cert tls.Certificate
 	pool *x509.CertPool
 }
@@ -27,8 +27,8 @@ func (c Config) open() (*keys, error) {
 	return k, k.read()
 }
 
-// current returns the certificate and the authorities for a new connection. While the files do not
-// fit together, for example because only one has been copied yet, the last ones stay in use.
+// current returns the certificate and the trusted CAs for a new connection. If the files are inconsistent, for example
+// because only one of them has been replaced so far, it returns the last valid values.
 func (k *keys) current() (tls.Certificate, *x509.CertPool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

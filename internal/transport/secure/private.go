@@ -9,11 +9,12 @@ import (
 	"time"
 )
 
-// Private creates the key of a cluster on loopback that admits only this user, in a new folder below dir that
-// others cannot enter. All its nodes and clients use the result.
+// Private creates the TLS key for a temporary cluster on loopback that only the current user can access. It writes the
+// files to a new directory below dir that other users cannot enter. All of the cluster's nodes and clients use the
+// returned Config.
 //
-// The certificate is self-signed, so no other can be issued. It has no name, so jobs have no owner. It is valid
-// for years before and after now, so setting the clock does not stop a training.
+// The certificate is self-signed and is not a CA, so no other certificate can be issued. It has no common name, so jobs
+// have no owner. It is valid for years before and after now, so changing the clock does not interrupt training.
 func Private(dir string, now time.Time) (Config, error) {
 	dir, err := os.MkdirTemp(dir, "key-")
 	if err != nil {
@@ -37,7 +38,8 @@ func temporaryCertificate(hosts []string, now time.Time) *x509.Certificate {
 	return template
 }
 
-// Environ returns the variables that give the files of c to a command or a node; none in plain mode.
+// Environ returns the environment variables that pass the paths of the TLS files to a child process. It returns nil in
+// plain mode.
 func Environ(c Config) []string {
 	if !c.Enabled() {
 		return nil
@@ -45,8 +47,8 @@ func Environ(c Config) []string {
 	return []string{"LOCKSTEP_TLS_CA=" + c.CA, "LOCKSTEP_TLS_CERT=" + c.Cert, "LOCKSTEP_TLS_KEY=" + c.Key}
 }
 
-// Exposure returns the warning for a node that listens on this address: who can use it without a certificate.
-// It returns "" with TLS, and if ServerTLS refuses the address.
+// Exposure returns a warning about who can access a node that listens on the given address without TLS. It returns ""
+// if TLS is enabled, or if ServerTLS would refuse the address anyway.
 func Exposure(c Config, listen string) string {
 	who := "every user of this machine"
 	switch {

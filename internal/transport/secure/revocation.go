@@ -19,15 +19,15 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 )
 
-// ErrRevoked means that the other side has shown a revoked certificate: drop the connection.
+// ErrRevoked means that the peer presented a revoked certificate. Drop the connection.
 var ErrRevoked = errors.New("certificate revoked")
 
-// Revocation makes the certificates of one user or machine invalid. It goes by name and time
-// because renewal overwrites the files, so nobody has a list of the serial numbers.
+// Revocation invalidates the certificates of one user or machine. It matches by name and issue time rather than by
+// serial number. Renewal overwrites the certificate files, so no list of serial numbers exists.
 type Revocation struct {
-	Name string    `json:"name"` // the common name
-	At   time.Time `json:"at"`   // certificates that were issued later are valid
-	// KeepSerial is the Serial of a certificate that stays valid; it may be empty.
+	Name string    `json:"name"` // Name is the common name of the revoked certificates.
+	At   time.Time `json:"at"`   // At is the time of the revocation. Certificates issued after it are valid.
+	// KeepSerial, if not empty, is the hexadecimal serial number of one certificate that stays valid.
 	KeepSerial string `json:"keep_serial,omitempty"`
 }
 
@@ -39,18 +39,19 @@ func (r Revocation) Covers(c *x509.Certificate) bool {
 	return c.Subject.CommonName == r.Name && !IssuedAt(c).After(r.At) && Serial(c) != r.KeepSerial
 }
 
-// RevocationList is a node's copy of the cluster's revocations. It is kept in a file, so that it
-// holds from the start of the process, before there is a leader. A nil list revokes nothing.
+// RevocationList is a node's copy of the cluster's certificate revocations. It is saved in a file, so that it can be
+// enforced from process start, before a leader is available. A nil list revokes nothing.
 type RevocationList struct {
-	path   string
-	saving sync.Mutex // orders writes, for which handshakes must not wait
+	path string
+	// saving serializes writes to the file. It is separate from mu, so that handshakes never wait for the disk.
+	saving sync.Mutex
 
-	mu     sync.Mutex // guards what follows
+	mu     sync.Mutex // mu guards the fields below.
 	byName map[string]Revocation
 	conns  map[*peerConn]struct{}
 }
 
-// peerConn is the connection beneath TLS, with the certificate of the other side.
+// peerConn pairs the raw connection underneath TLS with the peer's certificate.
 type peerConn struct {
 	raw  net.Conn
 	cert *x509.Certificate
@@ -58,7 +59,8 @@ type peerConn struct {
 
 const revokedFile = "revoked.json"
 
-// ForgetRevocations removes the list from the data directory of a node that has joined a cluster, which sends its own.
+// ForgetRevocations deletes the saved revocation list from a node's data directory. It is called after the node has
+// joined a cluster, because that cluster sends its own list.
 func ForgetRevocations(dataDir string) error {
 	if err := os.Remove(filepath.Join(dataDir, revokedFile)); !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -66,8 +68,8 @@ func ForgetRevocations(dataDir string) error {
 	return nil
 }
 
-// OpenRevocations reads the list in a node's data directory, and makes all TLS configurations and
-// gRPC credentials that are later made from c enforce it. In plain mode the list is nil.
+// OpenRevocations loads the revocation list from a node's data directory, and attaches it to c. All TLS configurations
+// and gRPC credentials created from c afterwards enforce the list. In plain mode it returns a nil list.
 func OpenRevocations(c *Config, dataDir string) (*RevocationList, error) {
 	if !c.Enabled() {
 		return nil, nil
@@ -87,8 +89,8 @@ func OpenRevocations(c *Config, dataDir string) (*RevocationList, error) {
 	return l, nil
 }
 
-// Add merges revocations into the list, and closes the connections that they cover. The latest
-// revocation of each name counts. After an error they are enforced, but not saved.
+// Add merges revocations into the list, saves it, and closes any connections whose peer is now revoked. Only the latest
+// revocation of each name is kept. If saving fails, the revocations are still enforced.
 func (l *RevocationList) Add(revocations []Revocation) error {
 	if l == nil || !l.enforce(revocations) {
 		return nil
@@ -138,18 +140,20 @@ func (l *RevocationList) Check(chains [][]*x509.Certificate) error {
 	return nil
 }
 
-// verify is Check as tls.Config.VerifyPeerCertificate.
+// verify adapts Check to the signature of tls.Config.VerifyPeerCertificate.
 func (l *RevocationList) verify(_ [][]byte, chains [][]*x509.Certificate) error {
 	return l.Check(chains)
 }
 
-// Watch closes a connection, whose handshake is done, when the peer's certificate is revoked.
+// Watch arranges for a connection to be closed if the peer's certificate is revoked later. The TLS handshake must be
+// complete.
 func (l *RevocationList) Watch(conn *tls.Conn) {
 	watch(l, conn, conn.NetConn(), conn.ConnectionState())
 }
 
-// watch remembers raw until secured, the connection above it, is garbage. Wrapping Close would not
-// do, because gRPC closes either of the two.
+// watch registers a raw connection to be closed if its peer is revoked. The registration is dropped when the TLS
+// connection on top of it, secured, is garbage collected. Wrapping Close would not work, because gRPC may close either
+// of the two connections.
 func watch[Conn any](l *RevocationList, secured *Conn, raw net.Conn, state tls.ConnectionState) {
 	if l == nil || len(state.PeerCertificates) == 0 {
 		return
@@ -157,7 +161,7 @@ func watch[Conn any](l *RevocationList, secured *Conn, raw net.Conn, state tls.C
 	c := &peerConn{raw, state.PeerCertificates[0]}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.coversLocked(c.cert) { // since the handshake
+	if l.coversLocked(c.cert) { // The certificate was revoked after the handshake checked it.
 		raw.Close()
 		return
 	}

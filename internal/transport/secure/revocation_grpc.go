@@ -7,7 +7,7 @@ import (
 	"google.golang.org/grpc/credentials"
 )
 
-// revocable is TLS for gRPC whose connections close when the peer's certificate is revoked.
+// revocable wraps gRPC TLS credentials so that a connection is closed when the peer's certificate is revoked.
 type revocable struct {
 	credentials.TransportCredentials
 	list *RevocationList
@@ -27,7 +27,7 @@ func (r revocable) Clone() credentials.TransportCredentials { return r }
 
 func (r revocable) watched(conn, raw net.Conn, info credentials.AuthInfo) net.Conn {
 	handshake, ok := info.(credentials.TLSInfo)
-	if !ok { // it failed
+	if !ok { // The handshake failed, so there is no connection to watch.
 		return conn
 	}
 	secured := &struct{ net.Conn }{conn}

@@ -10,29 +10,30 @@ import (
 	"strings"
 )
 
-// Role says what the owner of a certificate may do in the cluster. Each role includes those before it.
+// Role determines what the owner of a certificate may do in the cluster. Each role includes the permissions of all
+// lower roles.
 type Role int
 
 // The roles.
 const (
-	View    Role = iota // see jobs, machines and models
-	Submit              // submit jobs; cancel, resume and delete their own
-	Admin               // change all jobs; change and back up the group of coordinators
-	Machine             // act as a coordinator or worker
+	View    Role = iota // View may see jobs, machines and models.
+	Submit              // Submit may submit jobs, and cancel, resume and delete the user's own jobs.
+	Admin               // Admin may change any job, and reconfigure and back up the coordinators.
+	Machine             // Machine may act as a coordinator or worker.
 )
 
-// Worker is the role of a worker that has joined with a token. It stands below all others, because it
-// includes none of them: what workers may do is listed by name.
+// Worker is the role of a worker that has joined with a token. It ranks below all other roles, because it includes none
+// of their permissions. The operations that workers may perform are allowed individually.
 const Worker Role = -1
 
 // Roles returns the names of the roles that users can have.
 func Roles() []string { return []string{"view", "submit", "admin"} }
 
-// rolePrefix marks the role in the subject of a certificate, as the organizational unit. Certificates
-// without it are those of machines, and of users from before there were roles.
+// rolePrefix precedes the role's name in an organizational unit (OU) of a certificate. A certificate without a role
+// belongs to a machine, or to a user from before roles were introduced.
 const rolePrefix = "lockstep role "
 
-// RoleNamed returns the role of users with this name.
+// RoleNamed returns the user role with the given name, or an error if there is no such role.
 func RoleNamed(name string) (Role, error) {
 	if i := slices.Index(Roles(), name); i >= 0 {
 		return Role(i), nil
@@ -40,7 +41,7 @@ func RoleNamed(name string) (Role, error) {
 	return View, fmt.Errorf("role %q: expected one of %s", name, strings.Join(Roles(), ", "))
 }
 
-// ParseRole is the inverse of String. A role that this build does not know is taken as View.
+// ParseRole is the inverse of [Role.String]. It returns View for an unknown name.
 func ParseRole(name string) Role {
 	for r := Worker; r <= Machine; r++ {
 		if r.String() == name {
@@ -61,7 +62,8 @@ func (r Role) String() string {
 	return Roles()[r]
 }
 
-// CertifiedRole returns the role of a certificate's owner. One that this build does not know allows least.
+// CertifiedRole returns the role that a certificate grants. A certificate without a role grants Machine. An unknown
+// role is treated as View, the least privileged user role.
 func CertifiedRole(c *x509.Certificate) Role {
 	for _, unit := range c.Subject.OrganizationalUnit {
 		if name, ok := strings.CutPrefix(unit, rolePrefix); ok {
@@ -83,8 +85,8 @@ func RoleIn(path string) (Role, error) {
 	return CertifiedRole(cert), nil
 }
 
-// RoleOf returns the role of the other side of a server's connection. In plain mode everybody
-// may do everything.
+// RoleOf returns the role of the client on a connection that a server has accepted. Without TLS, every client has the
+// role Machine and may do everything.
 func RoleOf(conn net.Conn) Role {
 	secured, ok := conn.(*tls.Conn)
 	if !ok {
@@ -96,7 +98,7 @@ func RoleOf(conn net.Conn) Role {
 	return View
 }
 
-// NameOf returns the name in the certificate of the other side of a server's connection, or "".
+// NameOf returns the common name in the client's certificate, or "" if the client presented none.
 func NameOf(conn net.Conn) string {
 	if c := CertificateOf(conn); c != nil {
 		return c.Subject.CommonName
@@ -104,7 +106,7 @@ func NameOf(conn net.Conn) string {
 	return ""
 }
 
-// CertificateOf returns the certificate of the other side of a server's connection, or nil.
+// CertificateOf returns the certificate that the client presented on a connection, or nil if there is none.
 func CertificateOf(conn net.Conn) *x509.Certificate {
 	if secured, ok := conn.(*tls.Conn); ok {
 		if shown := secured.ConnectionState().PeerCertificates; len(shown) > 0 {
@@ -114,7 +116,7 @@ func CertificateOf(conn net.Conn) *x509.Certificate {
 	return nil
 }
 
-// machinesOnly refuses the certificates of users.
+// machinesOnly rejects a TLS connection whose client presents a user's certificate.
 func machinesOnly(s tls.ConnectionState) error {
 	if len(s.PeerCertificates) > 0 && !slices.Contains([]Role{Machine, Worker}, CertifiedRole(s.PeerCertificates[0])) {
 		return errors.New("this certificate is for users, who call the coordinators")
@@ -122,8 +124,8 @@ func machinesOnly(s tls.ConnectionState) error {
 	return nil
 }
 
-// ForUsers returns the configuration of ServerTLS for a server that users may call, too. It must
-// ask for their roles.
+// ForUsers extends a configuration from ServerTLS to also accept the certificates of users. The server must then check
+// each caller's role itself.
 func ForUsers(conf *tls.Config) *tls.Config {
 	if conf == nil {
 		return nil

@@ -8,16 +8,18 @@ import (
 	"crypto/x509"
 )
 
-// SealingKey returns a cipher with random nonces that only the owners of the authority in dir can derive.
-// If dir is "" or has no authority, anybody can, and secret is false.
+// SealingKey derives an AES-GCM cipher with random nonces from the private key of the CA in dir. Only holders of that
+// key can derive the same cipher. If dir is empty or holds no CA, SealingKey returns a cipher that anybody can derive,
+// and secret is false.
 func SealingKey(dir string) (key cipher.AEAD, secret bool) {
 	var private []byte
 	if dir != "" {
 		if a, err := OpenAuthority(dir); err == nil {
-			private, _ = x509.MarshalPKCS8PrivateKey(a.key) // it stays empty then
+			// On an error the key stays empty, and the cipher is reported as not secret.
+			private, _ = x509.MarshalPKCS8PrivateKey(a.key)
 		}
 	}
-	// These fail only for other sizes.
+	// These calls fail only for invalid key sizes, and the size here is fixed.
 	derived, _ := hkdf.Key(sha256.New, private, nil, "lockstep memos", 32)
 	block, _ := aes.NewCipher(derived)
 	key, _ = cipher.NewGCMWithRandomNonce(block)

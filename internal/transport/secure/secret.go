@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// secretRounds makes each guess of a secret expensive. Anybody who can connect to a server sees its
-// certificate, and could test guesses against that without further connections.
+// secretRounds is the number of PBKDF2 iterations, which makes guessing a shared secret expensive. Anybody who can
+// connect to a server sees its certificate, and could test guesses against that certificate offline.
 const secretRounds = 200_000
 
 // FromSecret creates the files for mutual TLS among machines that share only a secret, in a new folder below dir that

@@ -5,9 +5,9 @@ import (
 	"net"
 )
 
-// ForTransfers returns c for a client that uploads files and sends keepalive pings. gRPC makes the timeout of a ping the
-// TCP_USER_TIMEOUT of its socket. Linux would then end an upload that waits for a few seconds behind a full buffer,
-// as that of a forwarded port, although it advances. The pings alone find a dead server.
+// ForTransfers returns a copy of c for a client that uploads files and sends keepalive pings. It prevents gRPC from
+// setting TCP_USER_TIMEOUT to the ping timeout. With that option, Linux would abort a healthy upload that waits a few
+// seconds behind a full buffer, as happens with a forwarded port. The pings alone are enough to detect a dead server.
 func ForTransfers(c Config) Config {
 	if c.Dialer == nil && !c.Proxy {
 		c.Dialer = Opaque(tcpDialer{})
@@ -15,7 +15,8 @@ func ForTransfers(c Config) Config {
 	return c
 }
 
-// Opaque returns d, with TCP connections that gRPC does not recognize as such: see ForTransfers.
+// Opaque wraps a dialer to hide from gRPC that its connections are TCP connections. This keeps gRPC from setting
+// TCP_USER_TIMEOUT on them, which can abort slow uploads (see [ForTransfers]).
 func Opaque(d Dialer) Dialer { return opaqueDialer{d} }
 
 type opaqueDialer struct{ Dialer }

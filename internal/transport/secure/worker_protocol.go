@@ -8,11 +8,13 @@ import (
 	"google.golang.org/grpc/credentials"
 )
 
-// workerProtocol is offered by workers in the first message of the handshake. It lets a coordinator queue them
-// apart from users before it has spent anything on them. It grants nothing, and no server selects it.
+// workerProtocol is the ALPN protocol that workers offer in the TLS ClientHello. It lets a coordinator queue workers
+// separately from users before it spends any CPU time on the handshake. It grants no permissions, and no server ever
+// selects it.
 const workerProtocol = "lockstep-worker"
 
-// WorkerDialOptions is DialOptions for a worker that calls coordinators.
+// WorkerDialOptions returns the gRPC options with which a worker calls coordinators. They extend [DialOptions] to
+// identify the client as a worker in the TLS handshake.
 func WorkerDialOptions(c Config) ([]grpc.DialOption, error) {
 	if c = ForTransfers(c); !c.Enabled() {
 		return DialOptions(c)
@@ -29,7 +31,8 @@ func WorkerDialOptions(c Config) ([]grpc.DialOption, error) {
 	return c.DialWith(revocable{reloadingCredentials{credentials.NewTLS(marked()), marked, c}, c.revoked}), nil
 }
 
-// FromWorker reports whether a client says that it is a worker, or joins with a token, as mostly workers do.
+// FromWorker reports whether a TLS client claims to be a worker. Clients that join with a token count too, because most
+// of them are workers.
 func FromWorker(hello *tls.ClientHelloInfo) bool {
 	return slices.Contains(hello.SupportedProtos, workerProtocol) || slices.Contains(hello.SupportedProtos, joinProtocol)
 }
