@@ -7,22 +7,22 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// outboxNotes is the number of notes that may wait for a coordinator. Beyond it, the oldest
-// is dropped.
+// outboxNotes is the maximum number of send-once messages (notes) that an Outbox queues. When it is full, the oldest
+// note is dropped.
 const outboxNotes = 256
 
-// Outbox holds messages for the coordinator, even while there is none. There are two kinds:
+// Outbox queues a worker's messages for the coordinator, even while the worker is disconnected. There are two kinds of
+// messages:
 //
-//	note  sent once; lost if the coordinator dies before it has committed the note
-//	fact  sent again in every session until it is replaced or forgotten, because there are
-//	      no acknowledgements and a leader may fail before it has committed the fact
+//   - A note is sent once. It is lost if the coordinator fails before committing it.
+//   - A fact is sent again in every session, until it is replaced or forgotten. Messages are not
+//     acknowledged, so this is how a fact survives a leader that fails before committing it.
 //
-// Each fact has a subject: a job and a topic. A new fact replaces the old one with the same
-// subject.
+// Each fact has a subject, which consists of a job and a topic. A new fact replaces the old one with the same subject.
 type Outbox struct {
-	wake chan struct{} // wakes the sender; has room for one
+	wake chan struct{} // wake notifies the sending goroutine of new messages. Its capacity is 1.
 
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // mu guards the fields below.
 	entries []entry
 	notes   int
 	session uint64
@@ -32,7 +32,7 @@ type entry struct {
 	fact    bool
 	subject subject
 	message *pb.ConnectRequest
-	sent    uint64 // the last session in which a fact was sent
+	sent    uint64 // sent is the number of the last session in which this fact was sent.
 }
 
 type subject struct{ job, topic string }
@@ -54,12 +54,12 @@ func (o *Outbox) Note(m *pb.ConnectRequest) {
 	o.notify()
 }
 
-// TopicUnderflow is the topic of the warning that gradients underflow. It concerns the model, so
-// the job keeps it after it has ended.
+// TopicUnderflow is the topic of the warning about gradient underflow. This warning concerns the trained model, so it
+// stays on the job even after the job has ended.
 const TopicUnderflow = "summing gradients"
 
-// Fact queues a message that is sent in every session. It replaces any older fact with the
-// same subject.
+// Fact queues a message that is sent again after every reconnection. It replaces any earlier fact for the same job and
+// topic.
 func (o *Outbox) Fact(job, topic string, m *pb.ConnectRequest) {
 	s := subject{job, topic}
 	o.mu.Lock()
@@ -69,7 +69,7 @@ func (o *Outbox) Fact(job, topic string, m *pb.ConnectRequest) {
 	o.notify()
 }
 
-// Forget drops the facts about a job, or only those on the given topics if there are any.
+// Forget stops resending a job's facts. If topics are given, it drops only the facts on those topics.
 func (o *Outbox) Forget(job string, topics ...string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -78,7 +78,7 @@ func (o *Outbox) Forget(job string, topics ...string) {
 	}, len(o.entries))
 }
 
-// Begin starts a session, in which every fact must be sent again.
+// Begin marks the start of a new session with a coordinator, so that all facts are sent again.
 func (o *Outbox) Begin() {
 	o.mu.Lock()
 	defer o.mu.Unlock()

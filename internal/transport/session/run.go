@@ -17,7 +17,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
-// withoutDigits returns an error's text without its digits: a port or the time may differ each time.
+// withoutDigits returns an error's text with all digits removed. Repeats of the same error then compare equal, even if
+// they contain different ports or times.
 func withoutDigits(err error) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsDigit(r) {
@@ -27,10 +28,12 @@ func withoutDigits(err error) string {
 	}, err.Error())
 }
 
-// Run keeps a session until ctx ends or a coordinator refuses this worker for good.
+// Run keeps the worker connected to the leader, reconnecting as needed. It returns when ctx ends, when Finish is
+// signaled, or when a coordinator refuses the worker permanently.
 func (s *Session) Run(ctx context.Context) error {
 	var hint string
-	logged := map[string]string{} // address -> the last logged reason why there is no session
+	// logged maps each address to the last error logged for it, so that repeats are not logged.
+	logged := map[string]string{}
 	pause, open := backoff{first: backoffMin, limit: backoffMax}, conns{}
 	defer open.close()
 	for i := 0; ; i++ {
@@ -54,7 +57,9 @@ func (s *Session) Run(ctx context.Context) error {
 			clear(logged)
 			s.Log.Warn("session ended", zap.String("coordinator", address), zap.Error(err))
 			if hinted && s.Coordinators[(i+1)%len(s.Coordinators)] == address {
-				i++ // if its machine is gone, a new leader may not wait for as long as another attempt takes
+				// Skip the address of the leader that was just lost. If its machine is gone, a second attempt could
+				// take longer than a new leader waits for this worker.
+				i++
 			}
 		case leader == "" && logged[address] != withoutDigits(err):
 			logged[address] = withoutDigits(err)
@@ -79,13 +84,16 @@ func (s *Session) finished() bool {
 	}
 }
 
-// stay is queue, and in a large cluster also handles the end of the session. It may be only this worker's connection
-// that broke, so it calls the same leader again at once. If that fails, all workers have lost it, and each waits for a random time.
+// stay runs a session with one coordinator, and in a large cluster also paces the reconnection after the session ends.
+// Perhaps only this worker's connection broke, so stay first retries the same leader almost immediately. If that fails,
+// all workers have probably lost the leader. Each then waits for a random time, so that they do not all reconnect at
+// once.
 func (s *Session) stay(ctx context.Context, address string, open conns) (welcomed bool, err error) {
 	welcomed, err = s.queue(ctx, address, open, s.Timeout)
 	for back := welcomed; back && s.spread > 0 && ctx.Err() == nil && !s.finished(); {
 		if back = false; notLeader(err) == nil && ctxtime.Sleep(ctx, rand.N(backoffMin)) == nil {
-			back, err = s.queue(ctx, address, open, min(s.Timeout, reconnectTime)) // its machine may be gone
+			// Use a short timeout, because the leader's machine may be gone.
+			back, err = s.queue(ctx, address, open, min(s.Timeout, reconnectTime))
 		}
 		if !back {
 			select {
@@ -98,7 +106,8 @@ func (s *Session) stay(ctx context.Context, address string, open conns) (welcome
 	return welcomed, err
 }
 
-// queue is attempt, but stays with a coordinator that is busy: any other would only cost a further handshake.
+// queue runs a session with one coordinator, and retries with backoff while that coordinator is too busy to admit the
+// worker. Switching to another coordinator would only cost an extra handshake.
 func (s *Session) queue(ctx context.Context, address string, open conns, timeout time.Duration) (welcomed bool, err error) {
 	pause := backoff{first: backoffMax, limit: MaxBusyBackoff}
 	for n := 1; ; n++ {
@@ -117,7 +126,8 @@ func (s *Session) queue(ctx context.Context, address string, open conns, timeout
 	}
 }
 
-// remedy returns a sentence that says what to do if err lasts, or "". gRPC keeps only the text of errors of TLS.
+// remedy returns advice to append to the log message for a connection error, or "" if there is none. It has to match
+// TLS errors by their text, because gRPC does not preserve their types.
 func (s *Session) remedy(err error) string {
 	switch text := err.Error(); {
 	case strings.Contains(text, secure.NotYetValid):

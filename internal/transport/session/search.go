@@ -13,32 +13,32 @@ import (
 )
 
 const (
-	// The backoff between attempts doubles from backoffMin to backoffMax, which is well below the time
-	// for which a new leader waits for its workers.
+	// The backoff between connection attempts doubles from backoffMin to backoffMax. The maximum is well below the
+	// grace period that a new leader gives its workers to reconnect.
 	backoffMin = 50 * time.Millisecond
 	backoffMax = time.Second
 
-	// MaxBusyBackoff is the longest backoff after a coordinator was too busy to admit the worker. The leader
-	// declares no worker lost until those that it has refused have had the time to return.
+	// MaxBusyBackoff is the longest backoff after a coordinator was too busy to admit the worker. The leader does not
+	// declare any worker lost until the workers that it turned away have had time to return.
 	MaxBusyBackoff = 4 * time.Second
-	// maxBusyAttempts is the number of such refusals after which the worker tries the next coordinator.
+	// maxBusyAttempts is the number of refusals from a busy coordinator after which the worker tries the next one.
 	maxBusyAttempts = 5
 )
 
 // backoff is exponential backoff with jitter.
 type backoff struct{ first, limit, last time.Duration }
 
-// next returns the next pause, which is random within the upper half of the interval.
+// next doubles the backoff interval up to its limit, and returns a random pause in the upper half of that interval.
 func (b *backoff) next() time.Duration {
 	b.last = min(max(2*b.last, b.first), b.limit)
 	return b.last/2 + rand.N(b.last/2)
 }
 
-// conns keeps the connections to coordinators that have answered, while a worker looks for the leader. Asking
-// again then needs no TLS handshake, which is most of what an attempt costs both sides.
+// conns caches connections to coordinators by address while a worker searches for the leader. Asking a coordinator
+// again then needs no TLS handshake, which is most of the cost of an attempt for both sides.
 type conns map[string]*grpc.ClientConn
 
-// take removes the connection to an address from c and returns it, or else returns a new one.
+// take removes the cached connection to an address and returns it. If there is none, take creates a new connection.
 func (c conns) take(address string, options []grpc.DialOption) (*grpc.ClientConn, error) {
 	if conn := c[address]; conn != nil {
 		delete(c, address)
@@ -46,13 +46,14 @@ func (c conns) take(address string, options []grpc.DialOption) (*grpc.ClientConn
 	}
 	return grpc.NewClient(address, append([]grpc.DialOption{
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessage)),
-		// With windows of fixed size, gRPC sends no ping after each message of the coordinator.
+		// Fixed window sizes keep gRPC from sending a ping after each message from the coordinator.
 		grpc.WithStaticStreamWindowSize(window),
 		grpc.WithStaticConnWindowSize(window),
 	}, options...)...)
 }
 
-// put keeps a connection if the error of its attempt is an answer that may change soon, and closes it otherwise.
+// put caches a connection if the coordinator answered that it is busy or is not the leader, since that may change soon.
+// Otherwise put closes the connection.
 func (c conns) put(address string, conn *grpc.ClientConn, err error) {
 	if notLeader(err) != nil || status.Code(err) == codes.ResourceExhausted {
 		c[address] = conn
@@ -68,7 +69,8 @@ func (c conns) close() {
 	clear(c)
 }
 
-// notLeader returns the detail with which a coordinator says that it does not lead, or nil.
+// notLeader returns the NotLeader detail of a gRPC error, or nil if the error has none. A coordinator attaches this
+// detail when it is not the leader.
 func notLeader(err error) *pb.NotLeader {
 	for _, d := range status.Convert(err).Details() {
 		if n, ok := d.(*pb.NotLeader); ok {
@@ -78,14 +80,15 @@ func notLeader(err error) *pb.NotLeader {
 	return nil
 }
 
-// busy reports whether a coordinator had no time for this worker. If it refuses before the handshake, it can only
-// send an alert of TLS, of which gRPC keeps the text.
+// busy reports whether an error means that the coordinator was too busy to admit this worker. A coordinator that
+// refuses before the handshake can only send a TLS alert, and gRPC preserves only the alert's text.
 func busy(err error) bool {
 	return status.Code(err) == codes.ResourceExhausted || strings.Contains(err.Error(), "remote error: tls: internal error")
 }
 
-// final reports whether err refuses this worker for good.
+// final reports whether an error means that the coordinator has refused this worker permanently.
 func final(err error) bool {
 	s := status.Convert(err)
-	return s.Code() == codes.FailedPrecondition && len(s.Details()) == 0 // not NotLeader
+	// A "not the leader" error has the same code, but carries a detail.
+	return s.Code() == codes.FailedPrecondition && len(s.Details()) == 0
 }

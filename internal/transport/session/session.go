@@ -1,5 +1,5 @@
-// Package session keeps a worker connected to the leading coordinator: it sends heartbeats, progress
-// and reports, and receives orders.
+// Package session keeps a worker connected to the leading coordinator. A session is one bidirectional gRPC stream, on
+// which the worker sends heartbeats, progress and reports, and receives job assignments.
 package session
 
 import (
@@ -20,79 +20,91 @@ const (
 	// progressInterval is the time between progress reports.
 	progressInterval = 500 * time.Millisecond
 
-	// A session ends when the coordinator has been silent for reconnectTime less than a worker may be, so that
-	// the worker finds a new leader before that one counts it as lost; but not before minIdleTimeout.
+	// The leader declares a worker lost after a period of silence, the worker's TTL. The worker gives up on a silent
+	// leader reconnectTime before the TTL expires, so that it can reach a new leader in time. However, it always waits
+	// for at least minIdleTimeout.
 	reconnectTime  = time.Second
 	minIdleTimeout = 2 * time.Second
 
-	// maxMessage is the maximum size of an assignment, which has the job file and manifests.
+	// maxMessage is the maximum size of a message from the coordinator. Assignments can be large, because they contain
+	// the job file and dataset manifests.
 	maxMessage = 64 << 20
 
-	// window is the number of bytes that the coordinator may send before the worker has read them.
+	// window is the gRPC flow-control window: how many bytes the coordinator may send ahead of what the worker has
+	// read.
 	window = 4 << 20
 )
 
-// Order is an order of the coordinator. Exactly one field is set.
+// Order is an instruction from the coordinator, which either assigns the worker to a job or releases it from one.
+// Exactly one field is set.
 type Order struct {
 	Assignment *pb.Assignment
 	Release    *pb.Release
 }
 
-// Session keeps the worker connected to the leading coordinator. It moves through
+// Session keeps the worker connected to the leading coordinator. It moves through these states:
 //
 //	         address answers           Welcome
 //	seeking ----------------> greeting --------> open
 //	   ^                         |                |
 //	   +---- refused, no leader, timeout, stream broken
 //
-// It ends if a coordinator refuses the worker for good, for example because its edition
-// differs.
+// It ends if a coordinator refuses the worker permanently, for example because the worker's edition (the version of its
+// numerics) differs.
 //
-// If a refusal names the leader, the session tries that address at once, but not twice in a
-// row. Otherwise it tries the next configured address, after a pause that doubles up to a
-// second. It stays with a coordinator that is busy, and pauses longer. If a connected coordinator
-// sends nothing, not even heartbeats, the session leaves it shortly before the time for which a worker may be silent.
+// If a refusal includes the leader's address, the session tries that address immediately, but never follows two such
+// redirects in a row. Otherwise it tries the next configured address, after a backoff that doubles up to one second. It
+// keeps retrying a busy coordinator, with longer pauses.
+//
+// If a connected coordinator sends nothing, not even heartbeats, the session disconnects shortly before the worker
+// would be declared lost.
 type Session struct {
-	// Coordinators lists their addresses.
+	// Coordinators lists the addresses of the coordinators.
 	Coordinators []string
 	Dial         []grpc.DialOption
-	Timeout      time.Duration // how long to wait for Welcome
-	// Hello and Heartbeat return the next such message.
+	Timeout      time.Duration // Timeout is how long to wait for the coordinator's Welcome message.
+	// Hello builds the first message of each session, and Heartbeat builds each heartbeat message.
 	Hello     func() *pb.Hello
 	Heartbeat func() *pb.Heartbeat
-	// Progress returns what happened since its last call, or nil if nothing did. The first call
-	// of a session sets all, to get the results of all epochs again.
+	// Progress returns the training progress since its last call, or nil if there is none. The first call of each
+	// session passes all as true, which requests the results of all epochs again.
 	Progress  func(all bool) *pb.Progress
 	Outbox    *Outbox
 	Orders    chan<- Order
-	Connected *atomic.Bool // whether the session is open
-	// Opened, if not nil, is called whenever a session opens, with the address of the leader and the time
-	// for which a worker may be silent.
+	Connected *atomic.Bool // Connected is set to true while a session is open.
+	// Opened, if not nil, is called whenever a session opens. It gets the leader's address and the TTL, which is how
+	// long a worker may be silent before it is declared lost.
 	Opened func(address string, ttl time.Duration)
-	// Hung, if not nil, reports whether the worker's work hangs. Meanwhile the session sends no heartbeats,
-	// and does not reconnect, so that the cluster goes on without the worker.
+	// Hung, if not nil, reports whether the worker is hung. While it is, the session sends no heartbeats and does not
+	// reconnect, so that the cluster continues without the worker.
 	Hung func() bool
-	// Finish ends the session, if one is open, after the coordinator has processed all reports.
+	// Finish requests a graceful shutdown. An open session then ends once the coordinator has processed all reports.
 	Finish <-chan struct{}
-	// Revoke, if not nil, is called with the revocations of certificates whenever the leader sends them.
+	// Revoke, if not nil, is called whenever the leader sends certificate revocations.
 	Revoke func([]*pb.Revocation)
-	// Learn, if not nil, is called whenever the leader names the coordinators. Its result replaces Coordinators.
+	// Learn, if not nil, is called whenever the leader sends the addresses of the coordinators. Its result replaces the
+	// Coordinators field.
 	Learn func(members []string) []string
-	// Checked and CallBack, if not nil, are called with these messages of the leader. They must not block.
+	// Checked, if not nil, receives the leader's verdict on whether this worker is reachable. CallBack, if not nil,
+	// receives the leader's requests to open a tunnel. Neither may block.
 	Checked  func(*pb.Reachability)
 	CallBack func(*pb.Callback)
-	// Remember and Recall, if not nil, are called with these.
+	// Remember, if not nil, receives recovery data (a memo) that the leader wants this worker to store. Recall, if not
+	// nil, is called when a restored cluster asks which models of lost jobs this worker still has.
 	Remember func(*pb.Memo)
 	Recall   func(*pb.Recall)
-	// Joined says that the worker has joined with a token, which changes the remedies in the log.
+	// Joined is true if the worker joined with a token. It only affects the advice in log messages.
 	Joined bool
 	Log    *zap.Logger
 
-	spread time.Duration // as the leader last said; see pb.ConnectResponse
+	// spread is the period over which workers should spread out their reconnections after losing the leader. The leader
+	// sends it with each heartbeat.
+	spread time.Duration
 }
 
-// attempt runs one session with the coordinator at address until it ends. It reports whether the
-// coordinator welcomed this worker, and calls found when it does. A second goroutine receives; attempt waits for it.
+// attempt runs one session with the coordinator at address until the session ends. It calls found when the coordinator
+// welcomes the worker, and reports whether that happened. It receives on a second goroutine, and waits for that
+// goroutine before returning.
 func (s *Session) attempt(ctx context.Context, conn *grpc.ClientConn, address string, timeout time.Duration, found func()) (welcomed bool, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -103,7 +115,7 @@ func (s *Session) attempt(ctx context.Context, conn *grpc.ClientConn, address st
 	if err != nil {
 		return false, cmp.Or(context.Cause(ctx), err)
 	}
-	// An error of Send is io.EOF; the stream's own error comes from Recv.
+	// Ignore the error: a failed Send only returns io.EOF, and Recv returns the actual cause.
 	_ = stream.Send(&pb.ConnectRequest{Message: &pb.ConnectRequest_Hello{Hello: s.Hello()}})
 	first, err := s.recv(stream)
 	if err != nil {
@@ -149,8 +161,8 @@ func (s *Session) opened(welcome *pb.Welcome, address string) {
 	s.Log.Info("session opened", zap.String("coordinator", welcome.CoordinatorId), zap.String("address", address))
 }
 
-// receive passes on orders until the stream ends. It calls listen before and after it waits
-// for a message.
+// receive dispatches the coordinator's messages until the stream ends. It calls listen(true) before waiting for each
+// message and listen(false) afterwards, so that the caller can detect a silent coordinator.
 func (s *Session) receive(ctx context.Context, stream pb.Sessions_ConnectClient, listen func(bool)) error {
 	for {
 		listen(true)
@@ -171,14 +183,15 @@ func (s *Session) receive(ctx context.Context, stream pb.Sessions_ConnectClient,
 		}
 		select {
 		case s.Orders <- o:
-		case <-s.Finish: // nobody carries out orders any more
+		case <-s.Finish: // The worker is shutting down and no longer handles orders, so drop this one.
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
 	}
 }
 
-// recv returns the next message, after it has passed on revocations, coordinators, memos and recalls.
+// recv returns the coordinator's next message. It first passes any certificate revocations, coordinator addresses and
+// recovery requests in the message to their callbacks.
 func (s *Session) recv(stream pb.Sessions_ConnectClient) (*pb.ConnectResponse, error) {
 	m, err := stream.Recv()
 	if len(m.GetRevocations()) > 0 && s.Revoke != nil {
@@ -191,16 +204,18 @@ func (s *Session) recv(stream pb.Sessions_ConnectClient) (*pb.ConnectResponse, e
 		s.Recall(m.GetRecall())
 	}
 	if len(m.GetCoordinators()) > 0 && s.Learn != nil {
-		s.Coordinators = s.Learn(m.Coordinators) // Run does not read them during an attempt
+		// This is not a data race, because Run does not read the field during a session.
+		s.Coordinators = s.Learn(m.Coordinators)
 	}
-	if err == nil && m.Message == nil && len(m.Coordinators)+len(m.Revocations) == 0 { // a heartbeat
+	// A message without other content is a heartbeat.
+	if err == nil && m.Message == nil && len(m.Coordinators)+len(m.Revocations) == 0 {
 		s.spread = time.Duration(m.ReconnectSpreadMs) * time.Millisecond
 	}
 	return m, err
 }
 
-// send sends heartbeats, progress and the outbox until ctx ends or the stream breaks. It returns true
-// if it sent everything because the session should finish.
+// send sends heartbeats, progress reports and queued messages until ctx ends or the stream breaks. It returns true if
+// Finish was signaled and all pending messages were sent.
 func (s *Session) send(ctx context.Context, stream pb.Sessions_ConnectClient, heartbeat time.Duration) (finished bool) {
 	if heartbeat <= 0 {
 		heartbeat = backoffMax / 2
@@ -240,8 +255,8 @@ func (s *Session) send(ctx context.Context, stream pb.Sessions_ConnectClient, he
 
 func (s *Session) hung() bool { return s.Hung != nil && s.Hung() }
 
-// drain sends the progress, and then everything in the outbox: the message that a job is done
-// must not overtake its last steps. It returns false if the stream is broken.
+// drain sends the latest progress, and then all queued messages. Progress goes first, so that the report that a job is
+// done cannot overtake the job's last steps. drain returns false if the stream is broken.
 func (s *Session) drain(stream pb.Sessions_ConnectClient, all bool) bool {
 	if p := s.Progress(all); p != nil {
 		m := &pb.ConnectRequest{Message: &pb.ConnectRequest_Progress{Progress: p}}

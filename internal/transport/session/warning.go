@@ -6,21 +6,22 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Warning shows a problem on jobs from when it begins until it ends, however often it recurs in between.
+// Warning reports one kind of problem on the jobs that it affects. The warning is shown once per job until it is
+// withdrawn, however often the problem recurs.
 type Warning struct {
-	topic  string // what does not work, such as "saving checkpoints"
+	topic  string // topic describes the failing activity, such as "saving checkpoints".
 	outbox *Outbox
 
 	mu     sync.Mutex      // guards raised
-	raised map[string]bool // by job
+	raised map[string]bool // raised is the set of ids of the jobs that currently show the warning.
 }
 
-// NewWarning returns a warning that no job has yet.
+// NewWarning returns a warning for the given topic. It is not shown on any job until Raise is called.
 func NewWarning(topic string, out *Outbox) *Warning {
 	return &Warning{topic: topic, outbox: out, raised: map[string]bool{}}
 }
 
-// Raise shows the warning on a job, unless it is there.
+// Raise shows the warning on a job, unless the job already shows it.
 func (w *Warning) Raise(job, text string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -40,7 +41,7 @@ func (w *Warning) Withdraw(job string) {
 	}
 }
 
-// Forget drops the warning of a job without withdrawing it.
+// Forget discards the worker's own record of a job's warning, without asking the coordinator to remove the warning.
 func (w *Warning) Forget(job string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -48,7 +49,7 @@ func (w *Warning) Forget(job string) {
 	w.outbox.Forget(job, w.topic)
 }
 
-// Tell replaces the text of a raised warning.
+// Tell replaces the text of a warning that has already been raised on a job.
 func (w *Warning) Tell(job, text string) {
 	m := Note(job, text)
 	m.GetNote().Topic = w.topic

@@ -1,5 +1,5 @@
-// Package sessiontest has a coordinator that serves sessions and takes files, for tests of workers. It listens
-// on loopback, can refuse workers or send them to another coordinator, and ends with the test.
+// Package sessiontest provides a fake coordinator for tests of workers. The fake listens on loopback, serves sessions
+// and accepts files. It can refuse workers or redirect them to another coordinator, and it stops when the test ends.
 package sessiontest
 
 import (
@@ -19,21 +19,21 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Coordinator is a coordinator that serves sessions on loopback. After the welcome, the
-// test's function serve handles the stream.
+// Coordinator is a fake coordinator that serves worker sessions on loopback. After welcoming a worker, it hands the
+// stream to the function that the test passed to Start.
 type Coordinator struct {
 	pb.UnimplementedSessionsServer
 	Address string
 	server  *grpc.Server
 
-	mu       sync.Mutex // guards what follows
-	Leader   string     // the leader's address; empty if this coordinator leads
-	Refusal  error      // the answer to Hello; nil means a welcome
+	mu       sync.Mutex // mu guards the fields below.
+	Leader   string     // Leader is the address to which workers are redirected. It is empty if this coordinator is the leader.
+	Refusal  error      // Refusal, if not nil, is returned in response to a worker's Hello instead of a Welcome.
 	sessions int
 	serve    func(n int, hello *pb.Hello, stream pb.Sessions_ConnectServer) error
 }
 
-// Start starts a coordinator that ends with the test.
+// Start starts a fake coordinator, which stops when the test ends.
 func Start(t *testing.T, serve func(n int, hello *pb.Hello, stream pb.Sessions_ConnectServer) error) *Coordinator {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -125,7 +125,7 @@ type storage struct {
 	store *blobstore.Store
 }
 
-// Commit accepts files that have arrived.
+// Commit succeeds if the file has been uploaded to the fake coordinator.
 func (s storage) Commit(_ context.Context, r *pb.CommitRequest) (*pb.CommitResponse, error) {
 	if !s.store.HasFile(blobstore.FileOf(r.File)) {
 		return nil, blobstore.ErrAbsent
