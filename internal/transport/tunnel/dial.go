@@ -17,19 +17,21 @@ import (
 const (
 	// AnswerTimeout bounds the wait for a worker that was asked to call back.
 	AnswerTimeout = 7 * time.Second
-	// connectPatience is how long TCP may take to connect before a tunnel is tried, and nearbyPatience that time for an
-	// unreachable worker, which only those behind the same NAT can reach.
+	// connectPatience is how long a direct TCP connection may take before a tunnel is tried instead. nearbyPatience is
+	// the shorter timeout for a worker that the leader cannot reach. Only machines behind the same NAT can connect to
+	// such a worker directly.
 	connectPatience = 2 * time.Second
 	nearbyPatience  = 200 * time.Millisecond
-	// silentFor is how long an address is not tried again after a timeout, while tunnels work.
+	// silentFor is how long direct connections to an address are skipped after one has timed out, provided that tunnels
+	// keep working.
 	silentFor = 10 * time.Minute
 )
 
 type peerKey struct{ id, address string }
 
-// route is what is known about the address of another worker.
+// route caches whether another worker can be reached directly at its address.
 type route struct {
-	identified  bool // the worker has answered there
+	identified  bool // identified is true if the expected worker has answered at the address.
 	silentUntil time.Time
 }
 
@@ -45,10 +47,10 @@ func (e *Endpoint) setRoute(m *pb.Member, r route) {
 	e.routes[peerKey{m.WorkerId, m.Address}] = r
 }
 
-// Dialer returns the dialer for one worker.
+// Dialer returns a dialer that connects to the given worker, either directly or through a tunnel.
 func (e *Endpoint) Dialer(m *pb.Member) secure.Dialer { return dialer{e, m} }
 
-// NewClient returns a gRPC client of a worker.
+// NewClient returns a gRPC client that calls the given worker, either directly or through a tunnel.
 func (e *Endpoint) NewClient(m *pb.Member, options ...grpc.DialOption) (*grpc.ClientConn, error) {
 	return NewClient(m.Address, e.Dialer(m), append(options, e.conf.ToWorkers...))
 }
@@ -65,8 +67,9 @@ func (d dialer) DialContext(ctx context.Context, _, _ string) (net.Conn, error) 
 		func() (net.Conn, error) { return d.e.request(ctx, d.to) })
 }
 
-// connect calls direct if a worker answers at its address, and otherwise indirect. After any error it
-// forgets what it knew about the address.
+// connect opens a connection to a worker. It calls the direct function if the worker answers at its own address, and
+// the indirect function otherwise. After any error it discards the cached route, so that the next attempt probes the
+// address again.
 func (e *Endpoint) connect(ctx context.Context, m *pb.Member, direct, indirect func() (net.Conn, error)) (conn net.Conn, err error) {
 	r := e.routeTo(m)
 	problem := errors.New("it did not answer there lately")
@@ -85,7 +88,8 @@ func (e *Endpoint) connect(ctx context.Context, m *pb.Member, direct, indirect f
 	return conn, err
 }
 
-// check tries the address of a worker. A quick refusal is not remembered, because trying again costs little.
+// check probes whether a worker answers at its address. A timeout is cached in the returned route. A quick failure is
+// not, because trying again costs little.
 func (e *Endpoint) check(ctx context.Context, m *pb.Member) (route, error) {
 	began, patience := time.Now(), connectPatience
 	if m.Origin != "" && !secure.Loopback(m.Address) {
@@ -98,7 +102,8 @@ func (e *Endpoint) check(ctx context.Context, m *pb.Member) (route, error) {
 	return route{identified: err == nil}, err
 }
 
-// request has the leader ask a worker to call back, and returns the tunnel: to here, or through the leader.
+// request asks the leader to make a worker call back, and returns the resulting tunnel. The worker connects either
+// directly to this endpoint or through a relay on the leader.
 func (e *Endpoint) request(ctx context.Context, m *pb.Member) (net.Conn, error) {
 	r := Request{Ticket: rand.Text(), Callee: m.WorkerId, Caller: e.conf.ID, Incarnation: e.conf.Incarnation}
 	answer, done := e.Expect(r.Ticket)

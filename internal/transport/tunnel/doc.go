@@ -1,22 +1,24 @@
-// Package tunnel connects to workers that accept no connections, as behind NAT or a firewall. Whatever the
-// route, the caller gets a net.Conn and the callee's gRPC server accepts one, so TLS is end to end.
+// Package tunnel connects to workers that cannot accept connections, for example because they are behind NAT or a
+// firewall. Every connection to a worker is made through this package. Whatever the route, the caller gets a net.Conn
+// and the callee's gRPC server accepts one, so TLS is end to end.
 //
-// A caller takes the first of three routes that works:
+// A caller uses the first of three routes that works:
 //
 //	direct    caller ----TCP-----> callee
 //	callback  caller <--Answer---- callee
 //	relay     caller -----Open---> leader <--Answer---- callee
 //
-// A direct route counts once Identify has shown that the right worker answers, because private addresses are not
-// unique. Otherwise the caller sends the leader a random ticket, the leader passes it on in the callee's session,
-// and the callee answers at the caller or, failing that, at the leader.
+// Private IP addresses are not unique, so a direct route is used only after [Identify] has confirmed that the right
+// worker answers there. Otherwise the caller sends the leader a random ticket, and the leader passes it on through the
+// callee's session. The callee then presents the ticket to the caller or, if it cannot reach the caller, to the leader,
+// which relays the traffic. Only with a relay does a ring of workers depend on a coordinator.
 //
-// The leader's verdict that a worker is unreachable only shortens these attempts. So workers behind the same NAT
-// connect directly, and a wrong verdict costs seconds.
+// If the leader has found a worker to be unreachable, the direct attempt gets a shorter timeout but is not skipped.
+// Workers behind the same NAT therefore still connect directly, and a wrong verdict costs only seconds.
 //
 // # Cost
 //
-// A direct route is a plain TCP connection; the first one to a worker costs one more handshake. A tunnel has TCP
-// connections of its own, takes up to ten round trips to set up, and copies and encrypts its bytes a second time.
-// Each hop buffers at most one flow-control window per direction.
+// A direct route is a plain TCP connection, and the first one to each worker costs one extra handshake. A tunnel has
+// its own TCP connections, takes up to ten round trips to set up, and copies and encrypts its bytes a second time. Each
+// hop buffers at most one flow-control window per direction.
 package tunnel

@@ -17,7 +17,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// stopLinger is linger for an endpoint that stops.
+// stopLinger is how long open tunnels get to deliver their last bytes when an endpoint stops.
 const stopLinger = time.Second
 
 // Config describes the worker to which an Endpoint belongs.
@@ -25,21 +25,21 @@ type Config struct {
 	ID, Incarnation string
 	// Direct makes TCP connections to other workers.
 	Direct secure.Dialer
-	// ToWorkers and ToLeader hold the credentials for both.
+	// ToWorkers and ToLeader are the dial options, including credentials, for calls to other workers and to the leader.
 	ToWorkers, ToLeader []grpc.DialOption
 	// Leader returns the address of the leader.
 	Leader func() string
-	// Unreachable returns the leader's verdict on this worker.
+	// Unreachable reports whether the leader has found that this worker does not accept connections.
 	Unreachable func() bool
 	Log         *zap.Logger
 }
 
-// Endpoint is a worker's end of all tunnels. It dials other workers, and implements the service Tunnels. The worker's
-// gRPC server must also serve its Listener.
+// Endpoint is a worker's end of all its tunnels. It dials other workers and implements the Tunnels gRPC service. The
+// worker's gRPC server must also accept connections from [Endpoint.Listener].
 type Endpoint struct {
 	Exchange
 	conf     Config
-	ctx      context.Context // of all streams
+	ctx      context.Context // ctx is the parent context of all tunnel streams that this endpoint opens.
 	cancel   context.CancelFunc
 	listener *listener
 
@@ -47,7 +47,7 @@ type Endpoint struct {
 	routes   map[peerKey]route
 }
 
-// NewEndpoint returns an endpoint, which must be stopped.
+// NewEndpoint returns a new endpoint. The caller must call Stop when it is done with it.
 func NewEndpoint(conf Config) *Endpoint {
 	e := &Endpoint{conf: conf, routes: map[peerKey]route{}, listener: &listener{conns: make(chan net.Conn), closed: make(chan struct{})}}
 	e.ctx, e.cancel = context.WithCancel(context.Background())
@@ -57,8 +57,8 @@ func NewEndpoint(conf Config) *Endpoint {
 // Listener returns the listener that accepts the tunnels to this worker.
 func (e *Endpoint) Listener() net.Listener { return e.listener }
 
-// Stop calls stopServers, which must close the accepted connections, and waits until all tunnels have
-// ended. They get a moment to deliver their last bytes.
+// Stop shuts the endpoint down, and waits until all tunnels have ended. It first calls stopServers, which must close
+// the accepted connections. The tunnels get a short grace period to deliver their last bytes.
 func (e *Endpoint) Stop(stopServers func()) {
 	defer e.cancel()
 	defer time.AfterFunc(stopLinger, e.cancel).Stop()
@@ -66,7 +66,8 @@ func (e *Endpoint) Stop(stopServers func()) {
 	e.Wait()
 }
 
-// CallBack carries out an order of the leader, in the background.
+// CallBack handles the leader's request to open a tunnel back to a caller that cannot reach this worker. It does the
+// work in the background.
 func (e *Endpoint) CallBack(c *pb.Callback) {
 	e.work.start(func() {
 		ctx, cancel := context.WithTimeout(e.ctx, AnswerTimeout)
@@ -84,13 +85,16 @@ func (e *Endpoint) CallBack(c *pb.Callback) {
 	})
 }
 
-// answer opens a stream to the caller, or else to the leader.
+// answer opens the tunnel that a callback requests. It connects to the caller directly if possible, and otherwise to
+// the leader, which relays.
 func (e *Endpoint) answer(ctx context.Context, c *pb.Callback) (net.Conn, error) {
 	r := Request{Ticket: c.Ticket}
 	if c.Caller == nil || c.Caller.Origin != "" {
 		return e.atLeader(ctx, pb.TunnelsClient.Answer, r)
 	}
-	if !e.conf.Unreachable() { // the leader will not relay, so its answer is no reason to avoid the address
+	// The leader does not relay for a reachable worker. Do not cache a timeout of the caller's address, because the
+	// direct route is the only one.
+	if !e.conf.Unreachable() {
 		defer func() { e.setRoute(c.Caller, route{identified: e.routeTo(c.Caller).identified}) }()
 	}
 	return e.connect(ctx, c.Caller, func() (net.Conn, error) {
@@ -106,7 +110,7 @@ func withWindow(options []grpc.DialOption) []grpc.DialOption {
 	return append([]grpc.DialOption{grpc.WithStaticStreamWindowSize(window), grpc.WithStaticConnWindowSize(window)}, options...)
 }
 
-// atLeader is open with a new client of the leader.
+// atLeader opens a tunnel stream to the leader on a new gRPC connection.
 func (e *Endpoint) atLeader(ctx context.Context, m method, r Request) (net.Conn, error) {
 	client, err := grpc.NewClient(e.conf.Leader(), withWindow(e.conf.ToLeader)...)
 	if err != nil {
@@ -115,8 +119,8 @@ func (e *Endpoint) atLeader(ctx context.Context, m method, r Request) (net.Conn,
 	return e.open(ctx, client, m, r)
 }
 
-// open starts a stream, and returns it as a connection once the server has accepted it. The stream outlives
-// ctx, and owns the client.
+// open starts a tunnel stream, and returns it as a net.Conn once the server has accepted it. ctx applies only to the
+// setup. The stream takes ownership of the gRPC client, and closes it at the end.
 func (e *Endpoint) open(ctx context.Context, client *grpc.ClientConn, m method, r Request) (net.Conn, error) {
 	life, end := context.WithCancelCause(metadata.NewOutgoingContext(e.ctx, r.Metadata()))
 	detach := context.AfterFunc(ctx, func() { end(context.Cause(ctx)) })
@@ -137,7 +141,7 @@ func (e *Endpoint) open(ctx context.Context, client *grpc.ClientConn, m method, 
 	})
 	e.work.start(func() {
 		send(s, far, keepaliveEvery)
-		_ = s.CloseSend() // receive learns of errors
+		_ = s.CloseSend() // Ignore the error: the receiving goroutine sees any failure of the stream.
 		select {
 		case <-life.Done():
 		case <-time.After(linger):

@@ -13,7 +13,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Request metadata of Tunnels.Open; Tunnels.Answer has only the ticket.
+// These are the gRPC metadata keys of a Tunnels.Open request. A Tunnels.Answer request sets only the ticket.
 const (
 	keyTicket      = "lockstep-ticket"
 	keyCallee      = "lockstep-callee-bin"
@@ -25,22 +25,22 @@ const (
 type Request struct {
 	Ticket         string
 	Callee, Caller string // worker ids
-	Incarnation    string // of the caller
+	Incarnation    string // Incarnation identifies the caller's current process, as opposed to earlier runs of the same worker.
 }
 
-// RequestOf returns the request of an incoming call.
+// RequestOf extracts the tunnel request from the gRPC metadata of an incoming call.
 func RequestOf(ctx context.Context) Request {
 	get := func(key string) string { return strings.Join(metadata.ValueFromIncomingContext(ctx, key), ",") }
 	return Request{Ticket: get(keyTicket), Callee: get(keyCallee), Caller: get(keyCaller), Incarnation: get(keyIncarnation)}
 }
 
-// Metadata returns the metadata of an outgoing call.
+// Metadata encodes the request as gRPC metadata for an outgoing call.
 func (r Request) Metadata() metadata.MD {
 	return metadata.Pairs(keyTicket, r.Ticket, keyCallee, r.Callee, keyCaller, r.Caller, keyIncarnation, r.Incarnation)
 }
 
-// Exchange serves Tunnels.Answer: it hands each stream, as a connection, to whoever waits for its ticket. The zero
-// Exchange is ready for use.
+// Exchange matches incoming tunnel streams with the goroutines that wait for them. It serves Tunnels.Answer, and
+// delivers each stream as a net.Conn to the goroutine that expects the stream's ticket. The zero value is ready to use.
 type Exchange struct {
 	pb.UnimplementedTunnelsServer
 	work goroutines
@@ -49,8 +49,8 @@ type Exchange struct {
 	waiting map[string]chan net.Conn
 }
 
-// Expect returns the channel on which the answer with this ticket will arrive. The caller must call
-// done, which closes an answer that was not received.
+// Expect registers a ticket, and returns a channel that delivers the tunnel opened with that ticket. The caller must
+// call done, which unregisters the ticket and closes a tunnel that arrived but was not taken from the channel.
 func (x *Exchange) Expect(ticket string) (answer <-chan net.Conn, done func()) {
 	c := make(chan net.Conn, 1)
 	x.mu.Lock()
@@ -71,7 +71,7 @@ func (x *Exchange) Expect(ticket string) (answer <-chan net.Conn, done func()) {
 	}
 }
 
-// Answer implements the service.
+// Answer implements the Tunnels.Answer RPC. It connects the stream to the goroutine that expects its ticket.
 func (x *Exchange) Answer(s pb.Tunnels_AnswerServer) error {
 	far := x.connect(RequestOf(s.Context()).Ticket)
 	if far == nil {
@@ -80,7 +80,8 @@ func (x *Exchange) Answer(s pb.Tunnels_AnswerServer) error {
 	return x.Serve(s, far)
 }
 
-// connect uses a ticket up. It returns the other end of the connection that it has delivered, or nil.
+// connect redeems a ticket. It creates a pipe, delivers one end to the goroutine that expects the ticket, and returns
+// the other end. It returns nil if nobody expects the ticket.
 func (x *Exchange) connect(ticket string) net.Conn {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -94,8 +95,8 @@ func (x *Exchange) connect(ticket string) net.Conn {
 	return far
 }
 
-// Serve tells the client that its tunnel is connected, and copies between the stream and conn until either
-// ends. It closes conn. The handler must then return.
+// Serve confirms to the client that its tunnel is connected, and then copies data between the stream and conn until
+// either one ends. It closes conn. The RPC handler must return as soon as Serve does.
 func (x *Exchange) Serve(s pb.Tunnels_AnswerServer, conn net.Conn) error {
 	defer conn.Close()
 	if err := s.Send(&pb.TunnelData{}); err != nil {
@@ -104,7 +105,7 @@ func (x *Exchange) Serve(s pb.Tunnels_AnswerServer, conn net.Conn) error {
 	defer context.AfterFunc(s.Context(), func() { conn.Close() })()
 	x.work.start(func() {
 		defer conn.Close()
-		_ = receive(s, conn) // the connection ends, whatever the reason
+		_ = receive(s, conn) // Ignore the error: the connection is closed whatever the reason.
 	})
 	send(s, conn, 0)
 	return nil

@@ -17,17 +17,17 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// identifyTimeout bounds the handshakes and the answer after TCP has connected.
+// identifyTimeout limits the TLS and gRPC handshakes and the Identify RPC, once TCP has connected.
 const identifyTimeout = 4 * time.Second
 
-// NewClient returns a gRPC client whose connections come from d.
+// NewClient returns a gRPC client that opens its connections with the given dialer.
 func NewClient(address string, d secure.Dialer, options []grpc.DialOption) (*grpc.ClientConn, error) {
 	return grpc.NewClient(address, append(slices.Clip(options), grpc.WithNoProxy(),
 		grpc.WithContextDialer(func(ctx context.Context, to string) (net.Conn, error) { return d.DialContext(ctx, "tcp", to) }))...)
 }
 
-// CloseClients closes gRPC clients concurrently. One whose connection is congested takes seconds, so the
-// caller must hold no lock.
+// CloseClients closes gRPC clients concurrently. Closing a client with a congested connection can take seconds, so the
+// caller must not hold a lock.
 func CloseClients[K comparable](clients map[K]*grpc.ClientConn) {
 	var closing sync.WaitGroup
 	for _, c := range clients {
@@ -36,14 +36,15 @@ func CloseClients[K comparable](clients map[K]*grpc.ClientConn) {
 	closing.Wait()
 }
 
-// DialFunc is a secure.Dialer that needs no address.
+// DialFunc adapts a function to the [secure.Dialer] interface. The network and address are ignored.
 type DialFunc func(context.Context) (net.Conn, error)
 
 // DialContext calls f.
 func (f DialFunc) DialContext(ctx context.Context, _, _ string) (net.Conn, error) { return f(ctx) }
 
-// Identify returns an error unless the worker who answers at an address. A firewall drops connections
-// silently, so it waits only for patience until TCP has connected. The options hold the credentials.
+// Identify checks that the expected worker answers at an address, and returns an error if it does not. Firewalls drop
+// connection attempts silently, so the TCP connection must succeed within the duration patience. options must include
+// the TLS credentials.
 func Identify(ctx context.Context, d secure.Dialer, options []grpc.DialOption, address string, who *pb.IdentifyRequest, patience time.Duration) error {
 	connecting, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -72,7 +73,7 @@ func Identify(ctx context.Context, d secure.Dialer, options []grpc.DialOption, a
 	}
 }
 
-// Identify implements the service.
+// Identify implements the Tunnels.Identify RPC. It succeeds if this endpoint belongs to the requested worker.
 func (e *Endpoint) Identify(_ context.Context, r *pb.IdentifyRequest) (*pb.IdentifyResponse, error) {
 	if r.WorkerId != e.conf.ID || r.Incarnation != "" && r.Incarnation != e.conf.Incarnation {
 		return nil, status.Errorf(codes.NotFound, "another worker, %s, answers there", e.conf.ID)

@@ -16,35 +16,39 @@ import (
 )
 
 const (
-	chunkBytes = 64 << 10 // of one message, at most
-	// window is the number of bytes in flight to the side that opened a stream: 500 Mbit/s at a round trip of 50 ms.
+	chunkBytes = 64 << 10 // chunkBytes is the maximum payload of one tunnel message.
+	// window is the flow-control window, in bytes, for data sent to the side that opened a stream. It sustains 500
+	// Mbit/s at a round-trip time of 50 ms.
 	window = 4 << 20
-	// keepaliveEvery keeps the mapping of a NAT. It also shows a coordinator that the worker is alive, while the
-	// coordinator's own ping waits behind data on a slow link.
+	// keepaliveEvery is the interval between empty messages on an idle tunnel, which keep NAT mappings alive. They also
+	// show a coordinator that the worker is alive while the coordinator's own ping is queued behind data on a slow
+	// link.
 	keepaliveEvery = 2 * time.Second
-	// linger is how long the other side may take to read what was written before Close.
+	// linger is how long the peer gets to read the remaining data after a tunnel is closed.
 	linger = time.Minute
 )
 
-// stream is either side of Tunnels.Open or Tunnels.Answer.
+// stream is the client or server side of a Tunnels.Open or Tunnels.Answer RPC.
 type stream interface {
 	Send(*pb.TunnelData) error
 	Recv() (*pb.TunnelData, error)
 }
 
-// send copies from conn to s until conn is closed. If idle is positive, it sends an empty message after
-// that much silence. Errors of s are left to receive, which first delivers what has arrived.
+// send copies data from the connection to the stream until the connection is closed. If idle is positive, send emits an
+// empty keepalive message after each idle period of that length. It does not report stream errors. That is left to
+// receive, which first delivers the data that have already arrived.
 func send(s stream, conn net.Conn, idle time.Duration) {
 	buffer, m := make([]byte, chunkBytes), &pb.TunnelData{}
 	for {
 		if idle > 0 {
-			_ = conn.SetReadDeadline(time.Now().Add(idle)) // if it is closed, Read says so
+			// Ignore the error: if the connection is closed, Read reports that.
+			_ = conn.SetReadDeadline(time.Now().Add(idle))
 		}
 		n, err := conn.Read(buffer)
 		if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
 			return
 		}
-		m.Data = buffer[:n] // Send encodes it before it returns
+		m.Data = buffer[:n] // The buffer can be reused, because Send encodes the message before it returns.
 		if s.Send(m) != nil {
 			_ = conn.SetReadDeadline(time.Time{})
 			_, _ = io.Copy(io.Discard, conn)
@@ -53,8 +57,8 @@ func send(s stream, conn net.Conn, idle time.Duration) {
 	}
 }
 
-// receive copies from s to conn, and returns why s has ended. Once conn is closed it discards the bytes, so that the
-// other side is never stuck.
+// receive copies data from the stream to the connection, and returns the error that ended the stream. After the
+// connection is closed it discards further data, so that the peer never blocks.
 func receive(s stream, conn net.Conn) error {
 	for {
 		m, err := s.Recv()
@@ -67,14 +71,15 @@ func receive(s stream, conn net.Conn) error {
 	}
 }
 
-// goroutines is a sync.WaitGroup to which servers and dialers may add at any time.
+// goroutines is like a sync.WaitGroup, but allows new goroutines to be started concurrently with wait.
 type goroutines struct {
 	mu      sync.Mutex // guards waiting
 	waiting bool
 	group   sync.WaitGroup
 }
 
-// start runs f. Once wait was called, f must end by itself at once.
+// start runs f in a new goroutine. A goroutine started after wait was called is not waited for, so f must then return
+// promptly on its own.
 func (g *goroutines) start(f func()) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -92,20 +97,23 @@ func (g *goroutines) wait() {
 	g.group.Wait()
 }
 
-// clientConn is a tunnel at the side that opened its stream.
+// clientConn is a tunnel connection on the side that opened the gRPC stream.
 type clientConn struct {
 	net.Conn
-	ctx context.Context // of the stream; its cause says why that has ended
+	ctx context.Context // ctx is the stream's context. Its cancellation cause is the reason why the stream ended.
 }
 
-// Read implements net.Conn. It tells a broken stream from one that the other side has closed.
+// Read implements net.Conn. It returns io.EOF only if the peer closed the tunnel, and a different error if the stream
+// broke.
 func (c *clientConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	if errors.Is(err, io.EOF) && !errors.Is(context.Cause(c.ctx), io.EOF) {
-		err = fmt.Errorf("tunnel: %v", context.Cause(c.ctx)) // not wrapped: its status is not that of the call inside
+		// Do not wrap the error, or the tunnel's gRPC status would be mistaken for the status of the RPC that runs
+		// inside the tunnel.
+		err = fmt.Errorf("tunnel: %v", context.Cause(c.ctx))
 	}
 	return n, err
 }
 
-// method is Open or Answer of pb.TunnelsClient.
+// method is the type of the Open and Answer methods of pb.TunnelsClient.
 type method func(pb.TunnelsClient, context.Context, ...grpc.CallOption) (grpc.BidiStreamingClient[pb.TunnelData, pb.TunnelData], error)
