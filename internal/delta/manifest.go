@@ -170,7 +170,7 @@ func (m *manifest) check() error {
 	}
 	used := make([]int64, len(m.Base))
 	for _, t := range m.Tensors {
-		if t.File < 0 || t.File >= len(m.Base) || t.Check() != nil || t.Widened && !narrow(t.DType) {
+		if t.File < 0 || t.File >= len(m.Base) || t.Check() != nil || t.Widened && !is16BitFloat(t.DType) {
 			return fmt.Errorf("tensor %q has an invalid file, type or shape", t.Name)
 		}
 		size := m.Base[t.File].Size
@@ -181,8 +181,8 @@ func (m *manifest) check() error {
 	return nil
 }
 
-// narrow reports whether t is a 16-bit float type that can be widened to F32.
-func narrow(t safetensors.DType) bool { return t == safetensors.F16 || t == safetensors.BF16 }
+// is16BitFloat reports whether t is a 16-bit float type that can be widened to F32.
+func is16BitFloat(t safetensors.DType) bool { return t == safetensors.F16 || t == safetensors.BF16 }
 
 // Names returns the names of all tensors of the model.
 func (d *Delta) Names() (names []string) {

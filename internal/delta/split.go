@@ -180,7 +180,7 @@ func (s source) index(entries []safetensors.Entry) (map[key][]shared, error) {
 	all := map[key][]shared{}
 	for _, e := range entries {
 		for _, t := range []shared{{Entry: e}, {Entry: e, Widened: true}} {
-			if t.inModel().Size < minTensor || t.Widened && !narrow(e.DType) {
+			if t.inModel().Size < minTensor || t.Widened && !is16BitFloat(e.DType) {
 				continue
 			}
 			k := key{dtype: t.inModel().DType, shape: fmt.Sprint(e.Shape)}

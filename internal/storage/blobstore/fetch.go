@@ -142,12 +142,12 @@ func (f *fetcher) some(ctx context.Context, files []File) error {
 		return err
 	}
 	defer f.store.release(files)
-	return f.inTurn(ctx, missing)
+	return f.fetchRoundRobin(ctx, missing)
 }
 
-// inTurn downloads files by requesting one batch from each machine in round-robin order. Space for the files must
-// already be reserved.
-func (f *fetcher) inTurn(ctx context.Context, missing []File) (err error) {
+// fetchRoundRobin downloads files by requesting one batch from each machine in round-robin order. Space for the files
+// must already be reserved.
+func (f *fetcher) fetchRoundRobin(ctx context.Context, missing []File) (err error) {
 	// Use a random order, so that machines that fetch the same files soon have different ones to offer each other.
 	rand.Shuffle(len(missing), func(i, j int) { missing[i], missing[j] = missing[j], missing[i] })
 	worked := time.Now()
@@ -248,17 +248,17 @@ var errIdle = errors.New("received nothing")
 func (s Source) request(ctx context.Context, r *pb.FetchRequest, timeout time.Duration, use func(next func() (*pb.FileChunk, error)) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	quiet := time.AfterFunc(timeout, func() { cancel(fmt.Errorf("%w for %s", errIdle, timeout)) })
-	defer quiet.Stop()
+	idleTimer := time.AfterFunc(timeout, func() { cancel(fmt.Errorf("%w for %s", errIdle, timeout)) })
+	defer idleTimer.Stop()
 	stream, err := pb.NewFilesClient(s.Conn).Fetch(ctx, r)
 	if err != nil {
 		return cause(ctx, err)
 	}
 	return use(func() (*pb.FileChunk, error) {
-		quiet.Reset(timeout)
+		idleTimer.Reset(timeout)
 		// Pause the timer while the caller handles the chunk, because verifying a large file can take longer than the
 		// timeout.
-		defer quiet.Stop()
+		defer idleTimer.Stop()
 		c, err := stream.Recv()
 		if err == nil {
 			progress.Advance(ctx)

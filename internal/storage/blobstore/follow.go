@@ -72,7 +72,7 @@ func (f *fetcher) chained(ctx context.Context, files []File) error {
 			return err
 		}
 	}
-	return errors.Join(f.inTurn(ctx, f.store.Missing(missing)), f.store.syncNames())
+	return errors.Join(f.fetchRoundRobin(ctx, f.store.Missing(missing)), f.store.syncNames())
 }
 
 // follow downloads a file from the nearest predecessor in the forwarding chain, and removes predecessors that fail. If
@@ -95,7 +95,7 @@ func (f *fetcher) follow(ctx context.Context, file File) error {
 			f.upstream, restarted = f.upstream[1:], false
 		}
 	}
-	return f.inTurn(ctx, f.store.Missing([]File{file}))
+	return f.fetchRoundRobin(ctx, f.store.Missing([]File{file}))
 }
 
 // followFirst downloads a file from the nearest predecessor in the forwarding chain. It returns errOutrun if the next

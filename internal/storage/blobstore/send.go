@@ -148,10 +148,10 @@ func (p *Upload) attempt(ctx context.Context, to grpc.ClientConnInterface, files
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	// Allow extra time for the coordinator to verify the files that it already has.
-	quiet := time.AfterFunc(idleTimeout+ReadTime(all), func() {
+	idleTimer := time.AfterFunc(idleTimeout+ReadTime(all), func() {
 		cancel(status.Error(codes.Unavailable, "the coordinator has stopped taking data"))
 	})
-	defer quiet.Stop()
+	defer idleTimer.Stop()
 	_, resends := ctx.Value(jobKey{}).(uploadJob)
 	missing, err := pb.NewFilesClient(to).Missing(ctx, &pb.MissingRequest{Files: Parts(files), Output: p.output, Resends: resends})
 	if err != nil {
@@ -164,21 +164,21 @@ func (p *Upload) attempt(ctx context.Context, to grpc.ClientConnInterface, files
 			continued++
 		}
 	}
-	err = p.sendAll(ctx, to, missing.GetFiles(), quiet, func(bytes int) {
+	err = p.sendAll(ctx, to, missing.GetFiles(), idleTimer, func(bytes int) {
 		worked, done = true, done+int64(bytes)
 		progress(done)
 	})
 	return worked, continued, cause(ctx, err)
 }
 
-// sendAll streams the missing bytes of files to the coordinator. After each chunk it resets the idle timer, quiet, and
+// sendAll streams the missing bytes of files to the coordinator. After each chunk it resets idleTimer, and
 // calls sent with the chunk's size.
-func (p *Upload) sendAll(ctx context.Context, to grpc.ClientConnInterface, missing []*pb.FilePart, quiet *time.Timer, sent func(bytes int)) error {
+func (p *Upload) sendAll(ctx context.Context, to grpc.ClientConnInterface, missing []*pb.FilePart, idleTimer *time.Timer, sent func(bytes int)) error {
 	stream, err := pb.NewFilesClient(to).Send(ctx)
 	if err != nil {
 		return err
 	}
-	defer advancing(ctx)()
+	defer reportProgressUntilStopped(ctx)()
 	timeout, link := idleTimeout, slowlink.NewMeter()
 	for _, m := range missing {
 		err := p.sendOne(m, link, func(c *pb.FileChunk) error {
@@ -187,7 +187,7 @@ func (p *Upload) sendAll(ctx context.Context, to grpc.ClientConnInterface, missi
 			}
 			// The coordinator receives nothing while it verifies a completed file, so extend the timeout.
 			timeout = max(timeout, storeTime(c))
-			quiet.Reset(timeout + link.Backlog())
+			idleTimer.Reset(timeout + link.Backlog())
 			sent(len(c.GetData()))
 			return nil
 		})
@@ -202,10 +202,10 @@ func (p *Upload) sendAll(ctx context.Context, to grpc.ClientConnInterface, missi
 	return err
 }
 
-// advancing reports progress to ctx every second until stop is called, so that a slow upload is not mistaken for a
-// hang. The sender cannot observe its network buffers draining, which can take minutes on a slow link. A real stall is
-// still caught by the transfer's own timeout and by the connection's keepalive.
-func advancing(ctx context.Context) (stop func()) {
+// reportProgressUntilStopped reports progress to ctx every second until stop is called, so that a slow upload is not
+// mistaken for a hang. The sender cannot observe its network buffers draining, which can take minutes on a slow link. A
+// real stall is still caught by the transfer's own timeout and by the connection's keepalive.
+func reportProgressUntilStopped(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var reporting sync.WaitGroup
 	reporting.Go(func() {

@@ -129,26 +129,26 @@ func (s *Server) Send(stream pb.Files_SendServer) error {
 	}
 	// Allow time for a full chunk on a slow link, because not all clients adapt their chunk size.
 	timeout := idleTimeout + slowlink.Time(chunkBytes)
-	// The quiet timer limits the wait for the sender, and the stuck timer limits the wait for the disk. The sender
+	// idleTimer limits the wait for the sender, and diskTimer limits the wait for the disk. The sender
 	// cannot distinguish a hung disk from a slow link, so its own timeout would fire much later.
-	quiet, stuck, ended := time.NewTimer(timeout), time.NewTimer(idleTimeout), make(chan error, 1)
-	defer quiet.Stop()
-	defer stuck.Stop()
+	idleTimer, diskTimer, ended := time.NewTimer(timeout), time.NewTimer(idleTimeout), make(chan error, 1)
+	defer idleTimer.Stop()
+	defer diskTimer.Stop()
 	go func() { // This goroutine exits when the stream ends, which happens at the latest when Send returns.
 		ended <- s.Store.receive(stream.Context(), s.sender(stream.Context()).Name, func() (*pb.FileChunk, error) {
-			stuck.Stop()
-			quiet.Reset(timeout)
+			diskTimer.Stop()
+			idleTimer.Reset(timeout)
 			c, err := stream.Recv()
-			quiet.Stop()
+			idleTimer.Stop()
 			// Start the timer even at the end of the stream, because small files may still be waiting for the disk.
-			stuck.Reset(storeTime(c))
+			diskTimer.Reset(storeTime(c))
 			return c, err
 		}, s.Received)
 	}()
 	select {
-	case <-quiet.C:
+	case <-idleTimer.C:
 		return status.Errorf(codes.DeadlineExceeded, "received nothing for %s", timeout)
-	case <-stuck.C:
+	case <-diskTimer.C:
 		return status.Error(codes.Unavailable, "the coordinator has stopped taking data: check its disk")
 	case <-stream.Context().Done():
 		return status.FromContextError(stream.Context().Err()).Err()

@@ -121,23 +121,23 @@ func (b *Budget) evictLocked(need int64) {
 	evictable, _ := sizes(slices.DeleteFunc(slices.Clone(files), func(f File) bool { return f.Class == Pinned || f.OtherDisk }))
 	all, onDisk := b.limits(local)
 	short := need - b.room()
-	helps := need > 0 && short <= evictable
+	canFreeEnough := need > 0 && short <= evictable
 	margin := int64(0)
 	if used+need > all || local+need > onDisk {
 		margin = onDisk / 10
 	}
 	for _, f := range files {
 		full := short > 0 && !f.OtherDisk
-		var goes bool
+		var evict bool
 		switch f.Class {
 		case Spare:
-			goes = full || used+need+margin > all || !f.OtherDisk && local+need+margin > onDisk
+			evict = full || used+need+margin > all || !f.OtherDisk && local+need+margin > onDisk
 		case Active:
-			goes = full && helps
+			evict = full && canFreeEnough
 		case Unique:
-			goes = full && helps || unique > onDisk
+			evict = full && canFreeEnough || unique > onDisk
 		}
-		if !goes || !f.Evict() {
+		if !evict || !f.Evict() {
 			continue
 		}
 		if used -= f.Size; !f.OtherDisk {

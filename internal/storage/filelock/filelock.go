@@ -57,7 +57,7 @@ func tryFlock(path string) (io.Closer, error) {
 	if !locked {
 		return nil, ErrLocked
 	}
-	return excludeReleases(lock)
+	return excludeOlderReleases(lock)
 }
 
 // unsupported reports whether an error of flock(2) means that the file system has no locks.

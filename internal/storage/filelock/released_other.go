@@ -8,6 +8,6 @@ import (
 	"github.com/gofrs/flock"
 )
 
-// excludeReleases returns the lock unchanged. Earlier lockstep releases also use flock(2), so the lock already excludes
-// them.
-func excludeReleases(lock *flock.Flock) (io.Closer, error) { return lock, nil }
+// excludeOlderReleases returns the lock unchanged. Earlier lockstep releases also use flock(2), so the lock already
+// excludes them.
+func excludeOlderReleases(lock *flock.Flock) (io.Closer, error) { return lock, nil }

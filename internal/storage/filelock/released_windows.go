@@ -9,9 +9,9 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// excludeReleases extends a lock to exclude earlier lockstep releases. They lock the byte at offset 1<<32, whereas
+// excludeOlderReleases extends a lock to exclude earlier lockstep releases. They lock the byte at offset 1<<32, whereas
 // gofrs/flock locks byte 0. After an error, excludeReleases also releases the original lock.
-func excludeReleases(lock *flock.Flock) (io.Closer, error) {
+func excludeOlderReleases(lock *flock.Flock) (io.Closer, error) {
 	f, err := os.Open(lock.Path())
 	if err != nil {
 		return nil, errors.Join(err, lock.Close())

@@ -142,26 +142,26 @@ func (c *Client) checkRedirect(req *http.Request, via []*http.Request) error {
 // statusError converts an HTTP error response to an error with advice for the user.
 func (c *Client) statusError(resp *http.Response, repo string) error {
 	status, code := resp.StatusCode, resp.Header.Get("X-Error-Code")
-	says, remedy := c.explanation(resp), c.tokenRemedy()
+	detail, remedy := c.explanation(resp), c.tokenRemedy()
 	switch {
 	case code == "GatedRepo":
-		return fmt.Errorf("%w: the model is gated%s; accept its terms at %s/%s, and %s", ErrAccess, says, c.endpoint.Redacted(), repo, remedy)
+		return fmt.Errorf("%w: the model is gated%s; accept its terms at %s/%s, and %s", ErrAccess, detail, c.endpoint.Redacted(), repo, remedy)
 	case code == "RevisionNotFound":
 		return errNoRevision
 	case code == "EntryNotFound":
 		return errNoFile
 	case code == "RepoNotFound":
-		return fmt.Errorf("%w: the model does not exist or is private%s; check the name, or %s", ErrNotFound, says, remedy)
+		return fmt.Errorf("%w: the model does not exist or is private%s; check the name, or %s", ErrNotFound, detail, remedy)
 	case status == http.StatusUnauthorized && c.cfg.Token != "":
-		return fmt.Errorf("%w: your token is rejected%s, and the model is gated, private or does not exist; %s", ErrAccess, says, remedy)
+		return fmt.Errorf("%w: your token is rejected%s, and the model is gated, private or does not exist; %s", ErrAccess, detail, remedy)
 	case denied(resp):
-		return fmt.Errorf("%w (%s): the model is private or does not exist%s; check the name, or %s", ErrAccess, resp.Status, says, remedy)
+		return fmt.Errorf("%w (%s): the model is private or does not exist%s; check the name, or %s", ErrAccess, resp.Status, detail, remedy)
 	case status == http.StatusNotFound:
 		return fmt.Errorf("%w: %s answered %w", ErrUnavailable, resp.Request.URL.Host, errPlain404)
 	case retry.Transient(status):
-		return withRateLimit(fmt.Errorf("%w: %s answered %s%s", ErrUnavailable, resp.Request.URL.Host, resp.Status, says), resp)
+		return withRateLimit(fmt.Errorf("%w: %s answered %s%s", ErrUnavailable, resp.Request.URL.Host, resp.Status, detail), resp)
 	}
-	return fmt.Errorf("%s answered %s%s", resp.Request.URL.Host, resp.Status, says)
+	return fmt.Errorf("%s answered %s%s", resp.Request.URL.Host, resp.Status, detail)
 }
 
 // explanation quotes the hub's own message in parentheses, or returns "".

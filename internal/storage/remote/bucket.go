@@ -77,7 +77,7 @@ func (b *bucket) locate(ctx context.Context) (region string, err error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, idleTimeout)
 	defer cancel()
-	err = persist(ctx, func() (err error) {
+	err = withRetries(ctx, func() (err error) {
 		region, err = client.GetBucketLocation(ctx, b.name)
 		switch answer := minio.ToErrorResponse(err); {
 		case answer.Region != "":

@@ -35,7 +35,7 @@ func awsKeys(ctx context.Context, s3 *url.URL, region string) (*credentials.Cred
 	credentials.WithWebIdentityTokenFile(tokenFile)(role)
 	keys = credentials.New(role)
 
-	err := persist(ctx, func() error {
+	err := withRetries(ctx, func() error {
 		_, err := keys.GetWithContext(request)
 		if errors.As(err, new(*url.Error)) {
 			return transportError(err)

@@ -147,7 +147,7 @@ func (c *Copies) update(ctx context.Context, s server, files []object) (there ma
 		}
 		size += max(o.size, 0)
 		copies = append(copies, func(ctx context.Context) error {
-			return errorAt(o.address, persist(ctx, func() error { return c.copy(ctx, s, o, file) }))
+			return errorAt(o.address, withRetries(ctx, func() error { return c.copy(ctx, s, o, file) }))
 		})
 	}
 	if c.all.Add(size); len(copies) > 0 {

@@ -29,8 +29,8 @@ type transient struct {
 
 func (e transient) Unwrap() error { return e.error }
 
-// persist calls do, and retries it with backoff after transient errors.
-func persist(ctx context.Context, do func() error) error {
+// withRetries calls do, and retries it with backoff after transient errors.
+func withRetries(ctx context.Context, do func() error) error {
 	return retry.Policy{
 		Attempts: tries, Backoff: minBackoff,
 		Repeats: func(err error, _ int) bool { return errors.As(err, new(transient)) },

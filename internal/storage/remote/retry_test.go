@@ -27,7 +27,7 @@ func TestRetry(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			began, calls := time.Now(), 0
-			err := persist(t.Context(), func() error {
+			err := withRetries(t.Context(), func() error {
 				calls++
 				return statusError(&http.Response{StatusCode: c.status, Header: http.Header{"Retry-After": {c.retryAfter}}})
 			})

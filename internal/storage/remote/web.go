@@ -23,7 +23,7 @@ type web struct{}
 // find implements server. HTTP has no standard way to list a directory, so the result is always a single file.
 func (web) find(ctx context.Context, address string) ([]object, error) {
 	var o object
-	err := persist(ctx, func() (err error) {
+	err := withRetries(ctx, func() (err error) {
 		o, err = stat(ctx, address)
 		return err
 	})
@@ -59,7 +59,7 @@ func stat(ctx context.Context, address string) (object, error) {
 	// Ignore the error: without a modification time, the file is downloaded every time.
 	o.changed, _ = http.ParseTime(answer.Header.Get("Last-Modified"))
 	if strings.HasPrefix(answer.Header.Get("Content-Type"), "text/html") {
-		return o, page(address, answer.Request.URL)
+		return o, checkHTMLResponse(address, answer.Request.URL)
 	}
 	return o, nil
 }
@@ -78,9 +78,9 @@ func statusError(answer *http.Response) error {
 	return err
 }
 
-// page checks an HTML response, given the requested URL and the final URL after redirects. It returns an error if the
-// request was redirected to another path, such as a login page, or if the response is a directory index.
-func page(address string, from *url.URL) error {
+// checkHTMLResponse checks an HTML response, given the requested URL and the final URL after redirects. It returns an
+// error if the request was redirected to another path, such as a login page, or if the response is a directory index.
+func checkHTMLResponse(address string, from *url.URL) error {
 	asked, err := url.Parse(address)
 	switch {
 	case err != nil:

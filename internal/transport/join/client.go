@@ -153,9 +153,9 @@ func (id *Identity) Renew(ctx context.Context, way secure.Config, given ...strin
 		got, err := pb.NewRenewalClient(conn).Renew(ctx, request)
 		switch s := status.Convert(err); {
 		case s.Code() == codes.Unauthenticated || strings.Contains(s.Message(), "tls: bad certificate"):
-			return nil, fmt.Errorf("%w of %s, which was revoked: %s", ErrRefused, r.Name, r.again(address))
+			return nil, fmt.Errorf("%w of %s, which was revoked: %s", ErrRefused, r.Name, r.rejoinAdvice(address))
 		case strings.Contains(s.Message(), "signed by unknown authority"):
-			return nil, fmt.Errorf("%w of %s, which is from another cluster: %s", ErrRefused, r.Name, r.again(address))
+			return nil, fmt.Errorf("%w of %s, which is from another cluster: %s", ErrRefused, r.Name, r.rejoinAdvice(address))
 		}
 		return got, err
 	})

@@ -123,20 +123,20 @@ func (id *Identity) SetSpareToken(tokenID string) {
 }
 
 // Check returns an error if the identity's certificate is damaged or expired, which means that its owner must join
-// again.
+// rejoinAdvice.
 func (id *Identity) Check(now time.Time) error {
 	r := id.Record()
 	switch ends := id.Security(secure.Config{}).Ends(); {
 	case ends.Equal(secure.Unusable):
-		return fmt.Errorf("the certificate of %s in %s is damaged or cannot be read: %s", r.Name, id.dir, r.again(r.Coordinators...))
+		return fmt.Errorf("the certificate of %s in %s is damaged or cannot be read: %s", r.Name, id.dir, r.rejoinAdvice(r.Coordinators...))
 	case ends.Before(now):
-		return fmt.Errorf("the certificate of %s expired on %s, because it was not in use for long enough to renew itself: %s", r.Name, ends.Format(time.DateOnly), r.again(r.Coordinators...))
+		return fmt.Errorf("the certificate of %s expired on %s, because it was not in use for long enough to renew itself: %s", r.Name, ends.Format(time.DateOnly), r.rejoinAdvice(r.Coordinators...))
 	}
 	return nil
 }
 
-// again returns instructions for getting a new certificate, for use in error messages.
-func (r Record) again(addresses ...string) string {
+// rejoinAdvice returns instructions for getting a new certificate, for use in error messages.
+func (r Record) rejoinAdvice(addresses ...string) string {
 	if r.TokenID == "" {
 		return "restart `lockstep up` to get a new one"
 	}

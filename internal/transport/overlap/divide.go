@@ -21,10 +21,10 @@ const divisionSteps = 6
 // division also measures whether to run the all-gather in stages. Stages overlap with the computation, but each one
 // pays the link latency again.
 type division struct {
-	steps  int
-	over   bool
-	futile bool // futile is true if splitting the update does not pay, so that every rank computes all of it.
-	staged bool // staged is true if the next all-gather runs in stages.
+	steps     int
+	over      bool
+	undivided bool // undivided is true if splitting the update does not pay, so that every rank computes all of it.
+	staged    bool // staged is true if the next all-gather runs in stages.
 	// times is a table of the shortest durations seen so far, in microseconds, with one column per rank. Row 0 is the
 	// time to compute the rank's part of the update. Row 1 is that time plus a single all-gather. Row 2, which exists
 	// only if stages are allowed, is the total with a staged all-gather. The columns of other ranks are 0 until the
@@ -62,7 +62,7 @@ func (d *division) decide(ranks int) {
 	atOnce, staged := slices.Max(d.times[ranks:2*ranks]), slices.Max(d.times[len(d.times)-ranks:])
 	d.over = true
 	d.staged = staged < atOnce
-	d.futile = int64(min(staged, atOnce)) > alone
+	d.undivided = int64(min(staged, atOnce)) > alone
 }
 
 // AllowStages lets the all-gather of an optimizer update overlap with computing the update, if that proves faster.
@@ -72,7 +72,7 @@ func (p *Pipeline) AllowStages() { p.division.times = make([]int32, 3*p.ring.Siz
 // Division returns how this step's optimizer update is split among the ranks: the index of this rank's part, and the
 // number of parts.
 func (p *Pipeline) Division() (own, parts int) {
-	if p == nil || p.division.futile {
+	if p == nil || p.division.undivided {
 		return 0, 1
 	}
 	return p.ring.Rank(), p.ring.Size()

@@ -53,7 +53,7 @@ func TestDivisionPays(t *testing.T) {
 			}
 		}
 		sum.decide(3)
-		if sum.futile == want || sum.staged {
+		if sum.undivided == want || sum.staged {
 			t.Errorf("with an all-gather of %s, dividing pays: %v", gather, !want)
 		}
 	}

@@ -14,9 +14,9 @@ const (
 	// trialSteps is the number of steps for which each grouping is measured. The ring uses some of these steps to
 	// choose its own algorithm for the new vector lengths.
 	trialSteps = 4
-	// hopeless ends the search early: if a grouping waits more than this factor longer than the best one so far, larger
+	// giveUpFactor ends the search early: if a grouping waits more than this factor longer than the best one so far, larger
 	// groups are not tried. They would overlap even less with the backward pass.
-	hopeless = 1.25
+	giveUpFactor = 1.25
 )
 
 // trial searches for the grouping of buckets with which training steps wait least for the all-reduce. It runs a few
@@ -68,7 +68,7 @@ func (t *trial) decide() {
 	if wait < t.bestWait {
 		t.best, t.bestWait = t.current, wait
 	}
-	if t.current++; t.current == len(t.groupings) || float64(wait) > hopeless*float64(t.bestWait) {
+	if t.current++; t.current == len(t.groupings) || float64(wait) > giveUpFactor*float64(t.bestWait) {
 		t.current, t.over = t.best, true
 	}
 	clear(t.waits)

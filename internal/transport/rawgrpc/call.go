@@ -33,7 +33,7 @@ func Start(conn net.Conn, method string, md metadata.MD) (*Call, error) {
 	}
 	err := c.write(func(out *http2.Framer) error {
 		_, _ = c.control.Write([]byte(http2.ClientPreface)) // Writing to the in-memory buffer never fails.
-		if err := out.WriteSettings(http2.Setting{ID: mark, Val: 1}, http2.Setting{ID: http2.SettingEnablePush, Val: 0}); err != nil {
+		if err := out.WriteSettings(http2.Setting{ID: markerSetting, Val: 1}, http2.Setting{ID: http2.SettingEnablePush, Val: 0}); err != nil {
 			return err
 		}
 		return writeHeaders(out, false, append([]hpack.HeaderField{

@@ -9,9 +9,9 @@ import (
 	"google.golang.org/grpc/credentials"
 )
 
-// mark is the HTTP/2 setting with which a Call identifies its connection as coming from this package. Its ID is in the
-// experimental range, and other servers must ignore it.
-const mark http2.SettingID = 0xf4c5
+// markerSetting is the HTTP/2 setting with which a Call identifies its connection as coming from this package. Its ID
+// is in the experimental range, and other servers must ignore it.
+const markerSetting http2.SettingID = 0xf4c5
 
 // Dispatch wraps the credentials of a grpc-go server so that connections opened by this package bypass grpc-go. After
 // the handshake, those connections are passed to serve. The serve function must not block, and is responsible for
@@ -67,7 +67,7 @@ func peek(conn net.Conn) (bool, []byte, error) {
 	if _, err = io.ReadFull(conn, b[settings+headerSize:]); err != nil {
 		return false, b, err
 	}
-	return binary.BigEndian.Uint16(b[settings+headerSize:]) == uint16(mark), b, nil
+	return binary.BigEndian.Uint16(b[settings+headerSize:]) == uint16(markerSetting), b, nil
 }
 
 // peekedConn is a connection that first replays the bytes that were already read from it.

@@ -30,14 +30,14 @@ type Request struct {
 	first    chan struct{} // first is closed when the first data frame or the end of the stream has arrived.
 	firstErr error         // firstErr is the error from waiting for the first data frame. Read it only after first is closed.
 
-	reading  sync.Mutex // reading is held by Next and Read, and guards the fields below.
-	released bool       // released is true once the handler has returned.
-	prefix   [prefixSize]byte
-	frame    int  // frame is the number of unread payload bytes in the current DATA frame.
-	padding  int  // padding is the number of padding bytes at the end of the current DATA frame.
-	message  int  // message is the number of unread bytes in the current gRPC message.
-	over     bool // over is true once the client has ended the stream.
-	received int  // received counts the bytes received since the last WINDOW_UPDATE was sent.
+	reading    sync.Mutex // reading is held by Next and Read, and guards the fields below.
+	released   bool       // released is true once the handler has returned.
+	prefix     [prefixSize]byte
+	frame      int  // frame is the number of unread payload bytes in the current DATA frame.
+	padding    int  // padding is the number of padding bytes at the end of the current DATA frame.
+	message    int  // message is the number of unread bytes in the current gRPC message.
+	clientDone bool // clientDone is true once the client has ended the stream.
+	received   int  // received counts the bytes received since the last WINDOW_UPDATE was sent.
 
 	accepted, ended bool // accepted and ended record whether the response headers and the trailers have been sent.
 }
@@ -120,7 +120,7 @@ func (r *Request) handshake(method string) (metadata.MD, error) {
 	if kind := strings.Join(md.Get("content-type"), ","); !strings.HasPrefix(kind, contentType) {
 		return nil, status.Errorf(codes.InvalidArgument, "content-type %q, want %s", kind, contentType)
 	}
-	r.over = h.StreamEnded()
+	r.clientDone = h.StreamEnded()
 	return md, nil
 }
 
@@ -218,7 +218,7 @@ func (r *Request) open() error {
 			return r.explain(err)
 		}
 		r.padding = 0
-		if r.over {
+		if r.clientDone {
 			return io.EOF
 		}
 		fh, h, err := r.next()
@@ -237,7 +237,7 @@ func (r *Request) open() error {
 
 // begin starts reading a DATA frame. It also replenishes the client's flow-control window when half of it is used up.
 func (r *Request) begin(fh http2.FrameHeader) error {
-	r.frame, r.over = int(fh.Length), fh.Flags.Has(http2.FlagDataEndStream)
+	r.frame, r.clientDone = int(fh.Length), fh.Flags.Has(http2.FlagDataEndStream)
 	if fh.Flags.Has(http2.FlagDataPadded) && r.frame > 0 {
 		padding, err := r.in.ReadByte()
 		if err != nil {

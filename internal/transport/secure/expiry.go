@@ -80,11 +80,11 @@ func ExpiryWarning(ends, now time.Time) string {
 func (c Config) Announce(ctx context.Context, warn func(problem string)) {
 	look := time.NewTicker(checkInterval)
 	defer look.Stop()
-	var said string
+	var lastProblem string
 	var at time.Time
 	for c.Enabled() {
-		if problem := c.problem(time.Now()); problem != said || time.Since(at) >= warnInterval {
-			if said, at = problem, time.Now(); problem != "" {
+		if problem := c.problem(time.Now()); problem != lastProblem || time.Since(at) >= warnInterval {
+			if lastProblem, at = problem, time.Now(); problem != "" {
 				warn(problem)
 			}
 		}

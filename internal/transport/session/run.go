@@ -41,13 +41,13 @@ func (s *Session) Run(ctx context.Context) error {
 		if hinted {
 			address, hint = hint, ""
 		}
-		welcomed, err := s.stay(ctx, address, open)
+		welcomed, err := s.runAndReconnect(ctx, address, open)
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
 		case s.finished():
 			return nil
-		case !welcomed && final(err):
+		case !welcomed && isPermanent(err):
 			return fmt.Errorf("coordinator at %s: %s", address, status.Convert(err).Message())
 		}
 		leader := notLeader(err).GetLeaderAddress()
@@ -84,16 +84,16 @@ func (s *Session) finished() bool {
 	}
 }
 
-// stay runs a session with one coordinator, and in a large cluster also paces the reconnection after the session ends.
-// Perhaps only this worker's connection broke, so stay first retries the same leader almost immediately. If that fails,
-// all workers have probably lost the leader. Each then waits for a random time, so that they do not all reconnect at
-// once.
-func (s *Session) stay(ctx context.Context, address string, open conns) (welcomed bool, err error) {
-	welcomed, err = s.queue(ctx, address, open, s.Timeout)
+// runAndReconnect runs a session with one coordinator, and in a large cluster also paces the reconnection after the
+// session ends. Perhaps only this worker's connection broke, so it first retries the same leader almost immediately. If
+// that fails, all workers have probably lost the leader. Each then waits for a random time, so that they do not all
+// reconnect at once.
+func (s *Session) runAndReconnect(ctx context.Context, address string, open conns) (welcomed bool, err error) {
+	welcomed, err = s.attemptWhileBusy(ctx, address, open, s.Timeout)
 	for back := welcomed; back && s.spread > 0 && ctx.Err() == nil && !s.finished(); {
 		if back = false; notLeader(err) == nil && ctxtime.Sleep(ctx, rand.N(backoffMin)) == nil {
 			// Use a short timeout, because the leader's machine may be gone.
-			back, err = s.queue(ctx, address, open, min(s.Timeout, reconnectTime))
+			back, err = s.attemptWhileBusy(ctx, address, open, min(s.Timeout, reconnectTime))
 		}
 		if !back {
 			select {
@@ -106,9 +106,9 @@ func (s *Session) stay(ctx context.Context, address string, open conns) (welcome
 	return welcomed, err
 }
 
-// queue runs a session with one coordinator, and retries with backoff while that coordinator is too busy to admit the
-// worker. Switching to another coordinator would only cost an extra handshake.
-func (s *Session) queue(ctx context.Context, address string, open conns, timeout time.Duration) (welcomed bool, err error) {
+// attemptWhileBusy runs a session with one coordinator, and retries with backoff while that coordinator is too busy to
+// admit the worker. Switching to another coordinator would only cost an extra handshake.
+func (s *Session) attemptWhileBusy(ctx context.Context, address string, open conns, timeout time.Duration) (welcomed bool, err error) {
 	pause := backoff{first: backoffMax, limit: MaxBusyBackoff}
 	for n := 1; ; n++ {
 		if s.hung() {

@@ -86,8 +86,8 @@ func busy(err error) bool {
 	return status.Code(err) == codes.ResourceExhausted || strings.Contains(err.Error(), "remote error: tls: internal error")
 }
 
-// final reports whether an error means that the coordinator has refused this worker permanently.
-func final(err error) bool {
+// isPermanent reports whether an error means that the coordinator has refused this worker permanently.
+func isPermanent(err error) bool {
 	s := status.Convert(err)
 	// A "not the leader" error has the same code, but carries a detail.
 	return s.Code() == codes.FailedPrecondition && len(s.Details()) == 0

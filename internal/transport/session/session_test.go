@@ -175,7 +175,7 @@ func TestSessionNeedsAWelcome(t *testing.T) {
 	}))
 	go silent.Serve(l)
 	defer silent.Stop()
-	welcomed, err := s.queue(t.Context(), l.Addr().String(), conns{}, s.Timeout)
+	welcomed, err := s.attemptWhileBusy(t.Context(), l.Addr().String(), conns{}, s.Timeout)
 	if welcomed || err == nil || !strings.Contains(err.Error(), "no welcome within 50ms") {
 		t.Errorf("welcomed %v, error %v; want none and the timeout", welcomed, err)
 	}
