@@ -65,7 +65,8 @@ func join(f *os.File, openBase func(*Delta) ([]*os.File, error)) (_ *File, err e
 	if err != nil {
 		return nil, err
 	}
-	if m.size = info.Size(); !info.Mode().IsRegular() { // A pipe can be read only once, so do not inspect its header.
+	m.size = info.Size()
+	if !info.Mode().IsRegular() { // A pipe can be read only once, so do not inspect its header.
 		return m, nil
 	}
 	if m.Delta, err = Read(f, m.size); err != nil {
@@ -75,7 +76,8 @@ func join(f *os.File, openBase func(*Delta) ([]*os.File, error)) (_ *File, err e
 		return m, nil
 	}
 	base, err := openBase(m.Delta)
-	if m.files = append(m.files, base...); err != nil {
+	m.files = append(m.files, base...)
+	if err != nil {
 		return nil, err
 	}
 	whole := m.Delta.join(m.files)
@@ -107,12 +109,14 @@ func (d *Delta) openBase(find Finder, others func(Base) iter.Seq[*os.File]) (fil
 		}
 		for f := range others(b) {
 			before := len(left)
-			if left = (source{f}).supply(left, len(files)); len(left) == before {
+			left = (source{f}).supply(left, len(files))
+			if len(left) == before {
 				_ = f.Close() // Ignore the error: the file was only read.
 				continue
 			}
 			name := filepath.Base(filepath.Dir(f.Name())) + "/" + filepath.Base(f.Name())
-			if files, base = append(files, f), append(base, Base{Name: name}); len(left) == 0 {
+			files, base = append(files, f), append(base, Base{Name: name})
+			if len(left) == 0 {
 				break
 			}
 		}
@@ -188,7 +192,8 @@ func (c concatenation) ReadAt(p []byte, offset int64) (n int, err error) {
 		at := offset + int64(n)
 		part := p[n:][:min(int64(len(p)-n), c[i].end-at)]
 		got, err := c[i].ReadAt(part, at-c[i].begin)
-		if n += got; got < len(part) {
+		n += got
+		if got < len(part) {
 			if errors.Is(err, io.EOF) {
 				err = safetensors.ErrChanged
 			}

@@ -135,7 +135,8 @@ func (m *manifest) merge(own []safetensors.Entry, metadata map[string]string) (*
 	}
 	metadata = maps.Clone(metadata)
 	delete(metadata, metaKey)
-	if d.header = safetensors.HeaderOf(entries, metadata); size+int64(len(d.header)) != m.Model.Size {
+	d.header = safetensors.HeaderOf(entries, metadata)
+	if size+int64(len(d.header)) != m.Model.Size {
 		return nil, fmt.Errorf("it describes a model of %d bytes instead of %d", size+int64(len(d.header)), m.Model.Size)
 	}
 	return d, nil
@@ -174,7 +175,8 @@ func (m *manifest) check() error {
 			return fmt.Errorf("tensor %q has an invalid file, type or shape", t.Name)
 		}
 		size := m.Base[t.File].Size
-		if used[t.File] += t.Size; t.Offset < 0 || t.Offset > size-t.Size || used[t.File] > maxUses*size {
+		used[t.File] += t.Size
+		if t.Offset < 0 || t.Offset > size-t.Size || used[t.File] > maxUses*size {
 			return fmt.Errorf("tensor %q lies outside its base file", t.Name)
 		}
 	}

@@ -184,7 +184,8 @@ func Locate(scope *pathscope.Scope, path string) ([]Base, error) {
 	}
 	for i := 0; err == nil && i < len(files); i++ {
 		b := &d.Base[i]
-		if b.Path = files[i].Name(); b.SHA256 == "" { // A substitute file has not been hashed yet.
+		b.Path = files[i].Name()
+		if b.SHA256 == "" { // A substitute file has not been hashed yet.
 			b.File, err = describe(files[i], maxFileSize)
 		}
 	}

@@ -77,7 +77,8 @@ func (from Sources) Split(model blobstore.File, tensors []safetensors.Tensor, me
 			t.File, taken[t.Index] = len(m.Base), true
 			m.Tensors, sharedBytes = append(m.Tensors, t), sharedBytes+t.inModel().Size
 		}
-		if p.Base = append(p.Base, b); !from.InPlace {
+		p.Base = append(p.Base, b)
+		if !from.InPlace {
 			b.Path = ""
 		}
 		m.Base = append(m.Base, b)
@@ -148,7 +149,8 @@ func (s source) find(scope *pathscope.Scope, b *Base, tensors []safetensors.Tens
 		for _, c := range candidates[keyOf(t)] {
 			if uses[c.Name] < maxUses && equal(t, c.reader(s.File)) {
 				uses[c.Name]++
-				if c.Name, c.Index = t.Name, i; b.Result {
+				c.Name, c.Index = t.Name, i
+				if b.Result {
 					c.Key, c.SHA256 = keyOf(t).sum(), c.sum(s.File)
 				}
 				found, size = append(found, c), size+c.Size
@@ -204,7 +206,8 @@ func keyOf(t safetensors.Tensor) key {
 	k, n := key{dtype: t.DType(), shape: fmt.Sprint(t.Shape)}, 0
 	// Ignore the error: an unreadable tensor will not compare equal to any other.
 	_ = safetensors.WriteData(writerFunc(func(p []byte) (int, error) {
-		if n += copy(k.start[n:], p); n == minTensor {
+		n += copy(k.start[n:], p)
+		if n == minTensor {
 			return 0, errEnough
 		}
 		return len(p), nil

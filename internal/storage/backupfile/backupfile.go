@@ -194,7 +194,8 @@ func Unpack(file []byte) (s State, err error) {
 			err = json.Unmarshal(attachment, &s)
 		}
 	}
-	if s.Texts.packed = extra[textsID]; err == nil && crc32.ChecksumIEEE(s.Texts.packed) != s.TextsCRC {
+	s.Texts.packed = extra[textsID]
+	if err == nil && crc32.ChecksumIEEE(s.Texts.packed) != s.TextsCRC {
 		err = errors.New("its job files are damaged")
 	}
 	if s.Snapshot == nil {

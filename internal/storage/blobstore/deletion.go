@@ -86,7 +86,8 @@ func (s *Store) makeFolders() (made bool, err error) {
 // check.
 func (t *Tree) checkLocked() {
 	before := len(t.links)
-	if t.links = slices.DeleteFunc(t.links, gone); len(t.links) < before {
+	t.links = slices.DeleteFunc(t.links, gone)
+	if len(t.links) < before {
 		t.store.deletions++
 	}
 }

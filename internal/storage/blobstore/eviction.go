@@ -61,7 +61,8 @@ func (s *Store) expectMissing(files []File) ([]File, error) {
 // limit.
 func (s *Store) lacking(missing []File) (n int64) {
 	for _, f := range missing {
-		if n += f.Size - min(s.arrived(f), f.Size); f.Size > s.limit || n > s.limit {
+		n += f.Size - min(s.arrived(f), f.Size)
+		if f.Size > s.limit || n > s.limit {
 			return 0
 		}
 	}
@@ -126,7 +127,8 @@ func (s *Store) evictLocked(need, linked int64, keep map[string]bool) error {
 			s.Reclaim()
 			free, _ = s.Faults.DiskSpace(s.dir)
 		}
-		if short = need + pending + reserve - free; short > spare {
+		short = need + pending + reserve - free
+		if short > spare {
 			return fmt.Errorf("%w: they take %s, and the disk has %s left, of which %s must stay free; free space on the disk of this machine",
 				ErrFull, Bytes(need), Bytes(free), Bytes(pending+reserve))
 		}

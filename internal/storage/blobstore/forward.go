@@ -32,7 +32,8 @@ func (s *Store) forward(p *pb.FilePart, stream pb.Files_FetchServer) error {
 		case have < had:
 			return ErrDiffers
 		}
-		if had = have; len(data) == 0 {
+		had = have
+		if len(data) == 0 {
 			select {
 			case <-written:
 				continue

@@ -55,10 +55,12 @@ func newLedger() ledger {
 // set records the size of a complete file. A size of 0 means that the file is empty or has been deleted.
 func (l *ledger) set(hash string, size int64) {
 	grown := size - l.sizes[hash]
-	if l.bytes += grown; l.pins[hash] {
+	l.bytes += grown
+	if l.pins[hash] {
 		l.pinnedBytes += grown
 	}
-	if l.sizes[hash] = size; size == 0 {
+	l.sizes[hash] = size
+	if size == 0 {
 		delete(l.sizes, hash)
 	} else {
 		l.unawait(hash)

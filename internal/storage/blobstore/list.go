@@ -65,7 +65,8 @@ func ListFile(id string) (f File, err error) {
 	}
 	hash, size, _ := strings.Cut(rest, ":")
 	f.SHA256 = hash
-	if f.Size, err = strconv.ParseInt(size, 10, 64); !known || !isHash(hash) || err != nil || f.Size < 0 || f.Size > maxList {
+	f.Size, err = strconv.ParseInt(size, 10, 64)
+	if !known || !isHash(hash) || err != nil || f.Size < 0 || f.Size > maxList {
 		return f, fmt.Errorf("%w: %.200q is not the id of a list of files; leave data_root empty, and list the files in upload", ErrInvalid, id)
 	}
 	return f, nil

@@ -110,7 +110,8 @@ func (p *Upload) Send(ctx context.Context, to grpc.ClientConnInterface, progress
 	before, all := int64(0), sizeOf(p.files)
 	for files := range slices.Chunk(p.files, chunk) {
 		sent, err := p.sendSome(ctx, to, files, func(done int64) { progress(before+done, all) })
-		if worked = worked || sent; err != nil {
+		worked = worked || sent
+		if err != nil {
 			return worked, err
 		}
 		before += sizeOf(files)

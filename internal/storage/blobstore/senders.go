@@ -84,7 +84,8 @@ func (s *Store) prove(key proofKey, offset int64, data []byte) error {
 	}
 	data = data[min(p.have-offset, int64(len(data))):]
 	p.hash.Write(data)
-	if p.have += int64(len(data)); p.have < key.Size {
+	p.have += int64(len(data))
+	if p.have < key.Size {
 		return nil
 	}
 	defer s.proofs.forget(key)

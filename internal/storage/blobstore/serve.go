@@ -109,7 +109,8 @@ func (s *Store) partsFor(who Sender, files []File) (parts []*pb.FilePart) {
 	}
 	for _, f := range files {
 		part := f.Part()
-		if part.Have = s.proofs.have(proofKey{who.Name, f}); s.sentBy(who.Name, f) {
+		part.Have = s.proofs.have(proofKey{who.Name, f})
+		if s.sentBy(who.Name, f) {
 			part.Have = f.Size
 		}
 		if !s.HasFile(f) {
@@ -219,7 +220,8 @@ func (s *Store) receive(ctx context.Context, user string, next func() (*pb.FileC
 	if errors.Is(err, io.EOF) {
 		err = nil
 	}
-	if err = cmp.Or(small.Wait(), err, ctx.Err(), s.syncNames()); errors.Is(err, ErrFull) {
+	err = cmp.Or(small.Wait(), err, ctx.Err(), s.syncNames())
+	if errors.Is(err, ErrFull) {
 		return errors.Join(err, s.remove(whole))
 	}
 	return err
@@ -283,7 +285,8 @@ func sendFile(file io.Reader, f File, p *pb.FilePart, link *slowlink.Meter, send
 			return err
 		}
 		link.Add(len(data))
-		if offset += int64(len(data)); offset >= f.Size {
+		offset += int64(len(data))
+		if offset >= f.Size {
 			return nil
 		}
 	}

@@ -147,7 +147,8 @@ func (s *Store) Hold(files ...File) (release func()) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		for _, f := range files {
-			if s.held[f.SHA256] += n; s.held[f.SHA256] == 0 {
+			s.held[f.SHA256] += n
+			if s.held[f.SHA256] == 0 {
 				delete(s.held, f.SHA256)
 			}
 		}

@@ -178,7 +178,8 @@ func (s *Store) lockFile(f File) (release func()) {
 		w.Unlock()
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if w.users--; w.users == 0 {
+		w.users--
+		if w.users == 0 {
 			delete(s.writers, f.SHA256)
 		}
 	}
@@ -217,7 +218,8 @@ func (s *Store) write(ctx context.Context, f File, offset int64, data []byte) er
 		hashing.Go(func() { running.write(data) })
 	}
 	err := s.add(f, have, data)
-	if hashing.Wait(); err != nil || end < f.Size {
+	hashing.Wait()
+	if err != nil || end < f.Size {
 		return err
 	}
 	return s.finish(ctx, f, running)

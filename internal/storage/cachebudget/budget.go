@@ -72,7 +72,8 @@ type Budget struct {
 func (b *Budget) MakeRoom(size int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.credit -= size; b.credit < 0 || b.room() < size {
+	b.credit -= size
+	if b.credit < 0 || b.room() < size {
 		b.evictLocked(size)
 	}
 }
@@ -140,7 +141,8 @@ func (b *Budget) evictLocked(need int64) {
 		if !evict || !f.Evict() {
 			continue
 		}
-		if used -= f.Size; !f.OtherDisk {
+		used -= f.Size
+		if !f.OtherDisk {
 			local, short = local-f.Size, short-f.Size
 		}
 		if f.Class == Unique {
@@ -153,7 +155,8 @@ func (b *Budget) evictLocked(need int64) {
 // sizes returns the total size of the files, and the size of the ones on the budget's own disk.
 func sizes(files []File) (all, local int64) {
 	for _, f := range files {
-		if all += f.Size; !f.OtherDisk {
+		all += f.Size
+		if !f.OtherDisk {
 			local += f.Size
 		}
 	}

@@ -174,7 +174,8 @@ func (d Dir) evict(files []os.FileInfo, limit int64) error {
 	slices.SortStableFunc(files, func(a, b os.FileInfo) int { return cmp.Compare(b.ModTime().UnixNano(), a.ModTime().UnixNano()) })
 	var errs []error
 	for i, f := range files {
-		if limit -= f.Size(); limit < 0 || i >= maxFiles {
+		limit -= f.Size()
+		if limit < 0 || i >= maxFiles {
 			if now, err := os.Stat(d.path(f.Name())); err == nil && now.ModTime().Sub(f.ModTime()) > useTime {
 				continue // The file has been used since it was listed, so keep it.
 			}

@@ -68,7 +68,8 @@ func (t *Temp) WriteAt(p []byte, offset int64) (int, error) {
 }
 
 func (t *Temp) checkRoom(size int64) error {
-	if t.unchecked += size; t.unchecked < checkBytes {
+	t.unchecked += size
+	if t.unchecked < checkBytes {
 		return nil
 	}
 	if free, total := t.faults.DiskSpace(string(t.dir)); total > 0 && free-size < min(total/20, maxReserve) {

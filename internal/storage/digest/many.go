@@ -16,7 +16,8 @@ import (
 func Each(ctx context.Context, n, threads int, do func(ctx context.Context, i int) error) error {
 	if o := operationOf(ctx); o.index != "" {
 		// If the index cannot be opened now, each lookup tries to open it again.
-		if o.opened, _ = os.Open(o.index.path()); o.opened != nil {
+		o.opened, _ = os.Open(o.index.path())
+		if o.opened != nil {
 			defer o.opened.Close() // Ignore the error: the file was only read.
 			ctx = context.WithValue(ctx, operationKey{}, o)
 		}

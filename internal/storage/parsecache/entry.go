@@ -162,7 +162,8 @@ func hasChecksum(ctx context.Context, r io.Reader, want uint32) bool {
 	for ctx.Err() == nil {
 		progress.Advance(ctx)
 		n, err := r.Read(buffer)
-		if sum.Write(buffer[:n]); err != nil {
+		sum.Write(buffer[:n])
+		if err != nil {
 			return err == io.EOF && sum.Sum32() == want
 		}
 	}

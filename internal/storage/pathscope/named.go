@@ -19,7 +19,8 @@ func ParseData(ref string) (name string, version int, err error) {
 	if !pinned {
 		return name, 0, nil
 	}
-	if version, err = strconv.Atoi(number); err != nil || version < 1 || strconv.Itoa(version) != number {
+	version, err = strconv.Atoi(number)
+	if err != nil || version < 1 || strconv.Itoa(version) != number {
 		return "", 0, fmt.Errorf("%.100q is not a version of %s; versions are numbers from 1, as in %s@1", number, name, name)
 	}
 	return name, version, nil

@@ -30,7 +30,8 @@ func UploadPath(root, name string) string {
 	if !IsAbs(name) {
 		name = root + "/" + name
 	}
-	if name = strings.TrimPrefix(ToSlash(name), "//?/"); hasDrive(name) {
+	name = strings.TrimPrefix(ToSlash(name), "//?/")
+	if hasDrive(name) {
 		name = name[:1] + name[2:]
 	}
 	return path.Clean("/" + name)

@@ -119,7 +119,8 @@ func (c *Copies) Get(ctx context.Context, address string) (_ string, err error) 
 	}
 	c.markUsed(place)
 	there, err := c.update(ctx, s, files)
-	if c.markUsed(place); err != nil {
+	c.markUsed(place)
+	if err != nil {
 		return "", err
 	}
 	return place, filepath.WalkDir(place, func(file string, entry fs.DirEntry, err error) error {
@@ -150,7 +151,8 @@ func (c *Copies) update(ctx context.Context, s server, files []object) (there ma
 			return errorAt(o.address, withRetries(ctx, func() error { return c.copy(ctx, s, o, file) }))
 		})
 	}
-	if c.all.Add(size); len(copies) > 0 {
+	c.all.Add(size)
+	if len(copies) > 0 {
 		c.makeRoom(size)
 	}
 	work, ctx := errgroup.WithContext(ctx)

@@ -94,7 +94,8 @@ func (s *Source) startBatch() *flight {
 		if s.tried[f.SHA256] || s.flights[f.SHA256] != nil {
 			continue
 		}
-		if bytes += f.Size; bytes > batchBytes && len(batch) > 0 {
+		bytes += f.Size
+		if bytes > batchBytes && len(batch) > 0 {
 			break
 		}
 		batch, names, s.tried[f.SHA256] = append(batch, f), append(names, f.SHA256), true

@@ -224,7 +224,8 @@ func (s *Source) hold(name string) (shard blobstore.File, inUse int64, release f
 		evictable()
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if s.open[name]--; s.open[name] == 0 {
+		s.open[name]--
+		if s.open[name] == 0 {
 			delete(s.open, name)
 			s.openBytes -= size
 		}

@@ -70,7 +70,8 @@ func canGroup(group []part) bool {
 	}
 	words := 0
 	for _, p := range parts {
-		if words += len(p.words); p.bits != 0 {
+		words += len(p.words)
+		if p.bits != 0 {
 			return false
 		}
 	}

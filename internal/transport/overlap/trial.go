@@ -54,7 +54,8 @@ func (t *trial) record(waited time.Duration) bool {
 	if t.over {
 		return false
 	}
-	if t.steps++; t.steps <= warmUp {
+	t.steps++
+	if t.steps <= warmUp {
 		return false
 	}
 	t.waits[t.rank] = int32(min(int64(t.waits[t.rank]), waited.Microseconds()))
@@ -68,7 +69,8 @@ func (t *trial) decide() {
 	if wait < t.bestWait {
 		t.best, t.bestWait = t.current, wait
 	}
-	if t.current++; t.current == len(t.groupings) || float64(wait) > giveUpFactor*float64(t.bestWait) {
+	t.current++
+	if t.current == len(t.groupings) || float64(wait) > giveUpFactor*float64(t.bestWait) {
 		t.current, t.over = t.best, true
 	}
 	clear(t.waits)

@@ -61,7 +61,8 @@ func (q *flowWindow) set(s http2.Setting) error {
 	defer q.mu.Unlock()
 	switch s.ID {
 	case http2.SettingInitialWindowSize:
-		if q.stream += int(s.Val) - q.initial; q.stream > maxWindow {
+		q.stream += int(s.Val) - q.initial
+		if q.stream > maxWindow {
 			return windowOverflow(q.stream)
 		}
 		q.initial = int(s.Val)
@@ -81,7 +82,8 @@ func (q *flowWindow) grow(stream, n uint32) error {
 	if stream != 0 {
 		window = &q.stream
 	}
-	if *window += int(n); *window > maxWindow {
+	*window += int(n)
+	if *window > maxWindow {
 		return windowOverflow(*window)
 	}
 	q.wake()

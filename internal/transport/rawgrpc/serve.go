@@ -244,11 +244,13 @@ func (r *Request) begin(fh http2.FrameHeader) error {
 			return r.explain(err)
 		}
 		r.padding = int(padding)
-		if r.frame -= 1 + r.padding; r.frame < 0 {
+		r.frame -= 1 + r.padding
+		if r.frame < 0 {
 			return fmt.Errorf("%w: %d bytes of padding in a frame of %d", ErrProtocol, padding, fh.Length)
 		}
 	}
-	if r.received += int(fh.Length); r.received < replenish {
+	r.received += int(fh.Length)
+	if r.received < replenish {
 		return nil
 	}
 	n := uint32(r.received)

@@ -56,7 +56,8 @@ func (b *batcher) Write(p []byte) (int, error) {
 	if !b.batching {
 		return b.Conn.Write(p)
 	}
-	if b.batch = append(b.batch, p...); len(b.batch) >= batchSize {
+	b.batch = append(b.batch, p...)
+	if len(b.batch) >= batchSize {
 		if err := b.flushLocked(); err != nil {
 			return 0, err
 		}

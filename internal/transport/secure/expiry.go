@@ -84,7 +84,8 @@ func (c Config) Announce(ctx context.Context, warn func(problem string)) {
 	var at time.Time
 	for c.Enabled() {
 		if problem := c.problem(time.Now()); problem != lastProblem || time.Since(at) >= warnInterval {
-			if lastProblem, at = problem, time.Now(); problem != "" {
+			lastProblem, at = problem, time.Now()
+			if problem != "" {
 				warn(problem)
 			}
 		}

@@ -16,7 +16,8 @@ const workerProtocol = "lockstep-worker"
 // WorkerDialOptions returns the gRPC options with which a worker calls coordinators. They extend [DialOptions] to
 // identify the client as a worker in the TLS handshake.
 func WorkerDialOptions(c Config) ([]grpc.DialOption, error) {
-	if c = ForTransfers(c); !c.Enabled() {
+	c = ForTransfers(c)
+	if !c.Enabled() {
 		return DialOptions(c)
 	}
 	next, err := ClientTLS(c)

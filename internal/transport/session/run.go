@@ -91,7 +91,8 @@ func (s *Session) finished() bool {
 func (s *Session) runAndReconnect(ctx context.Context, address string, open conns) (welcomed bool, err error) {
 	welcomed, err = s.attemptWhileBusy(ctx, address, open, s.Timeout)
 	for back := welcomed; back && s.spread > 0 && ctx.Err() == nil && !s.finished(); {
-		if back = false; notLeader(err) == nil && ctxtime.Sleep(ctx, rand.N(backoffMin)) == nil {
+		back = false
+		if notLeader(err) == nil && ctxtime.Sleep(ctx, rand.N(backoffMin)) == nil {
 			// Use a short timeout, because the leader's machine may be gone.
 			back, err = s.attemptWhileBusy(ctx, address, open, min(s.Timeout, reconnectTime))
 		}

@@ -136,7 +136,8 @@ func (s *Session) attempt(ctx context.Context, conn *grpc.ClientConn, address st
 	go func() {
 		heard := func() {}
 		err := s.receive(ctx, stream, func(listening bool) {
-			if heard(); listening {
+			heard()
+			if listening {
 				heard = afterSilence(silence, func() { cancel(fmt.Errorf("the coordinator sent nothing for %s", silence)) })
 			}
 		})

@@ -122,7 +122,8 @@ func (e *Endpoint) request(ctx context.Context, m *pb.Member) (net.Conn, error) 
 		return relayed, err
 	case conn := <-answer:
 		cancel()
-		if <-ended; err == nil {
+		<-ended
+		if err == nil {
 			relayed.Close()
 		}
 		return conn, nil
