@@ -123,7 +123,7 @@ func (id *Identity) SetSpareToken(tokenID string) {
 }
 
 // Check returns an error if the identity's certificate is damaged or expired, which means that its owner must join
-// rejoinAdvice.
+// again.
 func (id *Identity) Check(now time.Time) error {
 	r := id.Record()
 	switch ends := id.Security(secure.Config{}).Ends(); {
