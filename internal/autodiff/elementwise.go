@@ -54,8 +54,9 @@ func zip(y, a, b []float32, f func(a, b float32) float32) {
 // flag returns 1 for true and 0 for false.
 func flag(on bool) float32 { return choose(on, 1, 0) }
 
-// choose returns yes if on is true, and no otherwise. It selects between the bit patterns as integers, because that
-// compiles without a branch. A branch on the elements of a mask would often be mispredicted.
+// choose is a branch-free conditional: it returns its second argument if the condition is true, and its third
+// otherwise. It selects between the bit patterns as integers, which compiles without a branch. A branch on the elements
+// of a mask would often be mispredicted.
 func choose(on bool, yes, no float32) float32 {
 	bits, other := math.Float32bits(no), math.Float32bits(yes)
 	if on {
@@ -106,6 +107,7 @@ func (a Value) Mul(b Value) Value {
 func mulPlanes(a, b Value) (y Value, ok bool) {
 	in := []Value{a, b}
 	shape, _ := Broadcast(a, b)
+	// One operand must already have the size of the result. The other one is the factor.
 	whole := slices.IndexFunc(in, func(v Value) bool { return v.Size() == shapes.Size(shape) })
 	if whole < 0 {
 		return y, false
@@ -136,8 +138,8 @@ func mulPlanes(a, b Value) (y Value, ok bool) {
 // number of elements in a plane.
 type planeFactor struct{ factor, plane int }
 
-// images returns the shape that one kernel call handles, and the number of calls that the chunk of records needs.
-// Channels-last data needs one call per record.
+// images returns the image shape that one call of a per-channel kernel handles, and the number of calls that the
+// current chunk of records needs. Channels-last data needs one call per record.
 func (m planeFactor) images(c *call) (tensor.Channels, int) {
 	if !c.last {
 		return tensor.Channels{Rows: 1, Count: len(c.x[m.factor]), Plane: m.plane}, 1
@@ -216,8 +218,8 @@ func (a Value) Equal(b Value) Value {
 	return elementwise("Equal", rule{forward: func(c *call) { zip(c.y, c.x[0], c.x[1], func(a, b float32) float32 { return flag(a == b) }) }}, a, b)
 }
 
-// Where selects elementwise between two values, with the receiver as the condition. The result is taken from yes where
-// the condition is nonzero, and from no elsewhere.
+// Where selects elementwise between two values, with the receiver as the condition. The result is taken from the first
+// argument where the condition is nonzero, and from the second elsewhere.
 func (a Value) Where(yes, no Value) Value {
 	return elementwise("Where", rule{readsFixed: true, fixed: 1,
 		forward: func(c *call) {

@@ -94,8 +94,8 @@ type call struct {
 	x           [][]float32
 	y, dy, temp []float32
 	w           [][]float32 // w holds the program's parameters.
-	// sum and lane are arguments for Engine.ColSumLanes. They are fields because local variables would escape to the
-	// heap on every call.
+	// sum and lane are arguments for Engine.ColSumLanes, the kernel that sums the columns of a matrix. They are fields
+	// because local variables would escape to the heap on every call.
 	sum  tensor.Grad
 	lane [2]int
 }

@@ -7,8 +7,8 @@ import (
 )
 
 // AnyLayout reports whether the program can also run on channels-last images, which a caller selects with Frame.Last.
-// That is the case if it consists only of elementwise operations, multiplications by a per-channel factor, and
-// concatenations along the channel axis.
+// The program may then contain only concatenations along the channel axis, multiplications by a per-channel factor, and
+// the common elementwise operations that are listed below.
 func (p *Program) AnyLayout() bool {
 	for _, s := range p.Steps {
 		switch s.Op {
@@ -31,8 +31,8 @@ func (p *Program) AnyLayout() bool {
 	return slices.Equal(p.Shape, p.Steps[len(p.Steps)-1].Shape)
 }
 
-// keepsChannelAxis reports whether an operand keeps its channels on axis 0, like the step that uses it. A reshape could
-// have moved them.
+// keepsChannelAxis reports whether an operand of a step still has its channels on axis 0. A reshape between the two
+// steps could have moved the channels to another axis.
 func (p *Program) keepsChannelAxis(s Step, v Value) bool {
 	if from := p.Steps[v.Step].Shape; !slices.Equal(from, v.Shape) && !(OneLayout(from) && OneLayout(v.Shape)) {
 		return false

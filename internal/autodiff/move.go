@@ -15,8 +15,9 @@ import (
 type view struct {
 	dims, strides []int
 	offset, size  int
-	// The view is traversed in runs. A run covers all axes from the index outer onward, and is handled by one function
-	// call. If the last axis is short, places lists the offset of every element of a run.
+	// The view is traversed in pieces called runs, each of which is handled by one function call. outer is the index of
+	// the first axis within a run, which also covers all later axes. If the last axis is short, places lists the offset
+	// of every element of a run.
 	outer  int
 	places []int
 	// matrix is true if each run is the transpose of a contiguous matrix, so that the transpose kernel can copy it.
@@ -24,8 +25,8 @@ type view struct {
 }
 
 const (
-	longRun   = 16      // longRun is the number of elements from which a kernel call is faster than a plain loop.
-	minPlaces = 64      // minPlaces is the number of elements that a run needs to amortize the cost of its function call.
+	longRun   = 16      // longRun is the smallest number of elements for which a kernel call is faster than a plain loop.
+	minPlaces = 64      // minPlaces is the number of elements that are enough to amortize the cost of one function call.
 	maxPlaces = 1 << 16 // maxPlaces limits the length of a view's offset table, and so its memory.
 )
 
@@ -56,7 +57,8 @@ func newView(dims, strides []int, offset, size int) view {
 	return v
 }
 
-// listPlaces merges the last axes of the view into one run, and builds the table of that run's element offsets.
+// listPlaces combines the last axes of the view, so that one function call can handle them together. It builds a table
+// with the offsets of their elements.
 func (v *view) listPlaces() {
 	v.places, v.outer = []int{0}, len(v.dims)
 	for v.outer > 0 && len(v.places) < minPlaces && len(v.places)*v.dims[v.outer-1] <= maxPlaces {
@@ -100,8 +102,8 @@ func window(shape []int, axis, start, n int) view {
 // and the slice strided holds them at the view's strides.
 type run func(v *view, c *call, dense, strided []float32)
 
-// each calls f for every run of the view, in every record of the chunk. The slice dense holds the view's elements
-// contiguously, and strided holds the whole records.
+// each calls f for every run (a block of the view's innermost axes) in every record of the chunk. The slice dense holds
+// the view's elements contiguously, and strided holds the whole records.
 func (v *view) each(c *call, dense, strided []float32, f run) {
 	n := len(dense) / c.rows
 	for r := range c.rows {

@@ -14,9 +14,9 @@ type Program struct {
 	Shape []int
 
 	places []place // places has one entry for each step.
-	// These fields lay out the scratch memory, Frame.Work, in elements per record. The intermediate values and their
-	// gradients come first. temp is the offset of the operations' scratch space. sum is the offset of a buffer for a
-	// gradient that must be added to another. work is the total size.
+	// These fields describe the layout of the scratch memory, Frame.Work, in elements per record. The intermediate
+	// values and their gradients come first. temp is the offset of the operations' scratch space. sum is the offset of
+	// a buffer for accumulating the gradient of a value that has several consumers. work is the total size.
 	temp, sum, work int
 }
 
@@ -44,12 +44,14 @@ func (a Value) Compile() *Program {
 		at, isLast := &p.places[i], i == a.Step
 		at.size = shapes.Size(s.Shape)
 		temp = max(temp, s.temp)
+		// The inputs and the output live in the caller's tensors, so they need no scratch memory.
 		if !isLast && s.Op != OpInput {
 			at.value, at.gradient, p.work = p.work, p.work+at.size, p.work+2*at.size
 		}
 		at.read = at.read || s.readsY
 		for j, v := range s.In {
 			p.places[v.Step].read = p.places[v.Step].read || s.readsX || s.readsFixed && j < s.fixed || at.read && !isLast
+			// A value with several consumers needs a buffer in which to accumulate its gradient.
 			if used[v.Step] {
 				sum = max(sum, v.Size())
 			}
@@ -263,6 +265,7 @@ func (f *Frame) backward(i int) {
 	}
 	c := f.bind(i)
 	c.dy = f.gradient(i)
+	// The first consumer of a value writes that value's gradient directly, and later consumers add to it.
 	for j := s.fixed; j < len(s.In); j++ {
 		switch in := s.In[j].Step; f.states[in] {
 		case wanted:

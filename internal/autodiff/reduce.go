@@ -66,8 +66,8 @@ func (a Value) LogSumExp(axis int) Value {
 		}})
 }
 
-// largeLogSum is the magnitude of a log-sum-exp from which its float32 rounding error changes the softmax probabilities
-// by 0.1 %.
+// largeLogSum is the threshold for normalizing a row of LogSoftmax twice. At this magnitude, the float32 rounding error
+// of a log-sum-exp changes the softmax probabilities by 0.1 %.
 const largeLogSum = 1 << 14
 
 // LogSoftmax returns the logarithm of Softmax. Rows of very large magnitude, such as masked scores, are normalized a

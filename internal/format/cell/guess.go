@@ -52,8 +52,9 @@ func (a *Amounts) See(field string) {
 
 const digits = "0123456789"
 
-// Check decides whether the column holds amounts of money or codes. If the spelling of the fields is inconclusive, it
-// uses the caller's hints: likeAmounts decides for amounts, whereas likeCodes chooses codes with a warning.
+// Check decides whether the column holds amounts of money or codes. If the spelling of the fields is inconclusive, the
+// caller's hints decide. likeAmounts selects amounts without a warning, and likeCodes selects codes with a warning.
+// Without a hint, the result is amounts with a warning.
 func (a *Amounts) Check(unit string, likeAmounts, likeCodes bool) Verdict {
 	switch {
 	case a.padded || a.marked || likeAmounts:
@@ -86,7 +87,7 @@ func (t *Times) CheckCounts(likeAmounts bool) Verdict {
 
 // shortYears tests the guess that the number in 24-Jan or Jan-24 is a year, and not a day.
 type shortYears struct {
-	numbers     [12]uint32 // numbers has a bit set for each month. Bit n is set if the number n occurred with that month.
+	numbers     [12]uint32 // numbers has one bitmap per month. Bit n is set if the number n occurred with that month.
 	certain     bool       // certain is true if some field cannot be read as a month and a day.
 	numberFirst bool
 	likeDays    bool // likeDays is true if some number has only one digit or is followed by a time of day.
@@ -114,8 +115,9 @@ func (y *shortYears) see(field string) {
 // leapYear is a year that contains every possible day, including February 29.
 const leapYear = 2000
 
-// extents returns the number of distinct fields such as Jan-24, and the length of the period that they cover. The
-// length is given in months for the case that the numbers are years, and in days for the case that they are days.
+// extents returns the number of distinct fields such as Jan-24, and the length of the period that they cover under each
+// interpretation. months is that length if the numbers are years, and days is that length if the numbers are days of
+// the month.
 func (y *shortYears) extents() (fields, months, days int) {
 	firstMonth, lastMonth, firstDay, lastDay := 12*32, 0, 366, 0
 	for month, set := range y.numbers {

@@ -75,7 +75,8 @@ func (l *Lookalike) seeDate(field string) bool {
 // Warning returns MayBeYearFirst, MayBeDays, MayBeMonths or "".
 func (l *Lookalike) Warning() string {
 	years := int64(l.last[1] - l.last[0])
-	// Monthly data falls on the first or the last working days of each month, so its days are close together by nature.
+	// Dates such as 01/02/23 and 01/03/23 are monthly data, which falls on the first or the last working days of each
+	// month. Their first numbers are always close together, so that is no evidence that those numbers are years.
 	monthly := l.first[1] <= 4 || l.first[0] >= 26 && l.first[1] >= 30
 	switch {
 	case !l.notDots && l.padded:

@@ -12,7 +12,7 @@ func DefaultMissing() []string { return []string{"", "NA", "NaN", "nan", "null"}
 // MissingNumber reports whether a field is a common placeholder for a missing number, such as "n/a" or "?". It applies
 // only to numeric columns, because in a text column the field may be a real value.
 func MissingNumber(field string) bool {
-	// No placeholder has a digit here, so numbers such as -5 can be rejected quickly.
+	// No placeholder has a digit as its second character, so numbers such as -5 can be rejected quickly.
 	if len(field) > 1 && field[1]-'0' <= 9 {
 		return false
 	}

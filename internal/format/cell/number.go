@@ -130,7 +130,8 @@ func (n *Numbers) SeeQuantity(field string) bool {
 // meanings parses a field with both decimal separators, taking into account the column's unit and its version of the
 // parsing rules.
 func (n *Numbers) meanings(field string) (m meanings, err error) {
-	if !n.Rules.LocalSpellings() { // Under the older rules, the dash in "12.-" is a trailing minus sign.
+	// Jobs from before the rule LocalSpellings read the dash in "12.-" as a trailing minus sign.
+	if !n.Rules.LocalSpellings() {
 		if rest, ok := strings.CutSuffix(strings.ReplaceAll(field, "−", "-"), ".-"); ok && rest != "" && rest[len(rest)-1]-'0' <= 9 {
 			field = rest + ".0-"
 		}
@@ -170,7 +171,9 @@ type meanings struct {
 	point, comma float64
 	form         forms
 	unit         string
-	local        bool // local is true if the spelling is accepted only under rules.Version.LocalSpellings.
+	// local is true for a regional spelling such as 12.-, which is accepted only if the job's rules have
+	// LocalSpellings.
+	local bool
 }
 
 func meaningsOf(field string) (m meanings, err error) {
@@ -277,6 +280,7 @@ func (n *Numbers) Settle(decimal string, table []Numbers, expected string) {
 	switch {
 	case n.Certain():
 		n.Comma = n.seen&sawPoint == 0
+	// An integer such as 3527 shows that the column does not group thousands, so the separator in 3.527 marks decimals.
 	case n.seen&sawLarge != 0 && doubt != sawPointDoubt|sawCommaDoubt:
 		n.Comma = doubt == sawCommaDoubt
 	case decimal != "":
@@ -286,8 +290,8 @@ func (n *Numbers) Settle(decimal string, table []Numbers, expected string) {
 	case expected == "." || expected == ",":
 		n.Comma = expected == ","
 	default:
-		// A column with only numbers such as 1.250 and 2.125, and no small integer such as 812, has always been read
-		// with a decimal point.
+		// If a column has only numbers such as 1.250 and 2.125, and no small integer such as 812, assume a decimal
+		// point. Earlier releases read it that way too.
 		n.Comma, n.Fixed = false, expected == "" && doubt == sawPointDoubt && n.seen&sawSmall == 0
 		n.Assumed = n.doubt
 	}

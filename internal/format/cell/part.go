@@ -155,6 +155,8 @@ func (p *Parts) check() (string, Verdict) {
 			complete++
 		}
 	}
+	// The numbers form a yearly cycle if they start at 1, and at least half of the years reach the same maximum. One
+	// year is not counted, because the last may be incomplete.
 	cyclic := p.first == 1 && n > 1 && len(p.ends) > 1 && 2*complete >= len(p.ends)-1
 	reading := func(parts string) Verdict {
 		return Verdict{Doubt: fmt.Sprintf("%q runs from %d to %d, and is read as %s", p.Names[p.at], p.first, n, parts), Unless: "a year has N of them, such as 12 months or 52 weeks"}

@@ -57,8 +57,8 @@ func (n *Numbers) Take(p Plain) (float64, bool) {
 	return p.value, true
 }
 
-// take records the notation of a plain number. It returns false instead if the column could give the number another
-// meaning, through a decimal comma or a unit.
+// take records the notation of a plain number, and reports whether the number can be used as it is. It cannot if the
+// column has a unit, or if the number's point might separate thousands in this column.
 func (n *Numbers) take(form forms) bool {
 	if n.Comma && form&(sawPoint|sawPointDoubt) != 0 || !n.Fixed && form&sawPointDoubt != 0 || n.Unit != "" {
 		return false

@@ -26,8 +26,10 @@ type quantity struct {
 	unit    string
 	seconds float64 // seconds is the value of a time with several parts, such as 18:53 or 1h 20m.
 	pair    bool    // pair is true for an ambiguous time such as 18:53. The field seconds then assumes hours and minutes.
-	local   bool    // local is true if the spelling is accepted only under rules.Version.LocalSpellings.
-	code    bool    // code is true for a value such as SR 10023, which could be either money or an ID.
+	// local is true for a regional spelling such as Rp 12.000, which is accepted only if the job's rules have
+	// LocalSpellings.
+	local bool
+	code  bool // code is true for a value such as SR 10023, which could be either money or an ID.
 }
 
 // IsQuantity reports whether a field is a number with a unit such as kg, a time of day, or a duration.
@@ -36,8 +38,8 @@ func IsQuantity(field string) bool {
 	return ok
 }
 
-// IsMeasure reports whether a column's unit is a unit of measurement, such as kg or °C. It is false for currency signs,
-// common currency codes such as EUR, and percent.
+// IsMeasure reports whether a column's unit is a word or an abbreviation, such as kg, °C or the currency Rp. It is
+// false for currency signs, common currency codes such as EUR, and percent.
 func IsMeasure(unit string) bool {
 	first, _ := utf8.DecodeRuneInString(unit)
 	return (unicode15.IsLetter(first) || first == '°') && !slices.Contains(codes, unit) && !strings.ContainsFunc(unit, isCurrencySign)
@@ -209,11 +211,13 @@ func longDuration(field string) (seconds float64, ok bool) {
 			return 0, false
 		}
 		size := secondsOf(m[2])
+		// A bare number after the hours, as in 1h20, counts minutes.
 		if before == 3600 && len(field) == 2 && m[2] == "" && field < "60" {
 			size = 60
 		} else if before == secondsOf("y") && m[2] == "m" {
 			size = secondsOf("mo")
 		}
+		// Each part must have a smaller unit than the part before it.
 		if size == 0 || parts > 0 && size >= before {
 			return 0, false
 		}

@@ -62,6 +62,7 @@ func parseStamp(field string, local bool) (s stamp, err error) {
 		date++
 	}
 	clock := pieces[date:]
+	// A W after the year marks an ISO 8601 week, as in 2024-W05.
 	if date > 2 && pieces[1].text == "W" {
 		if !s.readWeek(pieces[:date]) || len(clock) > 0 && !s.readClock(clock) {
 			return s, ErrNotTime
@@ -75,6 +76,7 @@ func parseStamp(field string, local bool) (s stamp, err error) {
 	if date == 0 {
 		return s, ErrNoDate
 	}
+	// Drop the T that separates the date from the time in ISO 8601.
 	if pieces[date-1].text == "T" {
 		date--
 	}
@@ -216,6 +218,7 @@ func (s *stamp) readDate(pieces []piece) bool {
 			numbers[year] += 100
 		}
 	}
+	// The year must be the first or the last number.
 	if year < 0 || year != 0 && year != n-1 {
 		return false
 	}
@@ -235,6 +238,8 @@ func (s *stamp) readDate(pieces []piece) bool {
 	case len(others) == 2 && year == 0:
 		s.month, s.day = others[0], others[1]
 	case len(others) == 2:
+		// Dates with points, such as 01.02.2024, always begin with the day. With other separators the order is
+		// ambiguous.
 		s.day, s.month, s.doubt = others[0], others[1], pieces[1].separator != '.'
 	}
 	return s.month > 0

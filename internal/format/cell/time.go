@@ -68,10 +68,11 @@ type Times struct {
 	notCompact     bool    // notCompact is true if some number is not a compact date such as 20240131.
 	low, high      float64 // low and high are the smallest and the largest number in the column.
 	uneven         bool    // uneven is true if some number is not round. A column of only round numbers probably holds amounts.
-	// compacts is the count of numbers that are compact dates such as 20240131, minus the count of other numbers.
+	// compacts is a majority vote on whether the column's numbers are compact dates such as 20240131. Each such date
+	// adds 1, and any other number subtracts 1.
 	compacts int
-	// named has bit m set if a field such as ene-24 began with a foreign name of month m. Bit 0 is set by any other
-	// date.
+	// named records which months have occurred with a name in a language other than English or German, as in ene-24.
+	// Bit m stands for month m, and bit 0 is set by any other date.
 	named uint16
 	// first and second are bit sets of the values that occurred as the first and the second number of ambiguous dates
 	// such as 01/02/2024.
@@ -90,6 +91,7 @@ func (t *Times) Read(field string) (Time, error) {
 	}
 	field = withPart(field, t.Part)
 	s, err := parseStamp(field, false)
+	// Try other languages only if the field is not an English or German date.
 	if err == ErrNotTime && t.Rules.LocalSpellings() {
 		s, err = parseStamp(field, true)
 	}
@@ -109,6 +111,7 @@ func (t *Times) Read(field string) (Time, error) {
 	} else {
 		t.named |= 1
 	}
+	// Track the range of two-digit years, because a range of more than 50 years makes their century ambiguous.
 	if s.short {
 		if t.short[0] == 0 {
 			t.short = [2]int{s.year, s.year}
@@ -160,9 +163,9 @@ func (t *Times) readNumber(field string, v float64) (Time, error) {
 
 func numberTime(v float64) Time { return Time{byDay: v, byMonth: math.NaN()} }
 
-// isRound reports whether a number looks like a round amount rather than a time. In the range of spreadsheet serial
-// dates, that means a multiple of 50. In the range of Unix seconds, it means a multiple of 10,000. Larger numbers never
-// count, because Unix times in finer units often end in zeros.
+// isRound reports whether a number looks like a round amount rather than a time. A number as small as a spreadsheet
+// serial date is round if it is a multiple of 50. One as large as a Unix time in seconds is round if it is a multiple
+// of 10,000. Larger numbers never count, because Unix times in finer units often end in zeros.
 func isRound(v float64) bool {
 	return v < endSerial && math.Mod(v, 50) == 0 || v < 1e11 && math.Mod(v, 1e4) == 0
 }
@@ -227,7 +230,8 @@ func (t *Times) Settle(order, expected string) error {
 	case t.first == 0:
 	case order != "":
 		t.order = order
-	// If one number is always 1 over several years, the dates are the first days of months.
+	// If the day or the month is always 1, and the dates span several years, assume that they are the first days of
+	// months.
 	case several && t.first == one && t.second != one:
 		t.order = DayFirst
 	case several && t.second == one && t.first != one:

@@ -27,7 +27,7 @@ type Units struct {
 type unitCount struct {
 	key, name string
 	n         int
-	local     bool // local is true if the first value with this unit is accepted only under rules.Version.LocalSpellings.
+	local     bool // local is true if the first value with this unit has a regional spelling, such as Rp 12.000.
 	marked    bool // marked is true if some value with this unit does not look like an ID such as SR 10023.
 }
 
@@ -45,7 +45,8 @@ func (u *Units) See(field string) {
 		u.pandas++
 	}
 	u.pairs = u.pairs || q.pair
-	// The limit is 30 hours, because timetables and broadcasters count beyond 24:00.
+	// Read two-part times as minutes and seconds if the first part reaches 30. The limit is not 24, because timetables
+	// and broadcasters count hours beyond 24:00.
 	u.minutes = u.minutes || q.unit == MinutesSeconds || q.pair && q.seconds >= 30*3600
 	key := unitKey(q.unit)
 	if i := slices.IndexFunc(u.counts, func(c unitCount) bool { return c.key == key }); i >= 0 {
@@ -107,8 +108,8 @@ func (u *Units) Unit() string {
 }
 
 // MayBeCodes reports whether the column's apparent currency could be the prefix of an ID, as in SR 10023. That is the
-// case if all values with the unit consist of capitals and then only digits, since only decimals or thousands
-// separators would suggest money. Set named if the column's name suggests an ID: then even those are not taken as
+// case if all values with the unit consist of capitals and then only digits. A decimal or thousands separator normally
+// shows that the values are money. Set named if the column's name suggests an ID, in which case separators are no
 // evidence of money.
 func (u *Units) MayBeCodes(named bool) bool {
 	unit := u.Unit()

@@ -60,11 +60,13 @@ func padding(size int64) int64 { return -size & (alignment - 1) }
 // Write writes a GGUF file. The output is deterministic: the same arguments give the same bytes.
 func Write(w io.Writer, metadata Metadata, tensors []Tensor) (err error) {
 	head := appendNumbers([]byte("GGUF"), uint32(3), uint64(len(tensors)), uint64(len(metadata)))
+	// Sort the keys, so that the output is deterministic.
 	for _, key := range slices.Sorted(maps.Keys(metadata)) {
 		if head, err = appendValue(appendString(head, key), metadata[key]); err != nil {
 			return fmt.Errorf("%s: %w", key, err)
 		}
 	}
+	// Write the directory of tensors. GGUF lists the innermost axis first.
 	var offset int64
 	for _, t := range tensors {
 		head = appendNumbers(appendString(head, t.Name), uint32(len(t.Shape)))

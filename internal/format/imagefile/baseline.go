@@ -130,8 +130,8 @@ func (h *jpegHeader) components(scan []byte) []component {
 	return all
 }
 
-// decode decodes the image from a scan header and the rest of the file, data. It returns nil if the fast path cannot
-// decode them.
+// decode decodes the pixels of a JPEG file. scan is the scan header, and data is the rest of the file. It returns nil
+// if the fast path cannot decode them.
 func (h *jpegHeader) decode(scan, data []byte) image.Image {
 	c := h.components(scan)
 	if c == nil {
@@ -139,6 +139,7 @@ func (h *jpegHeader) decode(scan, data []byte) image.Image {
 	}
 
 	height, width := int(binary.BigEndian.Uint16(h.frame[1:])), int(binary.BigEndian.Uint16(h.frame[3:]))
+	// The planes are padded to a whole number of minimum coded units.
 	across, down := (width+8*c[0].h-1)/(8*c[0].h), (height+8*c[0].v-1)/(8*c[0].v)
 	for i := range c {
 		c[i].stride = 8 * c[i].h * across

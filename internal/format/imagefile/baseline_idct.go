@@ -19,6 +19,7 @@ func inverseDCT(pix []byte, stride int, block *[64]int32) {
 	var t [8][8]int32 // The first pass transforms the rows, and stores its result transposed in t.
 	for i := range 8 {
 		f := (*[8]int32)(block[8*i:])
+		// Skip a row of zeros, whose transform is zero too.
 		if f[0]|f[1]|f[2]|f[3]|f[4]|f[5]|f[6]|f[7] == 0 {
 			continue
 		}
@@ -36,6 +37,7 @@ func inverseDCT(pix []byte, stride int, block *[64]int32) {
 		t[2][i], t[5][i] = difference-inner+odd2, difference-inner-odd2
 	}
 
+	// The second pass transforms the columns, and converts the results to pixels.
 	var out [8][8]byte
 	for i := range 8 {
 		f := &t[i]

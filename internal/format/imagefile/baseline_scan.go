@@ -25,8 +25,9 @@ type symbol struct {
 	run, size   uint8
 }
 
-// huffman is a lookup table that maps the next bits of the input to a symbol. Short codes are looked up in short.
-// Longer codes have the highest values, so the table long covers only the 16-bit values from firstLong upward.
+// huffman is a lookup table that maps the next bits of the input to a symbol. Codes of up to 10 bits are found in the
+// array short, and all others in the slice long. Long codes have the highest values, so that slice needs to cover only
+// the 16-bit values from firstLong upward.
 type huffman struct {
 	short     [1 << shortCode]symbol
 	long      []symbol
@@ -47,6 +48,7 @@ func newHuffman(counts, values []byte) (_ *huffman, rest []byte) {
 			h.firstLong = uint64(next)
 		}
 
+		// Enter each symbol under every bit pattern that begins with its code.
 		for _, v := range values[used:][:count] {
 			s := symbol{code: uint8(i + 1), total: uint8(i+1) + v&15, run: v >> 4, size: v & 15}
 			if i < shortCode {
@@ -105,6 +107,7 @@ func decodeScan(data []byte, components []component, across, down, interval int)
 			return false
 		}
 
+		// The prediction of DC coefficients starts over after each restart marker.
 		for i := range components {
 			components[i].predictor = 0
 		}
@@ -113,6 +116,7 @@ func decodeScan(data []byte, components []component, across, down, interval int)
 				return false
 			}
 		}
+		// Only the padding bits of the last byte may be left over.
 		if r.end-r.at >= 8 {
 			return false
 		}

@@ -40,8 +40,8 @@ type Image struct {
 	// Turned is true if the stored image was rotated or mirrored to make it upright. Transparent is true if the
 	// background shows through any pixel.
 	Turned, Transparent bool
-	// Bits is the smallest bit depth that can represent 99.9 % of the pixels of a 16-bit image. It is 0 for other
-	// images.
+	// Bits is the smallest bit depth, at least 8, that can represent 99.9 % of the pixels of a 16-bit image. It is 0
+	// for other images.
 	Bits int
 	// Low and High are the range of a 16-bit image's values, ignoring 0.1 % of the pixels at each end. The range is
 	// measured after subtracting Rules.BlackLevel, and widened to multiples of 64.
@@ -80,6 +80,7 @@ func Decode(data []byte, rules Rules) (p *Image, err error) {
 		p.Kind = k.name
 		return p, nil
 	}
+	// The first frame of an animation has its own bounds, which must lie within the size that the header declares.
 	if !img.Bounds().In(image.Rect(0, 0, size.Width, size.Height)) {
 		return nil, fmt.Errorf("is a damaged %s file: a part lies outside of the image; copy it again", k.name)
 	}

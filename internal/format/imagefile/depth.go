@@ -6,8 +6,8 @@ import (
 	"math/bits"
 )
 
-// hotPixels sets the tolerance for outliers such as hot sensor pixels: measuring an image's bit depth ignores one pixel
-// in this many.
+// hotPixels sets the tolerance for outliers such as hot sensor pixels. When an image's bit depth is measured,
+// 1/hotPixels of its pixels are ignored.
 const hotPixels = 1000
 
 // reduceDepth converts a 16-bit image to 8 bits per sample, if the rules specify a bit depth or a black level.

@@ -29,7 +29,7 @@ type kind struct {
 func kinds() []kind {
 	return []kind{
 		{"JPEG", jpeg.Decode, jpeg.DecodeConfig, 512}, // JPEG needs at least one bit for a block of 64 pixels.
-		// PNG needs one bit per pixel, and deflate compresses by at most 1032 to 1.
+		// PNG needs at least one bit per pixel before compression, and deflate compresses by at most 1032 to 1.
 		{"PNG", png.Decode, png.DecodeConfig, 8 * 1032},
 		{"GIF", gif.Decode, gif.DecodeConfig, 4096},      // One 12-bit LZW code of a GIF expands to at most 4096 pixels.
 		{"WebP", decodeWebP, webp.DecodeConfig, 1 << 20}, // In WebP, an area of a single color takes almost no bytes.

@@ -2,8 +2,8 @@ package imagefile
 
 import "math"
 
-// resampling describes how one axis of an image is resized and cropped. The source range [start, start+length) is
-// scaled to a new length, resized. The range [skip, skip+count) of that result is kept.
+// resampling describes how one axis of an image is resized and cropped. First, the source range [start, start+length)
+// is scaled to the length in the field resized. Then the range [skip, skip+count) of that result is kept.
 //
 // As in Pillow, the filter widens when an image shrinks (antialiasing), and the weights are fixed-point numbers. One
 // axis is resized and rounded before the other. Every machine computes the same bytes.
@@ -66,6 +66,7 @@ func cubic(d float64) float64 {
 // apart.
 func (o Resize) resizer(stride int, across, down resampling) func(dst, src []byte) {
 	w := across.count
+	// If neither axis is scaled, cropping is just a copy.
 	if across.length == across.resized && down.length == down.resized {
 		return func(dst, src []byte) {
 			for y := range down.count {

@@ -7,14 +7,15 @@ import "math"
 type Resize struct {
 	Channels, Height, Width int
 	Stretch, Bicubic        bool
-	// CropPct is the fraction of the resized image that the center crop keeps. If it is nonzero, the image is first
-	// resized to Height/CropPct × Width/CropPct. If the margin to crop is odd, half of it is rounded to even, or
-	// rounded down if CropDown is set.
+	// CropPct is the fraction of the resized height and width that the center crop keeps. If it is nonzero, the image
+	// is first resized to Height/CropPct × Width/CropPct. The crop then starts at half of the excess pixels. If that is
+	// not an integer, it is rounded to even, or rounded down if CropDown is set.
 	CropPct  float64
 	CropDown bool
 }
 
-// Encode resizes an image and writes it to out, in the layout (channels, height, width).
+// Encode resizes an image and writes it to out, in the layout (channels, height, width). If the output is grayscale, it
+// overwrites the source image's red plane.
 func (o Resize) Encode(out []byte, p *Image) {
 	if o.Channels == 1 {
 		grey(p.RGB[0], p.RGB[1], p.RGB[2])

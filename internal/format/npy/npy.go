@@ -81,6 +81,7 @@ func readHeader(r io.Reader) (header map[string]any, start int64, err error) {
 		return nil, 0, errHeader
 	}
 	version, start := head[6], int64(12)
+	// Version 1 stores the header's length in 2 bytes, and later versions in 4.
 	if version == 1 {
 		start = 10
 	}
@@ -94,6 +95,7 @@ func readHeader(r io.Reader) (header map[string]any, start int64, err error) {
 		return nil, 0, errHeader
 	}
 	p := literal{rest: string(text)}
+	// The header is UTF-8 only since version 3.
 	if version < 3 {
 		p.rest = latin1(text)
 	}
@@ -128,6 +130,7 @@ func (r *Reader) addFields(prefix string, fields []any) error {
 		if len(field) < 2 {
 			return errHeader
 		}
+		// A field with a title has the pair (title, name) in place of its name.
 		if titled, ok := field[0].([]any); ok && len(titled) == 2 {
 			field[0] = titled[1]
 		}
@@ -149,6 +152,7 @@ func (r *Reader) addFields(prefix string, fields []any) error {
 // add adds one column for each element of a field with the given type and shape. If the field is an array, the column
 // names get the suffixes .1, .2 and so on.
 func (r *Reader) add(name string, descr any, shape []int64) error {
+	// Saturate the product, so that a damaged shape cannot overflow it.
 	count := int64(1)
 	for _, n := range shape {
 		count = min(count*min(n, maxColumns+1), maxColumns+1)

@@ -29,7 +29,7 @@ type location struct {
 }
 
 // loadExternal loads the data of the tensors that are stored outside the ONNX file. It reads each external file once,
-// and only up to the last byte that a tensor needs.
+// in the order in which the tensors refer to them, and only up to the last byte that a tensor needs.
 func loadExternal(tensors []*pb.TensorProto, open Open) error {
 	var locations []location
 	for _, t := range tensors {

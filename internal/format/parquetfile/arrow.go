@@ -14,7 +14,7 @@ import (
 const (
 	arrowSchemaKey = "ARROW:schema"
 
-	messageHeader = 2 // This group of constants gives the slot numbers of fields in the FlatBuffer's tables.
+	messageHeader = 2 // These are the slot numbers of fields in the FlatBuffer's tables.
 	schemaFields  = 1
 	fieldName     = 0
 	fieldTypeTag  = 2
@@ -42,6 +42,7 @@ func durationUnits(encoded string) (map[string][]time.Duration, error) {
 	units := map[string][]time.Duration{}
 	for _, column := range f.tables(f.follow(f.slot(f.root(), messageHeader)), schemaFields) {
 		name := f.text(column, fieldName)
+		// Visit the column's fields depth first, which is the order of the primitive columns in the file.
 		for stack := []int{column}; len(stack) > 0 && !f.damaged; {
 			field := stack[len(stack)-1]
 			children := f.tables(field, fieldChildren)

@@ -125,6 +125,7 @@ func checkPages(file io.ReaderAt, size int64, chunk *format.ColumnMetaData) erro
 }
 
 func pageHeader(file io.ReaderAt, at, end int64) (*format.PageHeader, int64, error) {
+	// The length of a page header is not stored, so retry with a larger read until the header decodes.
 	for size := int64(1 << 10); ; size *= 16 {
 		b, err := readAt(file, at, min(size, end-at))
 		if err != nil {

@@ -10,10 +10,10 @@ import (
 	"github.com/parquet-go/parquet-go/format"
 )
 
-// AppendObject appends the next row as a JSON object, or returns io.EOF after the last row. It reconstructs the object
-// from which the row may have been converted. Null members are omitted, because Arrow gives each struct in a column the
-// union of all members. Maps with string keys become objects, JSON columns are embedded as values, and floats keep a
-// decimal point.
+// AppendObject appends the next row as a JSON object, or returns io.EOF after the last row. For a file that was
+// converted from JSON, it aims to restore the original object. Null members are omitted, because Arrow gives each
+// struct in a column the union of all members. Maps with string keys become objects, JSON columns are embedded as
+// values, and floats keep a decimal point.
 func (r *Reader) AppendObject(dst []byte) (_ []byte, err error) {
 	defer recoverCorrupt(&err)
 	if err := r.beginRow(); err != nil {

@@ -73,6 +73,7 @@ func Open(file io.ReaderAt, size int64) (r *Reader, err error) {
 		return nil, corrupt(err)
 	}
 	r = &Reader{raw: file, file: f}
+	// Collect the schema elements of the primitive columns, which hold their logical types.
 	var elements []*format.SchemaElement
 	for i, e := range f.Metadata().Schema {
 		if e.Type.Valid && e.NumChildren.V == 0 {
@@ -149,7 +150,7 @@ func (n *node) setDurations(units []time.Duration) {
 }
 
 // addColumns adds a table column for a schema field, or one for each member if the field is a struct. An unnamed pandas
-// index gets the name "index" if it holds times, and an empty name otherwise.
+// index gets the name "index" if it holds times and no other column has that name. Otherwise its name is empty.
 func (r *Reader) addColumns(prefix string, n *node) {
 	name := prefix + n.Name()
 	if n.isStruct() && !(n.isImage && r.joinsImages) {

@@ -17,11 +17,14 @@ import (
 type Type int
 
 // These are the column types, from the narrowest to the widest. A column starts with its declared type, and is widened
-// until the type can represent all of its values.
+// until the type can represent all of its values. Widening skips Float, so only a column that was declared as Float has
+// that type.
 const (
 	Integer Type = iota
-	Number       // Number is a float64 that reproduces the field's digits exactly. A field such as 007 therefore needs Text.
-	Float        // Float is a float64 for any field that parses as a number.
+	// Number is a float64 that reproduces the field's digits, apart from trailing zeros after the point. A field such
+	// as 007 therefore needs Text.
+	Number
+	Float // Float is a float64 for any field that parses as a number.
 	Text
 )
 

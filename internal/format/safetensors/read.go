@@ -14,11 +14,11 @@ import (
 const maxHeader = 100_000_000
 
 // Read reads a whole file, and returns its tensors in file order along with its metadata. All floating-point types are
-// converted to float32. If Tensor has no slice for a tensor's type, only the name, shape and type are returned.
+// converted to float32. For an element type that the package cannot read, only the tensor's name, shape and type are
+// returned.
 //
-// Read consumes the reader to its end. It returns an error that wraps ErrFormat unless the input is exactly one valid
-// file. That excludes truncation, trailing bytes, overlaps, gaps, duplicate names and inconsistent sizes. Errors from
-// the reader are returned wrapped.
+// Read consumes the reader to its end. It returns an error that wraps ErrFormat if the file is truncated, or has
+// trailing bytes, overlaps, gaps, duplicate names or inconsistent sizes. Errors from the reader are returned wrapped.
 func Read(r io.Reader) ([]Tensor, map[string]string, error) { return ReadSized(r, 0) }
 
 // ReadSized is like Read, for a reader that is known to hold at least size bytes. Tensors within that size are

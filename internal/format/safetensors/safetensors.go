@@ -40,8 +40,8 @@ type Tensor struct {
 	I32 []int32
 	I64 []int64
 	U8  []byte
-	// BF16 holds bfloat16 numbers, each of which is the upper 16 bits of a float32. Only ReadBF16, ReadOutline and
-	// ReadStreamed set it.
+	// BF16 holds bfloat16 numbers, each of which is the upper 16 bits of a float32. ReadBF16, ReadOutline, ReadShapes
+	// and ReadStreamed set it, whereas the other readers convert such tensors to F32.
 	BF16 []uint16
 	// Stream supplies the elements of a tensor that is not loaded into memory, and is nil otherwise. If it is set,
 	// either F32 or BF16 is an empty, non-nil slice that indicates the element type.

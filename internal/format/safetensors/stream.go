@@ -44,6 +44,7 @@ func ReadStreamed(r io.Reader, f File) ([]Tensor, map[string]string, error) {
 		if len(in.shape) != 2 || in.begin == in.end || t.F32 == nil && t.BF16 == nil {
 			return in.read(r, false, true)
 		}
+		// Compute the matrix's checksum while skipping it, so that later reads can detect a changed file.
 		crc := crc32.New(crc32.MakeTable(crc32.Castagnoli))
 		err := in.skip(io.TeeReader(r, crc))
 		t.Stream = &section{info: in, file: f, start: start, crc: crc.Sum32()}

@@ -77,8 +77,8 @@ func (in info) empty(n int, keepBF16 bool) Tensor {
 	return t
 }
 
-// largeTensor is the number of elements from which a tensor is allocated in huge pages. Generating a token reads all
-// weights once, and that is slower with small pages.
+// largeTensor is the smallest number of elements for which a tensor is allocated in huge pages. Generating a token
+// reads all weights once, and that is slower with small pages.
 const largeTensor = 1 << 18
 
 // weights returns an empty slice with capacity n. For a large slice, it requests huge pages that are interleaved across

@@ -114,6 +114,7 @@ func isOneRecord(object []byte, list []json.RawMessage, columns []string) bool {
 		return true
 	}
 
+	// Records that are lists have no keys to compare. Prefer them if they have enough values for all columns.
 	var row []json.RawMessage
 	if len(list) > 0 && json.Unmarshal(list[0], &row) == nil && len(row) >= len(columns) {
 		return false
@@ -132,8 +133,8 @@ func isRecord(value json.RawMessage) bool {
 	return len(value) > 0 && (value[0] == '{' || value[0] == '[')
 }
 
-// hasColumns reports whether the object has an exactly spelled key for every expected column. It returns false if no
-// columns are expected.
+// hasColumns reports whether the object has an exactly spelled key for every expected column. For a nested column such
+// as a.b, it is enough that the key a holds an object or a blank value. It returns false if no columns are expected.
 func hasColumns(object []byte, columns []string) bool {
 	values := map[string][]byte{}
 	for name, value := range members(object) {

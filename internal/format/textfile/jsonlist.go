@@ -99,7 +99,7 @@ func (l *jsonList) scan(add func(byte)) error {
 			return l.endsEarly()
 		case err != nil:
 			return err
-		// A delimiter ends a top-level string, number or literal.
+		// A value that is not an object or a list ends at the next delimiter.
 		case depth == 0 && size > 0 && !quoted && strings.IndexByte(",] \t\r\n", c) >= 0:
 			return l.r.UnreadByte()
 		}

@@ -35,6 +35,7 @@ func (s *JSONRows) Select(paths []string) {
 // setFields copies the values of a valid JSON object into the current row, descending into nested objects. prefix is
 // the dotted path of the object, including a trailing dot, or empty at the top level.
 func (s *JSONRows) setFields(object, prefix []byte) {
+	// Fill in the nested members first, so that a literal key with a dot overwrites a member with the same path.
 	if len(s.parents) > 0 {
 		for name, value := range members(object) {
 			if path := append(prefix, name...); isObject(value) && s.parents[string(path)] {

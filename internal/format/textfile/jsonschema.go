@@ -13,10 +13,10 @@ const (
 	// maxPath is the maximum length in bytes of a nested object's dotted path. Objects with longer paths are not
 	// descended into, which also limits the depth of nesting.
 	maxPath = 256
-	// These limits decide when a nested object is a map, whose keys are data and not field names. It is a map if it has
-	// more than maxSparseKeys distinct keys over all records, and the average record has less than 1/sparseness of
-	// them. Once there are more than maxLearnedKeys keys, the decision is made before the end of the file, to limit
-	// memory.
+	// These limits decide when the objects under a key are maps, whose keys are data and not field names. They are maps
+	// if they have more than maxSparseKeys distinct keys in total, and the average object has less than 1/sparseness of
+	// those keys. Once there are more than maxLearnedKeys keys, the decision is made before the end of the file, to
+	// limit memory.
 	maxSparseKeys  = 100
 	maxLearnedKeys = 10_000
 	sparseness     = 10
@@ -80,7 +80,8 @@ func Paths(keys []*Key) (paths []string) {
 func (s *Schema) learn(record []byte) error {
 	k := &s.Root
 	objects := k.Objects
-	// Few records change the schema, so the costly validation is done only for those that would.
+	// Validating JSON is costly, so first try the record without validation. That attempt stops if the record would
+	// change the schema, which is rare. Only then is the record validated and processed again.
 	if isObject(record) && !k.learn(record, true, false) && json.Valid(record) {
 		k.learn(record, true, true)
 	}

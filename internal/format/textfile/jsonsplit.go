@@ -37,8 +37,9 @@ func parseSplitFrame(object []byte) *splitFrame {
 	return f
 }
 
-// records converts each row of the table to a JSON object. If the first row contains the names of all expected columns,
-// it may be the real header, and the rows are then returned as lists.
+// records converts each row of the table to a JSON object. The exception is a table whose first row contains the names
+// of all expected columns, while the list "columns" lacks some of them or equals that row. The first row is then the
+// real header, and all rows are returned as lists.
 func (f *splitFrame) records(wanted []string) (document, error) {
 	names := textsOf(f.Columns)
 	if len(wanted) > 0 && countColumns(textsOf(f.Data[0]), wanted) == len(wanted) &&

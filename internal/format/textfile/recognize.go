@@ -25,6 +25,7 @@ func OwnEncoding(r *bufio.Reader, name string) (string, error) {
 	case strings.HasPrefix(canonical, UTF16) && !strings.Contains(string(head), "\x00"):
 		return "", nil
 	}
+	// A file that is entirely valid UTF-8, and not just ASCII, contradicts any other encoding.
 	for multibyte := false; ; {
 		c, n, err := r.ReadRune()
 		switch {

@@ -118,6 +118,7 @@ func (s *Rows) Next() ([]string, error) {
 
 // readLine returns the next line, without its line ending.
 func (s *Rows) readLine() (string, error) {
+	// Copy many lines at once, so that they share one allocation.
 	if s.block == "" {
 		// Peek cannot fail, because these bytes are already buffered.
 		buffered, _ := s.r.Peek(min(s.r.Buffered(), blockSize))
@@ -278,13 +279,16 @@ func (s *Rows) inQuotes(text string) (field, rest string, ok bool, err error) {
 		switch next := text[i+1:]; {
 		case escaped && s.escapes && isEscaped(text[:i]):
 			from = i + 1
+		// A doubled quote stands for one literal quote.
 		case strings.HasPrefix(next, `"`):
 			b.WriteString(text[:i+1])
 			text, from = next[1:], 0
 		case s.closes(next):
 			return done(text[:i]), next, true, nil
+		// This quote does not close the field and follows a backslash, so the file must use backslash escapes.
 		case escaped:
 			s.escapes, from = true, i+1
+		// A stray quote on a later line shows that the opening quote was never closed.
 		case opened != s.lines:
 			return "", "", false, s.notClosed(opened)
 		case !s.closedLater(next):

@@ -83,10 +83,10 @@ func (q *strayQuotes) see(lines []string, first int, separator rune) {
 	}
 }
 
-// Swallowed returns the lines of the first row that a stray quote seems to have merged from several rows, or the zero
-// Span. The evidence is that most of the row's lines look like complete rows. That is dismissed as chance if other
-// multi-line rows are at least as common. In a single-column table every line looks like a row, so the suspect rows
-// must also be rare.
+// Swallowed detects rows that a stray quote has merged into one. It returns the lines of the first such row, or the
+// zero Span. A multi-line row is suspect if most of its lines look like complete rows. Suspect rows are reported only
+// if they outnumber the other multi-line rows. In a single-column table every line looks like a row, so they must also
+// be rare.
 func (s *Rows) Swallowed() Span {
 	const rare = 50 // Suspect rows are rare if there is less than one per this many lines.
 	if q := &s.stray; q.alike > q.others && (q.width > 1 || rare*q.alike < s.lines) {

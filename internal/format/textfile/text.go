@@ -169,6 +169,7 @@ func (t *Text) decide() error {
 	if r, _ := utf8.DecodeRune(head); r != utf8.RuneError {
 		return nil
 	}
+	// The character is not valid UTF-8. Read the whole file again to find out which encoding fits best.
 	again, err := t.open()
 	if err != nil {
 		return err

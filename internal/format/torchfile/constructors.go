@@ -79,8 +79,8 @@ func (u *unpickler) construct(c constructor, args tuple) any {
 func (u *unpickler) dictOfPairs(pairs *list) *dict {
 	d := &dict{}
 	for i := 0; u.err == nil && i < len(pairs.items); i++ {
-		// Limit the copied entries to the bytes read so far, because a small pickle could reuse one long list many
-		// times.
+		// Allow at most one copied entry per byte read so far. Otherwise a small pickle could exhaust memory by reusing
+		// one long list many times.
 		u.copied++
 		if pair := as[*list](u, pairs.items[i]); u.expect(pair != nil && len(pair.items) == 2 && int64(u.copied) <= u.offset) {
 			d.items = append(d.items, pair.items...)

@@ -73,6 +73,7 @@ func newView(file io.ReaderAt, size int64, root any, stored map[string]extent) (
 // tensor does not lie within its storage.
 func place(t *tensor, storage extent, begin int64) (e entry, ok bool) {
 	e = entry{tensor: t, contiguous: true}
+	// Count the tensor's elements, and the storage elements that lie between its first and its last.
 	elements, span := int64(1), int64(1)
 	for axis, n := range slices.Backward(t.shape) {
 		if n <= 1 {

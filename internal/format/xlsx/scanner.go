@@ -64,6 +64,7 @@ func (s *scanner) next() bool {
 			return false
 		}
 		s.text = s.text[:len(s.text)-1]
+		// Escape the contents of a CDATA section, because all text is unescaped later. Skip comments and declarations.
 		if data, ok := bytes.CutPrefix(s.tag, []byte("![CDATA[")); ok {
 			s.text = append(s.text, html.EscapeString(string(bytes.TrimSuffix(data, []byte("]]>"))))...)
 		} else if s.tag[0] != '!' && s.tag[0] != '?' {

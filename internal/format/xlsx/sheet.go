@@ -152,6 +152,7 @@ func (r *Rows) sawDuration(column int) {
 // Next returns the fields of the next row, without trailing empty cells, or io.EOF after the last row. The returned
 // slice is reused for later rows.
 func (r *Rows) Next() ([]string, error) {
+	// Read ahead to the next non-empty row, so that empty rows at the end of the sheet are never returned.
 	for !r.held {
 		if r.done {
 			return nil, io.EOF
@@ -163,6 +164,7 @@ func (r *Rows) Next() ([]string, error) {
 		r.held = len(r.ahead) > 0
 	}
 	r.line++
+	// The first call skips any empty rows at the top of the sheet.
 	if r.line == 1 {
 		r.line = r.aheadLine
 	}
@@ -213,6 +215,7 @@ func (r *Rows) readRow() error {
 			return nil
 		}
 	}
+	// Row numbers are optional in the file, and default to the next row.
 	line := r.aheadLine + 1
 	if given := s.attribute("r"); given != nil {
 		line = integer(given)

@@ -23,8 +23,8 @@ import (
 )
 
 // These limits guard against zip bombs. A file in the archive may decompress to smallPart bytes or to maxRatio times
-// its compressed size, whichever is larger. The shared strings are held in memory, so they are also limited to
-// maxStrings bytes.
+// its compressed size, whichever is larger. Files other than sheets are held in memory, so they also have a fixed
+// limit: maxStrings bytes for the shared strings, and smallPart bytes for the rest.
 const (
 	smallPart  = 64 << 20
 	maxRatio   = 200

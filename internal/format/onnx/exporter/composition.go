@@ -48,6 +48,7 @@ func (l *layer) compose() {
 		ones := c.ints("ones", slices.Repeat([]int{1}, len(l.program.Shape))...)
 		c.step("Expand", "expanded", []string{y.name, c.step("Concat", "wide", []string{batch, ones}, onnx.AttrInt("axis", 0))})
 	}
+	// Rename the result of the last operator, so that it becomes the layer's output.
 	last := l.g.nodes[len(l.g.nodes)-1]
 	last.Name, last.Output[0] = l.inner("y"), l.out
 }
@@ -63,7 +64,8 @@ func (c *composition) read(v autodiff.Value, name string, broadcasts bool) opera
 	if x.shared {
 		shape = v.Shape
 	}
-	// A value without batch axes needs no Reshape just to add leading axes of length 1, if the operator broadcasts.
+	// Reshape the value unless its shape already fits. A value without batch axes may lack leading axes of length 1 if
+	// the operator broadcasts, because broadcasting adds them.
 	if more := len(v.Shape) - len(x.shape); more < 0 || more > 0 && !(x.shared && broadcasts) || !slices.Equal(v.Shape[more:], x.shape) {
 		x.name, x.shape = c.step("Reshape", c.local(name), []string{x.name, c.ints(c.local(name+" shape"), shape...)}), v.Shape
 	}

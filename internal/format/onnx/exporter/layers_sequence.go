@@ -27,6 +27,7 @@ func (l *layer) attention() {
 	} else if l.Bool("causal") {
 		scores = l.mask("later", scores, l.bools("is later", []int{steps, steps}, pairs(steps, func(i, j int) bool { return j > i })))
 	}
+	// Mask the padded keys, but let each position attend to itself, so that no row of the softmax is empty.
 	if l.skips() && l.sequence == nil {
 		isPadding := l.reshape(l.paddingMask(), l.inner("filling of heads"), []int{1, 1, steps})
 		others := l.bools("is other", []int{steps, steps}, pairs(steps, func(i, j int) bool { return i != j }))
@@ -75,6 +76,7 @@ func (l *layer) conv1d() {
 		l.last("Conv", inputs, attributes(after)...)
 		return
 	}
+	// A variable-length sequence has its sequence axis first, whereas ONNX's Conv expects the channels first.
 	swap := onnx.AttrInts("perm", 0, 2, 1)
 	inputs[0] = l.step("Transpose", "channels", []string{inputs[0]}, swap)
 	// Pad enough that the kernel fits even if every sequence in the batch is very short.
@@ -85,7 +87,7 @@ func (l *layer) conv1d() {
 	l.last("Transpose", []string{y}, swap)
 }
 
-// mask sets attention scores to -inf wherever the boolean tensor where is true, which excludes them from the softmax.
+// mask sets the attention scores that a boolean tensor selects to -inf, which excludes them from the softmax.
 func (l *layer) mask(name, scores, where string) string {
 	return l.step("Where", name, []string{where, l.number("never", float32(math.Inf(-1))), scores})
 }
@@ -131,6 +133,7 @@ func (l *layer) recurrent() {
 		l.gates("W", []int{dirs, gates * hidden, in}, c.GateOrder, "weight_ih"),
 		l.gates("R", []int{dirs, gates * hidden, hidden}, c.GateOrder, "weight_hh"),
 		l.gates("B", []int{dirs, 2 * gates * hidden}, c.GateOrder, "bias_ih", "bias_hh")}
+	// If the input has padding, pass each record's length to the operator, so that it stops at the padding.
 	padded := l.skips()
 	isPadding := ""
 	if padded {

@@ -105,6 +105,7 @@ func (l *layer) dotProductAttention() {
 	heads := l.Int("heads")
 	kvHeads, width := cmp.Or(l.Int("kv_heads"), heads), l.shape[1]/heads
 	x, keys := slices.Clone(l.in[:len(l.in)-flag(l.Bool("mask"))]), l.shape[0]
+	// A single input holds the queries, keys and values side by side.
 	if len(x) == 1 {
 		x = l.split("qkv", x[0], heads*width, kvHeads*width, kvHeads*width)
 	} else {
@@ -151,11 +152,12 @@ func (l *layer) attentionWeights(scores string, kvHeads int) string {
 	return l.step("Where", "visible", []string{blind, l.number("zero", 0), l.step("Softmax", "weights", []string{scores}, onnx.AttrInt("axis", -1))})
 }
 
-// rotate applies rotary position embeddings (RoPE), replacing the entries of values in place. Each value has shape
-// (batch, length, key heads, query heads per key head, head width). The rotated part of a head is split into halves (a,
-// b), which become (a, b)·cos + (b, a)·(-sin, sin).
+// rotate applies rotary position embeddings (RoPE) to the queries and keys, and replaces their names in the given
+// slice. Each has shape (batch, length, key heads, query heads per key head, head width). The rotated part of a head is
+// split into two halves a and b, which become (a, b)·cos + (b, a)·(-sin, sin).
 func (l *layer) rotate(values []string, frequencies []float32, width int) {
 	half := len(frequencies)
+	// Negate the frequencies of the first half. That gives its sines the minus sign, and leaves its cosines unchanged.
 	signed := slices.Concat(frequencies, frequencies)
 	for i := range half {
 		signed[i] = -signed[i]

@@ -7,8 +7,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 )
 
-// PaddingConstant is the name of the ONNX constant that holds the padding token. It is present in files whose layers
-// rely on nn.Input.Padded.
+// PaddingConstant is the name of the ONNX constant that holds the padding token. It is present if the network's input
+// is declared as padded (nn.Input.Padded) and some layer must skip that padding.
 const PaddingConstant = inputName + "/padding"
 
 // padded reports whether the layer's input may contain padding along the given axis. The axis number does not count the

@@ -92,7 +92,8 @@ type input struct {
 	// pair of texts then has token types.
 	ports  []Port
 	length string // length is the symbolic name of the input's variable length, or "" if its shape is fixed.
-	// longest is the maximum sequence length if the input only supplies lengths to a pack layer, and 0 otherwise.
+	// longest is the maximum sequence length for an input that holds only lengths, and 0 for any other input. A pack
+	// layer reads such an input to turn padded data into variable-length sequences.
 	longest int
 }
 
@@ -117,6 +118,7 @@ func inputsOf(plan *nn.Plan) []input {
 			continue
 		}
 		prefix := ""
+		// With several variable-length inputs, prefix their ports with the input's name to keep them distinct.
 		if variable > 1 {
 			prefix = name + "_"
 		}

@@ -19,7 +19,8 @@ import (
 // (batch, features).
 
 // Encodable reports whether WriteRaw can express a column's encoding in ONNX. Text and image columns cannot be encoded,
-// because ONNX has no operators to tokenize text or decode images. Columns with Tails set are not supported either.
+// because ONNX has no operators to tokenize text or decode images. Columns that use the encoder option
+// shard.Column.Tails are not supported either.
 func Encodable(c shard.Column) bool {
 	return c.Type != "text" && c.Type != "image" && !c.Tails
 }
@@ -183,9 +184,12 @@ func (g *rawGraph) categories(c shard.Column) string {
 }
 
 // lookUp writes a LabelEncoder that maps strings to integers. The i-th of the given words maps to first+i, and so do
-// its alternative spellings. Missing-value words map to missing, and all other strings to unknown.
+// its alternative spellings. The arguments missing and unknown are the integers for missing values and for all other
+// strings.
 func (g *rawGraph) lookUp(x string, words []string, first, unknown, missing int) string {
 	index := map[string]int{"": missing}
+	// Later entries overwrite earlier ones, so an exact word has priority over a missing-value word, and both have
+	// priority over an alternative spelling.
 	for i, w := range words {
 		for _, other := range spellings(w) {
 			index[other] = first + i
@@ -272,8 +276,8 @@ func (g *rawGraph) monthTurns(day string) (years, fraction string) {
 	}
 	table := g.ints(firstDays...)
 
-	// Dividing by the average month length gives either the right month or the next one. The table of first days then
-	// corrects it.
+	// Estimate the month by dividing by the average month length and rounding. That gives either the right month or the
+	// next one, so the table of first days is then used to correct it.
 	nearest := g.op("Div", g.op("Mul", g.op("Add", day, g.ints(15)), g.ints(cycleMonths)), g.ints(cycleDays))
 	month := g.op("Sub", nearest, g.cast(g.op("Less", day, g.op("Gather", table, nearest)), pb.TensorProto_INT64))
 	first, next := g.op("Gather", table, month), g.op("Gather", table, g.op("Add", month, g.ints(1)))

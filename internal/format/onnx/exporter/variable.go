@@ -55,8 +55,8 @@ func (l *layer) unpack() {
 }
 
 // resize updates the layer's sequence lengths and mask after a convolution that changes the length. The argument added
-// is the change in length before striding. resize returns the convolution's result y, of shape (batch, channels,
-// length), trimmed to the longest new length.
+// is the number of positions that padding and the kernel add to a sequence before striding, and may be negative. resize
+// returns the convolution's result y, of shape (batch, channels, length), trimmed to the longest new length.
 func (l *layer) resize(y string, added, stride int) string {
 	n, zero, one := l.sequence.lengths(), l.scalar("none", 0), l.scalar("one", 1)
 	last := l.step("Max", "last window", []string{l.step("Add", "extended", []string{n, l.scalar("added", added-1)}), zero})
@@ -82,9 +82,9 @@ func (l *layer) positionNumbers() string {
 	return l.g.constant(onnx.Tensor{Name: l.inner("positions"), Shape: []int{1, len(numbers)}, I64: numbers})
 }
 
-// atPositions re-indexes one axis of x to match the padded batch. That axis has one entry for each position up to the
-// maximum length, and the result has one for each position of the padded input. swap is the permutation that exchanges
-// the axis with axis 1.
+// atPositions gathers one axis of x so that it lines up with the padded batch. In x, that axis is indexed by position
+// number, up to the maximum sequence length. In the result, it has one entry for each column of the padded input. swap
+// is the permutation that exchanges the axis with axis 1.
 func (l *layer) atPositions(name, x string, swap ...int) string {
 	index := l.unsqueeze(name+" index", l.unlessPadding(name+" positions", l.positionNumbers()), 2)
 	x = l.step("Transpose", name+" first", []string{x}, onnx.AttrInts("perm", swap...))

@@ -21,6 +21,7 @@ type importedLayer struct {
 // assemble builds the final network from the layers that the output depends on. It drops the other layers, which were
 // needed only to compute shapes.
 func (im *importer) assemble(output int) {
+	// Walk backward from the output to find the layers that it depends on.
 	needed := map[int]bool{output: true}
 	for i := output; i >= 0; i-- {
 		for _, in := range im.layers[i].inputs {
@@ -46,7 +47,8 @@ func (im *importer) assemble(output int) {
 	} else {
 		im.nameAfterLayers(layers)
 	}
-	// Report the frozen layers that hold a tensor which might really be a trainable parameter.
+	// Report the frozen layers that hold a tensor which might really be a trainable parameter. A scalar counts only if
+	// it is in the state_dict.
 	doubtful := func(t onnx.Tensor) bool { return im.mayBeTrained(t) && (len(t.F32) > 1 || im.module.Stores(t.Name)) }
 	for i, l := range layers {
 		im.net.Model = append(im.net.Model, l.Node)

@@ -12,7 +12,8 @@ import (
 // A marked element may be used only in a shape, or as a bound on the batch axis.
 
 // symbolicBatch is the placeholder for the length of a dynamic batch axis during constant folding. It is a prime
-// number.
+// number. Where the batch axis was merged with other axes, the importer recognizes it by a length that is a multiple of
+// this number.
 const symbolicBatch = 31
 
 // markDynamic records which elements of a constant depend on the batch size.
@@ -39,6 +40,7 @@ func (o *operator) propagateDynamic(out onnx.Tensor) {
 	if !slices.ContainsFunc(inputs, marked) {
 		return
 	}
+	// Assume that every element depends on the batch size, unless the operator allows a more exact answer.
 	marks := slices.Repeat([]bool{true}, shapes.Size(out.Shape))
 	switch op := o.node.GetOpType(); op {
 	case "Identity", "Cast", "Add", "Sub", "Mul", "Div", "Equal", "Where", "Sqrt", "Floor":

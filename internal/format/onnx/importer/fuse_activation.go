@@ -105,6 +105,7 @@ func (im *importer) matchActivation(i int) (fused *pb.NodeProto, members []int) 
 		}
 		all = slices.Compact(slices.Sorted(slices.Values(all)))
 		terms[n.GetOutput()[0]], needs[n.GetOutput()[0]] = y, all
+		// Keep looking after a match, because a longer pattern may contain it, as HardSwish contains HardSigmoid.
 		if op := known[y.String()]; op != nil && len(all) > 1 && all[0] == i && im.canFuse(all) {
 			fused = &pb.NodeProto{OpType: op.GetOpType(), Name: n.GetName(), Attribute: op.GetAttribute(), Input: []string{x}, Output: n.GetOutput()}
 			members = all

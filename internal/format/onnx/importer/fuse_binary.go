@@ -60,6 +60,8 @@ func (o *operator) twoClasses() {
 		o.failf("it makes the probabilities of two classes of something else than the output of a dense layer")
 		return
 	}
+	// Give a layer with one output a second row. If it has two rows already, they must be opposites. The first row then
+	// becomes zero.
 	for i, t := range o.im.layers[x.layer].tensors {
 		if x.layerShape[0] == 1 {
 			t.Shape = slices.Clone(t.Shape)

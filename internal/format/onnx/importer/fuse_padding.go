@@ -2,9 +2,9 @@ package importer
 
 import "github.com/lockstep-ml/lockstep/pkg/nn"
 
-// paddedCandidates returns the pooling and convolution layers whose exported form could start at node i by counting the
-// non-padding tokens. It assumes that the layer's input is the first output of an earlier layer that one of the
-// following nodes uses.
+// paddedCandidates guesses which pooling or convolution layer over a padded input could start at node i. The exported
+// form of such a layer begins by counting the non-padding tokens, so its first node does not read the layer's input.
+// The input is therefore taken to be the first value from an earlier layer that the following nodes read.
 func (im *importer) paddedCandidates(i int) []candidate {
 	var in []string
 	for _, n := range im.nodes[i:min(i+lookahead, len(im.nodes))] {
@@ -28,6 +28,7 @@ func (im *importer) paddedCandidates(i int) []candidate {
 			fields[field] = v[0]
 		}
 	}
+	// The exporter pads the two ends differently only for a causal convolution.
 	if pads := attributeOf(conv, "pads").GetInts(); len(pads) == 2 && pads[0] != pads[1] {
 		delete(fields, "padding")
 		fields["causal"] = true

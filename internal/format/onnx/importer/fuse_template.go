@@ -37,6 +37,8 @@ func (im *importer) matchTemplate(i int) (int, error) {
 		if !known {
 			continue
 		}
+		// Export the guessed layer, and compare its operators with the file's. A guess that does not fit is not an
+		// error.
 		args, fitted, err := nn.FitLayer(g.node, im.net.Input, values...)
 		if err != nil {
 			continue
@@ -102,8 +104,9 @@ func (t *template) matches(im *importer, nodes []*pb.NodeProto, in []string) boo
 	return true
 }
 
-// same reports whether an operator's input in the template, want, matches the corresponding input in the file, got. A
-// weight needs only the same shape, whereas any other constant must also have the same values.
+// same reports whether an operator's input in the template matches the corresponding input in the file. want is the
+// name in the template, and got is the name in the file. A weight needs only the same shape, whereas any other constant
+// must also have the same values.
 func (t *template) same(im *importer, want, got string) bool {
 	if bound, ok := t.bound[want]; ok {
 		return bound == got

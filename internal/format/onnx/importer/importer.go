@@ -93,8 +93,9 @@ type importer struct {
 	named    map[string]bool
 }
 
-// Import converts an ONNX model to layers. The graph must have one input, whose first axis is the batch axis. It must
-// have one output, although a classifier may also output its predicted class.
+// Import converts an ONNX model to layers. The graph must have one input, whose first axis is the batch axis, or one
+// input per table column that it concatenates first. It must have one output, although a classifier may also output its
+// predicted class.
 //
 // record is the shape of one input record, in the file's axis order. It may be nil if the file fixes that shape.
 // Otherwise a nil shape gives ErrDynamicShape. Errors wrap onnx.ErrFormat, and identify any node that could not be
@@ -240,6 +241,7 @@ func (im *importer) add(title string, n nn.Node, tensors, sources []onnx.Tensor,
 		return variable{}, errors.New("it has no inputs")
 	}
 	values := make([]nn.Value, len(in))
+	// Apply any pending reshapes, because a layer reads its inputs in the shape in which they were computed.
 	for i, f := range in {
 		var err error
 		if in[i], err = im.reshape(f); err != nil {

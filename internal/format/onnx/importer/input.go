@@ -20,6 +20,7 @@ var ErrDynamicShape = errors.New("the file leaves the size of a record open")
 func (im *importer) findInput(record []int) error {
 	var inputs []*pb.ValueInfoProto
 	for _, in := range im.m.Graph.GetInput() {
+		// Old files also list their initializers as inputs, so skip those.
 		if _, known := im.constant[in.GetName()]; !known {
 			inputs = append(inputs, in)
 		}
@@ -46,6 +47,7 @@ func (im *importer) findInput(record []int) error {
 	if v.Tokens, err = im.vocabulary(pb.TensorProto_DataType(tensor.GetElemType())); err != nil {
 		return err
 	}
+	// A file that lockstep exported marks a padded token input with a special constant.
 	if _, padded := im.constant[exporter.PaddingConstant]; padded && v.Tokens > 0 && len(shape) == 1 {
 		v.Padding = nn.PaddedTokens(shape[0])
 	}
@@ -132,8 +134,9 @@ func bounded(shape []int) bool {
 	return true
 }
 
-// vocabulary returns the vocabulary size if the network's input consists of token IDs, and 0 if it is numeric. The
-// input counts as tokens if it indexes an embedding table, even if its type is float.
+// vocabulary returns the vocabulary size if the network's input consists of token IDs, and 0 if it is numeric. An
+// integer input counts as tokens if the graph has an embedding table. A float input counts as tokens too, if its only
+// use is to index such a table.
 func (im *importer) vocabulary(kind pb.TensorProto_DataType) (int, error) {
 	rows, only := 0, true
 	number := false // number is true if the graph uses an integer input as numeric values, and not as indices.

@@ -67,6 +67,7 @@ func (im *importer) inFileOrder(f variable) (variable, error) {
 	shape := f.value.Shape
 	f = f.channelsFirst()
 	channels := f.value.Shape[0]
+	// If there is only one channel or one pixel, both axis orders have the same memory layout.
 	if each := shapes.Size(f.value.Shape) / channels; channels > 1 && each > 1 {
 		key := fmt.Sprint("last", f.layer, channels)
 		transposed, known := im.reshaped[key]
@@ -153,8 +154,10 @@ func (o *operator) transpose() {
 	// axis.
 	case x.value.Padding != nil && len(moved) == 2:
 		x = o.layer("transpose", nil, nil, o.variable(0))
+	// This transpose undoes a pending one, so the two cancel out.
 	case x.channelsLast && slices.Equal(moved, append([]int{last}, fill(last, func(i int) int { return i })...)):
 		x = x.channelsFirst()
+	// This transpose moves the channels to the end. Only record that, because a later transpose may undo it.
 	case !x.channelsLast && slices.Equal(moved, append(fill(last, func(i int) int { return i + 1 }), 0)):
 		x.value.Shape, x.channelsLast = fill(len(moved), func(i int) int { return shape[moved[i]] }), true
 	default:

@@ -104,6 +104,7 @@ func (o owner) canShare(later owner) bool {
 func (im *importer) nameAfterModule(layers []*importedLayer) {
 	owners, d := map[string]owner{}, &im.net.Differences
 	for i, l := range layers {
+		// Freeze a layer whose tensors are all known to be fixed in PyTorch.
 		if !l.hasBuffers && len(l.sources) > 0 && !slices.ContainsFunc(l.sources, im.mayBeTrained) {
 			l.set("lr_factor", int64(0))
 		}
@@ -116,6 +117,7 @@ func (im *importer) nameAfterModule(layers []*importedLayer) {
 			if !o.frozen && !o.statistic && !im.mayBeTrained(onnx.Tensor{Name: name}) && !slices.Contains(d.Trained, name) {
 				d.Trained = append(d.Trained, name)
 			}
+			// The layer's settings must list a tensor that is shared, or that does not have its default name.
 			if shared := len(owners) == count; shared || name != usual {
 				names[t.Name] = name
 			}
@@ -134,8 +136,8 @@ func (im *importer) nameAfterModule(layers []*importedLayer) {
 }
 
 // claim chooses the name for one of a layer's tensors, and adds the tensor to the network unless it is shared with an
-// earlier layer. name is the tensor's state_dict name, or "" if it has none. If that name is empty or cannot be shared,
-// the tensor gets an unused name that is derived from its default name, usual.
+// earlier layer. name is the tensor's state_dict name, or "" if it has none. usual is lockstep's default name for it.
+// If the state_dict name is empty or cannot be shared, the tensor gets an unused variant of the default name.
 func (im *importer) claim(owners map[string]owner, name, usual string, o owner) string {
 	first, read := owners[name]
 	if read && first.canShare(o) {

@@ -50,6 +50,7 @@ func (o *operator) add() {
 	if o.err != nil || o.isVector(known) && o.addBias(x, t) || o.operation("add", known) {
 		return
 	}
+	// A constant with one row per position is a position embedding.
 	if shape := x.value.Shape; len(shape) == 2 && len(t.Shape) >= 2 && slices.Equal(t.Shape[len(t.Shape)-2:], shape) && shapes.Size(t.Shape) == shapes.Size(shape) {
 		fields := map[string]any{}
 		if !o.im.isParameter(t) {
@@ -139,8 +140,8 @@ func (o *operator) addBias(x variable, t onnx.Tensor) bool {
 		own = int(axis)
 	}
 	n := x.layerShape[own]
-	// The value may have been reshaped since. The two channel axes are equivalent if they have the same length and
-	// stride.
+	// The value may have been reshaped since the previous layer computed it. The constant's axis is still that layer's
+	// channel axis if both have the same length and stride.
 	if !ok || len(t.F32) != n || x.value.Shape[axis] != n || shapes.Size(x.value.Shape[axis+1:]) != shapes.Size(x.layerShape[own+1:]) {
 		return false
 	}
@@ -212,6 +213,7 @@ func (o *operator) scale(x variable, trained bool, weight onnx.Tensor, bias ...o
 	if axis == 0 && len(x.layerShape) > 0 && x.layerShape[0] == n {
 		x.value.Shape = x.layerShape
 	}
+	// A scale layer stores one number per channel, so repeat a scalar.
 	for i, t := range tensors {
 		if len(t.F32) == 1 {
 			tensors[i].F32 = slices.Repeat(t.F32, n)

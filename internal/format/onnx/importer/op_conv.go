@@ -225,8 +225,8 @@ func (o *operator) pool(kind string) {
 }
 
 // equivalentCeilMode handles a pooling operator with asymmetric padding, which lockstep's layers lack. It returns the
-// ceil_mode that gives the same output size with symmetric padding. That is enough, because padding that is not counted
-// affects only the number of windows.
+// ceil_mode that gives the same output size with symmetric padding. Matching the size is enough, because padding that
+// is excluded from the pooled values affects only the number of windows.
 func (o *operator) equivalentCeilMode(x variable, kind string, fields map[string]any, w window) bool {
 	want := fill(len(w.size), func(i int) int {
 		return (x.value.Shape[i+1]+w.before[i]+w.after[i]-w.size[i])/w.stride[i] + 1

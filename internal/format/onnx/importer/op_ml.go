@@ -90,6 +90,7 @@ func (o *operator) linearClassifier() {
 		o.failf("only its scores are supported, with one row of coefficients for each class")
 	}
 	after := o.string("post_transform", "NONE")
+	// The sigmoids of two opposite logits (-x, x) equal the softmax of (0, x).
 	if after == "LOGISTIC" && o.err == nil && opposite(weight) && opposite(bias) {
 		weight, bias, after = secondOnly(weight), secondOnly(bias), "SOFTMAX"
 	}

@@ -29,7 +29,8 @@ func (o *operator) affine(fields map[string]any, n int) []onnx.Tensor {
 			return o.weight(i, name)
 		}
 		if o.im.module != nil {
-			// Add a placeholder, because sources must have one entry for each of the layer's tensors.
+			// Add a placeholder to the list of source constants, which must have one entry for each of the layer's
+			// tensors.
 			o.sources = append(o.sources, onnx.Tensor{})
 		}
 		return onnx.Tensor{Name: name, Shape: []int{n}, F32: fill(n, func(int) float32 { return neutral })}

@@ -27,6 +27,7 @@ func (o *operator) operation(kind string, known int) bool {
 	if o.err != nil || t.F32 == nil || len(t.Shape) > rank+1 || !stored && (len(t.F32) > maxInline || !finite(t)) {
 		return false
 	}
+	// A scalar becomes a setting of the layer, unless it is the left operand of a subtraction or a division.
 	if !stored && len(t.F32) == 1 && (known == 1 || kind == "add" || kind == "multiply") {
 		o.elementwiseOf(x, kind, map[string]any{"value": decimal(t.F32[0])})
 		return true

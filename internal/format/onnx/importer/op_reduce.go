@@ -30,6 +30,7 @@ func (o *operator) reduce() {
 	}
 	shape := x.value.Shape
 	terms := shapes.Size(shape[from:to])
+	// Global pooling reduces all axes but the first, so arrange the data with the reduced axes last.
 	switch rest := shapes.Size(shape) / terms; {
 	case from == 0 && to == len(shape)-1 && x.channelsLast:
 		x = x.channelsFirst()

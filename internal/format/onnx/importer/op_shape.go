@@ -159,7 +159,9 @@ func (o *operator) squeeze(add bool) {
 		o.setBatchShape(x, o.squeezed(batch, axes, add))
 		return
 	case x.merged != nil:
-		o.variable(0) // This call fails, and records the appropriate error.
+		// The batch axis was merged with another axis, which is not supported here. This call records the error for
+		// that.
+		o.variable(0)
 		return
 	case dropsBatch:
 		o.failf("it removes the batch axis of %s", o.im.formatShape(batch))
@@ -174,8 +176,9 @@ func (o *operator) squeeze(add bool) {
 	o.setOutput(x)
 }
 
-// restoreBatchAxis handles a value whose batch axis of length 1 was squeezed or reshaped away. If the node combines
-// that value with a constant and broadcasts from the last axis, the whole value can be treated as one record.
+// restoreBatchAxis lets a node read a value whose batch axis of length 1 was squeezed or reshaped away. If the node
+// combines that value with a constant, and aligns their shapes at the last axis, the whole value can be treated as one
+// record.
 func (o *operator) restoreBatchAxis() {
 	in := o.node.GetInput()
 	if o.im.batchSize != 1 || len(in) != 2 || o.attributes["axis"] != nil || !slices.Contains([]string{"MatMul", "Add", "Sub", "Mul", "Div"}, o.node.GetOpType()) {
@@ -293,8 +296,10 @@ func (o *operator) gather() {
 	}
 	switch {
 	case o.err != nil:
+	// Selecting every element of a flattened value in order is just a reshape.
 	case axis == 0 && len(x.merged) == 1 && slices.Equal(indices, fill(x.merged[0], func(i int) int { return i })):
 		o.setBatchShape(x, shape)
+	// Selecting one column of the token input needs no layer, because the embedding has a setting for the column.
 	case x.value.Tokens > 0 && x.layer < 0 && x.batchFirst() && len(x.value.Shape) == 1 && len(x.layerShape) == 1 && axis == 1 && len(indices) == 1 && len(shape) == 0 && indices[0] >= 0:
 		x.column = indices[0]
 		o.setOutput(x)

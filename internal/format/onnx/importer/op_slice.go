@@ -10,7 +10,9 @@ import (
 func (o *operator) slice() {
 	x := o.orderedInput(0)
 	if x.merged != nil {
-		x = o.variable(0) // This call fails, and records the appropriate error.
+		// The batch axis was merged with another axis, which is not supported here. This call records the error for
+		// that.
+		x = o.variable(0)
 	}
 	batch := o.im.batchShape(x)
 	step := []int{1, 1}
@@ -18,6 +20,7 @@ func (o *operator) slice() {
 	starts, ends := o.list("starts", 1), o.list("ends", 2)
 	for i, c := range o.sliceRanges(batch, starts, ends) {
 		whole := c.from == 0 && c.to == batch[c.axis]
+		// A slice of a dynamic batch axis must keep all records, whatever the batch size.
 		if c.axis == x.batchAxis && o.im.dynamicBatch {
 			whole = whole && starts[i] == 0 && (ends[i] >= math.MaxInt32 || o.isDynamic(2, i))
 		}

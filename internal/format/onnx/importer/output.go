@@ -34,6 +34,7 @@ func (im *importer) findOutput() error {
 			scores = append(scores, name)
 		}
 	}
+	// If the graph outputs only the predicted class, use the scores from which that class is chosen.
 	if len(scores) == 0 {
 		scores = taken[:min(len(taken), 1)]
 	}

@@ -82,6 +82,7 @@ func restoreModule(file *onnx.Model, nodes []*pb.NodeProto, constants map[string
 	if file.Producer != "pytorch" || len(placeholders) == 0 && !scoped {
 		return nil
 	}
+	// Copy the nodes, so that changing their inputs does not modify the caller's model.
 	for i, n := range nodes {
 		nodes[i] = &pb.NodeProto{Name: n.GetName(), OpType: n.GetOpType(), Domain: n.GetDomain(), Attribute: n.GetAttribute(),
 			Input: slices.Clone(n.GetInput()), Output: n.GetOutput(), MetadataProps: n.GetMetadataProps()}

@@ -197,7 +197,8 @@ func (m *torchModule) bindArguments(n *pb.NodeProto, c call) {
 		case !constant: // The input is computed by other nodes of the same call, so there is no constant to rename.
 		case c.op == "linear" && i == 1 && op != "Add" && intAttribute(n, "transB", 0) == 0:
 			m.bind(n, i, t, transposedName(name))
-		// The file stores this weight with extra axes, so do not record it as the entry's value.
+		// The file stores the weight of a group normalization with extra axes. Rename the constant, but do not use it
+		// as the value of the state_dict entry.
 		case strings.HasSuffix(c.op, "group_norm"):
 			m.bind(n, i, t, name)
 		default:
