@@ -61,6 +61,8 @@ func (r route) address() (found net.IP) {
 	device, err := net.InterfaceByIndex(r.device)
 	if err != nil {
 		return nil
+		// The route has no usable source address, so take one from its interface. Prefer an address in the gateway's
+		// subnet.
 	}
 	all, _ := device.Addrs() // Ignore the error: the interface may just have been removed.
 	for _, a := range all {

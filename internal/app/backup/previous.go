@@ -94,11 +94,11 @@ func (p *previous) copy(to io.Writer, name, sum string) error {
 	return read(to)
 }
 
-// hasModelsMissingFrom reports whether the old backup contains model data that the new backup lacks. Models of jobs
-// that the cluster recorded as deleted do not count.
+// hasModelsMissingFrom reports whether the old backup contains model data that the new backup lacks. It ignores the
+// models of jobs that the cluster has recorded as deleted.
 //
-// A job that is merely absent from the new backup still counts, because the cluster may have been restored from an even
-// older backup.
+// It does not assume that a job was deleted just because the new backup lacks it, because the cluster may have been
+// restored from an even older backup.
 func (p *previous) hasModelsMissingFrom(next *archive) bool {
 	models := map[string]string{}
 	for _, j := range next.index.Jobs {

@@ -21,13 +21,14 @@ import (
 // restore, the cluster uses these lists to find out what it has lost. See cluster.State.Memo.
 const maxRemembered = 100
 
-// Report prints the outcome of a rollback of the cluster's state, such as a restore from a backup. It lists what was
-// restored, what the cluster has recovered since then, and what is lost.
+// Report prints what happened after the cluster was reset to an earlier state, for example by restoring a backup. It
+// lists what was restored, what the cluster has recovered since then, and what is lost.
 func Report(ctx context.Context, c *client.Client, out io.Writer) error {
 	r, err := c.Report(ctx)
 	if err != nil {
 		return err
 	}
+	// Count the jobs that the workers remembered. If they reach the limit, older losses may have gone unnoticed.
 	remembered := len(r.Lost)
 	for _, f := range r.Found {
 		remembered += int(f.Jobs)

@@ -26,6 +26,7 @@ import (
 // Restore uploads the jobs and models from a backup file that the cluster does not already have. It then prints the
 // [Report] on what was restored and what is lost.
 func Restore(ctx context.Context, c *client.Client, out io.Writer, path string) error {
+	// A backup with models is a ZIP archive. Any other file is read as the bare cluster state.
 	var state []byte
 	var models []*zip.File
 	files, err := zip.OpenReader(path)
@@ -46,11 +47,13 @@ func Restore(ctx context.Context, c *client.Client, out io.Writer, path string) 
 	if err != nil {
 		return usererr.Usage(fmt.Errorf("%s is cut short, damaged or not a backup (%w): use another copy, or see docs/reference/backups.md#restoring", path, err))
 	}
+	// Restore the jobs first, because a model can be uploaded only for a job that the cluster has.
 	ids, err := restoreState(ctx, c, state, saved, len(models) > 0)
 	if err != nil {
 		return err
 	}
 	fmt.Fprintf(out, "the cluster has %s of %s\n", display.Plural(len(ids), "job"), path)
+	// Skip the models whose jobs were not restored. They are reported at the end.
 	var skipped []string
 	models = slices.DeleteFunc(models, func(f *zip.File) bool {
 		if ids[jobOf(f)] == "" {
@@ -81,6 +84,7 @@ func restoreState(ctx context.Context, c *client.Client, state []byte, saved bac
 	if refused != nil && !(hasModels && refusedWith(refused, codes.FailedPrecondition)) {
 		return nil, refused
 	}
+	// Take a new backup to find out which jobs the cluster has now, and under which ids.
 	var now backupfile.Index
 	if state, _, err = c.Backup(ctx); err == nil {
 		now, err = indexOf(state)

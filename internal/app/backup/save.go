@@ -76,6 +76,7 @@ func Save(ctx context.Context, c *client.Client, out io.Writer, path string, mod
 		if err != nil {
 			return err
 		}
+		// Move the old file aside, if necessary, only now that the new backup is complete.
 		return a.old.closeAndPreserve(a, out)
 	})
 	if err != nil {
@@ -143,7 +144,9 @@ func (a *archive) write(ctx context.Context, w io.Writer, state []byte) error {
 // plus base files. If a base file is unavailable, addModel tries to save a self-contained copy of the model, and saves
 // the bare delta only as a last resort.
 func (a *archive) addModel(ctx context.Context, j backupfile.Job) {
-	var lost error // lost is the first error from the cluster about a file that it no longer has.
+	var lost error // lost is the first error with which the cluster reported that one of the model's files is missing.
+	// add downloads one file into the archive, unless it is there already, and reports whether the archive has it. If
+	// the cluster has lost the file, add copies it from the old backup.
 	add := func(name, sum string, download func(io.Writer) error) bool {
 		if a.sizes[name] > 0 || a.failed != nil {
 			return true
@@ -156,6 +159,7 @@ func (a *archive) addModel(ctx context.Context, j backupfile.Job) {
 		a.failed = err
 		return a.sizes[name] > 0
 	}
+	// Save the base files first, because a delta can be used only if all of them are present.
 	hasBase := len(j.Base()) > 0
 	for _, b := range j.Base() {
 		hasBase = add(basesDir+b.SHA256, b.SHA256, func(w io.Writer) error { return a.client.DownloadBase(ctx, j.ID, b.SHA256, w) }) && hasBase

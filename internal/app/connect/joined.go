@@ -15,8 +15,9 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/join"
 )
 
-// JoinedCluster is a placeholder address that selects the cluster which the user has joined with `lockstep join`. It is
-// needed for commands that run on the local machine unless they are given coordinator addresses.
+// JoinedCluster is a placeholder address for the cluster that the user has joined with `lockstep join`. Some commands
+// run on the local machine unless they are given coordinator addresses. The placeholder points such a command at the
+// joined cluster.
 const JoinedCluster = "joined"
 
 // renewGrace is how long a finished command waits for the background renewal of the user's certificate.
@@ -59,6 +60,7 @@ func (s Session) Resolve() (Session, error) {
 		return s, nil
 	case !addressed:
 		s.Coordinators = id.Record().Coordinators
+	// The user has specified the addresses of another cluster, for which the saved certificate is not valid.
 	case !s.usesClusterOf(id):
 		return s, nil
 	}

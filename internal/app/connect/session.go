@@ -28,8 +28,8 @@ const (
 	// AnswerTimeout is the timeout for commands that make a single request.
 	AnswerTimeout = 15 * time.Second
 	// AnswerPatience is how long a command with a single request keeps trying to find a coordinator that responds. It
-	// need not cover a leader election, because the coordinator itself holds the request during one. Commands that
-	// follow a job wait longer once they are connected (see client.Config).
+	// can be shorter than a leader election, because a coordinator holds requests until the election is over. Commands
+	// that follow a job wait longer once they are connected (see client.Config).
 	AnswerPatience = 3 * time.Second
 	// talkPatience is how long a command that makes many requests keeps trying to find a coordinator that responds.
 	talkPatience = 10 * time.Second
@@ -39,8 +39,9 @@ const (
 type Session struct {
 	Coordinators []string
 	Security     secure.Config
-	Patience     time.Duration // how long to look for a coordinator; 0 selects the defaults
-	Log          io.Writer     // for warnings; nil means standard error
+	// Patience is how long to keep looking for a coordinator that responds. Zero selects the default timeouts.
+	Patience time.Duration
+	Log      io.Writer // Log receives warnings. If it is nil, they go to standard error.
 	// Joined lets the session use the cluster saved by `lockstep join`. If it is nil, that cluster is ignored.
 	Joined *Joined
 	warned bool // warned is true once the user has been warned that their certificate expires soon.
@@ -113,11 +114,13 @@ func (s *Session) withConfig(ctx context.Context, conf client.Config, do func(ct
 		s.warned = true
 		fmt.Fprintf(s.log(), "lockstep: warning: your certificate %s %s: ask for a new one\n", to.Security.Cert, warning)
 	}
+	// Renew the certificate in the background, so that the renewal does not delay the command.
 	finish := to.renew(ctx)
 	err = do(ctx, c)
 	unreachable := errors.Is(err, client.ErrUnreachable)
 	finish(unreachable)
 
+	// Add the most specific hint that applies.
 	if hint := s.lostHint(err); hint != "" {
 		return usererr.Hint(err, hint)
 	}

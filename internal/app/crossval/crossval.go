@@ -26,11 +26,13 @@ import (
 
 // CrossValidation trains and tests a job on each fold of its training data.
 type CrossValidation struct {
-	File   jobfile.File
-	On     runner.Target
-	Runs   runlog.Folder
-	Count  int    // of folds
-	Models string // folder for the model of each fold (see Fold.File); "" if they are not needed
+	File  jobfile.File
+	On    runner.Target
+	Runs  runlog.Folder
+	Count int // Count is the number of folds.
+	// Models is the folder to which each fold's model is written (see Fold.File). If it is empty, no models are
+	// downloaded.
+	Models string
 
 	// The following callbacks may be nil. Check is called for each fold, with its prepared data, before any fold is
 	// trained. Observe receives the training progress. Finished is called after each fold has been trained.
@@ -60,6 +62,7 @@ func (v *CrossValidation) Plan(ctx context.Context, spec *job.Spec, root string)
 	if path := spec.Data.Test.Path; path != "" {
 		display.Warn(v.On.Log, fmt.Sprintf("lockstep: warning: the folds divide the training data; the test set %s is not used", path))
 	}
+	// On a running cluster, the data may exist only there. The folds then cannot be checked in advance.
 	local := true
 	if v.On.Remote && v.Models == "" {
 		_, err := spec.Data.FilesBelow(ctx, root)
@@ -101,6 +104,7 @@ func (v *CrossValidation) jobOf(ctx context.Context, f *Fold, spec *job.Spec, ro
 		return nil, fmt.Errorf("fold %d: %w", f.Number, err)
 	}
 
+	// Report the columns whose inferred type differs from their type in the job for the whole table.
 	usual, _ := spec.Value("data.columns").(map[string]any)
 	types, _ := own.Value("data.columns").(map[string]any)
 	for _, name := range slices.Sorted(maps.Keys(types)) {
@@ -124,6 +128,7 @@ func foldFields(data dataset.Spec, folds int) (map[string]any, error) {
 	default:
 		return nil, usererr.Usage(fmt.Errorf("cv needs a table, arrays or a folder of images, but the data has format %s; hold out a test set and use `lockstep train`", data.Format))
 	}
+	// Keep the grouping or time order of the job's own splits. If it has neither, stratify the folds by class.
 	split := autojob.SplitBy(cmp.Or(data.Test.Group, data.Validation.Group), cmp.Or(data.Test.Time, data.Validation.Time))
 	if len(split) == 0 && (classes || data.Test.Stratify) {
 		split["stratify"] = true
@@ -184,6 +189,7 @@ func (v *CrossValidation) train(ctx context.Context, c *runner.Conn, f *Fold, ro
 	if err != nil {
 		return err
 	}
+	// The new result replaces the baselines that Plan has computed, so save them first.
 	baselines := f.Baselines
 	f.Result = runner.NewResult(j, v.On.Local.Workers, time.Since(began))
 	f.Baselines = baselines

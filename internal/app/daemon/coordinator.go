@@ -104,8 +104,8 @@ func addAuthorityFlags(f *pflag.FlagSet, conf *coordinator.Config, c *common) {
 	f.StringVar(&conf.Authority, "authority", "", "directory with ca.pem and ca-key.pem, to admit workers and users with tokens; without --tls-cert the coordinator issues its own certificate")
 	f.StringVar(&conf.Token, "token", "", "token from 'lockstep token create --authority' that admits workers while it is set, or a file that has it")
 	c.before = func(context.Context, *zap.Logger) error {
-		// With --authority, the coordinator issues its own certificate. The TLS flags may point to those very files,
-		// which do not exist yet on the first start, so clear the flags in that case.
+		// With --authority, the coordinator issues its own certificate. The TLS flags may already point to the files of
+		// that certificate, which do not exist before the first start. Clear the flags in that case.
 		if s := &conf.Security; conf.Authority != "" && s.Cert == join.Files(join.NodeDir(conf.DataDir), *s).Cert {
 			s.CA, s.Cert, s.Key = "", "", ""
 		}

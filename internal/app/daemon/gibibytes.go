@@ -7,8 +7,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 )
 
-// gibibytes is a flag value that parses a size limit in GiB and stores it in bytes. It follows the convention of the
-// node configurations, where 0 selects the default limit. A flag value of 0 is therefore stored as -1.
+// gibibytes is a flag value that parses a size limit in GiB and stores it in bytes. In the configuration of a node, 0
+// selects the default limit and a negative number allows no data at all. A flag value of 0 is therefore stored as -1.
 type gibibytes struct{ bytes *int64 }
 
 func (g gibibytes) String() string {

@@ -45,8 +45,9 @@ func readToken(value string) (join.Token, error) {
 	return token, err
 }
 
-// tokenFiles returns the file that may contain the node's join token: the token file itself, or else the configuration
-// file. Jobs must not read this file, because the token would let a job's owner join the cluster as a worker.
+// tokenFiles returns the file that may contain the node's join token. That is the file given by --token, or else the
+// configuration file. Jobs must not be allowed to read it, because a job's owner could use the token to join the
+// cluster as a worker.
 func tokenFiles(flags *pflag.FlagSet) []string {
 	token, _ := flags.GetString("token")
 	file, _ := flags.GetString("config") // Ignore the error: another program may embed this command without a --config flag.
@@ -95,6 +96,7 @@ func (w *workerNode) setUpIdentity(ctx context.Context, flags *pflag.FlagSet, lo
 	if w.token == "" && (w.identity == nil || err != nil) {
 		return err
 	}
+	// Ignore the default value of --coordinators if the saved identity already has the cluster's addresses.
 	var given []string
 	if flags.Changed("coordinators") || w.identity == nil {
 		given = conf.Coordinators
@@ -107,6 +109,7 @@ func (w *workerNode) setUpIdentity(ctx context.Context, flags *pflag.FlagSet, lo
 		log.Warn("--id has no effect, because the worker has joined under another name; to rename it, delete the folder identity in --data-dir, and join with a token", zap.String("name", r.Name))
 	}
 	conf.ID, conf.Secure, conf.Coordinators = r.Name, w.identity.Security(conf.Secure), slices.Concat(unknown(r, given), r.Coordinators)
+	// Save changes to the list of coordinators, so that the worker finds the cluster again after a restart.
 	conf.Learn = func(members []string) []string {
 		all, err := w.identity.Learn(members)
 		if err != nil {
@@ -150,8 +153,11 @@ func (w *workerNode) identify(ctx context.Context, given []string, log *zap.Logg
 			err = checkIdentity(ctx, id, r.Way, given)
 		}
 		switch {
+		// A different cluster responds at the saved addresses. Try to join it with the token, and keep waiting for the
+		// former cluster if that fails.
 		case errors.Is(err, join.ErrOtherCluster) && noToken == nil:
 			r.KeepKey, mayWait = true, true
+		// An unreachable cluster does not invalidate the identity, so the worker starts with it.
 		case err == nil || errors.Is(err, join.ErrUnreachable):
 			return nil
 		case noToken != nil:
@@ -191,9 +197,9 @@ func LockWorker(dataDir string) (io.Closer, error) {
 	return lock, nil
 }
 
-// checkIdentity checks that the cluster still accepts an identity. If the given addresses include any that the identity
-// has not saved, checkIdentity contacts the cluster at the given addresses. Every error that may be temporary is
-// reported as join.ErrUnreachable.
+// checkIdentity checks that the cluster still accepts an identity. It normally contacts the coordinators that are saved
+// with the identity. If the user has given any new address, it contacts the user's addresses instead. Every error that
+// may be temporary is reported as join.ErrUnreachable.
 func checkIdentity(ctx context.Context, id *join.Identity, way secure.Config, given []string) error {
 	ctx, cancel := context.WithTimeout(ctx, identityCheckTimeout)
 	defer cancel()
@@ -207,8 +213,8 @@ func checkIdentity(ctx context.Context, id *join.Identity, way secure.Config, gi
 	return fmt.Errorf("%w: %w", join.ErrUnreachable, err)
 }
 
-// retrying returns a retry policy for join.Request.Retry that gives up after the duration patience. If patience is 0,
-// the policy retries forever, and periodically passes the current error to the callback.
+// retrying returns a retry policy for join.Request.Retry, which gives up after the given time. If that time is 0, the
+// policy retries forever, and periodically passes the current error to the callback.
 func retrying(patience time.Duration, report func(error)) func(error) bool {
 	began, reportedAt := time.Now(), time.Time{}
 	return func(err error) bool {
@@ -227,6 +233,7 @@ func retrying(patience time.Duration, report func(error)) func(error) bool {
 // them. The given argument is true if the user set --listen.
 func (w *workerNode) listen(ctx context.Context, given bool) (err error) {
 	conf, own := &w.conf, join.OwnAddress(ctx, w.conf.Coordinators)
+	// List the addresses to try, in order: the default port, and then any free port.
 	choices := []string{net.JoinHostPort(own.String(), workerPort), net.JoinHostPort(own.String(), "0")}
 	switch _, port, noPort := net.SplitHostPort(conf.Advertise); {
 	case given:
@@ -246,6 +253,8 @@ func (w *workerNode) listen(ctx context.Context, given bool) (err error) {
 	if err != nil {
 		return fmt.Errorf("--listen %s: %w", conf.Listen, err)
 	}
+	// Other nodes cannot connect to a wildcard address, so advertise the address from which this machine reaches the
+	// coordinators.
 	if host, _, _ := net.SplitHostPort(conf.Listen); conf.Advertise == "" && join.Unspecified(host) {
 		_, port, _ := net.SplitHostPort(conf.Listener.Addr().String())
 		conf.Advertise = net.JoinHostPort(own.String(), port)

@@ -19,8 +19,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/worker"
 )
 
-// joinPatience is how long `lockstep join` keeps trying to reach a coordinator. It need not cover a leader election,
-// because the coordinator itself holds the request during one.
+// joinPatience is how long `lockstep join` keeps trying to reach a coordinator. It can be shorter than a leader
+// election, because a coordinator holds requests until the election is over.
 const joinPatience = 3 * time.Second
 
 // Join returns the command with which a machine or a user joins a cluster.
@@ -66,6 +66,7 @@ The files are in ~/.lockstep, or in LOCKSTEP_HOME. Certificates renew themselves
 	service.AddFlag(f)
 	w.addFlags(f)
 	w.conf.Secure.AddProxyFlag(f)
+	// Accept the worker's TLS flags as hidden flags, so that join can explain why they do not apply.
 	Worker(kinds).Flags().VisitAll(func(other *pflag.Flag) {
 		if slices.Contains(securityFlags(), other.Name) {
 			other.Hidden = true
@@ -206,6 +207,7 @@ func (w *workerNode) joinAsUser(cmd *cobra.Command) error {
 	case err == nil:
 		err = usererr.Usage(errors.New("--token is missing: an administrator gets one from `lockstep token create`"))
 	}
+	// Join with the token if it is new, or if the saved identity no longer works.
 	if err != nil && noToken == nil {
 		id, err = join.Join(cmd.Context(), join.Request{Dir: dir, Coordinators: given, Token: token, Way: w.conf.Secure, Retry: retrying(w.patience, nil)})
 	}

@@ -71,8 +71,10 @@ type workerNode struct {
 	priority priority.Level
 	// patience is how long to keep trying to reach a coordinator when joining with the token. Zero means forever.
 	patience time.Duration
-	interval time.Duration  // replaces renewEvery in tests
-	identity *join.Identity // nil unless the worker has joined with a token
+	// interval, if not zero, overrides the time between certificate renewal checks. Only tests set it.
+	interval time.Duration
+	// identity holds the worker's name and certificate. It is nil unless the worker has joined with a token.
+	identity *join.Identity
 }
 
 // guardAudit returns an error if the --audit log would be appended to one of the command's input files.
@@ -96,8 +98,8 @@ func (w *workerNode) run(cmd *cobra.Command) error {
 		// process-wide settings alone.
 		guest := w.conf.Children.Program == ""
 		if !guest {
-			// Keep a thread count of 0 unchanged, because the worker then applies separate defaults for computation and
-			// for decoding data.
+			// Keep a processor free for network I/O, which may reduce the number of compute threads. A thread count of
+			// 0 stays 0, because the worker then applies separate defaults for computation and for decoding data.
 			w.conf.Threads = min(w.conf.Threads, machine.ServeNetwork(w.conf.Threads))
 		}
 		if yields && !guest {

@@ -81,6 +81,7 @@ func Duration(ctx context.Context, j *prepare.Job, workers int) (*Report, error)
 			r.Estimates = append(r.Estimates, m.cluster(j.Spec, c, machines, link))
 		}
 	}
+	// Add the cluster that the job's scale section describes, unless it is one of the reference clusters.
 	if s := j.Spec.Scale; s != nil && s.Machines > 1 {
 		link := cost.Link{BitsPerSecond: float64(s.BitsPerSecond), Latency: s.Latency}
 		if !slices.Contains(sizes, s.Machines) || !slices.Contains(Links(), link) {
@@ -131,10 +132,11 @@ func ExtraSeconds(j *prepare.Job, c cost.Job, e Estimate) float64 {
 		steps += 2 // The first and the last step are always verified.
 	}
 	_, epochs := j.Length()
-	// Estimate the size of the weights in bytes. The gradient is as large as the trainable weights, so it counts in
-	// their place. Frozen weights may have only 16 bits.
+	// Estimate the size of the weights in bytes, by subtracting the trainable state from the trainer's memory. That
+	// leaves the frozen weights, which may have only 16 bits, and the gradient, which is as large as the trainable
+	// weights.
 	weights := max(j.Plan.Memory(0, 0)-c.StateBytes, 0)
-	// Weights that are quantized to int8 in memory have 16 bits in their files, so add one byte for each.
+	// Weights that are quantized to int8 in memory take two bytes in their files, so add one byte for each.
 	weights += float64(j.Plan.Int8Weights())
 	seconds := startSeconds + float64(float64(epochs)*epochSeconds) + float64(steps*e.StepSeconds) + weights/modelRate + c.StateBytes/stateRate
 	// Count one transfer of the weights regardless of the number of workers, because the workers forward them to each

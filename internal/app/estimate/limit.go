@@ -30,6 +30,8 @@ func limit(spec *job.Spec, c cost.Job, machines int, workers []cost.Worker, link
 // unplannedLimit is like limit, but always advises changing the setting directly. It ignores whether the job's scale
 // section has chosen that setting automatically.
 func unplannedLimit(spec *job.Spec, c cost.Job, machines int, workers []cost.Worker, link cost.Link) (setting, advice string) {
+	// Compute two slowdown factors. The idle factor is lost because the work is not spread evenly over all machines.
+	// The overhead factor is lost to the all-reduce and the optimizer update.
 	s := c.Step(workers, link)
 	busiest := (c.Lanes + len(workers) - 1) / len(workers)
 	even := c
@@ -58,7 +60,8 @@ func overheadLimit(spec *job.Spec, c cost.Job, workers []cost.Worker, link cost.
 	s := c.Step(workers, link)
 	bits, narrow := cmp.Or(spec.Net.GradientBits, 32), 8
 	elements := 8 * c.Bytes / cost.Bits(bits, c.Lanes)
-	// sending returns the cost of a step if each gradient element were quantized to the given number of bits.
+	// sending returns the cost of a step if each gradient element were quantized to the given number of bits. With 0
+	// bits nothing is sent, so that only the network latency remains.
 	sending := func(bits float64) cost.Step {
 		fewer := c
 		fewer.Bytes, fewer.Packed = elements*bits/8, 0

@@ -14,13 +14,13 @@ import (
 
 // Machine describes the performance of an otherwise idle machine.
 type Machine struct {
-	// Speed is the throughput of a single thread while the others are idle, in operations per second.
+	// Speed is the throughput of a single thread while the other threads are idle, in operations per second.
 	Speed   float64
 	Threads int
 	// Cores is the speedup of all threads together over a single thread. It is less than Threads if threads share
 	// physical cores.
 	Cores float64
-	// Memory is in bytes; 0 if it is unknown.
+	// Memory is the machine's memory in bytes, or 0 if it is unknown.
 	Memory int64
 	// These are the speedups of the lower-precision matrix products over float32. See cost.Worker.
 	Int8Speedup, Int8MixedSpeedup, MixedSpeedup float64
@@ -69,6 +69,7 @@ func efficiency(engines []*tensor.Engine, speed float64) float64 {
 		running.Wait()
 		return (machine.CPUTime() - begin) / time.Duration(len(engines))
 	}
+	// Take the fastest of several rounds, which is the one least disturbed by noise.
 	alone, together := time.Hour, time.Hour
 	for range rounds {
 		alone, together = min(alone, cpuTime(engines[:1])), min(together, cpuTime(engines))

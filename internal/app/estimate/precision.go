@@ -14,8 +14,8 @@ const (
 	// A lower precision is suggested for speed only if the job takes at least minSeconds and would become at least
 	// minSpeedup times as fast.
 	minSpeedup, minSeconds = 1.25, 60
-	// minMixedSpeedup is how many times as fast as int8 mixed precision must be to be suggested instead. When both
-	// would help enough, int8 is otherwise preferred because it is more accurate.
+	// minMixedSpeedup decides between the two lower precisions when both would help enough. Int8 is more accurate, so
+	// mixed precision is suggested only if it is at least this many times as fast as int8.
 	minMixedSpeedup = 1.1
 )
 
@@ -60,8 +60,8 @@ func (m Machine) suggest(j *prepare.Job, workers int, seconds float64) (name, ad
 }
 
 // lowerPrecision returns the best lower precision for a job on this machine, "int8" or "mixed", and the job's cost at
-// that precision. The name is "" if neither would change the job. If both apply, int8 is preferred only if the enough
-// callback accepts its cost.
+// that precision. The name is "" if neither would change the job. The callback reports whether a cost is a sufficient
+// improvement. If both precisions apply, int8 is chosen only if its cost is sufficient.
 func (m Machine) lowerPrecision(j *prepare.Job, workers int, enough func(cost.Job) bool) (name string, c cost.Job) {
 	with := func(plan *nn.Plan) cost.Job {
 		changed := *j

@@ -108,6 +108,7 @@ func timedLanes(j *prepare.Job, m Machine) (lanes []int) {
 	if c.LocalSteps > 0 { // With local steps, each lane trains on its own between all-reduces, so time a single lane.
 		maxLanes = 1
 	}
+	// Take as many lanes as fit into the target duration, and then halve their number until they fit into memory.
 	n := int(min(max(batchSeconds/seconds, 1), float64(maxLanes)))
 	for n > 0 && j.Memory(n) > maxBytes {
 		n /= 2
@@ -187,8 +188,8 @@ type timer struct {
 	gradient, cached, update, evaluation ratio
 }
 
-// run times training steps until the CPU budget is used up, and returns the correction factors. The whole argument is
-// the number of complete batches in the data, which run cycles through.
+// run times training steps until the CPU budget is used up, and returns the correction factors. It cycles through the
+// given number of complete batches.
 func (t *timer) run(ctx context.Context, whole int) (factors, error) {
 	begin := machine.CPUTime()
 	for i := 0; i < maxSteps && t.err == nil && (i < minSteps || machine.CPUTime()-begin < budget); i++ {
@@ -266,9 +267,9 @@ func (t *timer) train(b *nn.Batch, cached float64) (pass, update float64) {
 	return of(len(laps) - 3), of(len(laps) - 2)
 }
 
-// withCache returns the measured cost of a pass, in operations, once the output of the frozen layers is cached. The
-// counted argument is the operation count of those layers. If it is not zero, withCache first runs an extra pass to
-// fill the cache, and records how much longer that pass took.
+// withCache measures the cost of a pass, in operations, while the output of the frozen layers is cached. The second
+// argument is the predicted operation count of those layers, or 0 if nothing is cached. If it is not 0, withCache first
+// runs an extra pass to fill the cache, and records how much longer that pass took.
 func (t *timer) withCache(pass func() error, counted float64) float64 {
 	first := t.operations(pass)
 	if counted == 0 {

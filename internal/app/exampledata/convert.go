@@ -160,6 +160,7 @@ func commandQueries(from, to int, negatives bool) func([][]byte) ([]byte, error)
 		w := json.NewEncoder(&out)
 		w.SetEscapeHTML(false)
 		for i, row := range rows {
+			// Search for the hard negative from the next row on, and wrap around at the end.
 			others, neg := slices.Concat(rows[i+1:], rows[:i]), []string{}
 			if j := slices.IndexFunc(others, func(other []string) bool { return other[2] == row[2] }); negatives && j >= 0 {
 				neg = others[j][:1]

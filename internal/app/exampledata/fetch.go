@@ -139,6 +139,7 @@ func (f Fetcher) content(ctx context.Context, file File, size int64) ([]byte, er
 		}
 		urls, copies = append(urls, url), append(copies, place)
 	}
+	// Try the cached downloads first. If they are missing or fail the checksum, download all of them again.
 	if content, err := file.read(copies); err == nil {
 		return content, nil
 	}

@@ -7,8 +7,8 @@ import (
 )
 
 // Hashing limits one core to a few hundred megabytes per second, so up to maxEncodings batches are encoded
-// concurrently. Their input files may total at most encodingBytes. Files smaller than minParallelBytes are encoded one
-// at a time.
+// concurrently. Fewer are encoded at once if their input files would total more than encodingBytes. Files smaller than
+// minParallelBytes are encoded one at a time.
 const (
 	maxEncodings     = 4
 	encodingBytes    = 1 << 30
@@ -35,6 +35,7 @@ func (e *encoder) start(file []byte, deliver func(batchfile.Batch, error)) {
 	go func() {
 		defer close(delivered)
 		batch, err := parse(file)
+		// Wait for the previous batch, so that the batches are delivered in order.
 		if len(earlier) > 0 {
 			<-earlier[len(earlier)-1].delivered
 		}

@@ -70,13 +70,16 @@ type Feeder struct {
 	arrived chan struct{} // arrived wakes Run when a batch or an error arrives. Its capacity is 1.
 	encoder encoder       // encoder is used only by the goroutine that calls Buffer, Put and End.
 
-	mu       sync.Mutex        // mu guards the fields below.
-	queue    []batchfile.Batch // queue holds consecutive batches, which end just before the step in expected.
-	expected int64             // the step that the loader sends next
-	until    int64             // until is the Until of the last Request, or 0 before the first.
-	seeking  bool              // seeking is true after the loader was asked to seek, while batches from its old position may still arrive.
-	// repeated is set if the job has already received the expected step. It is then the digest of the job's batch for
-	// that step.
+	mu sync.Mutex // mu guards the fields below.
+	// queue holds the batches that the job has not accepted yet. They are consecutive, and end just before the expected
+	// step.
+	queue    []batchfile.Batch
+	expected int64 // the step that the loader sends next
+	// until is the step up to which batches have been requested from the loader. It is 0 before the first request.
+	until   int64
+	seeking bool // seeking is true after the loader was asked to seek, while batches from its old position may still arrive.
+	// repeated is the digest of the batch that the job has already received for the expected step. It is empty if that
+	// step is new to the job.
 	repeated string
 	replay   replay
 	largest  int // largest is the largest average record size of any batch so far, in bytes.
@@ -151,6 +154,8 @@ func (f *Feeder) enqueue(step int64, batch batchfile.Batch) error {
 	switch {
 	case step > f.expected && !f.seeking:
 		return fmt.Errorf("the loader has skipped step %d", f.expected+1)
+	// Drop any other unexpected batch. It was either replayed for comparison, or sent before the loader saw a seek
+	// request.
 	case step != f.expected:
 		return nil
 	case f.repeated == "":
@@ -194,6 +199,7 @@ func (f *Feeder) Run(ctx context.Context, c Cluster, id string, spec *job.Spec) 
 		if err != nil {
 			return err
 		}
+		// Poll again if the job has no space for more batches at the moment.
 		if wanted.Until <= wanted.Next {
 			continue
 		}
@@ -227,7 +233,7 @@ func (f *Feeder) Run(ctx context.Context, c Cluster, id string, spec *job.Spec) 
 	return ctx.Err()
 }
 
-// chain returns the hash chain over all batches before the step end, by extending the job's chain with the queued
+// chain returns the hash chain over all batches before the given step. It extends the job's chain with the queued
 // batches. The result's All digest is zero if the cluster does not know the job's chain.
 func (f *Feeder) chain(wanted *pb.PollFeedResponse, end int64) (c batchfile.Chain) {
 	f.mu.Lock()
@@ -264,8 +270,9 @@ func (f *Feeder) follow(wanted *pb.PollFeedResponse, spec *job.Spec) *Request {
 	if f.repeated != "" {
 		first++
 	}
-	// Normally the job has just accepted some batches from the head of the queue. Otherwise the loader must seek. It
-	// then goes back one step further, so that its batch can be compared with the last one that the job received.
+	// Normally the job has just accepted some batches from the head of the queue, which can be dropped. Otherwise the
+	// loader must seek to the job's position. It is asked to repeat the last batch that the job received, so that the
+	// two can be compared.
 	if taken := wanted.Next - first; f.until > 0 && taken >= 0 && taken <= int64(len(f.queue)) {
 		f.queue = slices.Delete(f.queue, 0, int(taken))
 	} else {
@@ -295,6 +302,7 @@ func (f *Feeder) awaitShard(ctx context.Context, skip int, stepsPerEpoch int64, 
 		if complete || err != nil {
 			return shard, err
 		}
+		// Once the first batch has arrived, wait only briefly for more to fill the shard.
 		if len(shard) > 0 && !lingers {
 			timer.Reset(linger)
 			lingers, ended = true, nil

@@ -104,6 +104,7 @@ func (h Home) Find(kind string) string {
 	if _, err := os.Lstat(further); err == nil {
 		return further
 	}
+	// A machine that was renamed may own a directory that still has its old name.
 	for _, name := range h.folders(kind) {
 		if owner, named := h.owner(name); named && owner == h.Machine {
 			return filepath.Join(h.Dir, name)
@@ -146,8 +147,9 @@ func (h Home) Reclaim(kind string, own func(dir string) bool) error {
 	return nil
 }
 
-// Joined returns the directory of the worker that has joined a cluster from this machine. Unlike [Home.Find], it falls
-// back to a directory from release 0.4, which records no owner, even if the worker's name does not match this machine.
+// Joined returns the directory of the worker that has joined a cluster from this machine. Release 0.4 did not record
+// which machine owns a directory. Unlike [Home.Find], Joined falls back to such a directory even if the name of its
+// worker does not match this machine.
 func (h Home) Joined() string {
 	dir := h.Find(Worker)
 	if _, named := h.owner(Worker); !named && identity(dir) == nil {
@@ -163,6 +165,7 @@ func (h Home) Claim(kind string) (string, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return "", fmt.Errorf("%w; LOCKSTEP_HOME names another place than %s", err, h.Dir)
 	}
+	// A directory with this machine's suffix needs no owner file, because no other machine uses that name.
 	if filepath.Base(dir) != kind {
 		return dir, nil
 	}

@@ -48,8 +48,8 @@ type Trial struct {
 	Workers   int      `json:"workers"`
 	WorkerIDs []string `json:"worker_ids"`
 	Timing
-	// Speedup is the measured speedup over the first trial. It is 0 if either trial has the limit Unknown, because that
-	// trial's time then includes the slow first steps.
+	// Speedup is the measured speedup over the first trial. It is 0 if the bottleneck of either trial is Unknown,
+	// because that trial's time then includes the slow first steps.
 	Speedup              float64 `json:"speedup,omitempty"`
 	EstimatedStepSeconds float64 `json:"estimated_step_seconds"`
 	EstimatedSpeedup     float64 `json:"estimated_speedup"`
@@ -97,6 +97,7 @@ func (b *Benchmark) Run(ctx context.Context, f *jobfile.File) (r Report, err err
 		}
 	}
 
+	// Give all trials a unique job name, by which they can be found and deleted afterwards.
 	name := "bench-" + unicode15.ToLower(rand.Text()[:10])
 	request.Overrides, request.OmitClusterNotes = append(request.Overrides, "name="+name), true
 	err = b.On.With(ctx, func(ctx context.Context, c *runner.Conn) error {
@@ -106,6 +107,7 @@ func (b *Benchmark) Run(ctx context.Context, f *jobfile.File) (r Report, err err
 }
 
 func (b *Benchmark) measure(ctx context.Context, t *trials, r *Report) error {
+	// Validate the job without running it. The response predicts the step time for each number of workers.
 	checked, err := t.submit(ctx, 0)
 	if err != nil {
 		return err

@@ -55,8 +55,9 @@ type workerTimeline struct {
 type phases struct {
 	data, passes, waiting, update float64
 
-	work  float64   // work is the worker's load per step, in records of average length. Workers of release 0.8 report 0.
-	waits []float64 // waits holds each step's contribution to the average in waiting.
+	work float64 // work is the worker's load per step, in records of average length. Workers of release 0.8 report 0.
+	// waits holds the all-reduce wait of each step, divided by the number of steps. Its sum is the waiting field.
+	waits []float64
 }
 
 // timingOf computes the step time and the bottleneck over the second half of a job that has succeeded. The round
@@ -81,6 +82,7 @@ func timingOf(j *pb.Job, round int64, workers []workerTimeline) (Timing, error) 
 			from++
 		}
 	}
+	// If a timeline has no complete round, fall back to the mean over the whole job. The bottleneck is then unknown.
 	if from > steps || len(workers) == 0 {
 		if seconds <= 0 {
 			return Timing{}, errors.New("the trial was interrupted, and its workers have no timeline of it; measure when the cluster is idle")
@@ -182,6 +184,8 @@ func findStraggler(workers []workerTimeline, means []phases, step float64) (id s
 		return "", 0
 	}
 
+	// Compare the longest compute time with an ideal step, in which the lanes are spread evenly over workers of median
+	// speed.
 	even := math.Ceil(all / float64(len(workers)))
 	return slowest.ID, max(longest-float64(even*median(perLane))-median(updates), 0)
 }

@@ -91,6 +91,7 @@ func (t *trials) await(ctx context.Context, id string) (*pb.Job, error) {
 	deadline := time.AfterFunc(t.wait, func() { cancel(errNoWorkers) })
 	defer deadline.Stop()
 
+	// Run the timer only while the job is waiting for workers, and restart it whenever the job begins to wait again.
 	waits := true
 	j, err := runner.Follow(ctx, t.conn.Client, id, func(j *pb.Job, _ []*pb.StepPoint) {
 		waited := waits

@@ -38,7 +38,8 @@ func (f *File) IsData() bool {
 		// The path is not a local file. It may be a glob pattern, a URL, or a path relative to --data-root.
 		return f.Auto.Target+f.Auto.User+f.Auto.Model != "" || f.Auto.Anomalies || inventory.NamesArchives(f.localPath()) || f.DataRoot != "" && (filekind.Is(f.Path, filekind.CSV) || f.isFolder())
 	}
-	// With --model, treat any file except JSON as data, because a plain text may have lines that look like job fields.
+	// With --model, treat any remaining file except JSON as data. Its content cannot decide, because a plain text may
+	// have lines that look like job fields.
 	return f.isFolder() || IsTable(f.Path) || f.Auto.Model != "" && !filekind.Is(f.Path, filekind.JSON)
 }
 
@@ -57,7 +58,8 @@ func (f *File) Text() ([]byte, error) {
 	}
 	if !f.IsData() {
 		text, err := os.ReadFile(f.Path)
-		// Call it a job file only if its extension says so. With another extension, the user may have meant a table.
+		// Prefix the error with "job file" only if the file has the extension of one. Otherwise the user may have meant
+		// a table.
 		if err != nil && filekind.Is(f.Path, filekind.Job) {
 			err = fmt.Errorf("job file: %w", err)
 		}

@@ -31,10 +31,10 @@ import (
 type File struct {
 	Reader    job.Reader
 	Path      string
-	Content   []byte // if not nil, it is used instead of the file at Path
+	Content   []byte // Content, if not nil, is the text of the job file. It is used instead of reading the file at Path.
 	Overrides []string
 	DataRoot  string
-	Log       io.Writer // for warnings and transfers; nil means standard error
+	Log       io.Writer // Log receives warnings and progress bars. If it is nil, they go to standard error.
 	// copies holds overrides that replace the job's URLs with the paths of their local copies. Fetched is true if the
 	// job uses any remote file.
 	copies  []string
@@ -128,6 +128,7 @@ func (f *File) Load(ctx context.Context) (spec *job.Spec, text []byte, root stri
 			return nil, nil, "", err
 		}
 	}
+	// Downloading adds overrides with the paths of the local copies, so the job must then be decoded again.
 	err = f.fetch(ctx, spec)
 	if err == nil && len(f.copies) > 0 {
 		spec, text, err = f.Decode()
@@ -156,9 +157,9 @@ func (f *File) Read(ctx context.Context) (*job.Spec, *pb.SubmitRequest, error) {
 		return nil, nil, f.explainEncoder(format, err)
 	}
 	if got, err := f.Reader.Decode(f.Path, request.JobYaml, request.Overrides); err != nil || !bytes.Equal(got.Canonical(), spec.Canonical()) {
-		// The user's text no longer decodes to the job: the job was completed or pinned, or redacting credentials
-		// changed more than file URLs. Submit the resolved job instead. Its text contains no file URLs, only the paths
-		// of their local copies.
+		// The user's text no longer decodes to the same job. Either the job was completed or pinned, or removing
+		// credentials changed something other than a file URL. Submit the resolved job instead, which refers to remote
+		// files only by the paths of their local copies.
 		f.SearchDropped = tune.HasSearch(request.JobYaml)
 		request.JobYaml, request.Overrides = resolve.Text(spec), nil
 	}
@@ -187,8 +188,8 @@ func (f *File) Repeats(w profile.Warning) bool {
 	return !f.series && (w.Kind == finding.Leak || w.Kind == finding.Unlabeled)
 }
 
-// Redacted returns a submit request for the job file, with credentials removed from its URLs. The spec must be the
-// decoded form of the text.
+// Redacted returns a submit request for the job file, with credentials removed from its URLs. The arguments are the
+// decoded job and its text.
 //
 // If the job has a version field, the request carries the version in a marker comment instead, because an older
 // coordinator rejects a version that it does not know.

@@ -54,6 +54,7 @@ func (f *File) completeWithModel(ctx context.Context, spec *job.Spec, root strin
 	if err != nil {
 		return nil, err
 	}
+	// Find out what kind of model it is, because the job that is derived from the data depends on that.
 	downloads, end := f.downloads()
 	kind, err := prepare.ModelKind(ctx, bare, root, downloads)
 	end()

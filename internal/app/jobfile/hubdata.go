@@ -17,6 +17,8 @@ func refuseHubData(name string) error {
 		return nil
 	}
 
+	// The name of the Hub's Parquet branch contains slashes, so replace it with a placeholder before splitting the
+	// path.
 	const converted = "refs/convert/parquet"
 	owner, rest, _ := strings.Cut(strings.Replace(rest, "@"+converted, "@~parquet", 1), "/")
 	repo, inner, _ := strings.Cut(rest, "/")

@@ -47,8 +47,8 @@ const (
 	stopGrace = 10 * time.Second
 	// workerPort is the offset of the first worker's port from the first coordinator's port.
 	workerPort = 100
-	// metricsPort is the offset of a worker's metrics port from the worker's own port. If there are more workers than
-	// this offset, the two port ranges would overlap, so no metrics are served.
+	// metricsPort is the offset of a worker's metrics port from the worker's own port. With more workers than this
+	// offset, the workers' ports would run into the metrics ports, so no metrics are served.
 	metricsPort = workerPort / 2
 )
 

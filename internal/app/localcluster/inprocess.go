@@ -16,7 +16,8 @@ import (
 )
 
 // inProcessTTL is the heartbeat timeout for workers that run as goroutines. It is long because the host program may
-// keep all cores busy. That is safe, because such a worker cannot crash without the coordinator.
+// keep all cores busy. A long timeout is safe here: the workers share a process with the coordinator, so they cannot
+// crash while it keeps running.
 const inProcessTTL = time.Minute
 
 // startInProcess runs one coordinator and the workers as goroutines.

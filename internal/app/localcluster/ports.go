@@ -21,6 +21,7 @@ func (c *Cluster) ports() ([]string, error) {
 	for i := range c.config.Workers {
 		addresses = append(addresses, loopback(c.config.Port+workerPort+i))
 	}
+	// Try each fixed port first, to give a clear error before any process starts.
 	taken := slices.Clone(addresses)
 	for i := range c.config.Workers {
 		if c.metered() {

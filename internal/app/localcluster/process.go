@@ -55,6 +55,7 @@ func (c *Cluster) launch(name, address string, args, env []string) error {
 		return fmt.Errorf("%s: %w", name, err)
 	}
 
+	// Start the process while holding the lock, so that a concurrent Stop cannot miss it.
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.stopping {
@@ -63,6 +64,7 @@ func (c *Cluster) launch(name, address string, args, env []string) error {
 	if err := p.cmd.Start(); err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
+	// A restarted process replaces its earlier entry.
 	if i := slices.IndexFunc(c.processes, func(q *Process) bool { return q.Name == name }); i >= 0 {
 		c.processes[i] = p
 	} else {

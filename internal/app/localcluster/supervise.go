@@ -45,6 +45,7 @@ func (c *Cluster) keepAlive(ctx context.Context, p *Process, say *log.Logger) er
 		case <-p.done:
 		}
 		exit, ran, killed := p.exit, time.Since(p.began), p.cmd.ProcessState.ExitCode() < 0
+		// Repeat until the process starts. A failed restart counts as another failure.
 		for ; exit != nil; ran, killed = 0, false {
 			pause, ok := b.next(ran, killed)
 			if !ok {
@@ -62,7 +63,7 @@ func (c *Cluster) keepAlive(ctx context.Context, p *Process, say *log.Logger) er
 
 // backoff computes the exponentially growing pause before a process is restarted.
 type backoff struct {
-	essential bool // give up after maxFailures
+	essential bool // essential is true for a coordinator, which is not restarted after maxFailures consecutive failures.
 	pause     time.Duration
 	failures  int
 }

@@ -43,12 +43,12 @@ func (e existing) isAny(paths ...string) bool {
 	})
 }
 
-// is reports whether other describes the same file as the existing output. It must have been obtained later than
-// e.info.
+// is reports whether the given FileInfo describes the existing output file. The caller must have obtained that FileInfo
+// after the output's own.
 //
 // On some file systems, different files can have the same inode number, so the size and the modification time are
-// compared too. But those also differ if another program is writing to the file, as to a growing log. If the output has
-// changed since e.info, the inode number alone decides, so that no input is replaced.
+// compared too. But those also differ if another program is writing to the file, such as a growing log. If the output
+// has changed in the meantime, the inode number alone decides, which errs on the side of protecting an input.
 func (e existing) is(other os.FileInfo) bool {
 	if !os.SameFile(e.info, other) {
 		return false

@@ -90,8 +90,8 @@ func data(s dataset.Spec, root, role string) Input {
 			files := []string{s.Scope.Path(root, name)}
 			if out.mayLieBelow(files[0], s.Format) {
 				below, _ := s.FilesOf(ctx, root, field, name)
-				// A job reads only the images in class subfolders. This does not apply to data with an explicit role,
-				// such as --records, which needs no classes.
+				// A job reads only the images in class subfolders, so ignore the others. Data with an explicit role,
+				// such as --records, needs no classes, so all of its images count.
 				if s.Format == "images" && role == "" && !isPart(out.Path) {
 					under := map[string]string{"data.train": s.Train.Under, "data.test": s.Test.Under, "data.validation": s.Validation.Under}[field]
 					below = inClasses(below, filepath.Join(files[0], under))
@@ -123,8 +123,8 @@ func inClasses(files []string, dir string) []string {
 func (e existing) mayLieBelow(path, format string) bool {
 	info, err := os.Stat(path)
 	if err != nil || info.IsDir() { // The path is a glob pattern or a folder.
-		// The listing of an image folder includes files that the reader skips, so consider only outputs that it would
-		// read.
+		// The listing of an image folder includes files that the reader skips. Such a folder therefore needs to be
+		// listed only if the output is an image, an archive or a Parquet file.
 		return format != "images" || isImage(e.Path) || isPart(e.Path)
 	}
 	// A table may refer to image files. Do not look into a pipe, which can be read only once.

@@ -33,6 +33,7 @@ func (n localFirst) Download(ctx context.Context, id string, w io.Writer) error 
 		return nil
 	}
 
+	// Discard any partial or corrupt copy before downloading the model.
 	_, err := f.Seek(0, io.SeekStart)
 	if err = errors.Join(err, f.Truncate(0)); err != nil {
 		return err

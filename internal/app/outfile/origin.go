@@ -37,10 +37,12 @@ type DerivedModel struct {
 
 // origin records which data and job file a model file was trained from.
 type origin struct {
-	Model string `json:"model"`         // the absolute path of the model file, so that the record can be deleted when the file is gone
-	Data  string `json:"data"`          // the digest of the data's location, because a URL may hold a secret
-	Job   string `json:"job,omitempty"` // the digest of the job file's location
-	Name  string `json:"name"`          // Name is the file name, without extension, that the model gets if it is moved aside.
+	// Model is the absolute path of the model file. The record is deleted once that file is gone.
+	Model string `json:"model"`
+	// Data is the digest of the data's location. The location itself is not stored, because a URL may hold a secret.
+	Data string `json:"data"`
+	Job  string `json:"job,omitempty"` // the digest of the job file's location
+	Name string `json:"name"`          // Name is the file name, without extension, that the model gets if it is moved aside.
 	// Size and Modified are the model file's size and modification time. They reveal whether the file was replaced
 	// after this record was written.
 	Size     int64 `json:"size"`
@@ -56,6 +58,7 @@ func (m DerivedModel) MoveOtherAside(log io.Writer) error {
 	}
 
 	old := readOrigin(m.record())
+	// A record is valid only if the model file has not been replaced since the record was written.
 	hasRecord := old.Size == info.Size() && old.Modified == info.ModTime().UnixNano()
 	name, verb := strings.TrimSuffix(m.Path, ModelSuffix), "may be"
 	if hasRecord {
@@ -64,8 +67,8 @@ func (m DerivedModel) MoveOtherAside(log io.Writer) error {
 		}
 		name, verb = filepath.Join(filepath.Dir(m.Path), old.Name), "is"
 	} else if m.Job != "" || m.hasSameTrainingData() {
-		// There is no record if an earlier release wrote the model, or if its folder was renamed. A job file then
-		// replaces the model, and otherwise the training data decides.
+		// There is no record if an earlier release wrote the model, or if its folder was renamed. Without a record, the
+		// model is overwritten if the new one comes from a job file, or if both were trained on the same data.
 		return nil
 	}
 

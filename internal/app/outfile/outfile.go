@@ -59,7 +59,8 @@ func createBeside(path string) (*os.File, error) {
 }
 
 // Replace atomically replaces the file at path with the output of the given function, and preserves the file's owner
-// and permissions. If it fails, the old file is unchanged.
+// and permissions. If it fails, the old file is unchanged. A special file such as a pipe or /dev/null is written in
+// place instead.
 func Replace(path string, write func(io.Writer) error) error {
 	path, inPlace, err := destination(path)
 	if err != nil {

@@ -13,8 +13,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// manyShards is the minimum number of shards for which a difference in every shard suggests reordered rows instead of
-// an edited value.
+// manyShards is the number of shards from which it is significant that all of them differ. An edited value would change
+// only one shard, so a change in all of them suggests that the rows were reordered.
 const manyShards = 4
 
 // Compare describes how a job's current data differs from the data that a model was trained on. It returns one line per
@@ -28,7 +28,8 @@ func Compare(j *prepare.Job, p *model.Provenance, fit *shard.Fit) []string {
 	if fit == nil {
 		fit = now
 	}
-	// Do not rely on the column metadata of models from older releases.
+	// Compare the column names first, because a different set of columns changes every record. Skip this for models
+	// from older releases, whose metadata is not compared.
 	if tableOptions(j.Spec) != nil && p.Edition >= edition.First {
 		if lines := compareNames(now, fit); len(lines) > 0 {
 			return lines
@@ -44,6 +45,7 @@ func Compare(j *prepare.Job, p *model.Provenance, fit *shard.Fit) []string {
 			lines = append(lines, s.countLine(j))
 		case s.split != shard.Train && len(lines) > 0 && !now.Same(*fit):
 			lines = append(lines, fmt.Sprintf("data.%s is encoded as data.train is, so it cannot be compared", s.split))
+		// Some of the records are unchanged, so the difference can be narrowed down to splits or shards.
 		case len(differing) < len(s.parts) || slices.ContainsFunc(differing, part.hasRecordedShards):
 			for _, p := range differing {
 				lines = append(lines, p.locate(s.split))
@@ -54,6 +56,7 @@ func Compare(j *prepare.Job, p *model.Provenance, fit *shard.Fit) []string {
 			lines = append(lines, s.changedOrReordered())
 		}
 	}
+	// The encoded records are the same, but normalization may be hiding a change in a column's unit.
 	if len(lines) == 0 && p.Edition >= edition.First {
 		lines = append(lines, compareRanges(now, fit)...)
 	}

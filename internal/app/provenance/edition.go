@@ -19,9 +19,8 @@ func MarkResolved(text string, trainedIn int) string {
 	return string(mark.AddTo([]byte(text)))
 }
 
-// AsTrained returns a resolved job with the settings made explicit that were implied when it was trained, so that
-// today's defaults do not replace them. The trainedIn argument is the edition (the version of the numerics) of that
-// training.
+// AsTrained adds to a recorded job the settings that were implicit when it was trained, so that today's defaults do not
+// replace them. The trainedIn argument is the edition (the version of the numerics) of that training.
 func AsTrained(spec *job.Spec, trainedIn int) (*job.Spec, error) {
 	var settings []job.Setting
 	if then := spec.Data.TrainedBy(trainedIn).Rules(); then != spec.Data.Rules() {

@@ -122,6 +122,7 @@ func (s search) find(ctx context.Context, spec *job.Spec, fields []string) (atte
 	}
 	best, failed := s.best(ctx, spec, assignments(fields, names))
 
+	// A table that the job cannot read may still be the best match, for example if it lacks only ignored columns.
 	m := s.nearestMisfit(ctx, failed)
 	if m != nil && m.isNearerThan(best) {
 		m.attempt = s.withoutIgnored(ctx, m)
@@ -190,7 +191,8 @@ func (s search) retry(ctx context.Context, a attempt, settings ...job.Setting) a
 func difference(a, b int64) int64 { return max(a-b, b-a) }
 
 // read reads the job's data and returns the digest of each split. It skips validation and test splits whose files have
-// not been found yet. For tables, it also skips those that have their own files, unless they are being searched for.
+// not been found yet. For a table, it also skips a validation or test split that has its own file, unless that is the
+// split being searched for.
 func (s search) read(ctx context.Context, spec job.Spec) (map[shard.Split]model.DataDigest, error) {
 	for split, f := range map[shard.Split]*dataset.Files{shard.Validation: &spec.Data.Validation, shard.Test: &spec.Data.Test} {
 		if f.Path == model.Unnamed || f.Images == model.Unnamed || split != s.split && tableOptions(&spec) != nil && !resolve.InTrainingFile(*f) {

@@ -129,6 +129,8 @@ func (s Sources) addStarts(settings []job.Setting, open []string) ([]job.Setting
 		case field != "start.weights" && !strings.HasSuffix(field, ".model") && !isBase:
 			// This is a data file, which Locate finds by its content.
 		case adapted >= 0 && strings.HasPrefix(field, "data.tokenizers") && (s.Base == "" || !hub.HasVocabulary(os.DirFS(base))):
+			// The job started from an adapter without a vocabulary of its own, so the tokenizer comes from the adapted
+			// model.
 			settings = append(settings, job.Setting{Path: field, Value: settings[adapted].Value})
 		case s.Base == "":
 			return nil, fmt.Errorf("the job started from a local model (%s): name it with --base", field)

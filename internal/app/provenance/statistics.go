@@ -92,6 +92,7 @@ func compareValues(j *prepare.Job, then *shard.Fit, s source) []string {
 	e := gather(j, then, holdsOut)
 	sameWords := slices.Equal(j.Train.Manifest.Fit.Vocabulary, then.Vocabulary)
 	const prefix = "data.train has as many records as expected, "
+	// Report the most specific conclusion that the evidence supports.
 	switch {
 	case len(e.certain) > 0:
 		return e.certain
@@ -108,6 +109,8 @@ func compareValues(j *prepare.Job, then *shard.Fit, s source) []string {
 	return []string{prefix + "and its columns have the recorded statistics: the rows are in another order, or a value has changed that these do not show, such as a class"}
 }
 
+// gather compares the statistics of each column with those that the model recorded. The last argument is true if a
+// validation or test set is held out of the training files, so that the row order affects the statistics.
 func gather(j *prepare.Job, then *shard.Fit, holdsOut bool) (e evidence) {
 	now := &j.Train.Manifest.Fit
 	// Every class has a training record regardless of the row order, so a different set of classes proves a change.
@@ -131,6 +134,8 @@ func gather(j *prepare.Job, then *shard.Fit, holdsOut bool) (e evidence) {
 		e.changed = append(e.changed, got.Name)
 		low, high, known := rangeInFile(j.Data, got.Name)
 		lost := want.Low < low || want.High > high // The recorded minimum or maximum no longer occurs in any row.
+		// A new extreme proves a change only if no rows are held out. Otherwise it may have been in a held-out row all
+		// along.
 		gained := !holdsOut && (low < want.Low || high > want.High)
 		switch words := categoryChanges(got.Categories, want.Categories); {
 		case known && hasRange(want) && (lost || gained):

@@ -40,6 +40,7 @@ func changedFields(a, b *job.Spec) (changed []string) {
 	var fields []string
 	for _, m := range topField.FindAllSubmatch(slices.Concat(a.Canonical(), b.Canonical()), -1) {
 		field := string(m[1])
+		// Compare these sections key by key, because only some of their keys prevent resuming.
 		if field != "workers" && field != "checkpoint" && (field != "early_stop" || !a.Has(field) || !b.Has(field)) {
 			fields = append(fields, field)
 			continue
@@ -97,6 +98,7 @@ func sameSteps(old, next *prepare.Job, at checkpoint.Cursor, custom []nn.RecipeK
 	case (steps != oldSteps || slices.Contains(changed, "schedule")) && (schedulesMore(old.Spec.Net) || schedulesMore(next.Spec.Net)):
 		return errors.New("the momentum or the schedule of a group may now differ in the finished steps")
 	}
+	// A schedule may depend on the length of the job, so check that every finished step keeps its learning rate.
 	for update := range done {
 		if old.Plan.RateFactor(update) != next.Plan.RateFactor(update) {
 			return fmt.Errorf("the schedule now gives step %d another learning rate, and %d steps are done", update+1, done)

@@ -13,8 +13,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
-// repeats reports whether the current command is the same as the one with which another release began the training. The
-// two jobs may still differ, because defaults change between releases.
+// repeats reports whether another release began the training with the same command as the current one. The two jobs may
+// still differ, because defaults change between releases.
 func (n *Successor) repeats(ctx context.Context, t *Training) bool {
 	if !t.ofOtherRelease() {
 		return false
@@ -43,6 +43,7 @@ func (n *Successor) sameFolder(ctx context.Context, t *Training, old *job.Spec) 
 		return false
 	}
 
+	// Give the old job the splits that this release has found in the folder, so that the two jobs can be compared.
 	var splits []job.Setting
 	for field, name := range n.Spec.Data.Fields() {
 		if within, err := filepath.Rel(folder, name); err == nil && filepath.IsLocal(within) {
@@ -135,7 +136,8 @@ func agree(stated, old, now any) bool {
 
 	for key, value := range statedParts {
 		if nowParts[key] == nil {
-			// Completing the job has moved this key elsewhere, as it does with the mode of a pretrained model.
+			// Filling in the defaults has moved this key to another part of the job, as happens with the mode of a
+			// pretrained model.
 			continue
 		}
 		if !agree(value, oldParts[key], nowParts[key]) {

@@ -16,8 +16,8 @@ type Fit struct {
 	// Legacy is true if release 0.7 or older began the training. Its checkpoint then matches only a job in the form
 	// that such a release would write.
 	Legacy bool `json:"legacy"`
-	// Draws is set only if release 0.8 began the training, and is the job's [PlannedDraws]. That release could not
-	// stream batches to a job with a scale section, so it wrote them in advance.
+	// Draws is the number of epochs of data that were written in advance (see [PlannedDraws]). It is set only if
+	// release 0.8 began the training, because that release could not stream batches to a job with a scale section.
 	Draws int `json:"draws,omitempty"`
 }
 

@@ -39,9 +39,12 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 )
 
-// These limits apply to abandoned trainings. A training is deleted after maxAge. The oldest trainings are also deleted
-// when the total size exceeds maxBytes or a quarter of the available disk space, but the newest may have any size. A
-// training that MentionChanged has reported to the user is kept for maxAge from that time.
+// These limits apply to abandoned trainings:
+//
+//   - A training is deleted after maxAge.
+//   - Together they may use at most maxBytes, and at most a quarter of the disk space that is free or used by them.
+//     The oldest are deleted first, and the newest may have any size.
+//   - A training that MentionChanged has reported to the user is kept for maxAge from that time.
 const (
 	maxAge   = 30 * 24 * time.Hour
 	maxBytes = 100 << 30
@@ -197,11 +200,14 @@ func (s Store) tidy(now time.Time, limit func(used int64) int64) {
 	var abandoned []*Training
 	var used, kept int64
 	for _, t := range s.list() {
+		// A training that still has a workers folder is either running, or its owner was killed. Skip it if it is
+		// running.
 		if t.has(workersDir) && !t.compact() {
 			continue
 		}
 		abandoned, used = append(abandoned, t), used+t.bytes
 	}
+	// The list is ordered from newest to oldest, so the newest trainings get the available space.
 	for _, t := range abandoned {
 		if mention, err := os.Stat(t.path(mentionedFile)); err == nil && now.Sub(mention.ModTime()) <= maxAge {
 			continue

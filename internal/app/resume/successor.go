@@ -96,6 +96,7 @@ func (n *Successor) takeOver(ctx context.Context, t *Training, collect func() er
 	if err != nil {
 		return err
 	}
+	// The edit may have changed the job's length. A refit on all data doubles the number of steps.
 	if len(changedFields(spec, next.Spec)) > 0 {
 		steps, _ := next.Length()
 		t.Steps = int64(steps)
@@ -122,8 +123,8 @@ func manifestsOf(j *prepare.Job) dataset.Manifests {
 
 // Runs records the resolved job under which the training continues from now on.
 func (t *Training) Runs(resolved string) {
-	// Unless the training was taken over, forget the earlier jobs, because the workers will not accept their
-	// checkpoints.
+	// Forget the earlier versions of the job, because the workers would reject their checkpoints. The exception is a
+	// training that an edited job has taken over, for which those checkpoints are known to be valid.
 	if !t.takenOver {
 		t.Resolved = nil
 	}

@@ -65,7 +65,8 @@ type Training struct {
 	lock   io.Closer
 	at     checkpoint.Cursor // at is the epoch and step of the checkpoint file, or zero if there is no checkpoint.
 	digest string            // digest identifies the job and data under which the checkpoint file was saved.
-	// takenOver is true if all jobs in Resolved are known to compute the finished steps exactly as Job does.
+	// takenOver is true once it has been verified that every version of the job in Resolved computes the finished steps
+	// exactly as the current job does. Their checkpoints can then be resumed.
 	takenOver bool
 
 	used  time.Time // when the last file was written
@@ -258,6 +259,7 @@ func (t *Training) saved() (all []checkpoint.Entry) {
 		dir := filepath.Join(t.Workers(), w)
 		keys, _ := checkpoint.Jobs(dir)
 		for _, key := range keys {
+			// Compare the lengths first, so that KEY-10 comes after KEY-9.
 			if cmp.Or(cmp.Compare(len(key), len(last)), strings.Compare(key, last)) > 0 {
 				all, last = nil, key
 			}

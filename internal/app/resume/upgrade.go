@@ -60,9 +60,9 @@ func (n *Successor) inherit(ctx context.Context, t *Training) error {
 	return fmt.Errorf("another release began it, in edition %d: %w\n  finish it with that release, or add --fresh to start from the beginning", t.Job.Edition, cause)
 }
 
-// migrateRecommender updates the data digest in a recommender's checkpoint from release 0.4. It does so only if the
-// current data manifests differ from the old ones in nothing but the field shard.Interactions.Extensible, which does
-// not affect training.
+// migrateRecommender updates the data digest in a recommender's checkpoint from release 0.4, so that the workers accept
+// it. That release's data manifests lacked the field shard.Interactions.Extensible, which does not affect training. The
+// checkpoint is updated only if that is the only difference.
 func (t *Training) migrateRecommender(spec string, data [][]byte) error {
 	old := func(i int) []byte { return bytes.ReplaceAll(data[i], []byte(`,"extensible":true`), nil) }
 	digest := manifests.Digest([]byte(spec), data[0], data[1], data[2])

@@ -42,7 +42,7 @@ func (f Folder) Store() (s runs.Store, ok bool, err error) {
 // Log records one training in the run history. Its failures never stop the training. The first failed write causes a
 // warning.
 type Log struct {
-	Recorder *runs.Recorder // nil if nothing is recorded
+	Recorder *runs.Recorder // Recorder writes the run. It is nil if recording is disabled or could not be started.
 	warn     io.Writer
 	warned   bool
 
@@ -122,8 +122,8 @@ func (k *Log) Describe(ctx context.Context, c *client.Client, id string) {
 	}
 }
 
-// Interrupt ends the run after Ctrl-C. It works although ctx is already cancelled. The run is recorded as interrupted,
-// even if the cluster reports the job as cancelled.
+// Interrupt ends the run after Ctrl-C, and works although ctx is already cancelled. Unless the job has failed, the run
+// is recorded as interrupted, even if the cluster reports the job as cancelled.
 func (k *Log) Interrupt(ctx context.Context, c *client.Client, j *pb.Job) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), connect.AnswerPatience)
 	defer cancel()

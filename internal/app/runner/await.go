@@ -12,8 +12,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// These errors are causes for cancelling the context of [Conn.Await]. They decide what happens to a job on a running
-// cluster that has not ended yet. Any other cause means that the user has cancelled the job.
+// A caller can pass these errors as the cause when it cancels the context of [Conn.Await]. They decide what happens to
+// an unfinished job on a running cluster. Any other cause means that the user has cancelled the job.
 var (
 	// ErrDetached leaves the job running. It is used when the terminal is closed, on SIGTERM, and when the parent
 	// process dies.
@@ -22,8 +22,8 @@ var (
 	ErrScriptFailed = errors.New("the script has raised an exception")
 )
 
-// Await watches a job until it ends, and returns its last state. If ctx is cancelled first, Await cancels the job,
-// unless the context's cause is [ErrDetached].
+// Await watches a job until it ends, and returns its last state. If ctx is cancelled first, Await cancels the job. The
+// exception is a job on a running cluster, which keeps running if the context's cause is [ErrDetached].
 func (c *Conn) Await(ctx context.Context, id string, observers ...Observer) (*pb.Job, error) {
 	j, err := Follow(ctx, c.Client, id, append([]Observer{c.ReportReplaced()}, observers...)...)
 	if j.GetState() == pb.JobState_JOB_STATE_SUCCEEDED {
@@ -58,6 +58,7 @@ func (c *Conn) stop(ctx context.Context, id string, failure error) *pb.Job {
 		}
 	}
 
+	// The caller's context is already cancelled, so the request needs its own deadline.
 	late, done := context.WithTimeout(context.WithoutCancel(ctx), connect.AnswerTimeout)
 	defer done()
 	j, err := c.Abandon(late, id, failure)

@@ -32,6 +32,7 @@ func (c *Conn) resolveForOlderLeader(ctx context.Context, spec *job.Spec, reques
 		return usererr.Usage(err)
 	}
 
+	// Resolving needs the data. If the job will use the cluster's own files, only the leader can resolve it.
 	if _, err := spec.Data.FilesBelow(ctx, request.DataRoot); err != nil || spec.Data.Name != "" || c.on.Send == "never" {
 		display.Warn(c.on.Log, fmt.Sprintf("lockstep: warning: the leader %s runs lockstep %s and resolves the job from its own files, so the hash may be that of its version; "+
 			"for version %s, upgrade all coordinators", leader.GetId(), leader.GetVersion(), defaults.Newest.Release()))

@@ -30,7 +30,7 @@ type Result struct {
 	TrainLoss        jobjson.Number  `json:"train_loss"`
 	TrainMetrics     jobjson.Metrics `json:"train_metrics"`
 	RecordsPerSecond jobjson.Number  `json:"records_per_second"`
-	// ValidationLoss is absent without validation data.
+	// ValidationLoss is the loss on the validation set. It is nil if the job has no such set.
 	ValidationLoss    *jobjson.Number `json:"validation_loss,omitempty"`
 	ValidationMetrics jobjson.Metrics `json:"validation_metrics,omitempty"`
 	WeightsSHA256     string          `json:"weights_sha256"`
@@ -75,6 +75,7 @@ func NewResult(j *pb.Job, workers int, wall time.Duration) Result {
 		return r
 	}
 	last := j.GetHistory()[len(j.GetHistory())-1]
+	// The history ends with the last finished epoch. Add the steps of a refit, or of an unfinished epoch.
 	r.Steps = last.GetGlobalStep()
 	switch c := j.GetCursor(); {
 	case last.GetRefitSteps() > 0:
@@ -89,6 +90,7 @@ func NewResult(j *pb.Job, workers int, wall time.Duration) Result {
 	}
 	epoch := runs.Result(j)
 	r.TrainLoss, r.TrainMetrics = jobjson.Number(epoch.GetTrainLoss()), jobjson.MetricsOf(epoch.GetTrainMetrics())
+	// Report the test metrics if there are any, then the validation metrics, and the training metrics as a last resort.
 	r.Split, r.Loss, r.Metrics = "training", r.TrainLoss, r.TrainMetrics
 	if epoch.ValidationLoss != nil {
 		loss := jobjson.Number(epoch.GetValidationLoss())
@@ -107,8 +109,8 @@ func NewResult(j *pb.Job, workers int, wall time.Duration) Result {
 	}
 	if seconds > 0 && j.GetStepsPerEpoch() > 0 {
 		epochs := float64(last.GetGlobalStep()) / float64(j.GetStepsPerEpoch())
-		// Count only the fraction of the epochs that were timed. This also covers very long jobs, whose history omits
-		// some epochs.
+		// Scale the number of epochs down to those that were timed. That also corrects for very long jobs, whose
+		// history omits some epochs.
 		epochs *= float64(timed) / float64(r.Epochs)
 		r.RecordsPerSecond = jobjson.Number(epochs * float64(j.GetRecords()) / seconds)
 	}

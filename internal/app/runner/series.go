@@ -122,6 +122,7 @@ func (r *SeriesReport) Print(out io.Writer) error {
 		}
 		rows = append(rows, row)
 	}
+	// Remove the COVERAGE and SERIES columns if they are empty in every row.
 	for _, column := range []int{5, 0} {
 		if !slices.ContainsFunc(rows[1:], func(row []string) bool { return row[column] != "" }) {
 			for i := range rows {

@@ -33,7 +33,7 @@ import (
 type Target struct {
 	// Reader decodes job files. A temporary cluster also takes its custom layers and its data cache from it.
 	Reader job.Reader
-	Log    io.Writer // for warnings, and the progress of reading and uploading
+	Log    io.Writer // Log receives warnings, and the progress of reading and uploading.
 
 	// Remote selects the running cluster that Session connects to, instead of a temporary one. Send controls when a
 	// job's data is uploaded to that cluster.
@@ -119,6 +119,7 @@ func (t *Target) Size(ctx context.Context, f *jobfile.File, spec *job.Spec, root
 		}
 	}
 
+	// The initial weights may have been too large to read. The advice on precision needs only the data.
 	if j == nil && spec.Start.Weights != "" {
 		j, _ = resolveSmall(ctx, spec, root, maxSizingBytes)
 	}
@@ -239,7 +240,8 @@ func (c *Conn) Queue(ctx context.Context, spec *job.Spec, request *pb.SubmitRequ
 	answer, err := c.submitAnnounced(ctx, spec, request)
 	c.reportAttached(answer)
 	if err == nil {
-		// Check only the first job. The later folds of a cross-validation are meant to reuse its plan.
+		// Check only the first job of this connection for an outdated expansion of "machines: all". The later folds of
+		// a cross-validation are meant to share the expansion of the first.
 		c.firstJob.Do(func() { c.reportStalePlan(answer) })
 	}
 	if answer.GetFinished() {

@@ -37,8 +37,8 @@ func (u *Upload) Set(text string) error {
 	return errors.New("give auto, always or never")
 }
 
-// SendAgain limits how often a job's data is uploaded for one submission. Uploaded data can go missing if a coordinator
-// fails.
+// SendAgain limits how often one submission is retried. Retries are needed because uploaded data can go missing if a
+// coordinator fails.
 const SendAgain = 3
 
 // Submit submits a job to a running cluster, and uploads its data first if necessary.
@@ -53,8 +53,8 @@ func (u Upload) Submit(ctx context.Context, c *client.Client, spec *job.Spec, re
 		// The job uses only a dataset that is stored on the cluster, so there is nothing to upload.
 		return ask()
 	}
-	// Always upload models from the Hugging Face Hub. A coordinator may share this machine's download cache, but its
-	// workers might not.
+	// With --upload auto, force an upload if the job uses a model from the Hugging Face Hub. A coordinator may share
+	// this machine's download cache, but its workers might not.
 	if u == "auto" && jobfile.UsesHub(spec) {
 		if _, err := jobfile.LocalFiles(ctx, spec, root); err == nil {
 			u = "always"
@@ -67,6 +67,7 @@ func (u Upload) Submit(ctx context.Context, c *client.Client, spec *job.Spec, re
 			// errors.
 			_, _ = jobfile.Hash(ctx, files, warn)
 		}
+		// Send the digests of the local files, so that the cluster can check whether its own files are the same.
 		display.During(warn, "reading the data", func() { request.FileDigests, err = prepare.Digests(ctx, spec, root) })
 		if err != nil && u != "never" {
 			return nil, usererr.Usage(err)
@@ -81,6 +82,7 @@ func (u Upload) Submit(ctx context.Context, c *client.Client, spec *job.Spec, re
 			if !errors.As(err, &refusal) || !refusal.DataMissing || sent == SendAgain {
 				return answer, err
 			}
+			// Uploads are disabled, so submit the job again without the digests. It then trains on the cluster's files.
 			if u == "never" {
 				request.FileDigests = nil
 				if answer, err = ask(); err == nil {

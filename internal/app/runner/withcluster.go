@@ -28,6 +28,8 @@ func withCluster(ctx context.Context, config localcluster.Config, warn io.Writer
 		err := do(ctx, c, cluster)
 		cancel()
 		checking.Wait()
+		// The monitor aborts the operation by cancelling its context, so return the monitor's error, which gives the
+		// reason.
 		if err != nil && lack != nil {
 			return lack
 		}
@@ -57,6 +59,7 @@ func WithOpenCluster(ctx context.Context, config localcluster.Config, warn io.Wr
 		}
 	}()
 	s := connect.Session{Coordinators: cluster.Coordinators(), Security: cluster.Security()}
+	// Abort the operation if so many processes exit that the cluster cannot continue.
 	ctx, cancel := context.WithCancelCause(ctx)
 	var guarding sync.WaitGroup
 	guarding.Go(func() { guard(ctx, cluster, config, warn, cancel) })

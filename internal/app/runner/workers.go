@@ -24,9 +24,9 @@ const (
 	minFlopsPerParameter = 400
 )
 
-// largeStepFlops is the number of floating-point operations per step and core from which a single worker is preferred.
-// Its threads parallelize such a large step better than separate workers do, and they share one copy of the weights and
-// the optimizer state (see bench/results/cores.md).
+// largeStepFlops is a threshold on the floating-point operations per step and core. At or above it, a job trains on a
+// single worker. The threads of one worker parallelize such a large step better than separate workers do, and they
+// share one copy of the weights and the optimizer state (see bench/results/cores.md).
 const largeStepFlops = 5e9
 
 // maxSizingBytes is the maximum size of the data that `lockstep train` reads an extra time just to determine the size

@@ -53,6 +53,7 @@ func (s *Server) authenticate(next handler) handler {
 	return func(c *call) error {
 		if s.conf.Token != "" {
 			scheme, token, _ := strings.Cut(c.request.Header.Get("Authorization"), " ")
+			// Compare hashes in constant time, so that the response time reveals nothing about the token.
 			if got := sha256.Sum256([]byte(token)); !unicode15.EqualFold(scheme, "Bearer") || subtle.ConstantTimeCompare(got[:], want[:]) != 1 {
 				c.Header().Set("WWW-Authenticate", "Bearer")
 				return refuse(http.StatusUnauthorized, "Authorization", "the token is missing or wrong; send Bearer TOKEN")
@@ -81,6 +82,8 @@ func (s *Server) admit(next handler) handler {
 		}
 		body := &meteredBody{server: s, body: http.MaxBytesReader(c.ResponseWriter, r.Body, s.conf.Body)}
 		defer func() { s.buffered.Add(-body.read) }()
+		// Do not buffer the body if the queue is already full. The queue may fill up during the read, so check again
+		// afterwards.
 		err := errOverloaded
 		if s.admitted.Load() < queue {
 			c.body, err = io.ReadAll(body)

@@ -52,6 +52,7 @@ func (b *batcher) predict(ctx context.Context, records []*dataset.Record) ([]mod
 	// Yield, so that requests which have arrived but are waiting for a CPU can join the batch. Otherwise a small model
 	// would finish each request before the next one is even read.
 	runtime.Gosched()
+	// Wait until another request takes this submission into its batch, or until a thread is free to start a batch here.
 	select {
 	case <-t.taken:
 	case b.threads <- struct{}{}:

@@ -17,8 +17,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
-// maxValues limits how many JSON values of a request are decoded at once, in addition to one value per record or
-// column. A two-byte value takes about fifty bytes once decoded, so the values are counted before decoding.
+// maxValues limits how many JSON values of a request are decoded at once. Each record or column may add one more value
+// to this limit. A value of two bytes takes about fifty once it is decoded, so the values are counted before decoding.
 const maxValues = 1 << 16
 
 // anyDepth is the maxDepth that makes countValues count the values at all nesting levels.

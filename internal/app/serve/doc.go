@@ -3,11 +3,11 @@
 //
 // # The path of a request
 //
-//	guard     checks the Host header, the origin and the token
-//	admit     reads the body and takes a place in the queue, or responds with 413 or 429
-//	instance  the model that is current when the request arrives; a reload does not affect the request
-//	encode    parses and encodes the records, in the goroutine of the request
-//	batcher   merges the records of waiting requests into one forward pass
+//	guard         checks the Host header and the origin
+//	authenticate  checks the token and picks the current model; a later reload does not affect the request
+//	admit         reads the body and takes a place in the queue, or responds with 413 or 429
+//	encode        parses and encodes the records, in the goroutine of the request
+//	batcher       merges the records of waiting requests into one forward pass
 //
 // The batcher never waits for a batch to fill. Requests are merged only while all threads or CPUs are busy. A
 // prediction does not depend on the other rows of its batch, so results are bit-identical with and without batching.

@@ -17,8 +17,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// minStreams is the minimum limit on concurrent text generations. The actual limit is the larger of this and the number
-// of threads. Each generation has its own KV cache.
+// minStreams is the number of texts that the server may generate concurrently, unless it has more threads than that. It
+// then generates one text per thread. The number is limited because each generation has its own KV cache.
 const minStreams = 4
 
 func (s *Server) chatCompletions(c *call) error { return s.generate(&generation{call: c, chat: true}) }

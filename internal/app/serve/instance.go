@@ -19,9 +19,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// minLarge is the minimum limit on concurrent large requests, which have more than maxBatch records. The actual limit
-// is the larger of this and the number of threads. Further large requests wait, because even a small body can produce
-// predictions that need much memory.
+// minLarge is the number of large requests that may run concurrently, unless the server has more threads than that. It
+// then runs one per thread. A request is large if it has more than maxBatch records. The number is limited because even
+// a small body can produce predictions that need much memory.
 const minLarge = 4
 
 // instance is one loaded model, with the state for serving it. A reload creates a new instance.
@@ -144,6 +144,8 @@ func (in *instance) encode(ctx context.Context, parse func() (input, error), r *
 		if len(r.errors) == in.conf.Records {
 			return in.tooMany()
 		}
+		// Predict the batch if it is full. A request that grows beyond maxBatch records must also wait for a slot for
+		// large requests.
 		if grows := len(r.errors) == maxBatch; grows || len(batch) >= in.batcher.limit() {
 			// Give up the encoder slot while waiting for the predictions, so that other requests can use it.
 			in.encoders.release()
@@ -203,6 +205,7 @@ func (in *instance) stream(input input) (s *dataset.Stream, done func(), err err
 		s, err = dataset.StreamInput(in.Job().Data, bytes.NewReader(input.table), "body", in.Data())
 		return s, func() {}, err
 	}
+	// Settings that apply only to this request need their own encoder. Otherwise reuse one from the pool.
 	if input.data != nil && input.data != in.Data() {
 		values, err := dataset.NewValues(in.Job().Data, input.data)
 		if err != nil {

@@ -139,6 +139,7 @@ func infer(c *call) error {
 		if outputs, err = request.choose(c.model.outputTensors()); err == nil {
 			in.values, err = c.model.records(request.Inputs, raw)
 		}
+		// Drop the raw tensors, so that their memory can be freed while the request waits for its predictions.
 		request.Inputs = nil
 		return in, err
 	})
@@ -185,6 +186,7 @@ func (r *inferRequest) respond(c *call, outputs []outputTensor, predictions []mo
 		for j := range predictions {
 			o.Data = o.field.Elements(o.Data, answer.Row{Prediction: &predictions[j]})
 		}
+		// An output's own binary_data parameter overrides the default of the request.
 		binary := r.Parameters.Binary
 		if i < len(r.Outputs) && r.Outputs[i].Parameters.Binary != nil {
 			binary = *r.Outputs[i].Parameters.Binary
@@ -212,6 +214,7 @@ func (in *instance) records(inputs []inputTensor, raw []byte) (records []any, er
 	given := map[string]bool{}
 	for i, t := range inputs {
 		field := fmt.Sprintf("input %q", t.Name)
+		// A binary tensor takes the next binary_data_size bytes after the JSON.
 		var data []byte
 		if size := t.Parameters.Size; size != nil {
 			if *size < 0 || *size > len(raw) {
@@ -240,6 +243,7 @@ func (in *instance) records(inputs []inputTensor, raw []byte) (records []any, er
 			records = values
 			continue
 		}
+		// The first tensor creates the records, and each tensor then adds its column to them.
 		for row, v := range values {
 			if i == 0 {
 				records = append(records, map[string]any{})
@@ -279,6 +283,7 @@ func (in *instance) columnValues(t *inputTensor, raw []byte) (values []any, err 
 	if c := in.column(t.Name); err != nil || c == nil || c.Type != "image" {
 		return values, err
 	}
+	// In JSON, an image must be base64 or a data URL. A binary tensor may also hold the raw bytes of the file.
 	for i, v := range values {
 		text, _ := v.(string)
 		file, ok := inlineFile(text)

@@ -81,7 +81,8 @@ func (r *embeddingRequest) data(in *instance, fields *fieldCheck) (*shard.Manife
 		return nil, badField("input_type", "%v", err)
 	}
 	if data.Input.Features[0].Unpooled != in.Data().Input.Features[0].Unpooled {
-		// This prompt would need a different network than the one that is loaded.
+		// The model excludes the prompt's tokens from pooling, and their number is built into the network. This prompt
+		// would therefore need a different network than the one that is loaded.
 		return nil, badField("input_type", "the model pools without its prompt, so a server has only one; start one with --prompt %s", r.InputType)
 	}
 	return data, nil

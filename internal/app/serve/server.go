@@ -72,7 +72,7 @@ type Server struct {
 	loaded   fs.FileInfo // loaded is the state of Config.File when the model was last loaded.
 
 	mu      sync.Mutex // guards current
-	current *instance  // nil after Close
+	current *instance  // current is the model that serves new requests. It is nil after Close.
 }
 
 // New loads the model and returns a Server for it. The caller must close the Server.
@@ -144,6 +144,7 @@ func (s *Server) Run(ctx context.Context, l net.Listener, reloads <-chan os.Sign
 	server := &http.Server{Handler: s, TLSConfig: s.conf.TLS, ErrorLog: s.conf.Log, MaxHeaderBytes: maxHeaderBytes,
 		ReadHeaderTimeout: headerTimeout, ReadTimeout: ioTimeout, IdleTimeout: idleTimeout}
 	tasks.Go(func() { s.watch(ctx, reloads) })
+	// On shutdown, give the requests in flight some time to finish before closing their connections.
 	tasks.Go(func() {
 		<-ctx.Done()
 		drain, cancel := context.WithTimeout(context.WithoutCancel(ctx), drainTimeout)

@@ -32,7 +32,8 @@ type inputTensor struct {
 	Data       json.RawMessage `json:"data"`
 }
 
-// maxRank is the maximum number of dimensions of an input tensor. A batch of images needs four.
+// maxRank is the maximum number of dimensions of an input tensor. A batch of images needs four. Only a model that reads
+// arrays of a higher rank accepts more.
 const maxRank = 4
 
 type inputParameters struct {

@@ -17,7 +17,10 @@ import (
 // job's result as collected.
 //
 // If the optimizer state cannot be downloaded, deliver only warns, and leaves the result uncollected so that a repeated
-// command can try again. The interrupt context is the caller's, and ctx is additionally cancelled if the cluster fails.
+// command can try again.
+//
+// Of the two contexts, interrupt is cancelled only by the caller, for example on Ctrl-C. The other is also cancelled if
+// the cluster fails.
 func (t *Training) deliver(interrupt, ctx context.Context, c *runner.Conn, j *pb.Job) error {
 	if err := t.downloadOptimizer(ctx, c, j); err != nil {
 		if interrupt.Err() != nil {

@@ -13,8 +13,9 @@ import (
 // errSeen is returned from a Watch callback to stop watching after the first update.
 var errSeen = errors.New("the job was seen")
 
-// planned returns the job as the cluster has resolved it, if its scale section lets the cluster choose settings that
-// the data loader must follow. It also passes that job to the Planned callback. Other jobs are returned unchanged.
+// planned fetches the resolved job from the cluster, and passes it to the Planned callback. This is needed for a job
+// with a scale section, which lets the cluster choose settings that the data loader must follow. Other jobs are
+// returned unchanged.
 func (t *Training) planned(ctx context.Context, c *runner.Conn, id string, spec *job.Spec) (*job.Spec, error) {
 	if spec.Scale == nil || spec.FeedSteps == 0 && t.Planned == nil {
 		return spec, nil

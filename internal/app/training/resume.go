@@ -35,8 +35,9 @@ const NoCheckpoints = "none"
 type Resumption struct {
 	Dir   string // the value of --checkpoint-dir
 	Fresh bool
-	// SaveLast makes the workers also save a checkpoint after the last step. It is for Python scripts. If a script is
-	// interrupted just after training, it cannot use a rescued model file, and repeats its call instead.
+	// SaveLast makes the workers also save a checkpoint after the last step. It is meant for Python scripts. A script
+	// that is interrupted just after training cannot pick up the model file by hand. It is run again instead, and then
+	// resumes from that checkpoint.
 	SaveLast bool
 	// Draining is called after an interruption, when the workers start to finish their step and save a checkpoint. If
 	// the context that it returns is cancelled, the workers are killed.
@@ -261,6 +262,7 @@ func (r *Resumption) close(delivered bool, warn io.Writer) (advice string) {
 //
 // The running context must be derived from interrupt, so that it is never cancelled by Ctrl-C before interrupt is.
 func (r *Resumption) drainOnInterrupt(interrupt, running context.Context, c *runner.Conn, id string, follow func(context.Context)) {
+	// Detach the watch from cancellation, so that it keeps receiving steps while the workers drain.
 	following, stop := context.WithCancel(context.WithoutCancel(running))
 	defer stop()
 	var draining sync.WaitGroup

@@ -23,8 +23,8 @@ type Supervisor struct {
 	skipped int64
 }
 
-// errCallback means that this client failed to run a job's callback or data loader. It wraps ErrDetached, so the job
-// stays on the cluster, where a repeated command can attach to it.
+// errCallback means that this client failed to run a job's callback or data loader. It wraps ErrDetached, so a running
+// cluster keeps the job, and a repeated command can attach to it.
 var errCallback = fmt.Errorf("the callback has failed: %w", runner.ErrDetached)
 
 // beside runs the supervisor's callbacks while await watches the job. If a callback fails, the context of await is

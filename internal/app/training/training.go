@@ -116,6 +116,7 @@ func (t *Training) Run(ctx context.Context, spec *job.Spec, request *pb.SubmitRe
 		t.Out = outfile.DefaultModel(t.File.ModelName(spec), spec, root, t.On.Log)
 		t.derived = t.derivedModel(spec, root)
 	}
+	// Check the outputs again, now that the job's input files and the default output path are known.
 	if err := t.guard(ctx, t.Out, spec, root); err != nil {
 		return nil, err
 	}
@@ -137,6 +138,7 @@ func (t *Training) Run(ctx context.Context, spec *job.Spec, request *pb.SubmitRe
 	if err := t.Resume.open(ctx, &t.File, t.Runs, spec, root, t.On.Log); err != nil {
 		return nil, err
 	}
+	// A training that another release began continues with the job as that release resolved it.
 	if kept := t.Resume.kept; kept != nil && kept.Inherited != nil {
 		spec = kept.Inherited.Spec
 		request.JobYaml, request.Overrides = resolve.Text(spec), nil
@@ -159,6 +161,8 @@ func (t *Training) Run(ctx context.Context, spec *job.Spec, request *pb.SubmitRe
 	}
 	advice := t.Resume.close(succeeded, t.On.Log)
 	r := t.result(j)
+	// Choose the result and the error. After an interruption or a failed download, the error tells the user where the
+	// work is saved.
 	switch {
 	case rescued != "" && ctx.Err() != nil && t.Resume.kept != nil:
 		r.State, r.Steps = "interrupted", t.Resume.kept.Step()
@@ -207,12 +211,13 @@ func (t *Training) checkOut(ctx context.Context, spec *job.Spec, root string, re
 }
 
 // train runs the job, records it in the run history, and writes the model if the job succeeds. If the model was trained
-// but not written, kept is a hint that says where it can still be found.
+// but could not be written, the second result is a hint that tells the user where it can still be found.
 func (t *Training) train(ctx context.Context, spec *job.Spec, request *pb.SubmitRequest) (j *pb.Job, kept string, err error) {
 	root := request.GetDataRoot() // Save the local data root, because an upload replaces it in the request.
 	err = t.On.With(ctx, func(running context.Context, c *runner.Conn) error {
 		runLog := t.record(spec.Name)
 		j, err = t.follow(ctx, running, c, spec, request, runLog)
+		// After an interruption, the finished model may be the only copy of the last steps, so keep it.
 		if ctx.Err() != nil {
 			if t.Resume.lacksLastStep(j) {
 				kept = rescueModel("", c.Local, j.GetWeightsSha256())
@@ -258,8 +263,8 @@ func (t *Training) record(name string) *runlog.Log {
 	return t.Runs.Keep(name, path, t.File.Overrides, t.On.Log)
 }
 
-// follow submits the job and watches it until it ends. The interrupt context is the caller's, and ctx is additionally
-// cancelled if the cluster fails.
+// follow submits the job and watches it until it ends. Of the two contexts, interrupt is cancelled only by the caller,
+// for example on Ctrl-C. The other is also cancelled if the cluster fails.
 func (t *Training) follow(interrupt, ctx context.Context, c *runner.Conn, spec *job.Spec, request *pb.SubmitRequest, runLog *runlog.Log) (j *pb.Job, err error) {
 	request.Supervised, request.StepCallbacks = t.Supervisor != nil, t.Steps
 	request.WithOptimizer = t.OptimizerFile != ""
@@ -287,6 +292,8 @@ func (t *Training) follow(interrupt, ctx context.Context, c *runner.Conn, spec *
 	}
 	defer t.receiveOptimizer(ctx, c, id)()
 	runLog.Describe(ctx, c.Client, id)
+	// If checkpoints are kept, an interruption first lets the workers save one. Otherwise Await handles the
+	// interruption.
 	await := t.feeding(c, id, spec, func(ctx context.Context) (j *pb.Job, err error) {
 		if t.Resume.kept == nil {
 			return c.Await(ctx, id, t.Observe, runLog.Update, c.ReportIdle(ctx, spec))

@@ -162,6 +162,8 @@ func (t *Tuning) submit(ctx context.Context, c *runner.Conn, spec *job.Spec, req
 // accordingly.
 func (t *Tuning) upload(ctx context.Context, c *runner.Conn, spec *job.Spec, request *pb.SubmitRequest) error {
 	others, root := t.otherFiles(), request.GetDataRoot()
+	// If all trials read the same files, submit the job for validation only. That uploads the files if the cluster
+	// lacks them.
 	if len(others) == 0 {
 		request.ValidateOnly = true
 		_, err := c.Queue(ctx, spec, request)
@@ -171,6 +173,7 @@ func (t *Tuning) upload(ctx context.Context, c *runner.Conn, spec *job.Spec, req
 	if t.On.Send == "never" {
 		return nil
 	}
+	// Otherwise upload the files of all choices together, so that they share one data root.
 	var paths []string
 	for _, s := range append(others, spec) {
 		files, err := jobfile.LocalFiles(ctx, s, root)
@@ -245,6 +248,7 @@ func (t *Tuning) follow(ctx context.Context, c *runner.Conn, id string) (*Result
 		}
 		return nil
 	})
+	// The watch has ended early. Cancel the search if the caller asked for that, and otherwise explain how to reattach.
 	if err != nil {
 		if ctx.Err() != nil && t.Attended && cancelSearch(ctx, c, id) == nil {
 			return nil, err

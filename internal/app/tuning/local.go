@@ -92,6 +92,7 @@ func (t *Tuning) runAsBegun(ctx context.Context, root string) (report *tune.Repo
 		versions = resolve.SearchVersions(stored.Defaults, stored.Edition < edition.First)
 	}
 
+	// A study file may not record its version exactly, so try each candidate until the job matches the study.
 	for _, v := range versions {
 		t.job = *given.WithDefaults(v)
 		if v != current {

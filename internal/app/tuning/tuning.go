@@ -42,7 +42,8 @@ type Tuning struct {
 	Parallel int    // maximum number of trials at a time; 0 selects the default
 	Rate     bool   // Rate selects a built-in search over only the learning rate.
 
-	// Runs, StudyFile and Observe apply only to a search on a temporary cluster.
+	// Runs, StudyFile and Observe apply only if this process drives the search, which it does on a temporary cluster
+	// and inside `lockstep run`.
 	Runs      runlog.Folder
 	StudyFile string          // StudyFile, if not empty, stores the finished trials so that the search can be resumed.
 	Observe   runner.Observer // Observe, if not nil, receives the progress of the trials. It is called concurrently.
@@ -64,8 +65,8 @@ type Tuning struct {
 	study   *tune.Study
 }
 
-// Run runs the search, and writes the job file of the best trial. If Detach is set, the result contains only the id of
-// the search.
+// Run runs the search, and writes the job file of the best trial. With Detach on a running cluster, it returns
+// immediately, and the result contains only the id of the search.
 func (t *Tuning) Run(ctx context.Context) (*Result, error) {
 	if t.clusterSearches() {
 		return t.runOnCluster(ctx)
@@ -102,6 +103,7 @@ func (t *Tuning) prepare(ctx context.Context) (spec *job.Spec, request *pb.Submi
 			return nil, nil, usererr.Usage(err)
 		}
 	}
+	// A learning-rate search runs short trials over a built-in grid, and writes neither a study file nor a job file.
 	if t.Rate {
 		steps := fmt.Sprintf("steps=%d", rateSteps)
 		t.File.Overrides, request.Overrides = append(t.File.Overrides, steps), append(request.Overrides, steps)
@@ -131,9 +133,9 @@ func (t *Tuning) inputs(root string) []outfile.Input {
 	return all
 }
 
-// checkOutputs returns an error before the search starts if the best job file cannot be written, or if it or the study
-// file would overwrite an input. The best job file may overwrite the original job file only if that has no search
-// section, which would be lost.
+// checkOutputs checks the output files before the search starts. It returns an error if the best job file cannot be
+// written, or if that file or the study file would overwrite an input. The best job file may replace the original job
+// file, unless the original has a search section, which would be lost.
 func (t *Tuning) checkOutputs(ctx context.Context, inputs ...outfile.Input) error {
 	outputs := []outfile.Output{{Flag: "--out", Path: t.Out}, {Flag: "--study", Path: t.StudyFile}}
 	others := outputs
@@ -193,7 +195,7 @@ func rateSearch(optimizer string) string {
 }
 
 // Result is the outcome of a search, as printed by `lockstep tune --json`. In the individual trials, lower scores are
-// always better, so a metric that is maximized appears negated there. The Result field has the metric's true sign.
+// always better, so a metric that is maximized appears negated there. The overall result has the metric's true sign.
 type Result struct {
 	Search     string            `json:"search,omitempty"` // the id of a search on a cluster
 	Metric     string            `json:"metric"`

@@ -20,7 +20,8 @@ var ErrUndecided = errors.New("undecided")
 // These are the values of Verdict.Compared, which states what was compared.
 const (
 	WholeFile = "file"
-	// Only tensors are compared for models from before edition 9 of the numerics, whose metadata cannot be reproduced.
+	// Tensors means that only the tensors were compared. That is the case for models from before edition 9 (the version
+	// of the numerics), whose metadata cannot be reproduced.
 	Tensors = "tensors"
 )
 
@@ -57,6 +58,7 @@ func (v *Verdict) compare(file, again *model.File, j *prepare.Job) {
 	if v.Compared == Tensors {
 		v.Differences = append(v.Differences, tensors...)
 	}
+	// Look for known differences between releases only if the tensors differ, and not just the metadata.
 	if len(tensors) > 0 {
 		earliest := provenance.EarliestEdition(j.Spec, v.Edition)
 		v.continued = earliest < v.Edition

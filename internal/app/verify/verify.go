@@ -65,11 +65,13 @@ func (v *Verification) Run(ctx context.Context, file *model.File, p *model.Prove
 	}
 
 	ctx = digest.Reread(ctx) // Hash every file again, so that the verdict does not depend on cached digests.
+	// Run the self-test first. If this build computes wrongly, a mismatch proves nothing about the model.
 	selfTest := selftest.Run()
 	if selfTest != nil {
 		fmt.Fprintln(v.On.Log, "warning:", selfTest)
 	}
 
+	// Reconstruct the job with the data rules and defaults that it had during training.
 	spec, err := provenance.Job(v.On.Reader, p, v.Sources)
 	if err != nil {
 		return nil, usererr.Usage(err)
@@ -80,6 +82,7 @@ func (v *Verification) Run(ctx context.Context, file *model.File, p *model.Prove
 	if spec, err = provenance.AsTrained(spec, p.Edition); err != nil {
 		return nil, err
 	}
+	// Reject a model that retraining could not reproduce, unless only its data is to be checked.
 	if !v.DataOnly && p.Edition > edition.Newest {
 		return nil, usererr.Usage(fmt.Errorf("the model is of edition %d, and this program computes editions up to %d: install a newer release", p.Edition, edition.Newest))
 	}
@@ -100,6 +103,7 @@ func (v *Verification) Run(ctx context.Context, file *model.File, p *model.Prove
 	j, err := provenance.Locate(reading, spec, root, p)
 	end()
 	result := &Verdict{WeightsSHA256: file.SHA256, Edition: p.Edition, Files: map[string]string{}}
+	// A table that can no longer be read is a verdict about the data, and not an error of the command.
 	if table, ok := errors.AsType[*provenance.Unreadable](err); ok {
 		fmt.Fprintf(v.On.Log, "%s: %s\n", table.Field, table.File)
 		result.Files[table.Field], result.Differences = table.File, table.Differences
@@ -145,6 +149,7 @@ func (v *Verification) Run(ctx context.Context, file *model.File, p *model.Prove
 				result.compare(file, again, j)
 				return nil
 			}
+			// The retrained model's metadata lacks the absent columns, so add them back before comparing the files.
 			path := again.Path + ".restored"
 			if err := restoreColumns(path, again, j, spec, p); err != nil {
 				return err

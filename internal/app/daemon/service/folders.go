@@ -52,8 +52,8 @@ func (s *Service) chooseDir(ctx context.Context) (err error) {
 	return errors.Join(os.MkdirAll(dir, 0o700), s.flags.Set(flag, dir))
 }
 
-// inspectDir checks the data directory of a system service before root writes to it, and records the directory's owner
-// for a rollback.
+// inspectDir checks the data directory of a system service before root writes to it. It also records the directory's
+// owner, who is restored if the installation fails.
 //
 // It rejects symbolic links in place of the files that root is about to write. The directory's owner could otherwise
 // use such a link to make root overwrite any file.
@@ -129,6 +129,7 @@ func (s *Service) adopt(ctx context.Context, dir string) error {
 			}
 		}
 	}
+	// Link the default directory in root's home to the service's data, so that root's commands find the data too.
 	if link := s.home.Find(folder); !exists(link) && os.MkdirAll(s.home.Dir, 0o700) == nil {
 		_ = os.Symlink(dir, link) // Ignore the error: the service works without the link.
 	}
@@ -142,8 +143,8 @@ func (s *Service) move(ctx context.Context, from, to string) error {
 	if err != nil {
 		return err
 	}
-	// Release the lock before the rename. On file systems without locks it is a lease file, which would move with the
-	// directory.
+	// Release the lock before the rename. On file systems without native locks, the lock is a lease file, which would
+	// move with the directory.
 	if err := lock.Close(); err != nil {
 		return err
 	}
@@ -157,6 +158,7 @@ func (s *Service) move(ctx context.Context, from, to string) error {
 	if atomicfile.Rename(from, to) == nil {
 		return os.Symlink(to, from)
 	}
+	// The rename fails between file systems, so copy the directory instead.
 	if lock, err = lockData(from); err != nil {
 		return err
 	}

@@ -75,7 +75,7 @@ func Wanted(cmd *cobra.Command) bool {
 
 // host is the machine on which a service is installed.
 type host struct {
-	root   string // "/" except in tests
+	root   string // root is the root directory of the file system. It is "/" except in tests.
 	system bool   // system is true if root runs the command, and so installs a system service.
 	home   home.Home
 	// run runs a program, and returns its standard output.
@@ -147,6 +147,7 @@ func open(cmd *cobra.Command, kind Kind, h host) (*Service, error) {
 	if err := config.ApplyFile(cmd, s.settings, text); err != nil {
 		return nil, usererr.Usage(err)
 	}
+	// Remember which flags came from the settings file, to tell them apart from the flags of this invocation.
 	s.flags.VisitAll(func(f *pflag.Flag) {
 		if strings.HasPrefix(config.OriginOf(f).Name, s.settings+":") {
 			s.loaded[f.Name] = config.Values(f)

@@ -84,8 +84,8 @@ func (s *Service) writeSettings() error {
 		switch {
 		case !f.Changed || config.AliasOf(f) != "" || slices.Contains([]string{flagName, "config", "as", "unattended", "until-eof"}, f.Name):
 		case s.kind == Worker && f.Name == "token":
-			// Do not save a worker's token, because the worker has already used it. Also remove an older token from the
-			// file, which might belong to another cluster.
+			// Do not save a worker's token, because the worker has already used it to join. If the user has given a new
+			// token, also remove the older one from the file, because it might belong to another cluster.
 			if s.loaded[f.Name] == nil {
 				settings[f.Name] = nil
 			}

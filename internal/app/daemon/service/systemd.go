@@ -129,6 +129,7 @@ func (s *Service) start(ctx context.Context, ready func(context.Context) error) 
 			return err
 		}
 	}
+	// Wait for readiness in the background while polling systemd, so that a service that crashes ends the wait.
 	waiting, cancel := context.WithCancel(ctx)
 	defer cancel()
 	done := make(chan error, 1)

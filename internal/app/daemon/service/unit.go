@@ -113,6 +113,9 @@ func (s *Service) placeProgram() (string, error) {
 	}
 	within := func(dir string) bool { return below(program, dir) }
 	info, err := os.Stat(program)
+	// Run the executable in place if it is already the installed copy, or if its location is permanent and accessible.
+	// For a user service, that is any non-temporary directory. A system service needs a world-executable file under
+	// /usr, /opt or /nix.
 	if err != nil || within(dir) || !s.system && !slices.ContainsFunc([]string{os.TempDir(), "/tmp"}, within) ||
 		s.system && slices.ContainsFunc([]string{"/usr", "/opt", "/nix"}, within) && info.Mode()&0o005 == 0o005 {
 		return program, err
