@@ -15,8 +15,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
-// openBase locates the base model if the source is a PEFT adapter, and adds the base model's files to the source. If
-// given is not empty, it overrides the name of the base model in the adapter's configuration.
+// openBase locates the base model if the source is a PEFT adapter, and adds the base model's files to the source. The
+// adapter's configuration has the name of the base model. A non-empty argument given overrides that name.
 func (p *pinner) openBase(ctx context.Context, s *source, given string) error {
 	name, revision, err := pretrained.BaseOf(s.own)
 	switch {

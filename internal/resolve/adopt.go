@@ -19,8 +19,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// adopt implements "model: FILE". It returns the job with the whole network and the data settings of its start model.
-// The splits and the training settings are copied from the job passed as training, which may be nil.
+// adopt handles a job whose field model is a trained model file ("model: FILE"). It returns the job with that model's
+// whole network and data settings. The splits and the training settings are copied from a second job, the argument
+// training, which may be nil.
 func (h *heir) adopt(training *job.Spec) (*job.Spec, error) {
 	old := h.old.Job
 	if old == nil {
@@ -75,7 +76,7 @@ func (h *heir) adoptColumns() {
 	if old.Has("data.other_columns") {
 		named = len(h.Start.Skip) == 0 // readData uses the start model's columns unless the job skips some tensors.
 	}
-	// A contrastive job keeps its "ignore" entries, because they silence a warning.
+	// A contrastive job keeps its columns of type "ignore", because in such a job that type silences a warning.
 	dropsIgnored := types != nil && named && !old.Contrastive()
 	if dropsIgnored {
 		maps.DeleteFunc(types, func(_ string, kind any) bool { return kind == "ignore" })
@@ -135,12 +136,14 @@ func (r *resolver) adoptStart(ctx context.Context) (*job.Spec, error) {
 			return !slices.Contains([]any{nil, "number", "date", "ignore"}, types[name])
 		}))
 	}
-	// Use the completed horizon, in which a single number has been expanded to all steps up to that number.
+	// Take the forecast horizon from the job as its task has filled it in. There, a single number has been expanded to
+	// all steps up to that number.
 	if spec.Has("data.horizon") {
 		h.Settings = append(h.Settings, completed.Copy("data.horizon"))
 	}
 	if levels := completed.Net.Quantiles(); len(levels) > 0 && slices.Equal(levels, old.Job.Net.Quantiles()) && spec.Net.Loss.Fields["mean"] == nil {
-		// Use the old loss, which also includes the median and the mean if the adopted layers predict them.
+		// Use the start model's quantile loss, because it also lists the median and the mean if that model's layers
+		// predict them.
 		h.Settings = append(h.Settings, old.Job.Copy("loss"))
 	}
 	return h.adopt(completed)
@@ -254,11 +257,12 @@ func (h *heir) adoptSplits(from *job.Spec) {
 }
 
 // adoptTraining copies the training settings of another job, which may be nil. A job with pretrained models does not
-// inherit the optimizer, batch size and length, because their defaults depend on the fine-tuning mode and the data.
+// inherit the optimizer and the length, nor usually the batch size, because their defaults depend on the fine-tuning
+// mode and the data.
 func (h *heir) adoptTraining(from *job.Spec) {
 	old := h.old.Job
-	// With a batch-wide loss or batch normalization, the batch size affects what the model computes, so it is always
-	// kept.
+	// Even a job with pretrained models inherits the batch size if it has batch normalization or a loss over the whole
+	// batch, because the batch size then affects what the model computes.
 	if len(old.Pretrained) == 0 || draft.BatchDefinesLoss(old) || draft.TrainsBatchNorm(old) {
 		h.adoptBatch(from)
 	}
@@ -269,8 +273,8 @@ func (h *heir) adoptTraining(from *job.Spec) {
 			h.copy(from, "calibrate")
 		}
 		h.copy(from, "drop_last")
-		// If the old data held several epochs back to back (draws), resolver.draws decides whether the order is
-		// inherited.
+		// Inherit a fixed record order, unless the old training set held several epochs back to back (the field draws).
+		// In that case resolver.draws decides later, when the new data have been read.
 		if from.InOrder && from.Draws <= 1 {
 			h.copy(from, "shuffle")
 		}
@@ -325,9 +329,9 @@ func (h *heir) adoptSchedules(from *job.Spec) {
 	}
 }
 
-// adoptLength copies the training length (epochs or steps) of another job. A step count that a cluster plan chose
-// represents a fractional number of epochs of the old data. It is therefore converted to epochs, which carry over to
-// new data.
+// adoptLength copies the training length (epochs or steps) of another job. If the old job was planned for a cluster,
+// its step count stands for a fractional number of epochs of the old data. That count is converted to epochs, which
+// also apply to new data of another size.
 func (h *heir) adoptLength(from *job.Spec) {
 	records := h.old.Splits[shard.Train].Records
 	if from != h.old.Training || from.Scale == nil || from.Has("epochs") || records == 0 {
@@ -343,8 +347,9 @@ func (h *heir) adoptLength(from *job.Spec) {
 	h.Set("epochs", epochs)
 }
 
-// adoptBatch copies global_batch and lanes (the number of slices of a batch). If the old job set workers.records, this
-// job gets it too, because that field makes batch_norm compute its statistics per lane.
+// adoptBatch copies global_batch and lanes (the number of slices of a batch). If the old job set workers.records,
+// adoptBatch sets that field to the new number of records per lane, so that batch_norm keeps computing its statistics
+// per lane.
 func (h *heir) adoptBatch(from *job.Spec) {
 	batch := h.old.Job
 	if from != nil && from.Has("global_batch") {

@@ -52,7 +52,8 @@ func (h *heir) fitWordGroup(group object, adopted nn.Node) object {
 		return group
 	case !draft.SuitsWordGroups(optimizer):
 		return object{"match": group["match"], "lr_factor": draft.SlowWords}
-	case factor*rate > 2*draft.MaxWordStep: // The factor 2 allows for rounding.
+	// The embedding's rate is too high, so lower it. The factor 2 leaves a margin for rounding.
+	case factor*rate > 2*draft.MaxWordStep:
 		return draft.Overlay(group, object{"lr_factor": draft.ScaleRate(draft.MaxWordStep, 1/rate)})
 	}
 	return group

@@ -62,8 +62,9 @@ func withBitDepth(spec *job.Spec, seen *dataset.Summary) (*job.Spec, error) {
 // labels sets the fields that an image classification job needs to read its class labels correctly: data.decoder, which
 // normalizes the Unicode form of class names, and data.skip_unlabeled.
 //
-// The one-line command gets both fields. A job file must keep its records and its split, so it gets only the decoder,
-// and only if a class name occurs in two Unicode forms.
+// A job that was started without a job file (the one-line command) gets each field if its data need it. An existing job
+// file must keep its records and its split, so it gets only data.decoder, and only if a class name occurs in two
+// Unicode forms.
 func (r *resolver) labels(ctx context.Context) (*job.Spec, error) {
 	d := r.draft()
 	if !d.Defaults().ChecksLabels || !d.LeavesReadingOpen() {

@@ -44,8 +44,8 @@ func (r *resolver) chats(ctx context.Context) (*job.Spec, error) {
 
 	version, length := dataset.NeededByChats(ctx, d.Data, r.root, maxRules, maxLength)
 	if version != d.Data.Rules() {
-		// A job that asks for the first edition cannot use the new rules. Write its rules into the job explicitly,
-		// because the normal form may drop the field edition.
+		// A job that asks for the first edition (the oldest version of the numerics) cannot use newer parsing rules.
+		// Its rules are still written into the job, because normalizing the job may drop the field edition.
 		if d.Has("edition") && d.Edition == edition.First {
 			version, length = dataset.NeededByChats(ctx, d.Data, r.root, 0, maxLength)
 		}
@@ -62,8 +62,8 @@ func (r *resolver) chats(ctx context.Context) (*job.Spec, error) {
 	return d.Apply()
 }
 
-// namedLength applies a data.length that the user added to an already pinned job, as our warnings advise. Jobs of
-// versions before 0.9 ignore the field, and only get a note.
+// namedLength applies a data.length that the user added after the job's tokenizer was fixed, as our warnings advise.
+// Jobs of versions before 0.9 ignore the field, and only get a note.
 func namedLength(d *draft.Draft, data *dataset.Language) (*job.Spec, error) {
 	length, _ := d.Value("data.length").(int64)
 	switch {
@@ -79,8 +79,8 @@ func namedLength(d *draft.Draft, data *dataset.Language) (*job.Spec, error) {
 	return d.Apply()
 }
 
-// withPinnedLength extends warnings that advise changing data.length. In a resolved job of an old version that field
-// has no effect, so the warning also gives the field that does.
+// withPinnedLength extends warnings that advise changing data.length. That field has no effect in a resolved job of a
+// version before 0.9, so the warning then also mentions the tokenizer's length field (pinnedLength).
 func withPinnedLength(given *job.Spec, warnings []dataset.Warning) []dataset.Warning {
 	mark := markOf(given)
 	if _, ok := given.Data.Options.(*dataset.Language); !ok || !mark.Resolved || mark.Version.Table().MeasuresChats {

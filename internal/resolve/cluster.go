@@ -88,8 +88,8 @@ func scaleOf(given *job.Spec, c survey.Cluster) job.Scale {
 	s.Machines = min(max(c.Useful(), given.Workers.Min), most)
 
 	version := defaults.Of(given).Version
-	// Guess the version only for a job with scale. An unmarked job without it could be mistaken for a resolved job of
-	// an old release.
+	// Guess the job's version of the defaults only if it has the field scale. A job with neither that field nor a
+	// stated version could be mistaken for a resolved job of an old release.
 	if given.Scale != nil {
 		version = markOf(given).Version
 	}
@@ -189,8 +189,10 @@ func (j *Fitted) memoryWarnings(c survey.Cluster) []string {
 }
 
 // timeNotes returns notes with the job's estimated training time and number of machines, both with and without a plan
-// for the cluster. It also suggests LoRA if that would be much faster. The estimates use the workers' measured speeds,
-// whereas a suggested plan is searched with the speeds in planned.
+// for the cluster. It also suggests LoRA if that would be much faster.
+//
+// All times are estimated with the workers' measured speeds. The search for a plan to suggest instead uses the argument
+// planned, which is the value that "machines: all" would give the field scale.
 func (j *Fitted) timeNotes(plan Scaling, c survey.Cluster, planned job.Scale) []string {
 	const hardlySooner = 0.95
 	s := planned
@@ -233,7 +235,8 @@ func (j *Fitted) timeNotes(plan Scaling, c survey.Cluster, planned job.Scale) []
 // them.
 func (j *Fitted) estimateUnchanged(s job.Scale) (best choice) {
 	least, most := max(j.Spec.Workers.Min, j.Spec.Workers.Prefer, 1), min(s.Machines, j.Spec.Workers.Max)
-	// The scheduler uses the planned number of machines if the plan assumed at most twice the real bandwidth.
+	// If the job already has a cluster plan, the scheduler uses the planned number of machines, provided that the plan
+	// assumed at most twice the real bandwidth.
 	if planned := j.Spec.Scale; planned != nil && planned.BitsPerSecond <= 2*s.BitsPerSecond {
 		least = max(least, planned.Planned)
 	}
@@ -252,9 +255,9 @@ func (c choice) duration() string {
 	return numberfmt.Roughly(c.seconds) + " on " + machines(c.machines)
 }
 
-// loraNotes recommends LoRA if it would finish much sooner than full fine-tuning, whose estimated time is given in
-// seconds. It does so only for language models, because LoRA's quality was measured only for them. A plan with LoRA
-// cost a small text classifier 8 points.
+// loraNotes recommends LoRA if it would finish much sooner than full fine-tuning. seconds is the estimated time of full
+// fine-tuning. Only language models get this note, because LoRA's quality was measured only for them. A small text
+// classifier lost 8 points in a cluster plan with LoRA.
 func (j *Fitted) loraNotes(s job.Scale, seconds float64) []string {
 	models := j.Spec.Pretrained
 	if len(models) != 1 || models[0].Mode != pretrained.Full || j.Spec.Data.Format != "language" || seconds < minSuggestedSeconds {

@@ -79,8 +79,9 @@ func continueFrom(spec *job.Spec, old *weights.Origin, m *shard.Manifest) error 
 	}
 	both := *m
 	bothErr := spec.Data.Continue(&both, old.Data, true, true)
-	// Finding out which layers are loaded requires their names, and any network that can be built provides them. Try
-	// the classes of both datasets, then of the new dataset alone, and then of the old one.
+	// The names of the layers show which layers are loaded from the start weights, and any network that can be built
+	// provides those names. Try to build it for the classes of both datasets, then for those of the new dataset alone,
+	// and then for those of the old one.
 	for _, data := range []*shard.Manifest{&both, m, old.Data} {
 		if data == &both && bothErr != nil {
 			continue

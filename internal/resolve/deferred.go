@@ -13,8 +13,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
-// deferred returns the paths of the job's deferred overrides. Such an override changes a part of a setting that does
-// not exist yet. Package job applies it when a stage writes the default for that setting.
+// deferred returns the paths of the job's deferred overrides. An override is deferred if it changes a part of a setting
+// that does not exist yet, such as one element of a default list. Package job applies the override when resolving
+// writes the default for that setting.
 func deferred(spec *job.Spec) []string {
 	return slices.DeleteFunc(spec.Keys(""), func(key string) bool { return !strings.ContainsAny(key, ".[") })
 }

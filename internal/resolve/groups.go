@@ -58,8 +58,8 @@ func (r *resolver) headFactor() float64 {
 	if !hasAdamsRates(r.spec.Net.Optimizer.Kind) || lr == 0 || head == usual {
 		return 1
 	}
-	// The head is already trained. If the user lowers the rate, that is meant to protect the head too, so the factor
-	// must not rise.
+	// If the job continues a model on the same task, the head is already trained. A user who then lowers the learning
+	// rate means to protect the head too, so the head's factor must not rise to make up for it.
 	if (&heir{*r.draft(), r.start}).sameTask() {
 		lr = max(lr, usual)
 	}
@@ -125,7 +125,8 @@ const minNormRecords = 16
 // would be computed from fewer than minNormRecords records.
 func frozenNorms(spec *job.Spec, plan *nn.Plan) (names []string) {
 	records := spec.GlobalBatch
-	// In these modes, each lane (slice of the batch) computes its own statistics.
+	// If a worker may compute its lanes (slices of the batch) one after the other, or takes local steps, each lane has
+	// its own statistics.
 	if spec.Net.InTurns || spec.Net.LocalSteps != nil {
 		records /= spec.Lanes
 	}

@@ -28,8 +28,8 @@ func newValuesOf(spec *job.Spec, old *weights.Origin, m *shard.Manifest) newValu
 	}
 	columns := spec.Data.NewValues(m, old.Data)
 	hasGrown := slices.ContainsFunc(old.Data.Fit.Columns, func(c shard.Column) bool { return len(c.Extensions) > 0 })
-	// A model whose inputs have grown before needs start.grow even without new values, because older releases cannot
-	// read it.
+	// Older releases cannot read a model whose inputs have grown before. A job that continues such a model therefore
+	// gets start.grow even if its data have no new values.
 	if len(columns) == 0 && !hasGrown {
 		return newValues{}
 	}
@@ -51,8 +51,9 @@ func newValuesOf(spec *job.Spec, old *weights.Origin, m *shard.Manifest) newValu
 	return newValues{columns: columns}
 }
 
-// withGrowth sets start.grow if the job needs it. The caller must then read the data again. It returns spec itself if
-// the field may not be changed, or if it is not needed, so that older workers can still run the job.
+// withGrowth sets start.grow if the job needs it. The caller must then read the data again. A job that does not need
+// the field is returned unchanged, so that older workers can still run it. So is a job to which resolving may not add
+// the field.
 func (n newValues) withGrowth(spec *job.Spec) (*job.Spec, error) {
 	mark := markOf(spec)
 	if !n.canGrow || !mark.Version.Table().GrowsInputs || mark.EndsDefaults() || spec.Has("edition") && spec.Edition == edition.First {

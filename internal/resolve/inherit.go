@@ -153,7 +153,8 @@ func (h *heir) inheritData(fields []nn.Field) {
 }
 
 // mayRaiseRules reports whether a model can be continued with the newest parsing rules (data.rules). That is safe for a
-// language model with the default rules, because the newer rules only correct what is trained from its conversations.
+// language model with the default rules, because the newer rules only correct which parts of its conversations are
+// trained.
 func mayRaiseRules(old *job.Spec) bool {
 	return old.Data.Format == "language" && old.Data.Rules() == int(rules.Default)
 }

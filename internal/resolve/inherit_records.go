@@ -26,8 +26,9 @@ func (r *resolver) splitter(context.Context) (*job.Spec, error) {
 	return spec, nil
 }
 
-// draws inherits the fields draws and shuffle from the start model if the job has the same training records. The field
-// draws is the number of epochs of data that the training set holds back to back, so it need not apply to other data.
+// draws inherits the fields draws and shuffle from the start model, but only if the job has the same training records.
+// The field draws is the number of epochs that the training set holds back to back, so it describes one particular
+// dataset.
 func (r *resolver) draws(context.Context) (*job.Spec, error) {
 	spec, start := r.spec, r.start
 	old := start.Training

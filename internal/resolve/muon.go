@@ -40,7 +40,9 @@ func leavesMuonOpen(s *job.Spec) bool {
 // muon fills in the tuned settings for a job that selects the Muon optimizer without a learning rate. Cluster plans use
 // the same settings.
 func (r *resolver) muon(context.Context) (*job.Spec, error) {
-	if r.spec.Scale != nil && !leavesMuonOpen(r.spec) { // A job with a cluster plan gets the plan's note instead.
+	// A job with the field scale gets a note from its cluster plan, so it needs no note about missing Muon settings
+	// here.
+	if r.spec.Scale != nil && !leavesMuonOpen(r.spec) {
 		return r.spec, nil
 	}
 	if r.spec.Net.Optimizer.Kind != "muon" || !measuredWithMuon(r.spec) || !r.defaults().TunesMuon {

@@ -29,8 +29,10 @@ func (r *resolver) normalizes() bool {
 }
 
 // respell rewrites the job in the canonical spelling. Fields that the user set to their default value are kept, because
-// a stage might otherwise choose a different value. The exceptions are the default recipe and the default options of
-// cross_entropy, which would only make the rules for Muon and for calibration treat the job as unusual.
+// resolving might otherwise choose a different value.
+//
+// The default recipe and the default options of cross_entropy are removed nonetheless. If they stayed, the job would
+// look customized, and would miss Muon's tuned settings and calibration.
 func (r *resolver) respell() error {
 	if !r.normalizes() {
 		return nil
@@ -98,7 +100,8 @@ func (r *resolver) normalize(ctx context.Context, training []stage, seen *datase
 
 	record := defaults.Of(normal)
 	record.Settings = Settings(r.spec)
-	// The job was already resolved, so drop the new notes about defaults that it misses.
+	// If resolving has changed nothing, the job was resolved before and misses no default. Drop the notes that this run
+	// has added.
 	if bytes.Equal(File(normal), File(r.given)) {
 		record.Notes = defaults.Of(r.given).Notes
 	}
@@ -106,8 +109,8 @@ func (r *resolver) normalize(ctx context.Context, training []stage, seen *datase
 	return nil
 }
 
-// withNeededEdition returns the job with the field edition (the version of the numerics) only if that field has an
-// effect. trial is the same job, resolved without the field.
+// withNeededEdition keeps or sets the field edition (the version of the numerics) if it has an effect, and removes it
+// otherwise. trial is the same job, resolved without the field.
 func withNeededEdition(spec, trial *job.Spec) (*job.Spec, error) {
 	switch {
 	// The job opts out of a newer edition that it would otherwise get.

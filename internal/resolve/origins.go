@@ -97,7 +97,8 @@ func fieldsOf(spec *job.Spec) (all fields) {
 
 func (f *fields) add(path string, value any) {
 	mapping, ok := value.(object)
-	if !ok || path == "data.inputs" { // data.inputs counts as one field, because specifying one input excludes all others.
+	// data.inputs is listed as a single field, because specifying one input excludes all others.
+	if !ok || path == "data.inputs" {
 		text := strings.TrimPrefix(job.Setting{Value: value}.Override(), "=")
 		*f = append(*f, defaults.Setting{Path: path, Value: text, Origin: defaults.User})
 		return

@@ -22,7 +22,8 @@ const (
 	maxGradientError = 0.3
 )
 
-// leavesPrecisionOpen reports whether resolving may choose the precision of a pinned job.
+// leavesPrecisionOpen reports whether resolving may choose the job's precision. The job's pretrained models must
+// already be pinned, which means that their configurations have been written into the job.
 func leavesPrecisionOpen(spec *job.Spec) bool {
 	switch {
 	// A job with start weights continues a trained model or a PyTorch module, so its precision is left alone.

@@ -38,8 +38,10 @@ func leavesPreshuffleOpen(spec *job.Spec) bool {
 	return mark.Version.Table().Preshuffles && !mark.EndsDefaults() && !needsOrder && !declines
 }
 
-// preshuffle writes "preshuffle: true" into a job whose training records were preshuffled by default. It writes false
-// only during the trial run in normalize. That makes the normal form keep an explicit "preshuffle: false".
+// preshuffle writes "preshuffle: true" into a job whose training records were preshuffled by default.
+//
+// It writes false only when normalize runs the stages on a copy of the job without its default values. normalize then
+// sees that the field is needed, and keeps the user's explicit "preshuffle: false".
 func (r *resolver) preshuffle(context.Context) (*job.Spec, error) {
 	d, m := r.draft(), r.data.Train
 	if m.Records > shard.WindowFor(m.RecordBytes()) && Data(r.spec, r.root).Preshuffle == dataset.PreshuffleLarge {

@@ -114,8 +114,8 @@ func (r *resolver) run(ctx context.Context, stages []stage) error {
 	return nil
 }
 
-// runEarly runs stages on the user's machine, before the job is submitted. It does not respell a job whose layers are
-// already known, so that the user's file can be sent to a coordinator unchanged.
+// runEarly runs stages on the user's machine, before the job is submitted. If the job's layers are already known, it
+// does not rewrite the job in the canonical spelling, so that the user's file can be sent to a coordinator unchanged.
 func (r *resolver) runEarly(ctx context.Context, stages []stage) error {
 	if err := RefuseAllMachines(r.spec); err != nil {
 		return err

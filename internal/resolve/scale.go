@@ -80,8 +80,8 @@ func (p *planner) settings(v variant) (d *draft.Draft, ok bool) {
 	base := p.base.Spec
 	d = &draft.Draft{Spec: base}
 	batch := base.GlobalBatch * v.growth
-	// Round the batch to a multiple of the lanes, unless a client's data loader sends the batches, which can only be
-	// joined whole.
+	// Round the batch size to a multiple of the number of lanes (slices of the batch). Skip this if a client's data
+	// loader sends the batches, because a larger batch must then consist of whole loader batches.
 	if p.open("global_batch") && base.FeedSteps == 0 {
 		batch = max(batch/v.lanes, 1) * v.lanes
 	}
@@ -128,14 +128,15 @@ func (p *planner) setNorm(d *draft.Draft, lane int) bool {
 	base := p.base.Spec
 	if !p.base.normalizesBatch() {
 		if limit := base.Workers.Records; base.Start.Weights != "" && draft.TrainsBatchNorm(base) && limit == (base.GlobalBatch+base.Lanes-1)/base.Lanes {
-			// A continued job inherited this field to make batch_norm work per lane, and not as a limit.
+			// A job that continues a model has inherited workers.records to keep batch_norm working per lane, and not
+			// as a limit. The field may therefore follow the new lane size.
 			d.Replace("workers.records", lane)
 		}
 		return !draft.TrainsBatchNorm(base) || lane >= min(normRecords, base.GlobalBatch/base.Lanes)
 	}
 	named := slices.ContainsFunc(base.Net.Model, func(n nn.Node) bool { return n.Kind == "batch_norm" && n.Fields["over"] == "batch" })
 	if !named && lane >= min(normRecords, base.GlobalBatch) {
-		// This makes per-lane statistics the default for batch_norm, even inside a pretrained model.
+		// Setting workers.records makes per-lane statistics the default for batch_norm, even inside a pretrained model.
 		d.Set("workers.records", lane)
 	}
 	return true
@@ -160,9 +161,9 @@ func (p *planner) stepsPerEpoch(batch int) int {
 	return (records + batch - 1) / batch
 }
 
-// setLength sets the variant's epochs or steps so that it trains on stretch times as many records as the one-machine
-// job. It returns the total number of steps, and false if the length would have to change but the plan may not change
-// it.
+// setLength sets the variant's epochs or steps. The argument stretch is the factor by which it must train on more
+// records than the one-machine job. setLength returns the total number of steps. ok is false if the length would have
+// to change, but the plan may not change it.
 func (p *planner) setLength(d *draft.Draft, batch int, stretch float64) (steps int, ok bool) {
 	perEpoch := p.stepsPerEpoch(batch)
 	if !p.open("epochs") || max(stretch, 1/stretch) <= freeStretch && !d.Has("steps") {

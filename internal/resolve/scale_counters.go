@@ -24,15 +24,15 @@ func (p *planner) setCounters(d *draft.Draft, batch, steps int) bool {
 	perEpoch := p.stepsPerEpoch(batch)
 	epochs := (steps + perEpoch - 1) / perEpoch
 
-	// Evaluations are noisy for a certain number of steps, whatever the batch size, so keep the patience the same in
-	// steps.
+	// Evaluations are noisy for a certain number of steps, whatever the batch size. The patience of early stopping
+	// counts epochs, so raise it to cover as many steps as before.
 	if net.EarlyStop != nil {
 		patience := nn.Args(net.EarlyStop.Fields).Int("patience")
 		sameSteps := (patience*p.base.StepsPerEpoch() + perEpoch - 1) / perEpoch
 		d.Replace("early_stop.patience", max(min(sameSteps, epochs), patience))
 	}
-	// Keep the patience at the same fraction of the epochs. If it were kept the same in steps, the rate might never
-	// fall.
+	// Keep the plateau schedule's patience at the same fraction of the epochs. If it covered as many steps as before,
+	// the learning rate might never fall.
 	if net.Schedule.Kind == "plateau" && epochs > oldEpochs {
 		patience := number("schedule", net.Schedule, "patience")
 		d.Replace("schedule.plateau.patience", int(math.Ceil(patience*float64(epochs)/float64(oldEpochs))))

@@ -7,7 +7,7 @@ import "github.com/lockstep-ml/lockstep/internal/task/draft"
 // each, it adds only a quarter. More lanes have a cost, however: every lane converts its own gradient to integers, and
 // the sums of quantized gradients need more bits.
 const (
-	// absence is the fraction of its steps in which a plan expects that one machine is missing.
+	// absence is the fraction of all steps in which the planner assumes that one machine is missing.
 	absence = 0.25
 	// maxLanesEach is the maximum number of lanes per machine. More lanes gain little.
 	maxLanesEach = 4

@@ -8,8 +8,8 @@ import (
 // These constants describe what the planner expects from the Muon optimizer, with and without local steps.
 // bench/quality/README.md has the runs from which they were chosen.
 const (
-	// muonRecords is the fraction of the training that Muon needs, counted in records, to reach the quality of Adam or
-	// SGD at the same batch size.
+	// muonRecords is the amount of training that Muon needs to reach the quality of Adam or SGD at the same batch size.
+	// It is a fraction of the number of records that those optimizers process.
 	muonRecords = 0.6
 	// muonOverAdam and muonOverSGD are the factors that convert a learning rate for Adam or SGD to one for Muon. The
 	// result is capped at maxMuonRate.

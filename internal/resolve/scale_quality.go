@@ -25,8 +25,8 @@ const (
 	// A job whose batch has grown gets these values for Adam's betas, and for the fraction of a cosine schedule that
 	// stays at the full learning rate. criticalAdam is valid only with them.
 	scaledBeta1, scaledBeta2, scaledHold = 0.8, 0.95, draft.Hold
-	// freeStretch is the largest required increase in training length that may be ignored, because the job loses very
-	// little quality without it.
+	// freeStretch is a tolerance for the training length. If a larger batch would need at most this many times as many
+	// records, the job is not lengthened, because it loses very little quality.
 	freeStretch = 1.05
 	// maxGrowth is the largest factor by which a plan may increase the batch size.
 	maxGrowth = 64
@@ -60,7 +60,8 @@ func (p *planner) stretch(growth float64) float64 {
 		critical = criticalFineTuning
 	case p.hasMuon() && p.suitsMuon():
 		critical = criticalMuon
-	// A job that already holds its learning rate has nothing more to gain from the large-batch settings.
+	// criticalAdam includes the gain from holding the learning rate. A job that already holds its rate cannot gain that
+	// again, so it does not qualify.
 	case p.suitsLargeBatches() && p.base.Spec.Net.Schedule.Fields["hold"] == nil:
 		critical = criticalAdam
 	case p.base.Spec.Net.Optimizer.Kind == "sgd":

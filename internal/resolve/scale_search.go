@@ -72,8 +72,8 @@ func (p *planner) seconds(c cost.Job, machines int) float64 {
 	link := cost.Link{BitsPerSecond: float64(p.scale.BitsPerSecond), Latency: p.scale.Latency}
 	link.IgnoreStripes = !(&draft.Draft{Spec: p.base.Spec}).Defaults().PlansStripes
 	link.AsRelease09 = !(&draft.Draft{Spec: p.base.Spec}).Defaults().PlansStages
-	// A local job needs no network. In a cluster, by contrast, even a plan for one machine fetches its records over the
-	// network.
+	// If the field scale describes a single machine, there is no network. In a larger cluster, even a plan that uses
+	// only one machine fetches its records over the network.
 	if p.scale.Machines <= 1 {
 		link = cost.Link{}
 	}
@@ -131,9 +131,11 @@ func (p *planner) bestMachines(one choice) choice {
 	return best
 }
 
-// machineCounts returns the numbers of machines to try, in ascending order. They are the full number and its repeated
-// halves, the numbers after which the machines get slower, and the powers of two, which divide the usual batch sizes
-// evenly.
+// machineCounts returns the numbers of machines to try, in ascending order. They are:
+//
+//   - the size of the cluster, and its repeated halves;
+//   - each number n for which the n fastest machines are clearly faster than the rest;
+//   - the powers of two, which divide the usual batch sizes and numbers of lanes evenly.
 func (p *planner) machineCounts() []int {
 	counts := p.speedDrops()
 	for n := p.scale.Machines; n > 1; n /= 2 {

@@ -95,12 +95,13 @@ func measuredSpeeds(c survey.Cluster, n int) (speeds []float64) {
 	return speeds
 }
 
-// roundSpeeds rounds measured speeds, so that measurement noise rarely changes a plan. The first speed is rounded to a
-// power of √2, and the ratios of the others to it are rounded to quarter powers of two. Repetitions of the last speed
-// are omitted.
+// roundSpeeds rounds measured speeds, so that measurement noise rarely changes a plan. The fastest speed, which comes
+// first, is rounded to a power of √2. The ratio of each slower speed to the fastest is rounded to a power of the fourth
+// root of 2. Repetitions of the last speed are omitted.
 //
-// The ratios are also lowered by 8 to 23 %, for two reasons. The all-reduce takes more of a slow machine's time. And
-// too much work for a slow machine delays all machines, whereas too little wastes only its own capacity.
+// The ratios of clearly slower machines are also lowered by 8 to 23 %, for two reasons. The all-reduce takes more of a
+// slow machine's time. And too much work for a slow machine delays all machines, whereas too little wastes only its own
+// capacity.
 func roundSpeeds(speeds []float64) (rounded []float64) {
 	for _, speed := range speeds {
 		exponent := float64(math.Round(2*math.Log2(speeds[0])) / 2)

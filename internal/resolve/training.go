@@ -37,7 +37,9 @@ func (r *resolver) objective(context.Context) (*job.Spec, error) {
 			d.Set("metrics", o.Metrics)
 		}
 	}
-	d.Set("optimizer", "adamw") // Set the optimizer already here, to fix its position in the job's text.
+	// The learning rate is chosen later. The optimizer is set here already, because the order of the fields in the
+	// job's text can affect its hash.
+	d.Set("optimizer", "adamw")
 	d.Because("optimizer", "usual for fine-tuning")
 	return d.Apply()
 }

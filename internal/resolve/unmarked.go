@@ -37,8 +37,9 @@ func namesTraining(spec *job.Spec) bool {
 	return spec.Has("groups") && spec.Has("optimizer") && spec.Has("global_batch") && spec.Has("lanes")
 }
 
-// recognizeByGroups marks a pinned job as resolved if it specifies its groups, optimizer, batch size and lanes. Release
-// 0.7 made this guess, and the trials of its hyperparameter searches must still resolve in the same way.
+// recognizeByGroups marks a job as resolved if it specifies its groups, optimizer, batch size and lanes. It affects
+// only jobs with the defaults of old releases. Release 0.7 made this guess after pinning a job's pretrained models, and
+// the trials of its hyperparameter searches must still resolve in the same way.
 func recognizeByGroups(spec *job.Spec) *job.Spec {
 	record := defaults.Of(spec)
 	if record.Version.Table().GroupsEndDefaults && namesTraining(spec) {

@@ -74,7 +74,8 @@ func (r *resolver) dataRules(ctx context.Context) (*job.Spec, error) {
 	// Workers of release 0.7 reject jobs with newer rules, so use those rules only if the data need them.
 	if wanted > int(rules.Default) {
 		needed := dataset.NeededRules(ctx, d.Data, r.root)
-		// The data need rules that are too new for this job, and the versions in between would change nothing.
+		// If the data need rules that are newer than the job's version allows, the versions in between would change
+		// nothing for them. Use the default rules then.
 		if needed > wanted {
 			needed = int(rules.Default)
 		}
@@ -84,7 +85,8 @@ func (r *resolver) dataRules(ctx context.Context) (*job.Spec, error) {
 	if limited {
 		wanted = int(rules.Default)
 	}
-	// If the edition has limited the rules, state them explicitly, because the normal form may drop the field edition.
+	// State the rules explicitly if the first edition has limited them. Normalizing the job may drop the field edition,
+	// and the limit would then be lost.
 	if implied != wanted || limited && d.Defaults().NormalForm {
 		d.Set("data.rules", wanted)
 	}

@@ -142,8 +142,9 @@ type Pending struct {
 	Err error
 	// Sentence holds the words and token windows of a record for token classification. It is nil for other records.
 	Sentence *dataset.Sentence
-	// A drift.Change is a column that differs from the training data in most records of the input stream. Shared lists
-	// the changes that affect this record. Reported lists the changes whose warnings should be attached to this record.
+	// Shared and Reported describe data drift: columns that differ from the training data in most records of the input
+	// stream. Shared lists the changed columns that affect this record. Reported lists the changed columns for which
+	// this record should carry the warning.
 	Shared, Reported []drift.Change
 }
 

@@ -27,8 +27,10 @@ type dense struct {
 	weight  *nn.Tensor
 	in, out int
 
-	channels []int     // outlier channels of the input; set in the phase choosing
-	gradient []float32 // projected float32 weight gradient, of shape (out, directions); set in the phase exact
+	channels []int // outlier channels of the input, which the first forward pass selects
+	// gradient is the float32 weight gradient after its projection onto random directions, of shape (out, directions).
+	// The int8 pass is compared with it.
+	gradient []float32
 }
 
 func (d *dense) fit(s *nn.Site) nn.Fitted {
@@ -86,7 +88,7 @@ func (d *dense) Backward(p *nn.Pass) {
 }
 
 // multiply computes a matrix product as Engine.Gemm does, where w holds some rows of the weight. It uses int8 products
-// in the phase quantized, and float32 otherwise.
+// during the quantized pass, unless the layer is narrower than one int8 block. Otherwise it uses float32.
 func (d *dense) multiply(eng *tensor.Engine, c, a, w []float32, g tensor.Gemm) {
 	if d.net.phase != quantized || min(d.in, d.out) < tensor.Int8Block {
 		eng.Gemm(c, a, w, g)

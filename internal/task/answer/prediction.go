@@ -17,7 +17,8 @@ type Prediction struct {
 	// Line is the record's line in a table, counted from 1, or 0 if the record is not from a table. For a window of a
 	// time series, it is the window's last line.
 	Line int
-	// File is the name of the image file, if the record is an image stored in a separate file.
+	// File is the name of the image file, if the record is an image stored in a separate file. If the records come from
+	// several tables, it is the name of the record's table.
 	File string
 	// ID is the record's key in a JSON file that is keyed by id, or its index in a pandas DataFrame. Otherwise it is
 	// empty.
@@ -115,7 +116,8 @@ func (p *Prediction) Output(name string) (o OutputPrediction, ok bool) {
 	return OutputPrediction{"", p.Class, p.Probability, p.Classes, p.Values, p.Labels, p.Quantiles, p.TargetClass, p.TargetValues, p.Means}, true
 }
 
-// Add appends the prediction of a model's next output to p. The first output is also copied to p's top-level fields.
+// Add adds the prediction of a model's next output to p. The first output is copied to p's top-level fields. Every
+// output that has a name is also appended to p.Outputs.
 func Add(p *Prediction, o OutputPrediction) {
 	if len(p.Outputs) == 0 {
 		p.Class, p.Probability, p.Classes, p.Values, p.Means = o.Class, o.Probability, o.Classes, o.Values, o.Means
@@ -171,8 +173,8 @@ type Anomaly struct {
 	Score float64
 	// Residual and Distance are the two components of the score: Score² = Residual² + Distance². Residual is above 0 if
 	// a value contradicts the rest of the row, or differs in a column that was constant in training. Distance measures
-	// how far the row is from the most similar training rows. Both are 0 for models of release 0.4 and for models of
-	// unfinished jobs.
+	// how far the row lies from most training rows. Both are 0 for models of release 0.4 and for models of unfinished
+	// jobs.
 	Residual, Distance float64
 	// Columns lists up to three columns that contribute most to the score, in descending order.
 	Columns []UnusualColumn
@@ -206,7 +208,7 @@ type ForecastValue struct {
 	// Quantiles holds the forecasts at the levels in Output.Quantiles, in ascending order. It is nil if the model
 	// predicts no quantiles.
 	Quantiles []float64
-	// Actual is the value in the file and Naive the seasonal naive forecast; NaN if they are not known.
+	// Actual is the true value from the file, and Naive is the seasonal naive forecast. Each is NaN if it is not known.
 	Actual, Naive float64
 	// Mean is the expected value, or NaN unless the model predicts it beside the quantiles. Unlike
 	// medians, means can be added up over steps and series.

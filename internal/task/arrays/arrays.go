@@ -1,6 +1,6 @@
 // Package arrays implements the task for data in the format arrays, in which any network reads named arrays without
-// rescaling. The task has no default model, so the job must list its layers. If the target has a class for each
-// position or pixel, predictions do too.
+// rescaling. The task has no default model, so the job must list its layers. It rejects settings that would misread
+// arrays. If the target has a class for each position or pixel, predictions do too.
 package arrays
 
 import (
@@ -22,7 +22,7 @@ func Task() task.Task {
 func columns(m task.Model) (all []shard.Column) {
 	for _, f := range m.Data().Input.Features {
 		c := shard.Column{Name: f.Name, Type: "number", Shape: f.Shape}
-		if f.Variable { // For a variable-length input, the user passes a single number, its length.
+		if f.Variable { // An input that is listed in data.lengths holds a single number for each record, which is a length.
 			c.Shape = []int{1}
 		} else if f.Tokens > 0 {
 			c.Type = "id"

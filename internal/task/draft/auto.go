@@ -51,9 +51,10 @@ func (a *AutoJob) Profile(ctx context.Context) (targets []profile.Column, err er
 	return targets, err
 }
 
-// measuredClasses returns the target columns that hold repeated quantities with units, such as "407 kg", and that
-// should be treated as classes. Releases up to 0.3 did so, and the held-out split depends on it, so a job file must
-// keep that meaning. Only the one-line command, or a job with a regression loss, treats them as numbers.
+// measuredClasses returns the target columns that must be treated as classes although they hold repeated quantities
+// with units, such as "407 kg". Releases up to 0.3 treated them as classes, and the held-out split depends on that, so
+// a job file must keep this meaning. The result is empty for a job without a job file (the one-line command), and for a
+// job with a regression loss.
 func (a *AutoJob) measuredClasses() []string {
 	if a.Auto.OneLine || IsNumericLoss(a.Net.Loss) {
 		return nil
@@ -196,7 +197,8 @@ func Review(ctx context.Context, spec *job.Spec, root string, t *profile.Table) 
 	classes := len(o.Targets) < 2 && target.Type == profile.Category
 
 	a := &AutoJob{Draft: Draft{Spec: spec}, Root: root}
-	// A continued model needs all of its inputs, so it gets only the basic review.
+	// Test only the columns that look like identifiers if the job has an older version of the defaults, or if it
+	// continues a model, whose weights need all of their inputs.
 	if !a.Defaults().TestsAllColumns || spec.Start.Weights != "" {
 		data, _ := a.withSplits(records, classes)
 		return dataset.ReviewIdentifiers(ctx, data, root, t)
@@ -259,7 +261,8 @@ func (t AutoTraining) steps(s Size, records int) int {
 
 // SetTraining sets optimizer, batch, lanes, epochs, schedule and early stopping for a number of training records.
 func (a *AutoJob) SetTraining(t AutoTraining, records int) {
-	a.Set("optimizer", object{}) // Set the optimizer already here, to fix its position in the job's text.
+	// The optimizer's fields are filled in below. It is set here already, to fix its position in the job's text.
+	a.Set("optimizer", object{})
 	size := a.setSize(sizer{Sizing: t.Sizing, records: records, epochs: float64(t.MinEpochs), steps: t.steps})
 	rate := t.Optimizer["lr"].(float64)
 	t.Optimizer["lr"] = size.Rate(rate)

@@ -18,9 +18,9 @@ type Sizing struct {
 	// Batch is the batch size of a small job. For a larger job it grows up to MaxBatch, as long as the job still has at
 	// least EnoughSteps steps.
 	Batch, MaxBatch, EnoughSteps int
-	// Lane is the usual number of records in a lane. For a large job it is halved repeatedly, down to MinLane. With
-	// smaller lanes, converting each lane's gradient to integers would take a noticeable part of the time. If MinLane
-	// is 0, lanes are never halved.
+	// Lane is the usual number of records in a lane (slice of the batch). For a large job it is halved repeatedly, down
+	// to MinLane. Below MinLane, converting each lane's gradient to integers would take a noticeable part of the time.
+	// If MinLane is 0, lanes are never halved.
 	Lane, MinLane int
 }
 
@@ -64,7 +64,8 @@ func (s Size) stepsPerEpoch(records int) int { return (records + s.Batch - 1) / 
 func (s Size) stretch() float64 { return math.Sqrt(float64(s.Batch) / float64(s.Usual)) }
 
 // RateFactor returns the factor by which to scale the learning rate when the batch size is multiplied by growth. It is
-// growth itself for SGD (Goyal et al., 2017), and its square root for adaptive optimizers (Malladi et al., 2022).
+// growth itself for SGD (Goyal et al., 2017), and its square root for adaptive optimizers (Malladi et al., 2022). It is
+// never less than 1.
 func RateFactor(optimizer string, growth float64) float64 {
 	if optimizer != "sgd" {
 		growth = math.Sqrt(growth)
@@ -118,7 +119,7 @@ func RoundBatch(n int) int {
 	return n >> drop << drop
 }
 
-// ScaleRate multiplies a learning rate, and rounds it to two digits.
+// ScaleRate multiplies a learning rate by a factor, and rounds the result to two significant digits.
 func ScaleRate(lr, factor float64) float64 {
 	lr, _ = strconv.ParseFloat(strconv.FormatFloat(lr*factor, 'g', 2, 64), 64)
 	return lr
@@ -126,7 +127,7 @@ func ScaleRate(lr, factor float64) float64 {
 
 // Training holds the default training settings for a kind of model.
 type Training struct {
-	// LR is the learning rate of pretrained layers and adapters, HeadLR that of new layers.
+	// LR is the learning rate of pretrained layers and adapters. HeadLR is the learning rate of new layers.
 	LR, HeadLR float64
 	Sizing
 	// The job runs for Epochs epochs. If that gives fewer than MinSteps steps, it runs for up to MaxEpochs.

@@ -44,8 +44,9 @@ func IsNumericLoss(loss nn.Node) bool {
 	return slices.Contains([]string{"mse", "mae", "huber", "quantile"}, nn.BaseLoss(loss))
 }
 
-// MinimizesLogLoss reports whether a classifier uses plain cross-entropy, which is the default loss. Any other loss
-// deliberately aims at probabilities that are not calibrated.
+// MinimizesLogLoss reports whether a classifier uses plain cross-entropy, which is the default loss. Only then is
+// calibration a suitable default, because a user who chooses another loss, such as label smoothing, asks for other
+// probabilities. It returns false for a job with the field outputs.
 func (d *Draft) MinimizesLogLoss() bool {
 	return !d.Has("outputs") && (!d.Has("loss") || d.Net.Loss.Kind == Classes.Objective().Loss && len(d.Net.Loss.Fields) == 0)
 }

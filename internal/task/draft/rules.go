@@ -14,7 +14,8 @@ func (d *Draft) LeavesRulesOfChatsOpen() bool {
 
 // LeavesReadingOpen reports whether resolving may add fields that change how the job's labels or images are read. It
 // may not for a job that continues a model, because that job inherits those fields. It also may not if the job asks for
-// the first edition, or accepts no further defaults.
+// the first edition (the oldest version of the numerics), or if another release has already resolved it (see
+// defaults.Mark.EndsDefaults).
 func (d *Draft) LeavesReadingOpen() bool {
 	return d.Start.Weights == "" && !(d.Has("edition") && d.Edition == edition.First) && !defaults.Of(d.Spec).EndsDefaults()
 }

@@ -29,7 +29,8 @@ type named struct {
 	workers              job.Workers
 }
 
-// setSize sets the defaults for global_batch and lanes, taking the job's limits in the section workers into account.
+// setSize sets the defaults for global_batch and lanes, so that they contradict none of the limits in the job's workers
+// section.
 func (d *Draft) setSize(s sizer) Size {
 	s.maxLanes, s.table = d.laneLimit(s.Sizing), d.Defaults()
 	if TrainsBatchNorm(d.Spec) {

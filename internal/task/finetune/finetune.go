@@ -25,11 +25,13 @@ type object = map[string]any
 type Rules struct {
 	// Options sets the Output, Mode and Pooling of a pretrained model, where the job has not specified them.
 	Options func(ctx context.Context, p *Pinner, e *Entry)
-	// Data sets the fields of the data section that produce the model's input, and connects the model to that input.
+	// Data sets the fields of the data section that produce the model's input. It connects the model to that input
+	// through the model's field from.
 	Data func(p *Pinner, e *Entry) error
 	// Objective returns the loss and the metrics.
 	Objective func(spec *job.Spec, train *shard.Manifest) draft.Objective
-	// Training returns the default training settings, based on the job's first pretrained model.
+	// Training returns the default training settings. They are based on the job's first pretrained model that is not
+	// frozen or, if all are frozen, on the first one.
 	Training func(p job.Pretrained, train *shard.Manifest, o draft.Objective) draft.Training
 	// Check is optional. It returns warnings about a pretrained model that the job trains.
 	Check func(spec *job.Spec, train *shard.Manifest, p job.Pretrained, folder *pretrained.Folder) []dataset.Warning

@@ -191,7 +191,8 @@ func TextTraining(p job.Pretrained, train *shard.Manifest, o draft.Objective) dr
 	case width <= 768:
 		t.LR = 5e-5
 	}
-	// This head is a linear layer that is initialized to zero, so it gets a higher rate.
+	// A classification head on pooled outputs is a linear layer that is initialized to zero, so it gets a higher
+	// learning rate.
 	if p.Output == pretrained.Head && p.Pooling != "" && o.Loss != draft.Numbers.Objective().Loss {
 		t.HeadLR = 1e-2
 	}

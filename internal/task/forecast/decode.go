@@ -38,7 +38,7 @@ func decoder(m task.Model) (task.Decode, error) {
 }
 
 // clip sets predictions to 0 if they are below the floor of their target column (see dataset.Forecast.Floor). A small
-// positive mean or point forecast is kept. f may be nil.
+// positive mean is kept, and so is a small positive forecast of a model without quantiles. f may be nil.
 func clip(o answer.OutputPrediction, f *dataset.Forecast) {
 	levels := max(len(o.Quantiles), 1)
 	if f == nil || len(o.Values) != levels*len(f.Actual) {

@@ -173,8 +173,8 @@ func (f *forecaster) setColumns() {
 	f.SetAll("data", object{"missing": "last", "unknown": "zero"})
 }
 
-// dismissLeaks removes warnings that a column leaks the target, unless the column is declared as known in advance. The
-// model sees only past values of other columns, so they cannot leak.
+// dismissLeaks removes warnings that a column leaks the target, unless the column is declared as known in advance. For
+// all remaining columns the model sees only past values, which cannot leak the target.
 func (f *forecaster) dismissLeaks() {
 	for i := range f.Table.Columns {
 		c := &f.Table.Columns[i]
@@ -264,7 +264,8 @@ func (f *forecaster) setWindow(first, last, rows int) {
 	if f.Has("data.window") && o.Window < steps {
 		return // The user's window is shorter than the forecast, so it cannot hold inputs for the future steps.
 	}
-	// If only a few rows lack a target, they are missing values and not inputs for the future.
+	// Rows after the last target may hold inputs that are known in advance. Use them only if there are enough to cover
+	// the horizon in most series. A smaller number of such rows is taken to be missing targets.
 	if len(s.Known) > 0 && s.Future/last > len(s.Lengths)/2 {
 		f.Set("data.known", s.Known)
 		f.Because("data.known", "these columns have values after the last target")

@@ -35,8 +35,8 @@ const (
 type forecastNet struct {
 	series              *dataset.SeriesTargets
 	window, first, last int // window is the number of input rows. first and last are the first and last forecast step.
-	// The features of an input row are ordered so that the first targets features are the targets, and the first
-	// columns features are all that are not known in advance. wide is the total number of features.
+	// An input row has wide features in total. The features [0, targets) are the targets. The features [targets,
+	// columns) are the other inputs of which only the past is known. The rest are known in advance.
 	targets, columns, wide int
 	blocks                 int // number of input rows from exponential smoothing per forecast step, or 0
 	known                  bool
@@ -92,9 +92,10 @@ func (n *forecastNet) build(levels []float64, mean bool) list {
 	return n.layers
 }
 
-// addOutputs adds the output layers, which produce the quantiles and the mean for each step and target. They are
-// initialized to describe a normal distribution around the forecast. Each output then learns its own correction from
-// the components of the forecast. For intermittent demand, this lets the median be 0 while the mean is not.
+// addOutputs adds the output layers. Their result has one row for each step and target, which holds the quantiles
+// followed by the mean. The outputs are initialized to describe a normal distribution around the forecast. Each output
+// then learns its own correction from the components of the forecast. For intermittent demand, this lets the median be
+// 0 while the mean is not.
 func (n *forecastNet) addOutputs(levels []float64, mean bool) {
 	forecast, parts := "paths", []string{"paths", "width"}
 	if n.blocks > 0 {

@@ -127,8 +127,9 @@ func (s *numbers) calibrate(splits []*splitStats) *Intervals {
 	if last := splits[len(splits)-1]; last.calibration != nil && lastValues > 0 {
 		c.Checked = new(float64(uint32(last.counts[countCovered])) / lastValues)
 	}
-	// No value can fall below a lower bound of 0. Reduce the misses allowed below, so that the upper side does not get
-	// to miss more often instead.
+	// If the data are never negative, an interval that starts at 0 cannot miss on its lower side. Leave such intervals
+	// out of the miss rate that is allowed below. Otherwise the calibration would let the upper side miss more often to
+	// make up for them.
 	if c.Zeros {
 		below = float64(below * (1 - counts[countFloored]/values))
 	}

@@ -35,14 +35,15 @@ const (
 	// trainingDoubt is the probability that a calibrated network should give to the wrong classes of its training
 	// records, as a fraction of the probe's error rate. The value is empirical. In ten trainings of MiniLM and
 	// BERT-Tiny on 100 or 800 texts, the log loss was within 0.03 of the log loss at the best temperature for the test
-	// texts. A network that learns far more than the probe can ends up underconfident.
+	// texts. If a network learns far more than the probe, this value makes it underconfident.
 	trainingDoubt = 0.6
 )
 
 // probes reports whether calibration should estimate the error rate from the training records. That is the case for a
 // small job with few or no validation records, if its model allows it.
 func (j *Job) probes() bool {
-	// With mixup, no training record has a single class.
+	// Do not probe if a second copy of the frozen weights would be too large, or with mixup, which leaves no training
+	// record with a single class.
 	if j.Plan.Parameters()-j.Plan.Trained() > maxProbedFrozen || j.Plan.Outputs()[0].Target.Mixed {
 		return false
 	}

@@ -117,7 +117,7 @@ const gemmaQuote = `<|"|>`
 
 var (
 	gemmaFunction = regexp.MustCompile(`^call:([^{}<\s]+)`)
-	// Matches a string, a key, or any other token.
+	// gemmaToken matches the next token of a Gemma 4 call's arguments: a string, a key, or anything else.
 	gemmaToken = regexp.MustCompile(`(?s)^\s*(?:<\|"\|>(.*?)<\|"\|>|([^<{}[\],:]+):|[^<{}[\],:]+|[{}[\],:])`)
 )
 

@@ -87,7 +87,8 @@ func (w *Writer) decode(prompt, tokens []int32) written {
 	if out.stopped {
 		tokens = tokens[:len(tokens)-1]
 	}
-	// Feed the prompt to the stream first, because a decoder may drop the space before the first token that it sees.
+	// When continuing plain text, feed the prompt to the stream first, because a decoder may drop the space before the
+	// first token that it sees.
 	for i := 0; i < len(prompt) && !w.chats; i++ {
 		stream.Next(prompt[i])
 	}

@@ -121,7 +121,8 @@ func (a *auto) setTable(targets []profile.Column) error {
 		a.Replace("model", net.finetuned(inputs, targets))
 		return nil
 	}
-	// The model is a single pretrained classifier, whose training defaults are set later.
+	// If a single pretrained classifier can be the whole model, use it. It gets the training defaults for pretrained
+	// models later.
 	if model := net.classifier(inputs, targets); model != nil {
 		a.Replace("model", model)
 		return nil

@@ -15,7 +15,8 @@ import (
 // linear models.
 
 // isLinear reports whether a wide table should get the linear model. That requires fewer than two training records per
-// column of the table's main type, and no text, image or id column, which would need more layers.
+// column of the table's main type, and no text, image or id column, which would need more layers. A job that continues
+// a table model is linear if that model has no ensemble.
 func (a *auto) isLinear(records int) bool {
 	if a.start != nil {
 		return !slices.ContainsFunc(a.start.Net.Model, func(l nn.Node) bool { return l.Kind == "ensemble" })

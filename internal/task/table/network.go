@@ -32,8 +32,9 @@ const (
 	// single records, and regularized more.
 	smallTable = 8000
 	// fewTexts is the number of training records below which a text classifier uses calibration instead of early
-	// stopping. Its default validation set would have fewer than 50 records, which may favor an untrained network. This
-	// gained 0.5 to 4 points of accuracy on four datasets of 100 texts, and lost up to 2.2 points on three others.
+	// stopping. With so little data, the default validation set has fewer than 50 records, and may favor an untrained
+	// network. Replacing early stopping gained 0.5 to 4 points of accuracy on four datasets of 100 texts, and lost up
+	// to 2.2 points on three others.
 	fewTexts = 440
 	// wideTable is the number of input features from which the ensemble gets only half as many members.
 	wideTable = 512
@@ -104,8 +105,8 @@ func (n *tableNet) addInput(input string, columns []string) string {
 	case kind == draft.TypeID:
 		n.features += 8 * len(columns)
 		fields := object{"dim": 8, "deviation": 0.01, "from": input}
-		// Slow the embedding down: each id has few rows, which it would memorize before the network learns from the
-		// other columns.
+		// Lower the embedding's learning rate in a small table. Each id has only a few rows, which the embedding would
+		// memorize before the network learns from the other columns.
 		if n.records < smallTable {
 			fields["lr_factor"] = 0.1
 		}
@@ -155,8 +156,8 @@ func (n *tableNet) hasOneHead(targets []profile.Column) bool {
 // addHeads adds an output layer of the given kind for each target, and sets its loss and metrics.
 func (n *tableNet) addHeads(kind string, targets []profile.Column) {
 	var head object
-	// Start from zero, because random weights would never be corrected in the many directions that no training row
-	// spans.
+	// Initialize a linear model's weights to zero. With fewer rows than columns, many directions are not spanned by any
+	// training row, and random weights would never be corrected in them.
 	if n.linear {
 		head = object{"init": "zeros"}
 	}
@@ -215,7 +216,7 @@ func (n *tableNet) training() draft.AutoTraining {
 		t.Batch = draft.RoundBatch(min(128+384*(n.records/1000-50)/50, 512))
 	}
 	if slices.ContainsFunc(n.Table.Columns, func(c profile.Column) bool { return c.Type == profile.Image }) {
-		t.MaxBatch = 512 // batch_norm needs memory for the whole batch
+		t.MaxBatch = 512 // The image encoder has batch_norm, which needs memory for the whole batch.
 	}
 	if n.calibrated && n.Auto.TextEncoder != "" && n.records < fewTexts {
 		t.LastEpoch = !n.Has("data.validation")

@@ -125,7 +125,7 @@ func published(u finetune.Use) *finetune.Published {
 		return nil
 	}
 	tags := finetune.OutputNames(u.Folder.Config)
-	// JSON is valid YAML.
+	// The data section is YAML, and JSON is valid YAML, so it can be marshaled as JSON.
 	section, _ := json.Marshal(object{"format": formatTagged, "train": cmp.Or(u.Labeled, "records"), "words": strings.Join(u.Text, ","),
 		"target": u.Target, "tags": tags})
 	return &finetune.Published{Data: string(section), Output: pretrained.Labels, Objective: objective(tags)}

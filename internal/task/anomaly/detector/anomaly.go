@@ -41,15 +41,15 @@ const (
 	// model's probability for a discrete value, relative to the value's overall frequency. It is above 1 because the
 	// model's outputs understate how rare a combination is.
 	ownWeight, contextWeight = 2, 2
-	// A column's error counts towards the residual only above a limit, which is limitFactor times the largest column
-	// error of a typical row (Sample.Largest). Each further Sample.Largest adds excessWeight to the row's error, which
-	// is about 1 for a typical row.
+	// limitFactor and excessWeight turn a column's error into its part of the residual term. The error is measured in
+	// units of Sample.Largest, which is the largest column error of a typical row. Only the excess over limitFactor
+	// counts, and is multiplied by excessWeight. For comparison, the total error of a typical row is about 1.
 	limitFactor, excessWeight = 2, 2
 	// These bound the weight of the distance to the centers (means of similar training rows) in a row's error. The
 	// weight is lowest if every column is also scored by its distance from the median, and highest if no column is.
 	minCentersWeight, maxCentersWeight = 0.1, 0.5
-	// changedError is the error that is added if a column that was constant in training has a different value. It gives
-	// a score of about 30.
+	// changedError is the error that is added if a column that was constant in training has a different value. It is in
+	// units of Scales.Error, so it gives a score of about 30.
 	changedError = 1000
 	// smoothing is the weight with which a value's overall frequency is mixed into the probability that the model
 	// predicts for it.

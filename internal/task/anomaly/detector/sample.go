@@ -11,8 +11,8 @@ const (
 	// A center is the mean of a few similar training rows. A sample has at most maxCenters centers. Wide tables get
 	// fewer, with about maxCenterFeatures values in total, but no fewer than minCenters.
 	minCenters, maxCenters, maxCenterFeatures = 16, 256, 1 << 17
-	// A center is the mean of centerRows rows, which are the rows nearest to one training row among the first maxPool
-	// rows. It equals an actual row only if all of those rows are equal.
+	// To compute a center, take one training row, find the centerRows rows nearest to it among the first maxPool rows,
+	// and average them. A center therefore reproduces an actual row only if all of those rows are equal.
 	centerRows, maxPool = 5, 2048
 	// A row's distance is measured to its nearest centers, which are 1/centersPerNeighbor of all centers.
 	centersPerNeighbor = 10
@@ -29,9 +29,9 @@ type Sample struct {
 	// Centers holds means of similar training rows. It is a row-major matrix with one row per center and one column per
 	// feature.
 	Centers []float32 `json:"centers"`
-	// These are 95th percentiles over the training rows. Largest is the percentile of a row's largest column error.
-	// Total is the percentile of the sum of its errors and its distances from the medians. Distance is the percentile
-	// of its distance to the centers.
+	// Largest, Total and Distance are 95th percentiles over the training rows. Largest is the percentile of a row's
+	// largest column error. Total is the percentile of a row's summed column errors and distances from the column
+	// medians. Distance is the percentile of a row's distance to the centers.
 	Largest  float64 `json:"largest,omitempty"`
 	Total    float64 `json:"total,omitempty"`
 	Distance float64 `json:"distance"`
@@ -45,8 +45,8 @@ type Sample struct {
 func (s *Sample) SumsErrors() bool { return s != nil && s.Total > 0 }
 
 // weigh returns one column's contributions to the residual and distance terms of a row's error. e is the column's
-// error, and own is its distance from the median. weight is the value that these distance contributions add up to in a
-// typical row.
+// prediction error, and own is its distance from the column's median. The distance contributions are scaled so that,
+// over all columns of a typical row, they add up to weight.
 func (s *Sample) weigh(e, own, weight float64) (residual, distance float64) {
 	if !s.SumsErrors() {
 		return float64(excessWeight * max(e/s.Threshold-1, 0)), 0
