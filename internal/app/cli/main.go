@@ -33,7 +33,7 @@ import (
 const (
 	exitFailed      = 1   // The command failed.
 	exitUsage       = 2   // The command line, a job file or a config file is invalid. Nothing was started.
-	exitUndecided   = 3   // The verify command found a mismatch that a difference between releases could explain.
+	exitUndecided   = 3   // The verify command found a mismatch, but a difference between lockstep releases could explain it.
 	exitInterrupted = 130 // The command was stopped by Ctrl-C, SIGTERM or SIGHUP.
 )
 

@@ -109,8 +109,8 @@ func (p Program) root() *cobra.Command {
 	return root
 }
 
-// node prepares the coordinator or worker command for use as a subcommand. `lockstep up` and `lockstep train` run these
-// subcommands to start their clusters.
+// node prepares the coordinator or worker command for use as a subcommand of lockstep. `lockstep up` and `lockstep
+// train` start their local clusters by running these subcommands as child processes.
 func node(cmd *cobra.Command) *cobra.Command {
 	cmd.GroupID = groupCluster
 	return daemon.CompleteAddresses(cmd)

@@ -11,9 +11,11 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/remedy"
 )
 
-// wayOf chooses the syntax in which messages recommend job settings. A user who passed only a job file is shown a line
-// for that file. A user who passed data or any --set flag is shown a flag, because a --set flag would override an edit
-// of the file. The Python client also gets flags, and translates them itself.
+// wayOf chooses the syntax in which messages recommend a job setting: as a line of a job file, or as a --set flag.
+//
+// A user who passed only a job file is shown a line for that file. A user who passed a data file is shown a flag. So is
+// a user who already passed --set, because that flag could override an edit of the job file. The Python client also
+// gets flags, and translates them into Python arguments itself.
 func wayOf(cmd *cobra.Command) remedy.Way {
 	// Python packages up to release 0.8 set LOCKSTEP_CALLER instead of using a pipe.
 	if pipe.Of(cmd.ErrOrStderr()) != nil || os.Getenv("LOCKSTEP_CALLER") == "python" {
@@ -30,8 +32,8 @@ func wayOf(cmd *cobra.Command) remedy.Way {
 	return remedy.JobFile
 }
 
-// spelledError rewrites the job settings that an error recommends in the syntax that the user has used, such as a --set
-// flag or a line of a job file.
+// spelledError wraps an error whose message recommends job settings. It shows those settings in the syntax that fits
+// the user's command line, such as a --set flag or a line of a job file.
 type spelledError struct {
 	error
 	way remedy.Way

@@ -34,8 +34,8 @@ var guessedCommands = map[string]string{
 }
 
 // unknownCommand checks whether a command line failed because it contains an unknown subcommand. If so, it returns an
-// error that suggests the command that was probably meant. The jobs command is checked too, although it has no
-// subcommands, because users expect some.
+// error that suggests the command that was probably meant. `lockstep jobs` has no subcommands but is checked too,
+// because users try commands such as `lockstep jobs list`.
 func unknownCommand(root *cobra.Command, line []string) error {
 	cmd, rest, err := root.Find(line)
 	if err != nil || !cmd.HasSubCommands() && cmd.Name() != "jobs" {
@@ -48,7 +48,8 @@ func unknownCommand(root *cobra.Command, line []string) error {
 	}
 	word := cmd.Flags().Arg(0)
 	near := closestCommand(cmd, word)
-	// The command accepts an argument, so the word may be a file name or a job id instead of a subcommand.
+	// If the command accepts a positional argument, the unknown word may be a file name or a job id instead of a
+	// misspelled subcommand.
 	if cmd.ValidateArgs([]string{word}) == nil {
 		if _, err := os.Stat(word); err == nil || near == "" || filepath.Ext(word) != "" {
 			return nil

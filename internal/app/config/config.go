@@ -66,8 +66,8 @@ func Setting(f *pflag.Flag) string {
 // configuration files.
 const settingKey = "lockstep-setting"
 
-// Rename gives a flag a different name in the environment and in configuration files. Use it when another command has a
-// flag with the same name but a different meaning, because all commands share the variables and files.
+// Rename gives a flag a different name in the environment and in configuration files. All commands read the same
+// variables and files, so use Rename when another command has a flag with the same name but a different meaning.
 //
 // A setting under the flag's original name is still used if its value is valid for the flag, and is ignored otherwise.
 func Rename(f *pflag.Flag, name string) {

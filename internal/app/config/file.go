@@ -14,7 +14,7 @@ import (
 // setting is one top-level entry of a configuration file.
 type setting struct {
 	key    string
-	values []string // A scalar has exactly one element.
+	values []string // values holds one string for a scalar, and one for each item of a list or mapping.
 	at     string   // file:line:column of the key
 	line   int
 }

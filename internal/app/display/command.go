@@ -27,8 +27,9 @@ func ForPython(ctx context.Context) context.Context {
 	return context.WithValue(ctx, adjustKey{}, "add `adjust=True` to the call")
 }
 
-// SpellOut replaces the generic advice to add --adjust in a job's note with exactly what the user must type. It returns
-// the note unchanged unless the context comes from [WithArguments] or [ForPython].
+// SpellOut makes a note about a job specific to the running command. Some notes advise adding --adjust, which lets the
+// planner change the job's settings. SpellOut replaces that advice with exactly what the user must type. It returns the
+// note unchanged unless the context comes from [WithArguments] or [ForPython].
 func SpellOut(ctx context.Context, note string) string {
 	advice, ok := ctx.Value(adjustKey{}).(string)
 	if !ok {

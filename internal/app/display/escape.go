@@ -55,8 +55,8 @@ func oneLineEach(texts []string) []string {
 // is escaped too, because it is often shown in a terminal later. Each write must consist of whole UTF-8 characters.
 func Escaping(out io.Writer) io.Writer { return Spelling(out, remedy.Flag) }
 
-// Spelling is like [Escaping], but also rewrites the job settings that messages recommend in the syntax that the user
-// has used, such as a --set flag or a line of a job file.
+// Spelling is like [Escaping], but also chooses the syntax of the job settings that messages recommend. For example, a
+// setting can be shown as a --set flag or as a line of a job file.
 func Spelling(out io.Writer, way remedy.Way) io.Writer {
 	return escaping{Raw(out), "\n\t", way, barOf(out)}
 }
@@ -94,8 +94,8 @@ func Raw(out io.Writer) io.Writer {
 	return out
 }
 
-// barOf returns the writer's flag that is set while a progress bar occupies the current line. If the writer does not
-// track progress bars, barOf returns a new flag.
+// barOf returns the boolean that is true while a progress bar occupies the writer's current line. If the writer does
+// not track progress bars, barOf returns a new boolean.
 func barOf(out io.Writer) *atomic.Bool {
 	switch w := out.(type) {
 	case escaping:

@@ -135,7 +135,7 @@ func FieldsOf(record any) ([]string, error) {
 			return nil, err
 		}
 		if n, ok := value.(json.Number); ok && strings.ContainsAny(n.String(), ".e") {
-			f, _ := n.Float64() // This ignores the error, because the decoder has already validated the number.
+			f, _ := n.Float64() // Ignore the error, because the decoder has already validated the number.
 			value = Number(f)
 		}
 		pairs = append(pairs, fmt.Sprintf("%v=%v", name, value))
@@ -158,7 +158,7 @@ func Shape(dims []int) string {
 // Roughly formats an estimated number of seconds in one unit, with about two significant digits.
 func Roughly(seconds float64) string { return number.Roughly(seconds) }
 
-// MetricTexts formats each metric as the prefix, its name and its value, in alphabetical order of the names.
+// MetricTexts formats each metric as "NAME VALUE", preceded by the given prefix. The results are sorted by name.
 func MetricTexts(prefix string, metrics map[string]float64) []string {
 	var out []string
 	for _, name := range slices.Sorted(maps.Keys(metrics)) {

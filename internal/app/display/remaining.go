@@ -3,8 +3,8 @@ package display
 import "time"
 
 const (
-	// rateWindow limits how far back the rate of progress is measured, which is over the last one to two windows. An
-	// average since the start would be misleading, because resumed work is much faster at first.
+	// rateWindow sets the period over which the rate of progress is averaged. That period is between one and two times
+	// rateWindow. An average since the start would be misleading, because resumed work is much faster at first.
 	rateWindow = 30 * time.Second
 	// minRateTime is how long progress must be observed before the remaining time is estimated.
 	minRateTime = 2 * time.Second

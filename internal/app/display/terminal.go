@@ -159,8 +159,8 @@ func (w untilDone) Write(p []byte) (int, error) {
 	return w.Writer.Write(p)
 }
 
-// AlignedLines formats the given number of leading columns as a table, and returns its lines. The first row is the
-// heading. A column whose cells are all empty below the heading is omitted.
+// AlignedLines formats rows as a table, and returns its lines. It uses only the given number of columns, starting from
+// the left. The first row is the heading. A column whose cells are all empty below the heading is omitted.
 func AlignedLines(rows [][]string, columns int) []string {
 	kept := make([][]string, len(rows))
 	for c := range columns {

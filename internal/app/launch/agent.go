@@ -16,18 +16,20 @@ import (
 	"github.com/hashicorp/yamux"
 )
 
-// RunAgent runs the member on a machine of --hosts. Its standard input and output lead through ssh to the first rank.
-// It returns once the launch has ended, or the first rank has stopped answering.
+// RunAgent runs one worker on a remote machine of `lockstep run --hosts`. The first rank starts the agent over ssh, and
+// talks to it through standard input and output. RunAgent returns once the launch has ended, or the first rank has
+// stopped answering.
 func RunAgent(ctx context.Context, program string, log io.Writer) error {
-	signal.Ignore(syscall.SIGPIPE) // the worker must be stopped and its files removed even after ssh has gone
-	host, _ := os.Hostname()       // the first rank makes up a name if there is none
+	// Survive the loss of the ssh connection, because we still have to stop the worker and remove its files.
+	signal.Ignore(syscall.SIGPIPE)
+	host, _ := os.Hostname() // Ignore the error. Without a host name, the first rank generates a name for the worker.
 	m, err := newMember(program, 0, host, log)
 	if err != nil {
 		return err
 	}
 	defer m.scratch.remove()
 
-	// The worker reaches the coordinator at this port, from which its connections go on through ssh.
+	// The worker connects to this local port instead of the coordinator. We forward its connections through ssh.
 	listener, err := net.Listen("tcp", hostPort(loopback, 0))
 	if err != nil {
 		return err
@@ -37,7 +39,8 @@ func RunAgent(ctx context.Context, program string, log io.Writer) error {
 	defer listener.Close()
 	m.ip, m.coordinatorAt = sshServerIP(ctx), func(int) string { return listener.Addr().String() }
 
-	// Closing os.Stdin does not interrupt a read, but the session needs that in order to close. A pipe stands in for it.
+	// Closing the yamux session requires interrupting a pending read, and closing os.Stdin does not do that. The
+	// session therefore reads from a pipe, which is fed from os.Stdin.
 	in, copied := io.Pipe()
 	go func() {
 		_, err := io.Copy(copied, os.Stdin)
@@ -58,12 +61,13 @@ func RunAgent(ctx context.Context, program string, log io.Writer) error {
 
 	_, err = m.serve(ctx, newLink(pipes{stream, stream, session}))
 	if errors.Is(err, errLinkLost) {
-		return nil // nobody is left to tell
+		return nil // The ssh connection is gone, so nobody would see an error.
 	}
 	return err
 }
 
-// sshServerIP returns the address at which ssh has reached this machine. Other hosts most likely reach it there too.
+// sshServerIP returns the IP address at which the ssh client has reached this machine. The other hosts can most likely
+// reach this machine at the same address.
 func sshServerIP(ctx context.Context) string {
 	// SSH_CONNECTION has the client's address and port, and then the server's.
 	if words := strings.Fields(os.Getenv("SSH_CONNECTION")); len(words) == 4 && net.ParseIP(words[2]).IsGlobalUnicast() {
@@ -72,28 +76,29 @@ func sshServerIP(ctx context.Context) string {
 	return ownIP(ctx, "")
 }
 
-// multiplexing returns the settings of both ends of an ssh connection. Its keep-alive messages let an agent notice
-// within a minute that the first rank's machine has vanished, which TCP alone can take hours to report.
+// multiplexing returns the yamux configuration for both ends of an ssh connection. The keep-alive messages let an agent
+// notice within a minute that the first rank's machine has vanished, which TCP alone can take hours to report.
 func multiplexing() *yamux.Config {
 	config := yamux.DefaultConfig()
 	config.LogOutput = io.Discard
 	config.KeepAliveInterval = 10 * time.Second
 	config.ConnectionWriteTimeout = 30 * time.Second
 
-	// A larger window would be faster on distant links, but would queue more data in front of the heartbeats.
+	// A larger flow-control window would be faster on high-latency links, but heartbeats would have to wait behind more
+	// queued data.
 	config.MaxStreamWindowSize = 1 << 20
 	return config
 }
 
-// pipes joins the two directions of a connection.
+// pipes combines a separate reader, writer and closer into an io.ReadWriteCloser.
 type pipes struct {
 	io.Reader
 	io.Writer
 	io.Closer
 }
 
-// forward joins each connection of listener to a new one from dial. It returns once the listener and all of its
-// connections are closed.
+// forward is a TCP-style proxy. For each connection that the listener accepts, it dials a new connection and copies
+// data in both directions. It returns once the listener and all of its connections are closed.
 func forward(listener net.Listener, dial func() (net.Conn, error)) {
 	var copying sync.WaitGroup
 	defer copying.Wait()
@@ -106,7 +111,7 @@ func forward(listener net.Listener, dial func() (net.Conn, error)) {
 			defer accepted.Close()
 			dialed, err := dial()
 			if err != nil {
-				return // the worker tries again
+				return // Drop the connection. The worker will reconnect.
 			}
 			defer dialed.Close()
 

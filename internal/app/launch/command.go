@@ -17,11 +17,12 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/client"
 )
 
-// commandGrace is how long the command has to exit after a signal before it gets a stronger one. A script may be saving
-// files of its own.
+// commandGrace is how long the user's command has to exit after a signal before it gets a stronger one. The period is
+// long because a script may be saving files of its own.
 const commandGrace = time.Minute
 
-// checkCommand returns an error with the likely remedy if the command's program cannot be run.
+// checkCommand returns an error if the program of the user's command cannot be found. The error includes a hint for the
+// most likely mistake.
 func checkCommand(command []string) error {
 	name := command[0]
 	_, err := exec.LookPath(name)
@@ -39,8 +40,8 @@ func checkCommand(command []string) error {
 	return usererr.Hint(problem, "give the whole command, as in `lockstep run -- lockstep train data.csv --target label`")
 }
 
-// runCommand runs the user's command with further variables, and returns its exit code as a shell would report it.
-// When ctx ends, it stops the command and waits for it.
+// runCommand runs the user's command with additional environment variables, and returns its exit code as a shell would
+// report it. When ctx is cancelled, it stops the command and waits for it to exit.
 func runCommand(ctx context.Context, command, variables []string) (int, error) {
 	if err := checkCommand(command); err != nil {
 		return 0, err
@@ -55,7 +56,8 @@ func runCommand(ctx context.Context, command, variables []string) (int, error) {
 	grouped := !hasTerminal()
 	cmd.SysProcAttr = childAttributes(grouped)
 
-	// Linux signals the child when the thread that has started it ends, so that thread must last.
+	// On Linux, the child gets its parent-death signal when the OS thread that started it exits. Lock the thread, so
+	// that it lives as long as the command.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	if err := cmd.Start(); err != nil {
@@ -64,7 +66,7 @@ func runCommand(ctx context.Context, command, variables []string) (int, error) {
 	exited := make(chan struct{})
 	go func() {
 		defer close(exited)
-		_ = cmd.Wait() // the exit code says it all
+		_ = cmd.Wait() // Ignore the error, because we read the exit status from cmd.ProcessState below.
 	}()
 
 	select {
@@ -73,7 +75,8 @@ func runCommand(ctx context.Context, command, variables []string) (int, error) {
 		stopCommand(cmd.Process, grouped, errors.Is(context.Cause(ctx), client.ErrDetached), exited)
 	}
 	if grouped {
-		sendSignal(cmd.Process, true, syscall.SIGTERM) // for what the command has left in the background
+		// Stop any background processes that the command has left in its process group.
+		sendSignal(cmd.Process, true, syscall.SIGTERM)
 	}
 
 	if status, ok := cmd.ProcessState.Sys().(syscall.WaitStatus); ok && status.Signaled() {
@@ -82,7 +85,9 @@ func runCommand(ctx context.Context, command, variables []string) (int, error) {
 	return cmd.ProcessState.ExitCode(), nil
 }
 
-// stopCommand sends ever stronger signals until exited is closed. terminated skips the stage for Ctrl-C.
+// stopCommand sends SIGINT, SIGTERM and finally SIGKILL to the user's command, until the exited channel is closed. It
+// waits for commandGrace between signals. If terminated is true, the launch was not stopped by Ctrl-C, so SIGINT is
+// skipped.
 func stopCommand(process *os.Process, grouped, terminated bool, exited <-chan struct{}) {
 	exits := func() bool {
 		select {
@@ -94,7 +99,8 @@ func stopCommand(process *os.Process, grouped, terminated bool, exited <-chan st
 	}
 
 	if !terminated {
-		// A terminal has already sent Ctrl-C to the command, and a second one would mean "stop without saving".
+		// If the command shares our terminal, it has already received the Ctrl-C. A second SIGINT would mean "stop
+		// without saving", so send one only to a command in its own process group.
 		if grouped {
 			sendSignal(process, true, syscall.SIGINT)
 		}

@@ -13,15 +13,15 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
-// The coordinator's data directory and its log are in the folder of the state.
+// These are the names of the coordinator's data directory and log file within the launch's state folder.
 const (
 	coordinatorDir = "coordinator"
 	coordinatorLog = "coordinator.log"
 )
 
-// coordinatorSettings are what the first rank decides for its coordinator.
+// coordinatorSettings holds the settings that the first rank chooses for its coordinator.
 type coordinatorSettings struct {
-	state             string // see Config.openState
+	state             string // state is the path of the launch's state folder, as returned by Config.openState.
 	listen, advertise string
 	security          secure.Config
 }
@@ -44,11 +44,13 @@ func (c Config) runCoordinator(ctx context.Context, s coordinatorSettings) error
 		"--data-dir", filepath.Join(s.state, coordinatorDir), "--data-cache", c.DataCache,
 		"--tls-ca", s.security.CA, "--tls-cert", s.security.Cert, "--tls-key", s.security.Key,
 	}
-	if os.Getenv(config.Env("data-roots")) == "" { // the user knows best which other folders the machines share
+	// Do not override LOCKSTEP_DATA_ROOTS, because the user knows best which folders the machines share.
+	if os.Getenv(config.Env("data-roots")) == "" {
 		args = append(args, "--data-roots", csvField(dataRoot))
 	}
 	if len(c.Hosts) > 0 {
-		// Heartbeats share the connection of ssh with the data, behind which they can wait on a slow link.
+		// Workers send heartbeats and data over the same ssh connection. On a slow link the heartbeats can be delayed
+		// behind the data, so allow more time before a worker counts as lost.
 		args = append(args, "--worker-ttl", "10s")
 	}
 
@@ -67,9 +69,11 @@ func (c Config) runCoordinator(ctx context.Context, s coordinatorSettings) error
 	return nil
 }
 
-// dataRoot returns the folder whose files a job may name without uploading them. Workers read some files, such as
-// initial weights, themselves, so this must be a folder that all ranks see: the one in which they have met. If there is
-// none, the result is an empty folder, and all data are uploaded.
+// dataRoot returns the folder whose files a job may use without uploading them.
+//
+// Workers read some files directly, such as initial weights, so all ranks must be able to see this folder. That is true
+// of Config.Dir if the ranks found each other through it, or run on one machine. Otherwise dataRoot returns an empty
+// folder, so that all data is uploaded.
 func (c Config) dataRoot(state string) (string, error) {
 	if len(c.Hosts) == 0 && (c.Secret == "" || c.Task.OneMachine) {
 		return c.Dir, nil

@@ -21,15 +21,17 @@ import (
 )
 
 const (
-	// failureCode is the exit code of the members if the first rank has failed before its command gave one.
+	// failureCode is the exit code of the other ranks if the first rank itself fails, as opposed to the user's command.
 	failureCode = 1
-	// interruptedCode is the exit code of the members if a signal has stopped the first rank, as for all commands.
+	// interruptedCode is the exit code of the other ranks if a signal has stopped the first rank. All lockstep commands
+	// use this code for an interruption.
 	interruptedCode = 130
-	// signalCodes is added to the number of a signal to give the exit code of a process that the signal has ended.
+	// signalCodes is the base of the exit codes of killed processes. As in a shell, a process that is killed by signal
+	// N has the exit code 128+N.
 	signalCodes = 128
 )
 
-// first is the state of the first rank.
+// first holds the state of the first rank, which runs the coordinator and the user's command.
 type first struct {
 	Config
 	log     *log.Logger
@@ -37,24 +39,27 @@ type first struct {
 	scratch lockedDir
 	roster  *roster
 	client  *client.Client
-	shared  start             // the part of the message start that is equal for all members
-	cluster launchenv.Cluster // what the command learns
-	earlier []string          // the ids of the jobs of earlier launches
+	shared  start             // shared holds the fields of the start message that are the same for all members.
+	cluster launchenv.Cluster // cluster tells the user's command how to connect to the coordinator.
+	earlier []string          // earlier lists the ids of the jobs that earlier launches have left in the state folder.
 
-	// background has the coordinator and everything that serves links. They outlast a signal, so that the workers can
-	// hand over their state, and end only when their context does.
+	// background tracks the goroutines that run the coordinator and serve the members' connections. They keep running
+	// after a signal, so that the workers can still hand over their training state. They have a separate context, which
+	// is cancelled last.
 	background sync.WaitGroup
-	// abort interrupts the launch, as a signal does, because of a failure in the background.
+	// abort stops the launch in the same way as a signal does. Background goroutines call it when they fail.
 	abort func(error)
 }
 
-// aborted is the cause of a context that first.abort has ended.
+// aborted is the cancellation cause that first.abort sets on the launch's context. It holds the error of the background
+// goroutine.
 type aborted struct{ error }
 
-// Unwrap makes the command get SIGTERM, and not the Ctrl-C that nobody has pressed.
+// Unwrap returns client.ErrDetached, which makes runCommand stop the user's command with SIGTERM. Otherwise runCommand
+// would assume that the user has pressed Ctrl-C.
 func (aborted) Unwrap() error { return client.ErrDetached }
 
-// runFirst is Run for the first rank.
+// runFirst implements [Run] for the first rank.
 func runFirst(signaled context.Context, c Config) (code int, err error) {
 	f := &first{Config: c, log: newLog(c.Log)}
 	if f.scratch, err = openScratch(); err != nil {
@@ -74,14 +79,16 @@ func runFirst(signaled context.Context, c Config) (code int, err error) {
 	serving, stopServing := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopServing()
 
-	// Unless the coordinator says otherwise, a state from an earlier launch has work that must not be lost.
+	// If the state folder has data from an earlier launch, assume that it holds unfinished work and keep it. We ask the
+	// coordinator below, if the launch gets that far.
 	_, missing := os.Stat(filepath.Join(f.state.path, coordinatorDir))
 	keep := missing == nil
 	if err = f.form(serving); err == nil {
 		defer f.client.Close()
 		code, err = f.work(ctx, signaled)
 	}
-	if f.cluster.Workers > 0 { // the command has run
+	// The workers became ready, so the coordinator is running and can tell us whether any work is left.
+	if f.cluster.Workers > 0 {
 		keep = f.hasWorkToContinue(serving, code == 0 && err == nil && ctx.Err() == nil)
 	}
 	if failure, ok := context.Cause(ctx).(aborted); ok {
@@ -109,7 +116,8 @@ func runFirst(signaled context.Context, c Config) (code int, err error) {
 	return code, err
 }
 
-// form starts the coordinator, and invites or starts the members. They all run until ctx ends.
+// form starts the coordinator. It then either starts the members over ssh, or lets the other ranks connect. Everything
+// that it starts runs until ctx is cancelled.
 func (f *first) form(ctx context.Context) (err error) {
 	host, listenHost, port := f.chooseAddress(ctx)
 	f.shared = start{Secret: cmp.Or(f.Secret, rand.Text()), CoordinatorPort: port + 1, Settings: portableSettings()}
@@ -157,10 +165,11 @@ func (f *first) form(ctx context.Context) (err error) {
 	return err
 }
 
-// chooseAddress returns the host at which others reach this rank, the host on which it listens, and its first port.
-// It listens on all addresses, which is the empty host, unless no other machine needs to connect directly.
+// chooseAddress returns the host that other ranks connect to, the host to listen on, and the first port to use. The
+// listen host is normally "", which means all interfaces. It is a loopback address if no other machine needs to connect
+// directly.
 func (f *first) chooseAddress(ctx context.Context) (host, listenHost string, port int) {
-	host, port, _ = f.firstAddress() // Validate has checked it
+	host, port, _ = f.firstAddress() // Ignore the error, because Validate has already checked the address.
 	switch {
 	case host == "" && f.Task.OneMachine:
 		return loopback, loopback, port
@@ -172,7 +181,8 @@ func (f *first) chooseAddress(ctx context.Context) (host, listenHost string, por
 	return host, "", port
 }
 
-// invite accepts the links of other ranks until ctx ends, and tells those ranks about it in the shared folder.
+// invite accepts connections from the other ranks until the launch ends. Unless the user has provided the secret, it
+// also writes an invitation file to the shared folder, from which those ranks learn the address and the secret.
 func (f *first) invite(ctx context.Context, host, listen string, security secure.Config) error {
 	config, err := secure.ServerTLS(security, listen)
 	if err != nil {
@@ -190,13 +200,14 @@ func (f *first) invite(ctx context.Context, host, listen string, security secure
 			if errors.Is(err, net.ErrClosed) {
 				return
 			} else if err != nil {
-				time.Sleep(pollInterval) // the process is out of file descriptors
+				time.Sleep(pollInterval) // The process is probably out of file descriptors, so wait before trying again.
 				continue
 			}
 			f.background.Go(func() {
 				defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 
-				// Anybody can connect, so only those who know the secret may keep their connection.
+				// Anybody can connect to this port. Drop connections that do not promptly complete the TLS handshake,
+				// which requires a certificate derived from the launch's secret.
 				greeting, cancel := context.WithTimeout(ctx, dialTimeout)
 				defer cancel()
 				if conn.(*tls.Conn).HandshakeContext(greeting) != nil {
@@ -213,13 +224,13 @@ func (f *first) invite(ctx context.Context, host, listen string, security secure
 
 	path := f.invitationPath()
 	f.roster.onClose = func() {
-		_ = os.Remove(path) // a stale invitation only costs the next launch an attempt
+		_ = os.Remove(path) // Ignore the error. A stale invitation only makes the next launch retry its first connection.
 		_ = listener.Close()
 	}
 	return invitation{hostPort(host, listener.Addr().(*net.TCPAddr).Port), f.shared.Secret}.publish(path)
 }
 
-// runLocalMember runs a member inside this process, with a link in memory.
+// runLocalMember runs a member inside this process, and connects it to the roster through an in-memory pipe.
 func (f *first) runLocalMember(ctx context.Context, rank int, ip string) {
 	m, err := newMember(f.Program, rank, f.Task.Host, f.Log)
 	if err != nil {
@@ -237,7 +248,8 @@ func (f *first) runLocalMember(ctx context.Context, rank int, ip string) {
 	}
 }
 
-// work waits for the workers, and runs the command. A signal ends both contexts, and a failure ends only ctx.
+// work waits for the workers, runs the user's command, and saves the models that the command has left on the cluster. A
+// signal cancels both contexts, while a failure in a background goroutine cancels only ctx.
 func (f *first) work(ctx, signaled context.Context) (code int, err error) {
 	if err := f.gather(ctx); err != nil {
 		return 0, err
@@ -251,11 +263,13 @@ func (f *first) work(ctx, signaled context.Context) (code int, err error) {
 	defer stopWatching()
 	f.background.Go(func() { f.abortIfStuck(watching) })
 
-	// After a signal the scheduler leaves little time, so the workers must not wait for the command to exit.
+	// After a signal, a scheduler such as Slurm soon kills the job. Stop the workers immediately instead of waiting for
+	// the command to exit.
 	defer context.AfterFunc(signaled, func() { f.roster.close(end{Code: interruptedCode}) })()
 	code, err = runCommand(ctx, f.Command, variables)
 
-	// A script may handle the signal and exit with 0 or 1. Kubernetes would then end the Job instead of replacing the pod.
+	// A script may handle the signal and exit with 0 or 1. Kubernetes would then end the Job instead of replacing the
+	// pod, so report the interruption instead.
 	if f.Task.Restarts && signaled.Err() != nil && code < signalCodes {
 		code = interruptedCode
 	}
@@ -265,8 +279,9 @@ func (f *first) work(ctx, signaled context.Context) (code int, err error) {
 	return 0, f.saveModels(ctx)
 }
 
-// dismiss ends the members, and waits until their workers have stopped. If the state is kept, they first hand over
-// theirs, which takes as long as an upload of the model. Another Ctrl-C cuts that short.
+// dismiss tells the members that the launch has ended, and waits until their workers have stopped. The workers first
+// hand over their training state to the coordinator, which takes as long as uploading the model. If the state folder
+// will not be kept, dismiss waits no longer than reportAfter. Ctrl-C also ends the wait.
 func (f *first) dismiss(ctx context.Context, ending end, keep bool) {
 	f.roster.close(ending)
 

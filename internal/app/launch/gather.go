@@ -14,13 +14,14 @@ import (
 
 const (
 	pollInterval = 20 * time.Millisecond
-	// reportAfter is how long a wait lasts before the user learns what it is for.
+	// reportAfter is how long we wait silently before printing what we are waiting for.
 	reportAfter = 10 * time.Second
 	// connectTimeout is how long a worker may take to connect to the coordinator once it has been started.
 	connectTimeout = time.Minute
 )
 
-// poll returns once done is true, or with the error of ctx. If that takes longer than reportAfter, it calls report once.
+// poll calls done repeatedly until it returns true, or until ctx is cancelled. If the wait lasts longer than
+// reportAfter, poll calls report once.
 func poll(ctx context.Context, done func(waited time.Duration) bool, report func()) error {
 	began, reported := time.Now(), false
 	for !done(time.Since(began)) {
@@ -35,8 +36,9 @@ func poll(ctx context.Context, done func(waited time.Duration) bool, report func
 	return nil
 }
 
-// gather waits for the announced machines and starts their workers. The command starts only afterwards, so that a job
-// that is planned for all machines sees them. Machines that miss the deadline still join when they arrive.
+// gather waits for all expected machines to connect, and starts their workers. The user's command runs only afterwards,
+// so that a job with --machines all sees every machine. Machines that miss the deadline of --wait still join when they
+// arrive.
 func (f *first) gather(ctx context.Context) error {
 	err := poll(ctx, func(waited time.Duration) bool { return len(f.roster.missing()) == 0 || waited > f.Wait }, func() {
 		f.log.Printf("waiting up to %s for %s; --wait sets that time", f.Wait, f.describeMissing())
@@ -51,7 +53,7 @@ func (f *first) gather(ctx context.Context) error {
 		f.log.Printf("warning: starting without %s, which can still join later", f.describeMissing())
 	}
 
-	// No worker may take up an old job, so they start only afterwards.
+	// Cancel the jobs of earlier launches before starting the workers, so that no worker begins to train one of them.
 	if err := f.cancelEarlierJobs(ctx); err != nil {
 		return err
 	}
@@ -96,7 +98,8 @@ func (f *first) gather(ctx context.Context) error {
 func (f *first) aliveWorkers(ctx context.Context) (names []string) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	nodes, _ := f.client.Nodes(ctx) // a coordinator that does not answer has none
+	// Ignore the error. If the coordinator does not answer, no worker counts as connected yet.
+	nodes, _ := f.client.Nodes(ctx)
 	for _, worker := range nodes.GetWorkers() {
 		if worker.GetAlive() {
 			names = append(names, worker.GetId())
@@ -105,7 +108,7 @@ func (f *first) aliveWorkers(ctx context.Context) (names []string) {
 	return names
 }
 
-// describeMissing names the hosts or the ranks that have not arrived.
+// describeMissing lists the hosts or ranks that have not connected yet.
 func (f *first) describeMissing() string {
 	var names []string
 	for _, rank := range f.roster.missing() {

@@ -8,11 +8,12 @@ import (
 	"sync"
 )
 
-// maxHostLog is the number of bytes of ssh's standard error that are kept for an error message.
+// maxHostLog is how many of the most recent bytes of ssh's standard error are kept for an error message.
 const maxHostLog = 2048
 
-// hostLog receives the standard error of ssh. Until the agent runs, it only keeps the text for an error message, so that
-// repeated attempts to reach a host do not flood the output. Afterwards it prints each line with the host's name.
+// hostLog receives the standard error of ssh. Until the remote agent has started, it only buffers the text for an error
+// message, so that repeated attempts to reach a host do not flood the output. Afterwards it prints each line with the
+// host's name.
 type hostLog struct {
 	host string
 	log  *log.Logger
@@ -39,14 +40,14 @@ func (l *hostLog) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// passOn drops what has arrived so far, such as the server's banner, and prints everything that follows.
+// passOn switches from buffering to printing. It discards the text received so far, such as the ssh server's banner.
 func (l *hostLog) passOn() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.pending, l.passing = nil, true
 }
 
-// text returns what has not been printed, as one line.
+// text returns the buffered output as a single line, for use in an error message.
 func (l *hostLog) text() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -18,9 +18,9 @@ import (
 
 const stuckCheckInterval = 2 * time.Second
 
-// cancelEarlierJobs waits for the coordinator, and cancels the jobs and searches that an interrupted launch has left.
-// The user may have changed the script since, and then they would occupy the workers for nothing. A cancelled job keeps
-// its checkpoint, and resumes when the command asks for the same job again.
+// cancelEarlierJobs waits for the coordinator, and cancels the jobs and hyperparameter searches that an interrupted
+// launch has left. The user may have changed the script since, and the old jobs would then occupy the workers for
+// nothing. A cancelled job keeps its checkpoint, and resumes if the command submits the same job again.
 func (f *first) cancelEarlierJobs(ctx context.Context) error {
 	var searches []*pb.Search
 	var err error
@@ -59,7 +59,8 @@ func (f *first) abortIfStuck(ctx context.Context) {
 	stuckSince := map[string]time.Time{}
 	for ctxtime.Sleep(ctx, stuckCheckInterval) == nil {
 		mayReturn := len(f.roster.missing()) > 0 && (f.Task.Restarts || len(f.Hosts) > 0)
-		jobs, _, _ := f.client.JobSummaries(ctx, false) // the command reports a coordinator that does not answer
+		// Ignore the error. If the coordinator does not answer, the user's command reports that.
+		jobs, _, _ := f.client.JobSummaries(ctx, false)
 
 		for _, job := range jobs {
 			id := job.GetId()
@@ -77,8 +78,9 @@ func (f *first) abortIfStuck(ctx context.Context) {
 	}
 }
 
-// saveModels writes the models that the command has left on the cluster to the working directory, because they would
-// vanish with it. That happens after `lockstep submit` without --out, so it also waits for such jobs to end.
+// saveModels downloads the models that the user's command has not fetched into the working directory, because they
+// would otherwise vanish with the cluster. Such models are left by `lockstep submit` without --out. That command
+// returns before its job ends, so saveModels also waits for running jobs.
 func (f *first) saveModels(ctx context.Context) error {
 	searches, err := f.client.Searches(ctx)
 	if err != nil {
@@ -98,14 +100,16 @@ func (f *first) saveModels(ctx context.Context) error {
 		case job.GetCollected() || isTrial[id] || state == pb.JobState_JOB_STATE_CANCELLED:
 			continue
 		case state == pb.JobState_JOB_STATE_FAILED:
-			if !slices.Contains(f.earlier, id) { // the script may have expected the failure, so this is no error
+			// Only warn about a failed job, because the script may have expected the failure. Jobs of earlier launches
+			// are not reported again.
+			if !slices.Contains(f.earlier, id) {
 				f.log.Printf("warning: %s has failed: %s", id, job.GetError())
 			}
 			continue
 		case job.GetEndedAt() == nil:
 			f.log.Printf("the command has ended; waiting for its job %s", id)
 		}
-		err = errors.Join(err, f.saveModel(ctx, id)) // one failure must not cost the other models
+		err = errors.Join(err, f.saveModel(ctx, id)) // Continue after an error, so that the other models are still saved.
 	}
 	return err
 }
@@ -126,7 +130,8 @@ func (f *first) saveModel(ctx context.Context, id string) error {
 		return err
 	}
 
-	// Every launch numbers its jobs from 1, so a file that is named by the id would replace the model of another launch.
+	// Name the file after the model's hash instead of the job's id. Every launch numbers its jobs from 1, so the id
+	// could overwrite the model of another launch.
 	path := fmt.Sprintf("%s-%.8s.safetensors", job.GetName(), job.GetWeightsSha256())
 	if err := outfile.Download(ctx, f.client, id, path); err != nil {
 		return err
@@ -135,8 +140,8 @@ func (f *first) saveModel(ctx context.Context, id string) error {
 	return nil
 }
 
-// hasWorkToContinue reports whether the state must be kept for the next launch. After a failure or a signal, any job
-// counts. After a success, only unfinished work does.
+// hasWorkToContinue reports whether the state folder must be kept for the next launch. After a failure or a signal, it
+// is kept if the cluster has any job. After a success, it is kept only if a job is unfinished.
 func (f *first) hasWorkToContinue(ctx context.Context, succeeded bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, connect.AnswerTimeout)
 	defer cancel()
@@ -151,7 +156,8 @@ func (f *first) hasWorkToContinue(ctx context.Context, succeeded bool) bool {
 			return true
 		}
 
-		// The same command may train something else, after an edit of its script or with other environment variables.
+		// Keep the checkpoint of an earlier job that this launch did not resume. The same command line may have trained
+		// something else this time, after an edit of its script or with other environment variables.
 		if job.GetState() == pb.JobState_JOB_STATE_CANCELLED && !job.GetCollected() && slices.Contains(f.earlier, job.GetId()) {
 			f.log.Printf("an earlier launch has left the job %s unfinished, and this command has not asked for it", job.GetId())
 			return true

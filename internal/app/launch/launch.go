@@ -1,12 +1,14 @@
 // Package launch implements `lockstep run`. It forms a temporary cluster from the machines that it is started on, runs
-// one command that uses the cluster, and takes the cluster down.
+// one command that uses the cluster, and takes the cluster down. One such run is called a launch.
 //
 // # Roles
 //
-// The first rank runs the coordinator and the command. Every rank is also a member, which runs one worker. With
-// --hosts there is no launcher: the first rank starts the members itself over ssh, and has no worker of its own.
+// A launcher, such as srun or torchrun, starts `lockstep run` as several processes, which are called ranks. The first
+// rank (rank 0) runs the coordinator and the user's command. Every rank is also a member, which means that it runs one
+// worker. With --hosts there is no launcher. The first rank then starts the members itself over ssh, and runs a worker
+// only if the hosts include localhost.
 //
-// Each member has one connection to the first rank, its link:
+// Each member has one connection to the first rank, which is called its link:
 //
 //	member                                     first rank
 //	   | ---- hello: rank, machine, cores -------> |  waits for all ranks, or until a deadline
@@ -16,19 +18,19 @@
 //
 // # Finding the first rank
 //
-// A member needs the address of the first rank, and the secret from which all derive their certificates. It gets them
-// from a file in a shared folder (meeting.go), from the user, or through ssh (ssh.go).
+// A member needs the address of the first rank, and a shared secret from which all ranks derive their TLS certificates.
+// It gets them from a file in a shared folder (meeting.go), from the user, or through ssh (ssh.go).
 //
 // # Signals
 //
-// Schedulers send SIGTERM to all processes of a job at once, but the coordinator must outlive the workers, which
-// hand their state to it. It therefore runs inside the process of the first rank, where no signal reaches it directly.
-// Workers are child processes, so that a worker can crash and restart without ending its rank.
+// Schedulers send SIGTERM to all processes of a job at once. The coordinator must outlive the workers, because they
+// hand their training state to it when they stop. It therefore runs inside the process of the first rank, which decides
+// when to stop it. Workers are child processes, so that a worker can crash and restart without ending its rank.
 //
 // # Continuing
 //
-// The coordinator keeps its data in a folder whose name depends on the command (state.go). If the command does not
-// succeed, the folder stays, and the next launch of the same command finds its jobs and their checkpoints there.
+// The coordinator keeps its data in the state folder, whose name depends on the command (state.go). If the command does
+// not succeed, the folder stays, and the next launch of the same command finds its jobs and their checkpoints there.
 package launch
 
 import (
@@ -49,39 +51,43 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// SecretVariable names the environment variable with the secret of ranks that share no folder. It has no flag,
-// because other users of a machine can read command lines.
+// SecretVariable is the environment variable through which the user provides the launch's secret if the ranks share no
+// folder. There is no equivalent flag, because other users of a machine can read command lines.
 const SecretVariable = "LOCKSTEP_SECRET"
 
-// minSecret is the smallest number of bytes in a secret.
+// minSecret is the minimum length of a user-provided secret, in bytes.
 const minSecret = 16
 
-// defaultPort is the first port if the ranks share no folder, and so cannot learn a free one.
+// defaultPort is the first rank's default port if the ranks share no folder. It cannot pick a free port in that case,
+// because it has no way to tell the other ranks.
 const defaultPort = 7400
 
 // Config describes a launch, as one rank sees it.
 type Config struct {
 	// Command is the program to run, with its arguments.
 	Command []string
-	// Task is this rank.
+	// Task describes this process as the launcher has started it, including its rank.
 	Task launchenv.Task
 	// Hosts lists the destinations for ssh, each of which runs a worker. "localhost" needs no ssh.
 	Hosts []string
-	// Dir is the folder in which the ranks meet, and in which the first rank keeps the state.
+	// Dir is the shared folder through which the ranks find each other. The first rank also creates the state folder in
+	// it.
 	Dir string
 	// Address is the host, or host:port, at which the others reach the first rank. By default the first rank chooses it.
 	Address string
-	// Secret, if it is set, lets the ranks meet at Address without a shared folder.
+	// Secret is the user-provided secret from which the ranks derive their certificates. If it is set, the ranks
+	// connect to Address and need no shared folder.
 	Secret string
-	// FirstPort is the port of the links. The coordinator takes the next one, and the workers those after it, in the
-	// order of their ranks. With 0, all take free ports.
+	// FirstPort is the port on which the first rank accepts the other ranks. The coordinator uses FirstPort+1, and the
+	// worker of rank r uses FirstPort+2+r. If FirstPort is 0, free ports are chosen.
 	FirstPort int
-	// Threads is the number of threads of each worker. With 0, the workers of a machine divide its cores.
+	// Threads is the number of threads of each worker. If it is 0, the cores of each machine are divided among its
+	// workers.
 	Threads int
 	// Wait is how long the ranks wait for each other.
 	Wait time.Duration
 
-	// Program is the path of this program, and Kinds are its additional layers.
+	// Program is the path of this executable. Kinds holds its custom layers and recipes.
 	Program string
 	Kinds   nn.Kinds
 	// DataCache is the folder for prepared datasets, which the coordinator shares with the command.
@@ -135,7 +141,8 @@ func (c Config) Validate() error {
 	return errors.Join(errs...)
 }
 
-// firstAddress returns the host and the first port that the user has chosen for the first rank. Either may be zero.
+// firstAddress returns the host and the first port that the user has chosen for the first rank. The host is empty and
+// the port is 0 if they are to be chosen automatically.
 func (c Config) firstAddress() (host string, port int, err error) {
 	host, port = c.Address, c.FirstPort
 	if name, text, splitErr := net.SplitHostPort(c.Address); splitErr == nil {
@@ -153,10 +160,12 @@ func (c Config) firstAddress() (host string, port int, err error) {
 	return host, port, nil
 }
 
-// Run plays the part of this rank until the launch has ended, and returns the exit code of the command. When ctx ends,
-// the workers hand over their state first. An error means that this rank could not learn the command's code.
+// Run runs this rank until the launch has ended, and returns the exit code of the user's command. When ctx is
+// cancelled, the workers hand over their training state before Run returns. An error means that the launch itself has
+// failed, as opposed to the command.
 func Run(ctx context.Context, c Config) (code int, err error) {
-	// With several ranks, the first must meet the others before it fails, or they would wait for it until their deadline.
+	// Check the command early only if there is a single rank. With several ranks, the first must let the others connect
+	// before it fails, or they would wait for it until their deadline.
 	if c.Task.Ranks == 1 {
 		if err := checkCommand(c.Command); err != nil {
 			return 0, usererr.Usage(err)

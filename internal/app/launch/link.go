@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// linkVersion changes when the messages of a link change their meaning. Ranks with different versions refuse each other.
+// linkVersion is the version of the protocol between the members and the first rank. Increase it when a message changes
+// its meaning. The first rank refuses members with a different version.
 const linkVersion = 1
 
 // A link counts as dead after a minute of silence.
@@ -17,19 +18,21 @@ const (
 	maxSilentHeartbeats = 12
 )
 
-// hello is the only message that a member sends.
+// hello introduces a member to the first rank. It is the only message that a member sends.
 type hello struct {
 	Version int
-	// Launch is Config.launchID. It is empty on links that the first rank has opened itself.
+	// Launch identifies the member's launch (see Config.launchID). It is empty for members that the first rank has
+	// started itself.
 	Launch string
 	Rank   int
 	Host   string
-	// CPUs identifies the set of CPUs that the member may use. Members with the same Host and CPUs divide Threads.
+	// CPUs identifies the set of CPUs that the member may use, and Threads is the number of threads available on them.
+	// Members with the same Host and CPUs share those threads equally.
 	CPUs    string
 	Threads int
 }
 
-// order is a message of the first rank. Exactly one of its fields is set.
+// order is a message from the first rank to a member. Exactly one of its fields is set.
 type order struct {
 	Start *start `json:",omitempty"`
 	End   *end   `json:",omitempty"`
@@ -39,35 +42,39 @@ type order struct {
 type start struct {
 	Name            string
 	Threads         int
-	Port            int // of the worker; 0 selects a free one
+	Port            int // Port is the worker's listen port, or 0 to pick a free one.
 	CoordinatorPort int
 	Secret          string
-	// Settings are the portableSettings of the first rank, which ssh does not pass on.
+	// Settings holds environment variables from the first rank (see portableSettings). They are sent here because ssh
+	// does not forward the environment.
 	Settings []string
 }
 
 // end tells a member to stop its worker, and to close the link afterwards.
 type end struct {
-	// Code is the exit code of the first rank. All ranks exit with it, because launchers report whichever comes first.
-	// If the launcher restarts single ranks, a code other than 0 makes the members wait for the next first rank instead.
+	// Code is the exit code of the first rank. All ranks exit with the same code, because launchers report the code of
+	// whichever rank exits first. If the launcher restarts individual ranks, a nonzero code instead makes the members
+	// wait for the replacement of the first rank.
 	Code int
-	// Refusal, if it is set, says why the first rank does not admit this member.
+	// Refusal is the reason why the first rank has rejected this member. It is empty at a normal end.
 	Refusal string `json:",omitempty"`
 }
 
 // link carries the messages between one member and the first rank, as JSON.
 //
-// Both ends also send heartbeats, and close the link if the other end has been silent for too long. So an open link
-// means that the other side is alive, and the first rank can wait for a handover however long that takes.
+// Both ends also send heartbeats, and close the link if the other end has been silent for too long. An open link
+// therefore means that the other end is alive. This lets the first rank wait without a timeout while a worker hands
+// over its training state.
 type link struct {
 	conn    io.ReadWriteCloser
 	decoder *json.Decoder
-	silence atomic.Int32 // the number of heartbeats that this end has sent since it last heard the other one
+	silence atomic.Int32 // silence counts the heartbeat intervals since anything was last received from the other end.
 	closed  chan struct{}
 	closing sync.Once
 }
 
-// newLink returns a link that the caller must keep receiving from, and must close.
+// newLink wraps a connection and starts sending heartbeats on it. The caller must keep calling receive, because
+// otherwise the other end's heartbeats go unnoticed. The caller must also close the link.
 func newLink(conn io.ReadWriteCloser) *link {
 	l := &link{conn: conn, closed: make(chan struct{})}
 	l.decoder = json.NewDecoder(l)
@@ -78,7 +85,7 @@ func newLink(conn io.ReadWriteCloser) *link {
 func (l *link) send(message any) error    { return json.NewEncoder(l.conn).Encode(message) }
 func (l *link) receive(message any) error { return l.decoder.Decode(message) }
 
-// Read implements io.Reader for the decoder.
+// Read implements io.Reader for the link's JSON decoder. Any received data counts as a sign of life.
 func (l *link) Read(p []byte) (int, error) {
 	defer l.silence.Store(0)
 	return l.conn.Read(p)
@@ -93,7 +100,8 @@ func (l *link) Close() (err error) {
 	return err
 }
 
-// keepAlive counts heartbeats instead of reading the clock, so that a launch survives being suspended as a whole.
+// keepAlive sends heartbeats, and closes the link if the other end stays silent. It counts ticks instead of reading the
+// clock, so that links do not time out when all processes of a launch are suspended and later resumed.
 func (l *link) keepAlive() {
 	ticker := time.NewTicker(heartbeatInterval)
 	defer ticker.Stop()
@@ -108,6 +116,8 @@ func (l *link) keepAlive() {
 			_ = l.Close()
 			return
 		}
-		_, _ = io.WriteString(l.conn, "\n") // the decoder skips white space, and notices a broken connection
+		// A heartbeat is a line break, which the other end's JSON decoder skips. Ignore the error, because receive
+		// notices a broken connection.
+		_, _ = io.WriteString(l.conn, "\n")
 	}
 }

@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	// dialTimeout bounds one attempt to reach the first rank. An invitation from a launch that was killed may name a
-	// machine that never answers.
+	// dialTimeout limits one attempt to connect to the first rank. A launch that was killed may have left an invitation
+	// file with the address of a machine that never answers.
 	dialTimeout = 5 * time.Second
 	// The pause between two attempts grows from minDialPause to maxDialPause.
 	minDialPause = 20 * time.Millisecond
@@ -33,7 +33,8 @@ type invitation struct {
 	Secret  string
 }
 
-// launchID differs between launches that run at the same time, so that their ranks never mix.
+// launchID returns an id that is the same for all ranks of a launch, and differs between launches that run at the same
+// time. It keeps a rank from joining the wrong launch.
 func (c Config) launchID() string { return digestOf(c.Command, c.Task.Launch) }
 
 func (c Config) invitationPath() string {
@@ -42,7 +43,7 @@ func (c Config) invitationPath() string {
 
 // publish writes the invitation so that only this user can read it.
 func (i invitation) publish(path string) error {
-	// Some file systems, such as CIFS, ignore permissions. Try with an empty file before the secret is at stake.
+	// Some file systems, such as CIFS, ignore permissions. Check that with an empty file before writing the secret.
 	if err := atomicfile.WritePrivate(path, nil); err != nil {
 		return err
 	}
@@ -60,14 +61,15 @@ func (i invitation) publish(path string) error {
 // finder connects a member to the first rank.
 type finder struct {
 	config  Config
-	scratch string // for certificates
+	scratch string // scratch is the folder in which the member's certificates are stored.
 
-	secret   string // from which security was derived
+	secret   string // secret is the secret from which the certificates in the security field were derived.
 	security secure.Config
-	found    bool // whether an earlier call of find has succeeded
+	found    bool // found is true if an earlier call of find has succeeded.
 }
 
-// find tries to connect until it succeeds or patience is used up. It returns the host of the first rank too.
+// find connects to the first rank, and returns the connection and that rank's host. It retries with backoff for as long
+// as the patience argument allows.
 func (f *finder) find(ctx context.Context, patience time.Duration, log *log.Logger) (conn net.Conn, host string, err error) {
 	began, reported := time.Now(), false
 	for pause := minDialPause; ; pause = min(pause*3/2, maxDialPause) {
@@ -80,7 +82,8 @@ func (f *finder) find(ctx context.Context, patience time.Duration, log *log.Logg
 			return nil, "", err
 		case waited > patience:
 			return nil, "", fmt.Errorf("rank %d has not reached the first rank within %s: %w", f.config.Task.Rank, patience, err)
-		case waited > reportAfter && !reported && !f.found: // err blames the settings, so keep it back if they have worked
+		// The error suggests changing the settings. Do not print it if the same settings have already worked once.
+		case waited > reportAfter && !reported && !f.found:
 			log.Printf("rank %d is waiting for the first rank: %v", f.config.Task.Rank, err)
 			reported = true
 		}
@@ -91,7 +94,8 @@ func (f *finder) find(ctx context.Context, patience time.Duration, log *log.Logg
 	}
 }
 
-// dial makes one attempt. It reads the invitation anew, because the first rank may since have replaced an old one.
+// dial makes one attempt to connect to the first rank. It rereads the invitation file each time, because the first rank
+// may have replaced a stale one in the meantime.
 func (f *finder) dial(ctx context.Context) (net.Conn, string, error) {
 	invited, err := f.invitation()
 	if err != nil {
@@ -117,21 +121,23 @@ func (f *finder) dial(ctx context.Context) (net.Conn, string, error) {
 	if err != nil {
 		return nil, "", fmt.Errorf("%w; --address selects another of its addresses, and --first-port the ports that a firewall lets through", err)
 	}
-	host, _, _ := net.SplitHostPort(invited.Address) // dialing has checked it
+	host, _, _ := net.SplitHostPort(invited.Address) // Ignore the error, because dialing this address has succeeded.
 	return conn, host, nil
 }
 
-// invitation returns the invitation that the user's settings stand for, or else reads it from the shared folder.
+// invitation returns the first rank's address and the launch's secret. They come from the user's settings if the user
+// has provided a secret, and otherwise from the invitation file in the shared folder.
 func (f *finder) invitation() (invited invitation, err error) {
 	c := f.config
 	if c.Secret != "" {
-		host, port, _ := c.firstAddress() // Validate has checked it
+		host, port, _ := c.firstAddress() // Ignore the error, because Validate has already checked the address.
 		return invitation{hostPort(host, port), c.Secret}, nil
 	}
 
-	// An NFS client remembers for up to a minute that a file is missing. Opening the folder makes it ask again.
+	// An NFS client caches the absence of a file for up to a minute. Opening the folder makes the client ask the server
+	// again.
 	if dir, err := os.Open(c.Dir); err == nil {
-		_ = dir.Close() // nothing was written
+		_ = dir.Close()
 	}
 	file, err := os.Open(c.invitationPath())
 	if errors.Is(err, fs.ErrNotExist) {

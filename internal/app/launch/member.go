@@ -17,19 +17,22 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
-// reconnectPatience is how long a member looks for the first rank after it has lost its link, if the launcher does
-// not restart ranks. The link then returns only if the network was at fault, and a waiting member would only block its node.
+// reconnectPatience is how long a member tries to reconnect to the first rank if the launcher does not restart ranks.
+// Reconnecting can then succeed only after a brief network failure, and waiting longer would just occupy the member's
+// node.
 const reconnectPatience = 10 * time.Second
 
-// restartPatience is how long a member at least waits for a first rank that its launcher replaces. Kubernetes delays a
-// replacement by up to ten minutes after repeated evictions, and may then have to add a node. It also ends the waiting
-// members itself if it gives up on the Job.
+// restartPatience is the minimum time that a member waits for the launcher to replace the first rank.
+//
+// After repeated evictions, Kubernetes delays a replacement by up to ten minutes, and may then have to add a node. A
+// long wait does no harm, because Kubernetes stops the waiting members if it gives up on the Job.
 const restartPatience = time.Hour
 
-// errLinkLost means that the link has ended without the message end. The member may look for the first rank again.
+// errLinkLost means that the connection to the first rank was closed before an end message arrived. The member may try
+// to reconnect.
 var errLinkLost = errors.New("the connection to the first rank is lost")
 
-// runMember is Run for all ranks but the first.
+// runMember implements [Run] for all ranks except the first.
 func runMember(ctx context.Context, c Config) (int, error) {
 	m, err := newMember(c.Program, c.Task.Rank, c.Task.Host, c.Log)
 	if err != nil {
@@ -84,7 +87,7 @@ type member struct {
 	coordinatorAt func(port int) string
 }
 
-// newMember returns a member whose scratch folder the caller must remove.
+// newMember creates a member and its scratch folder. The caller must remove that folder.
 func newMember(program string, rank int, host string, log io.Writer) (*member, error) {
 	scratch, err := openScratch()
 	introduction := hello{Version: linkVersion, Rank: rank, Host: host, CPUs: allowedCPUs(), Threads: machine.Threads()}
@@ -97,10 +100,14 @@ func allowedCPUs() string {
 	return string(regexp.MustCompile(`Cpus_allowed_list:.*`).Find(status))
 }
 
-// serve follows the orders on a link, and closes the link once the worker has stopped. It returns the last order,
-// or errLinkLost, or the error of ctx.
+// serve introduces the member to the first rank, and then starts and stops the worker as that rank orders. It closes
+// the link once the worker has stopped.
+//
+// It returns the first rank's end message. The error is errLinkLost if the link closes before that message arrives, and
+// the context's error if ctx is cancelled.
 func (m *member) serve(ctx context.Context, l *link) (end, error) {
-	// The reader has room for both orders. It outlives them, because the end of the link also cuts a handover short.
+	// The first rank sends at most two orders, start and end, so the channel buffers both. The reading goroutine keeps
+	// running after them to detect a lost link, which aborts the worker's handover of its training state.
 	orders, lost := make(chan order, 2), make(chan struct{})
 	var reading sync.WaitGroup
 	defer reading.Wait()
@@ -116,7 +123,7 @@ func (m *member) serve(ctx context.Context, l *link) (end, error) {
 			orders <- o
 		}
 	})
-	_ = l.send(m.hello) // the reader notices a broken link
+	_ = l.send(m.hello) // Ignore the error, because the reading goroutine notices a broken link.
 
 	for started := false; ; {
 		select {
@@ -142,8 +149,10 @@ func (m *member) serve(ctx context.Context, l *link) (end, error) {
 	}
 }
 
-// startWorker starts the worker, and restarts it whenever it crashes. The result stops it: the worker finishes its
-// step and hands its state to the coordinator, unless lost is closed, which means that no coordinator would take it.
+// startWorker starts the worker process, and restarts it whenever it crashes.
+//
+// The returned function stops the worker. The worker normally finishes its step and hands its training state to the
+// coordinator. If the lost channel is closed, the coordinator is unreachable, so the worker is killed instead.
 func (m *member) startWorker(ctx context.Context, s start, lost <-chan struct{}) (stop func(), err error) {
 	security, err := certify(m.scratch.path, s.Secret)
 	if err != nil {
@@ -170,25 +179,27 @@ func (m *member) startWorker(ctx context.Context, s start, lost <-chan struct{})
 
 	ctx, cancel := context.WithCancel(ctx)
 	var supervising sync.WaitGroup
-	supervising.Go(func() { _ = cluster.Supervise(ctx, m.log) }) // it gives up only on coordinators
+	// Ignore the error. Supervise gives up only if a coordinator keeps failing, and this process runs none.
+	supervising.Go(func() { _ = cluster.Supervise(ctx, m.log) })
 
 	return func() {
 		cancel()
 		supervising.Wait()
 
 		worker := cluster.Process("worker")
-		supervising.Go(func() { _ = cluster.Stop() }) // it fails only if the worker cannot be killed
+		supervising.Go(func() { _ = cluster.Stop() }) // Ignore the error. Stop fails only if the worker cannot be killed.
 		select {
 		case <-worker.Done():
 		case <-lost:
-			_ = worker.Kill() // it may just have ended
+			_ = worker.Kill() // Ignore the error, because the worker may just have exited.
 		}
 		supervising.Wait()
 	}, nil
 }
 
 // nodeSettings returns the environment variables with which users tune the coordinator and the workers of a launch,
-// such as LOCKSTEP_CACHE_SIZE. It leaves out those that would make them part of another cluster, or expose them.
+// such as LOCKSTEP_CACHE_SIZE. It omits variables that would make those processes join another cluster or weaken their
+// security.
 func nodeSettings() (settings []string) {
 	ignored := regexp.MustCompile(`^LOCKSTEP_(CONFIG|TOKEN|AUTHORITY|PEERS|JOIN|FORGET_OTHERS|INSECURE|ADVERTISE|SECRET|TLS_.*)=`)
 	for _, variable := range os.Environ() {
@@ -199,7 +210,8 @@ func nodeSettings() (settings []string) {
 	return settings
 }
 
-// portableSettings returns those nodeSettings that mean the same on another machine, unlike paths and instruction sets.
+// portableSettings returns the subset of nodeSettings that is safe to forward to other machines. It omits
+// machine-specific settings such as paths and instruction sets.
 func portableSettings() []string {
 	portable := regexp.MustCompile(`^LOCKSTEP_(CACHE_SIZE|SENT_DATA|SHARD_CACHE|STEP_TIMEOUT|STOP_TIMEOUT|CPU_PRIORITY)=`)
 	return slices.DeleteFunc(nodeSettings(), func(variable string) bool { return !portable.MatchString(variable) })

@@ -10,15 +10,17 @@ import (
 	"syscall"
 )
 
-// checkOwner returns errForeign unless a file in dir is this user's. Names are predictable, so in a folder that others
-// can write to, such as /tmp, they could otherwise lure a worker into a cluster of their own.
+// checkOwner returns errForeign unless the given file in dir belongs to the current user.
+//
+// The names of a launch's files are predictable. In a folder such as /tmp, another user could otherwise plant an
+// invitation file and lure a worker into their own cluster.
 func checkOwner(dir string, info fs.FileInfo) error {
 	owner := info.Sys().(*syscall.Stat_t).Uid
 	if int(owner) == os.Getuid() {
 		return nil
 	}
 
-	// Network file systems can map users to other ids. A new file shows the id that this user has there.
+	// A network file system can map the current user to a different id. Create a file to find out which id that is.
 	if probe, err := os.CreateTemp(dir, filePrefix+"probe-"); err == nil {
 		defer os.Remove(probe.Name())
 		defer probe.Close()

@@ -2,7 +2,8 @@ package launch
 
 import "io/fs"
 
-// On Windows, access control lists protect files, and a FileInfo says nothing about those.
+// These checks do nothing on Windows. Files there are protected by access control lists, which fs.FileInfo does not
+// expose.
 
 func checkOwner(string, fs.FileInfo) error { return nil }
 

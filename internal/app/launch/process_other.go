@@ -4,7 +4,7 @@ package launch
 
 import "syscall"
 
-// childAttributes optionally starts a process in a process group of its own.
+// childAttributes returns the attributes for a child process. If grouped is true, the child gets its own process group.
 func childAttributes(grouped bool) *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: grouped}
 }

@@ -13,7 +13,8 @@ func hasTerminal() bool {
 	return err == nil && terminal.Close() == nil
 }
 
-// sendSignal signals a process, or the whole group that it leads. It ignores errors, because they may have ended.
+// sendSignal sends a signal to a process or, if grouped is true, to its whole process group. It ignores errors, because
+// the processes may already have exited.
 func sendSignal(process *os.Process, grouped bool, signal syscall.Signal) {
 	if grouped {
 		_ = syscall.Kill(-process.Pid, signal)

@@ -8,7 +8,8 @@ import (
 // hasTerminal is always true on Windows, where Ctrl-C is the only signal and comes from the console.
 func hasTerminal() bool { return true }
 
-// childAttributes optionally starts a process in a group of its own, which Ctrl-C does not reach.
+// childAttributes returns the attributes for a child process. If grouped is true, the child gets its own process group,
+// so that Ctrl-C does not reach it.
 func childAttributes(grouped bool) *syscall.SysProcAttr {
 	if grouped {
 		return &syscall.SysProcAttr{CreationFlags: syscall.CREATE_NEW_PROCESS_GROUP}

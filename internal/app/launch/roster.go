@@ -9,37 +9,40 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/join"
 )
 
-// roster tracks the members on the first rank, and sends them their orders.
+// roster is the first rank's list of connected members. It tells them when to start and stop their workers, and has
+// three phases:
 //
 //	gathering --open--> running --close--> ended
 //
-// While it is gathering, members only wait, because a machine's cores cannot be divided until all of its ranks are
-// known. A member that arrives later gets the order of the present phase at once.
+// While the roster is gathering, members only wait, because a machine's cores cannot be divided until all of its ranks
+// are known. A member that connects in a later phase immediately gets the start or end message.
 type roster struct {
-	threads   int // of each worker, or 0 to divide the cores
-	firstPort int // of the workers, or 0 for free ports
+	threads   int // threads is the number of threads per worker, or 0 to divide each machine's cores among its workers.
+	firstPort int // firstPort is the port of the worker of rank 0, or 0 if the workers pick free ports.
 	ranks     int
-	launch    string // see Config.launchID
-	// onClose, if it is set, stops the arrival of members. It runs before any member learns of the end, because a member
-	// may go straight on to the next launch of its script, and must not find this one again.
+	launch    string // launch is the id that members must present (see Config.launchID).
+	// onClose stops accepting new members, and may be nil. It runs before the end message is sent. Otherwise a member
+	// whose script immediately starts another launch could connect to this one again.
 	onClose func()
 
 	mu      sync.Mutex // guards the fields below, and serializes the writes to links
 	members map[int]*enrolled
-	start   *start // the part that all members share; nil while gathering
-	end     *end   // nil until the launch has ended
+	start   *start // start holds the fields of the start message that all members share. It is nil while gathering.
+	end     *end   // end is the end message for the members. It is nil until the launch has ended.
 }
 
 // enrolled is a member whose link is open.
 type enrolled struct {
 	hello
 	link  *link
-	start start // zero while the roster is gathering
+	start start // start is the start message that this member was sent. It is the zero value while the roster is gathering.
 }
 
-// admit serves the link of a member until that closes it. For a member that the first rank has
-// started itself, rank replaces what the member says. Otherwise it is negative.
-// The result reports whether the other end has introduced itself.
+// admit registers the member at the other end of a link, and blocks until the link is closed. It reports whether the
+// member has sent its hello message.
+//
+// If the first rank has started the member itself, the rank argument overrides the rank in that message. Otherwise the
+// argument must be negative.
 func (r *roster) admit(l *link, rank int) bool {
 	defer l.Close()
 	m := &enrolled{link: l}
@@ -51,7 +54,8 @@ func (r *roster) admit(l *link, rank int) bool {
 	}
 
 	r.enroll(m)
-	_ = l.receive(new(hello)) // a member sends nothing more, so this waits for the end of the link
+	// A member sends nothing after its hello message, so this call blocks until the link is closed.
+	_ = l.receive(new(hello))
 
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -61,7 +65,8 @@ func (r *roster) admit(l *link, rank int) bool {
 	return true
 }
 
-// enroll adds a member. Like all methods here it ignores errors of sending, because admit notices a broken link.
+// enroll adds a member to the roster, or sends it a refusal. Like all methods of the roster, it ignores errors from
+// sending, because admit notices a broken link.
 func (r *roster) enroll(m *enrolled) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -82,7 +87,7 @@ func (r *roster) enroll(m *enrolled) {
 		return
 	}
 
-	// A machine that has rebooted returns before its old link has timed out.
+	// A rebooted machine can reconnect before its old link has timed out. The new link then replaces the old one.
 	if earlier := r.members[m.Rank]; earlier != nil {
 		refuse(earlier.link, "a task on %s has taken over rank %d", m.Host, m.Rank)
 		_ = earlier.link.Close()
@@ -97,7 +102,7 @@ func (r *roster) enroll(m *enrolled) {
 	}
 }
 
-// open starts the workers of all members, and of those that arrive from now on.
+// open tells all connected members to start their workers. Members that connect later start theirs immediately.
 func (r *roster) open(shared start) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -111,7 +116,8 @@ func (r *roster) startLocked(m *enrolled) {
 	m.start = *r.start
 	m.start.Name, m.start.Threads = join.WorkerName(m.Host), r.threads
 
-	// Ranks that their launcher has bound to different cores need not divide them again.
+	// Count the members that would get the same worker name, and the members that share this member's CPUs. Ranks that
+	// the launcher has bound to different CPUs do not share them, even on the same machine.
 	namesakes, sharers := 0, 0
 	for _, other := range r.members {
 		if join.WorkerName(other.Host) == m.start.Name {
@@ -133,7 +139,8 @@ func (r *roster) startLocked(m *enrolled) {
 	_ = m.link.send(order{Start: &m.start})
 }
 
-// close tells all members, and those that arrive from now on, that the launch has ended. Only the first call counts.
+// close tells all members that the launch has ended, including members that connect later. Calls after the first have
+// no effect.
 func (r *roster) close(ending end) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -24,23 +24,29 @@ import (
 // With --hosts, the first rank needs exactly one ssh connection to each host, and no open port of its own. That works
 // from a laptop behind NAT, through jump hosts, and where the server forbids port forwarding:
 //
-//  1. The first rank runs remoteScript on the host, which reports its platform, and whether it has this program.
-//  2. If it lacks the program, the first rank sends it through standard input. The script then starts it as an agent.
-//  3. The agent (agent.go) multiplexes its link and its worker's connections to the coordinator over standard input
-//     and output. It ends when they do, so nothing outlives the first rank. Workers connect to each other directly.
+//  1. The first rank runs remoteScript on the host. The script reports the host's platform, and whether the host
+//     already has a copy of this program.
+//  2. If there is no copy, the first rank sends one through standard input. The script then starts the program as
+//     an agent (agent.go).
+//  3. The agent multiplexes its link and its worker's connections to the coordinator over standard input and output.
+//     It exits when those streams close, so nothing outlives the first rank. Workers connect to each other directly.
 
 // AgentFlag is the hidden flag of `lockstep run` that calls RunAgent.
 const AgentFlag = "ssh-agent"
 
-// Shell startup files may print anything, so the script and the agent announce themselves with these words.
+// Shell startup files may print anything, so the remote script and the agent each mark the start of their output with
+// one of these words.
 const (
 	scriptGreeting = "lockstep-script"
 	agentGreeting  = "lockstep-agent"
 )
 
-// remoteScript is formatted with the program's digest and size. The user's login shell parses it first, and may be csh or
-// fish, so it must be a single line without single quotes, backslashes or exclamation marks. Copies that have been
-// unused for a month are removed.
+// remoteScript is the shell script that installs this program in a host's cache, if necessary, and starts it as an
+// agent. It also removes cached copies that have been unused for a month. The two format arguments are the program's
+// digest and size.
+//
+// The user's login shell parses the script first, and may be csh or fish. The script must therefore be a single line
+// without single quotes, backslashes or exclamation marks.
 const remoteScript = `dir=${XDG_CACHE_HOME:-$HOME/.cache}/lockstep/programs; program=$dir/lockstep-%[1]s; ` +
 	`echo; echo ` + scriptGreeting + ` $(uname -s -m) $(test -x "$program" && echo cached); read action; ` +
 	`case $action in ` +
@@ -53,19 +59,21 @@ const remoteScript = `dir=${XDG_CACHE_HOME:-$HOME/.cache}/lockstep/programs; pro
 	`exec "$program" run --` + AgentFlag
 
 const (
-	// greetingTimeout bounds the wait for each of the two greetings.
+	// greetingTimeout limits how long we wait for scriptGreeting, and again for agentGreeting.
 	greetingTimeout = time.Minute
 	// The pause before the next connection to a host doubles from minSSHPause to maxSSHPause.
 	minSSHPause = time.Second
 	maxSSHPause = 15 * time.Second
-	// sshExitGrace is how long ssh may take to exit once its input is closed, while the agent removes its files.
+	// sshExitGrace is how long ssh may take to exit once its input is closed. The agent needs this time to remove its
+	// files.
 	sshExitGrace = 10 * time.Second
 )
 
 // errAgentFailed means that ssh works, but the program does not start on the host. Trying again would not help.
 var errAgentFailed = errors.New("lockstep did not start there")
 
-// startHosts keeps a member running on each host until the roster closes or ctx ends.
+// startHosts starts a member on each machine of --hosts. It reconnects to lost machines until the launch ends or ctx is
+// cancelled.
 func (f *first) startHosts(ctx context.Context) {
 	script, err := scriptFor(f.Program)
 	if err != nil {
@@ -86,7 +94,8 @@ func (f *first) startHosts(ctx context.Context) {
 		host := sshHost{name: name, rank: rank, script: script, first: f}
 		f.background.Go(func() {
 			host.keepConnected(ctx, retrying, func(err error) bool {
-				// One host may be rebooting. If none answers, the cause is here, and waiting would only hide it.
+				// A single unreachable host may just be rebooting, so keep trying. If no host is reachable, the problem
+				// is probably on this machine, so fail instead of waiting.
 				fatal := errors.Is(err, errAgentFailed) || unreachable.Add(1) == int64(len(f.Hosts))
 				if fatal {
 					f.abort(err)
@@ -97,7 +106,7 @@ func (f *first) startHosts(ctx context.Context) {
 	}
 }
 
-// scriptFor returns remoteScript for the program at path.
+// scriptFor returns remoteScript, filled in with the digest and size of the program at path.
 func scriptFor(path string) (string, error) {
 	program, err := os.Open(path)
 	if err != nil {
@@ -118,8 +127,8 @@ type sshHost struct {
 	first  *first
 }
 
-// keepConnected connects to the host, and connects again with backoff until retrying ends. If the very first
-// attempt fails, it asks giveUp whether to return instead.
+// keepConnected connects to the host, and reconnects with backoff until the retrying context is cancelled. If the very
+// first attempt fails, it calls giveUp with the error, and returns if the result is true.
 func (h sshHost) keepConnected(ctx, retrying context.Context, giveUp func(error) bool) {
 	pause, down := minSSHPause, false
 	for attempt := 0; ; attempt++ {
@@ -144,27 +153,29 @@ func (h sshHost) keepConnected(ctx, retrying context.Context, giveUp func(error)
 	}
 }
 
-// connect runs ssh once, and serves its agent until that ends. It reports whether the agent has started, or why not.
-// The end of retrying stops an agent that is still starting, and the end of ctx any agent.
+// connect runs ssh once, and serves the remote agent until the agent exits. It reports whether the agent has started
+// and, if not, returns the reason. Cancelling the retrying context stops only an agent that is still starting.
+// Cancelling ctx also stops a running agent.
 func (h sshHost) connect(ctx, retrying context.Context) (joined bool, err error) {
-	// ssh gets a process group of its own, because Ctrl-C must not cut the connection before the worker has handed over
-	// its state. There it cannot ask for a password, which BatchMode turns from a hang into an error.
+	// Run ssh in its own process group, because Ctrl-C must not cut the connection before the worker has handed over
+	// its state. Outside the foreground group, a password prompt would hang. BatchMode makes ssh fail instead.
 	cmd := exec.Command("ssh", "-T", "-o", "BatchMode=yes", "-o", "ServerAliveInterval=15", "--", h.name, "sh -c '"+h.script+"'")
 	cmd.SysProcAttr = childAttributes(true)
 	stderr := &hostLog{host: h.name, log: h.first.log}
-	cmd.Stderr, cmd.WaitDelay = stderr, time.Second // a ControlMaster keeps standard error open
+	// An ssh ControlMaster process can keep standard error open after ssh exits, so limit the wait for it.
+	cmd.Stderr, cmd.WaitDelay = stderr, time.Second
 	in, inErr := cmd.StdinPipe()
 	out, outErr := cmd.StdoutPipe()
 	if err := errors.Join(inErr, outErr); err != nil {
 		return false, err
 	}
 
-	runtime.LockOSThread() // see runCommand
+	runtime.LockOSThread() // Lock the OS thread, because on Linux ssh gets SIGTERM when the thread that started it exits.
 	defer runtime.UnlockOSThread()
 	if err := cmd.Start(); err != nil {
 		return false, fmt.Errorf("--hosts needs the program ssh: %w", err)
 	}
-	kill := func() { _ = cmd.Process.Kill() } // it may have ended
+	kill := func() { _ = cmd.Process.Kill() } // Ignore the error, because ssh may already have exited.
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(sshExitGrace, kill) })()
 
 	reader := bufio.NewReader(out)
@@ -176,9 +187,9 @@ func (h sshHost) connect(ctx, retrying context.Context) (joined bool, err error)
 		joined = h.serve(ctx, pipes{reader, in, out})
 	}
 
-	_ = in.Close() // the agent stops when its input ends
+	_ = in.Close() // The agent stops when its input ends.
 	defer time.AfterFunc(sshExitGrace, kill).Stop()
-	_ = cmd.Wait() // its standard error says more than its exit code
+	_ = cmd.Wait() // Ignore the error, because we examine the exit code and the standard error of ssh below.
 	if joined {
 		return true, nil
 	}
@@ -190,7 +201,8 @@ func (h sshHost) connect(ctx, retrying context.Context) (joined bool, err error)
 	return false, fmt.Errorf("cannot reach %s: %s\n  correct the name or remove it from --hosts; `ssh %[1]s true` must work without asking for a password or about the host's key", h.name, stderr.text())
 }
 
-// startAgent leads the script on the host until the agent has greeted. An error says what the user can check.
+// startAgent tells remoteScript which copy of the program to run, sends a copy if necessary, and waits for the agent's
+// greeting. The text of a returned error is advice on what the user should check.
 func (h sshHost) startAgent(in io.Writer, out *bufio.Reader, kill func()) error {
 	facts, err := awaitGreeting(out, scriptGreeting, kill)
 	if err != nil || len(facts) < 2 {
@@ -228,7 +240,8 @@ func (h sshHost) copyProgram(in io.Writer) error {
 	return err
 }
 
-// awaitGreeting skips lines up to one that begins with greeting, and returns the other words of that line.
+// awaitGreeting skips lines until one begins with the given greeting, and returns the remaining words of that line. It
+// calls kill if the greeting does not arrive within greetingTimeout.
 func awaitGreeting(out *bufio.Reader, greeting string, kill func()) ([]string, error) {
 	defer time.AfterFunc(greetingTimeout, kill).Stop()
 	for {
@@ -247,7 +260,8 @@ func platformOf(system, machine string) string {
 	return strings.NewReplacer("Linux", "linux", "Darwin", "darwin", "x86_64", "amd64", "aarch64", "arm64").Replace(system + "/" + machine)
 }
 
-// serve admits the agent's first stream as its link, and connects all further streams to the coordinator.
+// serve handles the multiplexed streams of a running agent. The first stream is the agent's link to the first rank. All
+// later streams come from its worker, and are forwarded to the coordinator.
 func (h sshHost) serve(ctx context.Context, conn io.ReadWriteCloser) (joined bool) {
 	session, err := yamux.Server(conn, multiplexing())
 	if err != nil {
@@ -264,6 +278,6 @@ func (h sshHost) serve(ctx context.Context, conn io.ReadWriteCloser) (joined boo
 	}
 	forwarding.Go(func() { forward(session, func() (net.Conn, error) { return net.Dial("tcp", h.first.cluster.Address) }) })
 
-	// Closing a stream only ends its writing side, so the link closes the whole session.
+	// Closing a yamux stream closes only its writing side, so make the link close the whole session instead.
 	return h.first.roster.admit(newLink(pipes{stream, stream, session}), h.rank)
 }

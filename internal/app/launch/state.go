@@ -16,25 +16,27 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/filelock"
 )
 
-// filePrefix begins the names of the files that a launch creates in Config.Dir. They are hidden, so that a job whose
-// data are the working directory does not read them.
+// filePrefix is the prefix of the files that a launch creates in Config.Dir. The leading dot hides them, so that a job
+// that trains on the working directory does not read them as data.
 const filePrefix = ".lockstep-run-"
 
-// scratchPrefix begins the names of the folders in the machine's temporary directory.
+// scratchPrefix is the prefix of the scratch folders that ranks create in the machine's temporary directory.
 const scratchPrefix = "lockstep-run-"
 
-// launchFile is the file in the folder of a state that names the launch which has last used it.
+// launchFile is the name of a file in a state folder. It holds the Task.Job of the launch that last used the folder.
 const launchFile = "launch"
 
-// errForeign means that another user has created a file under the name that this launch needs. Give up at once.
+// errForeign means that another user has created a file under the name that this launch needs. The caller must fail
+// instead of retrying.
 var errForeign = errors.New("belongs to another user: remove it, or name a folder of your own with --state-dir")
 
-// digestOf returns a short name for a command, and for a further string that must match too.
+// digestOf returns a short hash of a command line and an additional string, for use in file names and ids.
 func digestOf(command []string, more string) string {
 	return fmt.Sprintf("%.6x", sha256.Sum256(fmt.Appendf(nil, "%q %q", command, more)))
 }
 
-// lockedDir is a folder that only this user can enter, and that belongs to this process until release or remove.
+// lockedDir is a folder that only the current user can access. This process holds an exclusive lock on it until release
+// or remove is called.
 type lockedDir struct {
 	path string
 	lock io.Closer
@@ -45,14 +47,15 @@ func lockDir(path string) (lockedDir, error) {
 	return lockedDir{path, lock}, err
 }
 
-// newLockedDir creates a folder whose name begins with prefix.
+// newLockedDir creates and locks a new folder with a unique name that begins with prefix.
 func newLockedDir(parent, prefix string) (lockedDir, error) {
 	for {
 		path, err := os.MkdirTemp(parent, prefix)
 		if err != nil {
 			return lockedDir{}, err
 		}
-		// Before it is locked, another launch may mistake the new folder for an abandoned one, and take it.
+		// Until we have locked the new folder, another launch may mistake it for an abandoned one and take it. In that
+		// case, try again with another folder.
 		dir, err := lockDir(path)
 		if !errors.Is(err, filelock.ErrLocked) && !errors.Is(err, fs.ErrNotExist) {
 			return dir, err
@@ -62,7 +65,7 @@ func newLockedDir(parent, prefix string) (lockedDir, error) {
 
 // dirsWithPrefix returns the folders of this user in parent whose names begin with prefix.
 func dirsWithPrefix(parent, prefix string) (paths []string) {
-	entries, _ := os.ReadDir(parent) // creating a folder there reports what is wrong
+	entries, _ := os.ReadDir(parent) // Ignore the error. The caller reports the same problem when it creates a folder there.
 	for _, entry := range entries {
 		if !entry.IsDir() || !strings.HasPrefix(entry.Name(), prefix) {
 			continue
@@ -74,9 +77,10 @@ func dirsWithPrefix(parent, prefix string) (paths []string) {
 	return paths
 }
 
-func (d lockedDir) release() { _ = d.lock.Close() } // nothing was written
+// Ignore the error from Close, because no data is lost when a lock is released.
+func (d lockedDir) release() { _ = d.lock.Close() }
 
-// remove deletes the folder. The lock goes last, so that no other launch takes a folder that is half deleted.
+// remove deletes the folder. It releases the lock last, so that no other launch takes a folder that is half deleted.
 func (d lockedDir) remove() error {
 	entries, err := os.ReadDir(d.path)
 	for _, entry := range entries {
@@ -88,11 +92,12 @@ func (d lockedDir) remove() error {
 	return errors.Join(err, os.RemoveAll(d.path))
 }
 
-// openScratch returns a new folder on this machine's own disk, for keys and for a worker's caches. It first removes
-// the folders of ranks that were killed, because their caches can be large.
+// openScratch creates a scratch folder in the machine's temporary directory, for TLS keys and the worker's caches. It
+// first removes the scratch folders of ranks that were killed, because their caches can be large.
 func openScratch() (lockedDir, error) {
-	// A rank writes its machine's name into its folder once it has locked that. This spares the user's own folders, those
-	// that are not locked yet, and those of other machines, whose locks may be invisible here.
+	// A rank writes its host name to this file after locking its scratch folder. We remove only folders that have our
+	// own host name. That protects unrelated folders of the user, new folders that are not locked yet, and the folders
+	// of other machines, whose locks may be invisible here.
 	const hostFile = "scratch-of-host"
 	host, _ := os.Hostname()
 	for _, path := range dirsWithPrefix(os.TempDir(), scratchPrefix) {
@@ -100,7 +105,7 @@ func openScratch() (lockedDir, error) {
 			continue
 		}
 		if abandoned, err := lockDir(path); err == nil {
-			_ = abandoned.remove() // the next launch tries again
+			_ = abandoned.remove() // Ignore the error, because the next launch tries again.
 		}
 	}
 
@@ -114,22 +119,25 @@ func openScratch() (lockedDir, error) {
 	return dir, nil
 }
 
-// statePrefix begins the names of the folders that hold a state of this command.
+// statePrefix returns the prefix that is common to the state folders of all launches of this command.
 func (c Config) statePrefix() string {
 	return filePrefix + digestOf(c.Command, c.Task.ArrayIndex) + "-"
 }
 
-// isOwnState reports whether the state at path was last used by this launch, before its launcher restarted it.
+// isOwnState reports whether the state folder at path was last used by the same scheduler job as this launch. That is
+// the case after the scheduler has restarted the job.
 func (c Config) isOwnState(path string) bool {
-	launch, _ := os.ReadFile(filepath.Join(path, launchFile)) // a launch that was killed early has none
+	// Ignore the error, because a launch that was killed early has not written the file.
+	launch, _ := os.ReadFile(filepath.Join(path, launchFile))
 	return string(launch) == c.Task.Job
 }
 
-// awaitPredecessor waits until the first rank that this one replaces has released its state.
+// awaitPredecessor applies when the scheduler has restarted the first rank. It waits until the previous first rank has
+// unlocked the state folder.
 //
 // If a Job is deleted and applied again, Kubernetes starts the new pods while the old ones are still handing over their
-// state. A file server also keeps the lock of a machine that has died for a while. In both cases openState would take
-// a new folder, and the training would start from the beginning.
+// state. A file server also keeps the lock of a dead machine for a while. In both cases openState would otherwise
+// create a new folder, and the training would start from the beginning.
 func (c Config) awaitPredecessor(ctx context.Context) error {
 	states := dirsWithPrefix(c.Dir, c.statePrefix())
 	own := slices.IndexFunc(states, c.isOwnState)
@@ -143,7 +151,8 @@ func (c Config) awaitPredecessor(ctx context.Context) error {
 		if err == nil {
 			dir.release()
 		}
-		locked = errors.Is(err, filelock.ErrLocked) // openState reports any other error
+		// Wait only for the lock. Any other error is reported later by openState.
+		locked = errors.Is(err, filelock.ErrLocked)
 		return !locked || waited > c.Wait
 	}, func() {
 		fmt.Fprintf(c.Log, "lockstep: waiting up to %s for the previous start of this job to release %s\n", c.Wait, states[own])
@@ -154,12 +163,14 @@ func (c Config) awaitPredecessor(ctx context.Context) error {
 	return err
 }
 
-// openState returns the folder for the coordinator's data. It takes the folder that an earlier launch of the same
-// command has left, unless that launch is still running: the same command may run twice at once, with other variables.
+// openState locks and returns the state folder, which holds the coordinator's data. It reuses a folder that an earlier
+// launch of the same command has left. It skips the folders of launches that are still running, because the same
+// command may run twice at once with different environment variables.
 func (c Config) openState() (lockedDir, error) {
 	prefix := c.statePrefix()
 
-	// If several such launches were interrupted, one that its launcher restarts must get its own folder back.
+	// Several interrupted launches of this command may have left folders. A launch that the scheduler has restarted
+	// must get its own folder back, so try that one first.
 	candidates := dirsWithPrefix(c.Dir, prefix)
 	if own := slices.IndexFunc(candidates, c.isOwnState); own > 0 {
 		candidates[0], candidates[own] = candidates[own], candidates[0]

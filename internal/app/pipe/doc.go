@@ -13,7 +13,7 @@
 //	continue, stop     the callback's answer to an Epoch request
 //	batch STEP BYTES   the answer to a Feed request; a safetensors file of that size follows
 //	end STEP           ends the job before that step
-//	loaded             the answer to a Load request; the result now counts as collected
+//	loaded             the answer to a Load request; the result now counts as collected, and the command ends
 //	cancel             the user has pressed Ctrl-C
 //	fail               the callback or the data loader has raised an exception
 //	leave              the same as closing the input, which a forked copy of the parent may hold open

@@ -47,8 +47,9 @@ type Event struct {
 	Error  *Error `json:"error,omitempty"`
 }
 
-// Plan holds the training settings that were chosen to suit the machines in the job's scale field. If the parent's data
-// loader supplies the batches and the plan enlarges them, the new size is a multiple of the loader's batch size.
+// Plan holds the training settings that were chosen to suit the machines described in the job's scale field. If the
+// parent's data loader supplies the batches, GlobalBatch is either the loader's batch size or, if the plan has
+// increased it, a multiple of that size.
 type Plan struct {
 	GlobalBatch   int `json:"global_batch"`
 	Steps         int `json:"steps"`
@@ -102,8 +103,8 @@ func Open(out io.Writer) *Pipe {
 }
 
 // Legacy returns a Pipe for a Python package of release 0.8 or older. Those packages understand only the Progress,
-// Epoch and Feed events, and treat any other object as the result. They get all other information by searching standard
-// error.
+// Epoch and Feed events, and treat any other object as the result. They get all other information by parsing the text
+// on standard error.
 func Legacy(out io.Writer) *Pipe { return &Pipe{out: out, legacy: true} }
 
 // Send writes an event to the parent process. A command that calls [Read] may ignore the error, because Read also

@@ -17,7 +17,7 @@ type FlagGroup struct {
 	Flags []string
 }
 
-// flagTextColumn is the column in which the descriptions of grouped flags begin.
+// flagTextColumn is the terminal column at which the descriptions of flags begin in the output of GroupedHelp.
 const flagTextColumn = 30
 
 // GroupedHelp changes a command's help so that it begins with the examples and lists the flags in groups. Flags that

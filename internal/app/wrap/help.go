@@ -37,7 +37,7 @@ func isExample(cmd *cobra.Command, line string) bool {
 	return slices.Contains(strings.Split(strings.ReplaceAll(cmd.Example, " \\\n", " "), "\n"), line)
 }
 
-// description refills the paragraphs of text. Indented lines keep their line breaks.
+// description rewraps the paragraphs of a help text to helpWidth. Indented lines keep their line breaks.
 func description(text string) (lines []string) {
 	var words []string
 	for _, line := range strings.Split(strings.TrimRight(text, "\n"), "\n") {
@@ -60,7 +60,8 @@ func listItem(line string) []string {
 	if gap := strings.LastIndex(line[:helpWidth-minWrapped], "  "); gap >= 0 {
 		at = len(line) - len(strings.TrimLeft(line[gap:], " "))
 	}
-	// A command whose name fills its column is followed by a single space.
+	// In a list of commands, the longest name is followed by only one space, so the search above has found the line's
+	// indentation instead of a gap. Skip the name in that case.
 	if name, _, _ := strings.Cut(line[at:], " "); at == columnGap {
 		at += len(name) + 1
 	}

@@ -8,7 +8,7 @@ const (
 	minWrapped = 30
 )
 
-// Table aligns rows in columns. Columns that do not fit width continue in another table below, which
+// Table aligns rows in columns. Columns that do not fit within the given width continue in another table below, which
 // repeats the first column. The last column of each table is wrapped if necessary.
 func Table(rows [][]string, width int) (lines []string) {
 	var widths []int
@@ -33,8 +33,9 @@ func Table(rows [][]string, width int) (lines []string) {
 	}
 }
 
-// fitting returns how far a table can extend within the given width: the columns in the range [from, to) fit beside
-// column 0. The range has at least one column if any remain, even if that column is too wide.
+// fitting decides which columns go into one part of a table that is split to fit the given width. Each part has column
+// 0 and the columns in the range [from, to). The range has at least one column if any remain, even if that column is
+// too wide.
 func fitting(widths []int, from, width int) (to int) {
 	if from >= len(widths) {
 		return from

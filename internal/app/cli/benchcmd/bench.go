@@ -62,7 +62,7 @@ func benchCommand(use, short string, run func(ctx context.Context, emit func(any
 	return cmd
 }
 
-// printRecord prints a record as JSON, as a row of a table, or as name=value pairs.
+// printRecord prints one benchmark result as JSON, as a row of a table, or as name=value pairs.
 func printRecord(out io.Writer, record any, asJSON, first bool) error {
 	if asJSON {
 		return display.JSONLine(out, record)
@@ -136,8 +136,8 @@ func binarySize(n int64) string {
 	return fmt.Sprintf("%d B", n)
 }
 
-// benchProcess returns a function that creates a child process, which runs the named hidden subcommand of `lockstep
-// bench`.
+// benchProcess returns a function that builds the command for one child process of a benchmark. The child runs the
+// hidden subcommand of `lockstep bench` with the given name.
 func benchProcess(name string) (func(ctx context.Context, _ int) *exec.Cmd, error) {
 	program, err := os.Executable()
 	if err != nil {

@@ -41,8 +41,8 @@ workers, which train starts by itself.
 With --json, each count is an object on its own line, with cores,
 simulated_speedup, measured_speedup if it was measured, and these details.`
 
-// busyFactor detects that other programs disturbed the measurement. The machine counts as busy if a step on one core
-// takes more than this multiple of its CPU time.
+// busyFactor is the threshold for warning that other programs disturbed the measurement. The warning is printed if the
+// wall-clock time of a step on one core exceeds its CPU time by more than this factor.
 const busyFactor = 1.5
 
 func newBenchCores(r job.Reader) *cobra.Command {
@@ -92,8 +92,8 @@ func newBenchCores(r job.Reader) *cobra.Command {
 	return cmd
 }
 
-// printCores prints a table with one row per number of cores. It then lists the functions in which cores wait longest
-// when the most cores are used.
+// printCores prints a table with one row for each measured core count. For the largest count, it then lists the
+// functions in which the cores spend the most time waiting.
 func printCores(out io.Writer, results []cores.Result, asJSON bool) (err error) {
 	if asJSON {
 		for _, r := range results {

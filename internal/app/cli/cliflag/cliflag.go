@@ -175,8 +175,9 @@ func Usage(cmd *cobra.Command, err error) error {
 	return usererr.Usage(usererr.Hint(err, "`"+cmd.CommandPath()+" --help` explains the command"))
 }
 
-// settable returns a path for an example of --set that takes a scalar value. This is the field's own name or, for a
-// section that requires a mapping, the path of its first field.
+// settable returns the field path to show in an example of the form --set PATH=VALUE, where VALUE is a scalar. For most
+// job fields, the path is the field's own name. For a section that requires a mapping, it is the path of the section's
+// first field.
 func settable(field nn.Field) string {
 	if field.Name == "data" { // The fields of the data section depend on the data format, so use a fixed example.
 		return "data.train"

@@ -50,8 +50,8 @@ checkpoints that only they had. Ctrl-C ends only the waiting.`,
 	return cmd
 }
 
-// awaitDrained waits until the given workers have finished draining. It returns an error if one of them has failed to
-// upload a checkpoint.
+// awaitDrained waits until the given workers have no job and have uploaded their checkpoints, so that they can be
+// switched off. It returns an error if one of them has failed to upload a checkpoint.
 func awaitDrained(ctx context.Context, c *client.Client, ids []string, info io.Writer) error {
 	for lastPrinted := time.Now(); ; {
 		nodes, err := c.Nodes(ctx)

@@ -63,8 +63,9 @@ func jobControl(use, short string, do func(context.Context, *client.Client, stri
 	return cmd
 }
 
-// keepsCallback reports whether a job will keep waiting for its client's callback even after it is resumed. Resuming
-// removes the callback only from a suspended job whose client has gone away.
+// keepsCallback reports whether a job is waiting for a callback in the client that submitted it, and whether it will
+// keep waiting after `lockstep resume`. That command removes the callback only from a suspended job whose client has
+// disconnected.
 func keepsCallback(j *pb.Job) bool {
 	w := oldtext.ClientWait(j)
 	return w.GetKind() == pb.Wait_KIND_CALLBACK && !(w.Suspended && w.ClientLost)

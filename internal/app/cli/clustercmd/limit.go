@@ -151,8 +151,8 @@ func (m limitFlag) Set(text string) error {
 	return nil
 }
 
-// listLimits prints a table of the users' usage and limits. If only is not empty, the table has just the user with that
-// name.
+// listLimits prints a table of the users' usage and limits. A non-empty last argument restricts the table to the user
+// with that name.
 func listLimits(out io.Writer, users []*pb.UserLimit, only string) error {
 	if only != "" && !slices.ContainsFunc(users, func(u *pb.UserLimit) bool { return u.GetUser() == only }) {
 		users = append(slices.Clone(users), &pb.UserLimit{User: only})
@@ -184,7 +184,8 @@ func upTo(limit *int32) string {
 	return fmt.Sprint("up to ", *limit)
 }
 
-// usageText formats a user's current usage together with the first limit that is set, as in "3 of 8".
+// usageText formats a user's current usage and limit, as in "3 of 8". It uses the first of the given limits that is not
+// nil. If all are nil, it formats only the usage.
 func usageText(now int32, limits ...*int32) string {
 	for _, limit := range limits {
 		if limit != nil {

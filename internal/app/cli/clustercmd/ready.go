@@ -23,8 +23,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// readyDelay is how long all expected nodes must stay alive before the cluster counts as ready. It is longer than the
-// time for which a worker that has just been stopped still appears alive.
+// readyDelay is how long all expected nodes must stay alive before the cluster counts as ready. A worker that has just
+// been stopped still appears alive for a moment, and this delay outlasts that moment.
 const readyDelay = 1500 * time.Millisecond
 
 func newReady() *cobra.Command {
@@ -54,9 +54,10 @@ A model that no coordinator has gets a warning, and delays nothing.`,
 	return cmd
 }
 
-// awaitReady waits until all coordinators and enough workers have been alive for the duration readyDelay. During that
-// time, each coordinator must have had a copy of all stored files at least once. Once is enough, because files that are
-// committed later are already stored on a quorum.
+// awaitReady waits until all coordinators and enough workers have been continuously alive for readyDelay.
+//
+// Each coordinator must also have caught up with replicating the stored files at some point during that time. It need
+// not stay caught up, because files that are committed later are already stored on a quorum.
 func awaitReady(ctx context.Context, list func(context.Context) (*pb.NodesResponse, error), workers int, info io.Writer) error {
 	ctx, cancel := progress.WithStallTimeout(ctx, manageTimeout)
 	defer cancel()

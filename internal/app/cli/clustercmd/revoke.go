@@ -90,8 +90,11 @@ func revoke(ctx context.Context, cmd *cobra.Command, c *client.Client, request *
 	return err
 }
 
-// revokeRequest checks the arguments and builds the request. The keep argument is the certificate file that stays
-// valid, and own is the caller's certificate file. Either may be empty.
+// revokeRequest checks the arguments of `lockstep cluster revoke` and builds the request. It refuses to revoke the
+// caller's own certificate.
+//
+// The keep argument is the path of a certificate that must stay valid. The own argument is the path of the caller's
+// certificate. Either may be empty.
 func revokeRequest(name, keep, own string) (*pb.RevokeRequest, error) {
 	if name == "" || strings.HasSuffix(name, ".pem") {
 		return nil, fmt.Errorf("NAME %q: give the name that the certificate was issued to, such as ben for ben.pem", name)

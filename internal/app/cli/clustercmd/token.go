@@ -79,8 +79,8 @@ type tokenRequest struct {
 	validFor   time.Duration
 }
 
-// create generates a join token and registers it with the cluster. It also returns the addresses to join at. They cover
-// all coordinators, because some may be down when the token is used.
+// create generates a join token and registers it with the cluster. It also returns the comma-separated addresses of all
+// coordinators, for use in `lockstep join`. All are listed because some may be down when the token is used.
 func (r tokenRequest) create(ctx context.Context, c *client.Client) (v tokenView, address string, err error) {
 	token := join.NewToken(r.user == "")
 	if token.Worker {
@@ -145,8 +145,8 @@ valid for as long as the coordinators have it as their --token.`,
 	return cmd
 }
 
-// createAhead creates and prints a worker token for a cluster that is not running yet. The coordinators accept the
-// token when they are started with it as --token.
+// createAhead creates and prints a worker token for a cluster that is not running yet. The token becomes valid when the
+// user passes it to the coordinators with --token.
 func createAhead(cmd *cobra.Command, dir string, asJSON bool) error {
 	if err := secure.GenerateCA(dir, time.Now()); err == nil {
 		fmt.Fprintf(cmd.ErrOrStderr(), "%s has a new authority\n", dir)

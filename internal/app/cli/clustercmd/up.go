@@ -91,16 +91,16 @@ func (u *upCommand) addFlags(cmd *cobra.Command) {
 	f.String("worker-advertise", "", "address at which others reach the first worker (default: --worker-listen)")
 	f.BoolVar(&u.unattended, "unattended", false, "for service managers: print no token, and fail instead of guessing an address while there is no default route")
 	service.AddFlag(f)
-	// In the environment and in files, the names listen, advertise and join already belong to the coordinator and
-	// worker commands.
+	// Environment variables and configuration files are shared by all commands. The settings listen, advertise and join
+	// already configure the coordinator and worker commands, so `lockstep up` uses different names there.
 	config.Rename(f.Lookup("listen"), "up-listen")
 	config.Rename(f.Lookup("advertise"), "up-advertise")
 	config.Rename(f.Lookup("join"), "join-address")
 	u.settings = addSettings(cmd)
 }
 
-// listens reports whether the user has set --listen, which lets other machines join. A listen setting that was intended
-// for the coordinator or worker command does not count.
+// listens reports whether the user has set --listen, which lets other machines join. LOCKSTEP_LISTEN and the key listen
+// of a configuration file do not count, because they configure the coordinator and worker commands.
 func (u *upCommand) listens() bool {
 	f := u.settings.flags.Lookup("listen")
 	return f.Changed && !config.OriginOf(f).Borrowed
@@ -133,7 +133,8 @@ func (u *upCommand) runPlain(cmd *cobra.Command) (err error) {
 			return err
 		}
 		defer lock.Close()
-		// Refuse to start a TLS cluster without TLS, because every user of this machine would become its administrator.
+		// The directory holds a cluster that was created with --listen and uses TLS. Refuse to start it without TLS,
+		// because every user of this machine would become its administrator.
 		if exists(dir, memberFileName) {
 			return usererr.Usage(fmt.Errorf("%s has a cluster with TLS: start it with --listen HOST:PORT, as before, or give another --dir", dir))
 		}

@@ -31,8 +31,8 @@ func (u *upCommand) findAddresses(ctx context.Context) error {
 	if err := l.Close(); err != nil {
 		return err
 	}
-	// The host name resolves to a loopback address, as it does in Debian's /etc/hosts. Other machines could not
-	// connect.
+	// Refuse a host name that resolves to a loopback address, because other machines could not connect to it. Debian's
+	// /etc/hosts maps the machine's own name that way.
 	if own := l.Addr().String(); secure.Loopback(own) && !secure.Loopback(u.listen) {
 		return fmt.Errorf("--listen %s: on this machine that is %s, which no other can reach; give --listen :%s --advertise %[1]s", u.listen, own, port)
 	}
@@ -62,9 +62,11 @@ func (u *upCommand) ownHost(ctx context.Context) (string, error) {
 	return ip.String(), nil
 }
 
-// keepAddress keeps advertising the address under which the cluster already knows this coordinator, as long as this
-// machine still has that address. It only overrides an address that was chosen automatically, which the other nodes
-// might not be able to reach.
+// keepAddress makes a restarted coordinator advertise the same address as before, because the other nodes might not be
+// able to reach a different address of this machine.
+//
+// It does so only if the new address was chosen automatically, the port is unchanged, and the machine still has the old
+// address.
 func (u *upCommand) keepAddress(m member) {
 	known := m.address(u.config.Dir)
 	_, port, _ := net.SplitHostPort(u.listen)

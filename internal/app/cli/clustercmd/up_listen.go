@@ -64,8 +64,8 @@ func (u *upCommand) run(cmd *cobra.Command) error {
 		if err = u.runAs(cmd, m); !errors.Is(err, errNameTaken) {
 			break
 		}
-		// The data directory existed before, and may belong to a member that had another address. Renaming would delete
-		// it, so stop instead.
+		// The data directory existed before this attempt, so it may hold the data of a coordinator that was a member
+		// under another address. Choosing a new name would delete the directory, so stop instead.
 		if !fresh {
 			return errors.Join(usererr.Hint(err, "run this command again, with --join"), os.Remove(u.memberFile()))
 		}
@@ -156,8 +156,8 @@ func (u *upCommand) complete(cmd *cobra.Command) error {
 func (u *upCommand) admin(dir, authority, clusterID string, coordinators []string, aliases ...string) (*connect.Session, error) {
 	id, err := join.Issue(dir, authority, secure.Subject{Name: secure.Admin.String(), Role: secure.Admin, Cluster: clusterID}, coordinators, time.Now(), aliases...)
 	if machine.KindOf(err) == machine.DiskFull {
-		// The disk is full, so reuse the previous identity. If there is none, keep the original error, which is more
-		// informative.
+		// The new certificate could not be written because the disk is full, so reuse the one from the previous start.
+		// If there is none, return the disk error, which is more informative than the error from loading.
 		if former, _ := join.Load(dir); former != nil {
 			id, err = former, nil
 		}
@@ -168,8 +168,8 @@ func (u *upCommand) admin(dir, authority, clusterID string, coordinators []strin
 	return &connect.Session{Coordinators: id.Record().Coordinators, Security: id.Security(secure.Config{}), Log: u.info}, nil
 }
 
-// start completes the startup once the coordinator process is running. It waits until the coordinator is part of its
-// group, starts the workers, and prints how other machines can join.
+// start completes the startup once the coordinator process is running. It waits until the coordinator is a member of
+// the cluster's Raft group, starts the workers, and prints how other machines can join.
 func (u *upCommand) start(ctx context.Context, out io.Writer, cluster *localcluster.Cluster, m member, admin *connect.Session) error {
 	if err := u.enterGroup(ctx, &m, *admin); err != nil {
 		return err
@@ -251,8 +251,9 @@ func (u *upCommand) saveAdmin(m member, nodes *pb.NodesResponse) error {
 
 // saveAdminIn stores an admin identity for this cluster in the given home directory.
 //
-// It refuses to overwrite two kinds of identity. One was obtained with a token, so the user might not be able to get it
-// again. The other belongs to a cluster on another machine that shares the home directory.
+// It refuses to overwrite an identity that was obtained with a join token, because the user might not be able to get
+// that identity again. It also refuses to overwrite the identity for another machine's cluster, which can exist if
+// several machines share the home directory.
 func (u *upCommand) saveAdminIn(h home.Home, m member, nodes *pb.NodesResponse) error {
 	authority, err := secure.OpenAuthority(m.Authority)
 	if err != nil {

@@ -31,8 +31,9 @@ import (
 const memberFileName = "member.json"
 
 // claimWait is how long a new cluster waits before it is declared ready, if its certificate authority already existed.
-// An earlier group of coordinators may still have a member at this address. That group contacts the new coordinator
-// within this time, and the coordinator then stops.
+//
+// An existing cluster with the same authority may still list this address as one of its coordinators. That cluster
+// contacts the address within claimWait, and the new coordinator then stops.
 const claimWait = 3 * time.Second
 
 // member is the state that `lockstep up --listen` saves about its coordinator, so that a restart needs no flag other
@@ -42,8 +43,9 @@ type member struct {
 	Authority string `json:"authority"` // Authority is the directory of the certificate authority.
 	// Peers maps coordinator names to addresses. It holds the group as of the last --join, including this coordinator.
 	Peers map[string]string `json:"peers,omitempty"`
-	// Waiting is true while the coordinator is not yet an established member. With Peers, the group has not added it
-	// yet. Without Peers, it is bootstrapping a new cluster and claimWait has not elapsed.
+	// Waiting is true while the coordinator is not yet an established member. If Peers is set, the coordinator is
+	// waiting for the other coordinators to add it. Otherwise it is bootstrapping a new cluster, and is waiting for
+	// claimWait to elapse.
 	Waiting bool `json:"waiting,omitempty"`
 	// Cluster is the cluster's id. It is empty until the cluster has been ready once.
 	Cluster string `json:"cluster,omitempty"`
@@ -109,7 +111,8 @@ func (u *upCommand) member(ctx context.Context) (m member, err error) {
 		return m, usererr.Usage(fmt.Errorf("the cluster in %s needs its authority, which is not in %s: name its place with --authority, "+
 			"or copy ca.pem and ca-key.pem there, from another coordinator or your own copy", u.config.Dir, m.Authority))
 	}
-	// The coordinator has lost its data and would bootstrap a cluster again, so treat that cluster as new.
+	// This coordinator once bootstrapped a cluster, but its data directory is gone. It will bootstrap again, so forget
+	// the old cluster's id and treat the cluster as new.
 	if m.Cluster != "" && len(m.Peers) == 0 && !exists(u.config.Dir, m.ID) {
 		m.Cluster, m.Waiting = "", true
 	}
@@ -118,8 +121,8 @@ func (u *upCommand) member(ctx context.Context) (m member, err error) {
 		err = usererr.Usage(fmt.Errorf("%s has several coordinators, and --listen runs one: leave out --listen, or give another --dir", u.config.Dir))
 	case m.ID == "" && u.join != "" && exists(u.config.Dir, "c1"):
 		err = usererr.Usage(fmt.Errorf("%s has a cluster of its own: leave out --join, or give another --dir", u.config.Dir))
-	// Bootstrap a new cluster. The name c1 preserves the jobs of an earlier `lockstep up` without --listen in this
-	// directory.
+	// Bootstrap a new cluster. `lockstep up` without --listen also names its first coordinator c1, so the jobs of such
+	// an earlier cluster in this directory are preserved.
 	case m.ID == "" && u.join == "":
 		m.ID = "c1"
 		if err = secure.GenerateCA(m.Authority, time.Now()); errors.Is(err, fs.ErrExist) {
@@ -146,8 +149,9 @@ func (u *upCommand) member(ctx context.Context) (m member, err error) {
 	return m, u.save(m)
 }
 
-// startAfresh lets a coordinator that has lost its data rejoin as a new member, and reports whether that is possible.
-// It requires that the group answers and no longer has a member at this address.
+// startAfresh prepares a coordinator that has lost its data to rejoin as a new member, and reports whether it
+// succeeded. The other coordinators must be reachable, and the old member at this address must have been removed from
+// the cluster.
 func (u *upCommand) startAfresh(ctx context.Context, m *member) bool {
 	next := member{Authority: m.Authority}
 	if u.findGroup(ctx, &next, u.joinAt()) != nil {
@@ -192,16 +196,17 @@ func (u *upCommand) findGroup(ctx context.Context, m *member, at []string) error
 		m.Peers[m.ID] = u.advertise
 		return err
 	})
-	// The leader rejects a coordinator whose latency is too high. At a much higher latency we cannot even connect to
-	// hear that, so give the hint here.
+	// The leader normally tells a coordinator that its latency is too high. If the latency is far above the limit, even
+	// connecting fails, so the hint has to come from here.
 	if errors.Is(err, client.ErrUnreachable) {
 		return usererr.Hint(err, "if ping shows a round trip above 500 ms, this machine is too far away for a coordinator: choose one nearer to the others")
 	}
 	return err
 }
 
-// awaitClaims waits for claimWait, which gives an existing group time to contact a coordinator that has taken its
-// member's address. The wait begins only when the new cluster has a leader, so that a slow start does not shorten it.
+// awaitClaims delays a newly bootstrapped cluster by claimWait. This gives an existing cluster time to make contact if
+// it still lists this address as one of its coordinators. The wait begins only when the new cluster has a leader, so
+// that a slow start does not shorten it.
 func (u *upCommand) awaitClaims(ctx context.Context, m member, admin connect.Session) error {
 	return admin.Talk(ctx, func(ctx context.Context, c *client.Client) error {
 		if err := u.await(ctx, func() error { _, err := c.Nodes(ctx); return err }); err != nil {
@@ -223,8 +228,8 @@ func (u *upCommand) others(m member) []string {
 // next free name.
 var errNameTaken = errors.New("another coordinator has this name")
 
-// add asks the group to add this machine's coordinator. It returns errNameTaken if a coordinator at another address has
-// the same name.
+// add asks the running cluster to add this machine's coordinator to its Raft group. It returns errNameTaken if a
+// coordinator at another address has the same name.
 func (u *upCommand) add(ctx context.Context, c *client.Client, id string) error {
 	err := c.AddCoordinator(ctx, id, u.advertise)
 	if refusal, ok := errors.AsType[*client.Error](err); ok && refusal.Code == codes.FailedPrecondition {
@@ -238,8 +243,8 @@ func (u *upCommand) add(ctx context.Context, c *client.Client, id string) error 
 	return err
 }
 
-// rename gives the next free name to a coordinator that the group has never added, and deletes the data directory of
-// its old name.
+// rename picks the next free name for a coordinator whose name was taken before it could join. It deletes the data
+// directory of the old name, so the coordinator must never have been a member.
 func (u *upCommand) rename(ctx context.Context, m *member) error {
 	if err := os.RemoveAll(filepath.Join(u.config.Dir, m.ID)); err != nil {
 		return err
@@ -250,8 +255,9 @@ func (u *upCommand) rename(ctx context.Context, m *member) error {
 	return u.save(*m)
 }
 
-// enterGroup completes the membership of a new coordinator. A joining coordinator asks the group to add it, and a
-// bootstrapping one waits in case an existing group claims its address. An established member needs neither.
+// enterGroup makes a new coordinator a member of the cluster's Raft group. A joining coordinator asks the other
+// coordinators to add it. A bootstrapping coordinator only waits, in case an existing cluster still lists its address
+// (see claimWait). For an established member, enterGroup does nothing.
 func (u *upCommand) enterGroup(ctx context.Context, m *member, admin connect.Session) error {
 	if !m.Waiting {
 		return nil

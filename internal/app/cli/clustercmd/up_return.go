@@ -23,8 +23,9 @@ import (
 
 // This file lets `lockstep up` find its cluster again after the machine's name or address has changed.
 
-// reclaim finds this machine's cluster folder again after the host name has changed. It takes over the folder of a
-// stopped cluster whose coordinator had the address given by --listen.
+// reclaim finds this machine's cluster folder again after the host name has changed. It looks in the home directory for
+// a stopped cluster whose coordinator had this machine's address and the port of --listen, and takes over that
+// cluster's folder.
 func (u *upCommand) reclaim() error {
 	if u.config.Dir != "" {
 		return nil

@@ -40,8 +40,9 @@ func (u *upCommand) install(cmd *cobra.Command) error {
 	}, func(ctx context.Context) error { return u.awaitService(ctx, cmd.OutOrStdout(), s, m) })
 }
 
-// prepare creates the cluster, or finds the group to join, before the service is installed. It also stores
-// automatically chosen values in the flags, so that the service does not choose different ones.
+// prepare runs before the service is installed. It sets up the coordinator either to bootstrap a new cluster or to join
+// an existing one. It also stores automatically chosen values in the flags, so that the service does not choose
+// different ones.
 func (u *upCommand) prepare(cmd *cobra.Command, s *service.Service) (m member, err error) {
 	if err := u.complete(cmd); err != nil {
 		return m, usererr.Usage(err)

@@ -17,7 +17,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/client"
 )
 
-// minValidity is how much longer a saved join token must be valid for `lockstep up` to reuse it.
+// minValidity is the minimum remaining lifetime of a saved join token that `lockstep up` reuses.
 const minValidity = time.Hour
 
 // tokenFile returns the path of the file in which `lockstep up` saves its latest join token. The file is in the

@@ -71,8 +71,8 @@ func NewData(r job.Reader) *cobra.Command {
 	return cmd
 }
 
-// typedTrainingFlag reports whether the command line has any flag that derives a job from data, such as --horizon or
-// --model. The flag --target does not count.
+// typedTrainingFlag reports whether the user typed any of the flags that derive a job from data, such as --horizon or
+// --model. It ignores --target, and values that come from the environment or a configuration file.
 func typedTrainingFlag(cmd *cobra.Command) (typed bool) {
 	training := pflag.NewFlagSet("", pflag.ContinueOnError)
 	cliflag.AutoJob(new(jobfile.File), training)

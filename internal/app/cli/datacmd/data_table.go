@@ -92,7 +92,8 @@ func trainedTable(ctx context.Context, f jobfile.File, profiled *profile.Table) 
 
 	t := f.Table
 	for i, c := range profiled.Columns {
-		// Restore the profiled type. The type id only records that the chosen model gives this category an embedding.
+		// Deriving the job changes a categorical column's type to "id" if the chosen model gives it an embedding. That
+		// is a property of the model and not of the table, so restore the profiled type.
 		if t.Columns[i].Type == draft.TypeID {
 			t.Columns[i].Type, t.Columns[i].HighCardinality = c.Type, c.HighCardinality
 		}
@@ -253,8 +254,8 @@ func clipLine(ruler wrap.Ruler, text string, width int) string {
 	return ruler.Shorten(display.OneLine(strings.Join(strings.Fields(text), " ")), width)
 }
 
-// PrintTypes prints the inferred column types if the job was derived from a table. It omits the warnings that the
-// calling command will print anyway when it reads the data.
+// PrintTypes prints the inferred column types if the job was derived from a table. It leaves out the warnings that the
+// calling command prints itself later, so that they do not appear twice.
 func PrintTypes(f *jobfile.File, out io.Writer) error { return printTypes(f, out, false) }
 
 func printTypes(f *jobfile.File, out io.Writer, allWarnings bool) error {

@@ -68,9 +68,9 @@ func plannedTimesNote(scale *job.Scale, cores int) string {
 	return note
 }
 
-// clusterNotes returns notes on how a job would run on a running cluster. It does so only if the cluster's workers were
-// already fetched to plan the job, or if the user gave --coordinators. The job is valid without that cluster, so a
-// failure is only a warning.
+// clusterNotes returns notes on how a job would run on the workers of a running cluster. It uses the list of workers
+// that was fetched to plan the job. If there is no such list, it contacts the cluster only if the user gave
+// --coordinators. The job is valid without that cluster, so a failure is only a warning.
 func clusterNotes(ctx context.Context, f *jobfile.File, c *jobfile.Checked, addressed bool) []string {
 	workers := f.Workers
 	if workers == nil && addressed {

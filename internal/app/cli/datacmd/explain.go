@@ -22,8 +22,8 @@ const (
 	minReasonWidth = 40
 )
 
-// printExplained prints each setting of a job with its value, who chose it and why. Notes about the job follow the
-// table.
+// printExplained prints each setting of a resolved job with its value, its origin (such as the job file or a default)
+// and the reason for the value. Notes about the job follow the table.
 func printExplained(out io.Writer, spec *job.Spec) error {
 	rows := [][]string{{"SETTING", "VALUE", "ORIGIN", "REASON"}}
 	for _, s := range resolve.Settings(spec) {
@@ -57,8 +57,8 @@ func printSettings(out io.Writer, rows [][]string, width int) error {
 	return display.Lines(out, lines)
 }
 
-// spellingNote warns that a job has an old version, in which the model's hash depends on the order and spelling of the
-// job's fields. It returns "" for versions that normalize the job.
+// spellingNote returns a warning if the job's version field selects an old release, in which the hashes depend on the
+// order and spelling of the job's fields. It returns "" for newer versions, which normalize the job first.
 func spellingNote(spec *job.Spec) string {
 	v := defaults.Of(spec).Version
 	if v.Table().NormalForm {

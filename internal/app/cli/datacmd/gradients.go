@@ -67,7 +67,7 @@ func inspect(ctx context.Context, j *prepare.Job) (none nn.Inspection, err error
 }
 
 // firstBatch returns a batch with the first records of a dataset, without shuffling. The records are divided evenly
-// among the lanes, which are the job's fixed slices of every batch.
+// among the lanes. A lane is one of the fixed number of slices into which a job splits every batch.
 func firstBatch(set *dataset.Set, records, lanes int) (*nn.Batch, error) {
 	sampler, err := shard.Sequential(set.Manifest(), 1, records)
 	if err != nil {

@@ -99,7 +99,8 @@ func initJob(cmd *cobra.Command, f *jobfile.File, out string) error {
 	return display.Text(cmd.OutOrStdout(), fmt.Sprintf("wrote %s; `lockstep train %s` trains it", out, remedy.ShellPath(out)))
 }
 
-// movedTo returns a copy of a job in which paths that were relative to root are relative to dir.
+// movedTo returns a copy of a job for a job file in the folder dir. It rewrites the job's relative paths, which start
+// from the folder root, so that they still refer to the same files.
 func movedTo(spec *job.Spec, root, dir string) (*job.Spec, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {

@@ -147,7 +147,8 @@ type checkedView struct {
 	// Features is the number of values per record in the output of the frozen layers, which workers can cache.
 	Features      int `json:"features"`
 	StepsPerEpoch int `json:"steps_per_epoch"`
-	// RefitSteps counts the steps of the final retraining on all rows, in addition to Steps.
+	// RefitSteps is the number of steps of the refit, which trains the model again on all rows after the main training.
+	// These steps are not included in Steps.
 	RefitSteps  int `json:"refit_steps,omitempty"`
 	Steps       int `json:"steps"`
 	Epochs      int `json:"epochs"`

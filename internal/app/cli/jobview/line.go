@@ -107,7 +107,8 @@ func (p *progress) status(j *pb.Job, now time.Time, width int) string {
 	var result []part
 	// These are the weights of the epoch and speed fields. Higher weights are dropped first from a narrow line.
 	ofEpoch, ofSpeed := 2, 0
-	// Epochs are not printed on lines of their own, so the progress line must show the epoch and its result.
+	// In a job with many epochs, the epochs do not get lines of their own. The progress line must then show the epoch
+	// and its result.
 	if p.condenses(j) {
 		result, ofEpoch = newestResult(j.GetHistory()), 1
 	}
@@ -124,7 +125,9 @@ func (p *progress) status(j *pb.Job, now time.Time, width int) string {
 		share = min(step/float64(total), 1)
 		parts = append(parts, withWeight(ofSpeed, fmt.Sprintf("%3.0f%%", 100*share))...)
 	}
-	if p.slowSteps && int64(step) < total { // Show the number of the step in progress, as we do for the epoch.
+	// Show the number of the step that is being computed, which is one more than the number of finished steps. The
+	// epoch is numbered the same way.
+	if p.slowSteps && int64(step) < total {
 		parts = append(parts, withWeight(ofSpeed, fmt.Sprintf("step %d/%d", int64(step)+1, total))...)
 	}
 	if p.point != nil {
@@ -156,8 +159,8 @@ func (p *progress) status(j *pb.Job, now time.Time, width int) string {
 // progress has been observed.
 func (p *progress) timeLeft(j *pb.Job, now time.Time, total int64) []part {
 	step, end, label := p.position(j), float64(total), "ETA "
-	// The first epoch fills the feature cache and is much slower than the others. Its speed does not predict theirs, so
-	// estimate only the end of this epoch.
+	// The first epoch caches the outputs of the frozen layers, and is therefore much slower than later epochs. Its
+	// speed does not predict theirs, so estimate only the time until this epoch ends.
 	if slow := float64(uncachedSteps(p.specs.Spec(j), j)); slow > 0 && step <= slow && slow < end {
 		end, label = slow, "epoch ETA "
 	}
@@ -172,10 +175,13 @@ func (p *progress) timeLeft(j *pb.Job, now time.Time, total int64) []part {
 // minDone is the progress, in steps, that must be observed before the remaining time is estimated.
 const minDone = 0.05
 
-// NaiveTexts formats the metrics of a job's naive baseline, for comparison with the model. For a forecast, it shows the
-// metrics that were also measured for the model, or the baseline's rmse or accuracy if they have none in common. The
-// metrics of the seasonal naive forecast follow, if there are any. For a recommender, it shows all metrics of
-// recommending the most popular items.
+// NaiveTexts formats the metrics of a job's naive baseline, for comparison with the model.
+//
+// For a forecast, it shows the baseline's values of the metrics that were measured for the model. If there are no such
+// metrics, it shows the baseline's rmse or accuracy. The same metrics of the seasonal naive forecast follow, if the job
+// has one.
+//
+// For a recommender, the baseline recommends the most popular items, and all its metrics are shown.
 func NaiveTexts(naive, measured map[string]float64) []string {
 	if _, recommends := naive["ndcg_at_10"]; recommends {
 		return display.MetricTexts("most popular items ", naive)

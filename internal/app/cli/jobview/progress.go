@@ -37,13 +37,15 @@ type progress struct {
 	reason     string
 	warnings   []string // warnings holds the job's current warnings, which have already been printed.
 	rollbacks  int
-	repeats    bool          // repeats is true while the job may be recomputing steps, for which no new measurements arrive.
-	epochs     int           // number of epochs seen
-	point      *pb.StepPoint // point is the measurement of the most recent step.
-	slowSteps  bool          // slowSteps is true if steps are so slow that progress within a step is shown.
-	bar        bool          // bar is true while a progress bar occupies the current line.
-	drawn      time.Time
-	first      sample // first is the sample from which speed is measured to estimate the remaining time.
+	// repeats is true while the job may be repeating steps after a change of its workers. The cluster sends no new
+	// measurements for repeated steps.
+	repeats   bool
+	epochs    int           // number of epochs seen
+	point     *pb.StepPoint // point is the measurement of the most recent step.
+	slowSteps bool          // slowSteps is true if steps are so slow that progress within a step is shown.
+	bar       bool          // bar is true while a progress bar occupies the current line.
+	drawn     time.Time
+	first     sample // first is the sample from which speed is measured to estimate the remaining time.
 }
 
 // maxListedEpochs is the largest number of epochs for which a terminal still shows one line per epoch.
@@ -91,8 +93,9 @@ func (p *progress) condenses(j *pb.Job) bool {
 	return p.width() > 0 && j.GetEpochs() > maxListedEpochs
 }
 
-// lastEpoch prints one epoch when a job ends whose epochs were shown only in the progress bar. It prints the epoch that
-// produced the model or, if the job did not succeed, the latest epoch.
+// lastEpoch prints a single epoch line when a job ends, if the job had too many epochs to print a line for each. For a
+// successful job, it prints the epoch that produced the model. For a failed or cancelled job, it prints the latest
+// epoch.
 func (p *progress) lastEpoch(j *pb.Job) {
 	history := j.GetHistory()
 	switch {
@@ -189,8 +192,8 @@ func (p *progress) draw(j *pb.Job) {
 	}
 	p.drawn = now
 	step, slow := p.position(j), float64(uncachedSteps(p.specs.Spec(j), j))
-	// Restart the speed measurement if the job has gone back, or has just finished the slow steps that fill its feature
-	// cache.
+	// Restart the speed measurement if the job has returned to an earlier step. Also restart it after the slow first
+	// epoch in which the job caches the outputs of its frozen layers.
 	if p.first.at.IsZero() || step < p.first.step || slow > 0 && p.first.step <= slow && step > slow {
 		p.first = sample{now, step}
 	}

@@ -33,7 +33,9 @@ func ProgressEvents(r job.Reader, parent *pipe.Pipe, withLosses bool) runner.Obs
 		printed = time.Now()
 		s := pipe.Progress{Steps: specs.TotalSteps(j), Doing: cmp.Or(j.GetReason(), jobjson.State(j.GetState())), Warnings: j.GetWarnings()}
 		s.Step = max(float64(point.GetGlobalStep()), float64(runner.FinishedSteps(j))+j.GetStepFraction())
-		if s.Steps > 0 { // If the last epoch is cut short, the job's position moves past the total number of steps.
+		// The last epoch may end early. The job's position then jumps to the end of that epoch, beyond the total number
+		// of steps, so clamp it.
+		if s.Steps > 0 {
 			s.Step = min(s.Step, float64(s.Steps))
 		}
 		switch {
@@ -59,8 +61,8 @@ type lossLog struct {
 	unsent []pipe.Loss
 }
 
-// update adds the losses of newly measured steps. For epochs that ended before those steps, such as epochs trained by
-// an earlier call, only the epoch's mean loss is available and is added instead.
+// update adds the losses of newly measured steps. Epochs that ended before those steps, for example in an earlier run
+// of the command, have no per-step losses. For each such epoch, update adds the mean loss instead.
 func (l *lossLog) update(history []*pb.EpochResult, points []*pb.StepPoint) {
 	for _, e := range history {
 		if len(points) == 0 || e.GlobalStep < points[0].GlobalStep {

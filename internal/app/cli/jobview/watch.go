@@ -58,8 +58,8 @@ func WatchJSON(ctx context.Context, c *client.Client, id string, out io.Writer) 
 }
 
 // Conclude prints the validation and test results of a job's model, or returns an error if the job did not succeed. The
-// learned argument holds the findings on held-out records that the model file stores. It is nil if they are not
-// available.
+// learned argument holds the additional results on validation and test records that the model file stores, such as the
+// scores of a language model's answers. It is nil if those are not available.
 func Conclude(j *pb.Job, out io.Writer, learned *model.HeldOut, baselines ...*dataset.Baseline) error {
 	if err := runner.ClusterOutcome(j); err != nil {
 		return err
@@ -107,8 +107,8 @@ func splitLines(split string, loss float64, metrics map[string]float64, width in
 	return display.WrapLine(strings.Join(append(first, display.MetricTexts("", metrics)...), display.Gap), width)
 }
 
-// learnedLines formats the findings on a job's held-out records. On a terminal it shows only the first of the answers
-// that training changed.
+// learnedLines formats the additional results on a job's validation and test records, such as the scores of a language
+// model's answers. On a terminal it shows only one example of an answer that training changed.
 func learnedLines(j *pb.Job, learned *model.HeldOut, width int) []string {
 	if width == 0 || learned == nil || learned.Answers == nil || len(learned.Answers.Changed) == 0 {
 		return runner.HeldOutLines(j, learned)
@@ -118,8 +118,9 @@ func learnedLines(j *pb.Job, learned *model.HeldOut, width int) []string {
 	return append(runner.HeldOutLines(j, &brief), changeLines(learned.Answers.Changed[0], width)...)
 }
 
-// compareWithStart returns a warning if the trained model has a higher held-out loss than the initial weights had.
-// Otherwise it returns "". The arguments are the evaluation results of the initial weights and of the final model.
+// compareWithStart returns a warning if training has raised the validation or test loss by more than 1%, and ""
+// otherwise. The arguments are the evaluation results of the initial weights and of the final model. There is no
+// warning if early stopping has selected the model.
 func compareWithStart(start, model *pb.EpochResult) string {
 	if start == nil || start.GetSeen() {
 		return ""

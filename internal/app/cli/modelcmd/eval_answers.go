@@ -29,7 +29,8 @@ func (o *opened) scoreAnswers(ctx context.Context, s model.Scoring) (*model.Answ
 	if o.file != nil {
 		s.Start = func() (*model.Model, error) {
 			start, err := o.openStart(ctx)
-			// Only warn, because the trained model's scores are useful even without the comparison.
+			// Only warn if the model from before training cannot be opened. The trained model's scores are useful even
+			// without that comparison.
 			if err != nil && ctx.Err() == nil {
 				fmt.Fprintln(o.use.stderr(), "lockstep: warning: the start model is left out:", err)
 				return nil, nil

@@ -117,7 +117,8 @@ type explained struct {
 	Values      []jobjson.Number `json:"values,omitempty"`
 	Of          string           `json:"of,omitempty"` // Of is the class that is being explained. Positive effects favor it.
 	Effects     []effect         `json:"effects,omitempty"`
-	// Change is the sum of the effects, which is the difference from a neutral baseline.
+	// Change is the sum of the effects. It equals the difference between this prediction and the prediction for a
+	// neutral baseline.
 	Change *jobjson.Number `json:"change,omitempty"`
 	Map    *effectMap      `json:"map,omitempty"`
 	Error  string          `json:"error,omitempty"`
@@ -129,7 +130,8 @@ type effect struct {
 	Effect  jobjson.Number `json:"effect"`
 	Missing bool           `json:"missing,omitempty"`
 	Unknown bool           `json:"unknown,omitempty"`
-	// Column is set if the effect belongs to a word, and names the text column that contains it.
+	// Column is the name of the text column that contains the word, if this is the effect of a single word. Otherwise
+	// it is empty.
 	Column string `json:"column,omitempty"`
 }
 
@@ -224,8 +226,9 @@ func newExplained(x model.Explanation, err error) explained {
 	return v
 }
 
-// print prints one record's explanation. The effects of columns are drawn as bars, and on a terminal the effects of
-// words are shown as colors. If named is true, words are labeled with the name of their column.
+// print prints the explanation of one record. Each effect is the contribution of a column or a word to the prediction.
+// The effects of columns are drawn as bars, and on a terminal the effects of words are shown as colors. If named is
+// true, words are labeled with the name of their column.
 func (e *explaining) print(out io.Writer, x model.Explanation, named bool) error {
 	largest := 0.0
 	for _, f := range x.Effects {

@@ -85,8 +85,9 @@ func differenceNotes(m *model.Model) []string {
 	return nil
 }
 
-// modelfileName chooses a name for an Ollama Modelfile that is either unused or already has the given content. We never
-// overwrite a different Modelfile, because the user may have edited it and did not choose this name.
+// modelfileName chooses a name for an Ollama Modelfile that is either unused or already has the given content. An
+// existing Modelfile with different content is never overwritten. The user may have edited that file, and has only
+// named the GGUF file as the output.
 func modelfileName(stem, text string) (name string, notes []string) {
 	name = stem + ".Modelfile"
 	for n := 2; ; n++ {

@@ -29,7 +29,8 @@ func (o *opened) guard(ctx context.Context) error {
 	case o.checked != nil:
 		inputs = append(inputs, outfile.Job("", o.checked.Spec, o.checked.Root))
 	case u.isPublished():
-		// These names include the model's commit and, for an adapter, its base model.
+		// Protect the files of the pretrained models too. The job lists each model with its resolved commit, and also
+		// lists the base model of an adapter.
 		for _, name := range o.Job().Models() {
 			inputs = append(inputs, outfile.Model(name))
 		}

@@ -134,13 +134,14 @@ func (i *importing) run(out io.Writer, path string) error {
 		return err
 	}
 	described := metadata != nil
-	// This overwrites nothing, because describe returns no metadata for a network that reads tokens.
+	// Record that the network masks its padding token. Only networks that read tokens have padding, and describe
+	// returns no metadata for those, so nothing is overwritten here.
 	if n.Input.Padding != nil {
 		metadata = map[string]string{model.MetaPadded: "true"}
 	}
 	var scaling, comment string
-	// Warn about the default scaling of inputs. If the weights file describes the scaling, a job inherits it and needs
-	// no warning.
+	// A job rescales its inputs by default, which a network from another framework may not expect. No note is needed if
+	// the weights file describes the scaling, because a job then inherits it.
 	if n.Foreign && !described {
 		scaling = "note: " + scalingNote(n.Input) + "\n"
 		comment = "# Note: " + scalingNote(n.Input) + ".\n"
@@ -178,8 +179,8 @@ func tokensOf(vocabulary int) string {
 	return fmt.Sprintf(" tokens from a vocabulary of %d", vocabulary)
 }
 
-// jobName derives a valid job name from a file name, and appends "-tuned". The names must differ because training saves
-// its model under the job's name, which would overwrite the imported weights.
+// jobName derives a valid job name from a file name, and appends "-tuned". Training saves its model under the job's
+// name, so without that suffix it would overwrite the imported weights.
 func jobName(path string) string {
 	const most, more = 63, "-tuned" // A job name may have at most 63 characters.
 	name := strings.Map(func(r rune) rune {

@@ -27,8 +27,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// modelUse holds the settings that all commands that use a model share: the model file, its job, and the records to
-// apply the model to.
+// modelUse holds the settings that are common to the commands of this package: the model file, its job, and the records
+// to apply the model to.
 type modelUse struct {
 	path    string // path is the model file. If it is empty, the job's initial weights are used.
 	job     jobfile.File
@@ -45,8 +45,9 @@ type modelUse struct {
 	maxTokens     int
 	choosesPrompt bool // choosesPrompt is true if the command has the --prompt flag for embedding models.
 
-	published prepare.Use // published holds the columns to read if path refers to a pretrained model.
-	labeled   bool        // labeled is true if the records include their targets.
+	// published describes which columns to read if the model is a pretrained one in Hugging Face format.
+	published prepare.Use
+	labeled   bool // labeled is true if the records include their targets.
 
 	// promptColumn and answerColumn select the columns of a language model's records. If empty, the columns from
 	// training are used.
@@ -137,7 +138,7 @@ type opened struct {
 	checked *jobfile.Checked // checked is the job with its data. It is nil if the job's data was not read.
 }
 
-// load loads the model, without the checks of output files that open adds.
+// load loads the model. Callers normally use open, which also checks that no output file would overwrite an input.
 //
 // It reads the job's data only if the command needs the job's records, or if the model file does not record how the
 // training data was encoded. It returns an error if the job's data is encoded differently from the training data,
@@ -188,7 +189,8 @@ func (u *modelUse) load(ctx context.Context) (*opened, error) {
 	}
 	options := u.options()
 	options.Column = strings.Join(u.published.Text, ",")
-	// The job's records are embedded by their anchor texts, which use the query prompt.
+	// For the records of a contrastive job, the model embeds the anchor column. Anchors play the role of queries, so
+	// they get the model's query prompt.
 	if u.readsJob() && parts.Job.Contrastive() && len(parts.Data.Fit.Tokenizers) > 0 {
 		options.Prompt = "query"
 	}
@@ -203,8 +205,9 @@ func (u *modelUse) load(ctx context.Context) (*opened, error) {
 	return o, nil
 }
 
-// warnIfLearned warns if the model has already seen the job's test or validation records, through a refit on all rows
-// or through calibration.
+// warnIfLearned warns if the model has already seen the job's test or validation records, so that results on them are
+// too optimistic. That happens if the model was retrained on all rows (data.refit), or if its prediction intervals were
+// calibrated on those records.
 func (o *opened) warnIfLearned() {
 	if o.checked == nil || o.use.records != "" || o.use.split != "test" && o.use.split != "validation" {
 		return
@@ -264,7 +267,9 @@ func (u *modelUse) prepare(ctx context.Context, f *model.File, p *model.Parts) (
 	spec = withoutDefaultPrecision(spec)
 	if p.Data != nil { // Read the data with the image decoder, tokenizer and random split that the model was trained with.
 		spec.Data = spec.Data.As(p.Data.Fit)
-	} else if u.path != "" { // A model file that does not record its data's encoding predates version 2 of the random split.
+	} else if u.path != "" {
+		// A model file that does not record its data's encoding is older than version 2 of the algorithm that splits
+		// data at random, so use version 1.
 		spec.Data.Splitter = 1
 	}
 	c, err := jobfile.CheckData(ctx, spec, request.GetDataRoot())

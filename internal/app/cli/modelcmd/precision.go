@@ -30,7 +30,8 @@ func (u *modelUse) inheritPrecision(f *model.File) {
 		return
 	}
 	trained, err := f.Job(u.job.Reader, nil)
-	// Ignore the error, because old model files do not contain their job.
+	// If the training job cannot be read, there is no precision to inherit. That is not an error, because old model
+	// files do not contain their job.
 	if err != nil || !trained.Net.Int8 && !trained.Net.Mixed {
 		return
 	}

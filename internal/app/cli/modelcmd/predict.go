@@ -234,7 +234,8 @@ func (p *predicting) print(ctx context.Context, out, warn io.Writer, m *opened) 
 		}
 		return c.report(warn, err)
 	}
-	out = display.Raw(out) // Write without the general escaping, because each output format does its own.
+	// Bypass the command's escaping of control characters, because each output format does its own escaping.
+	out = display.Raw(out)
 	w := p.predictionWriter(out, m)
 	if p.format == formatArray {
 		return p.writeArray(ctx, out, warn, m, w.layout.Array)
@@ -270,7 +271,8 @@ func (p *predicting) each(ctx context.Context, m *opened, f func(model.Predictio
 		return c, err
 	}
 	records.Keep = p.keep
-	// Limit the input of a language model, which would otherwise generate answers for a whole batch.
+	// A language model generates answers for a whole batch at once. Apply --limit to its input, so that it does not
+	// generate answers that are never printed.
 	if m.Writes() {
 		records.Limit = p.limit
 	}

@@ -49,8 +49,8 @@ type predictionWriter struct {
 	lostIDs       bool // lostIDs is true if some record has an id but the table has no id column.
 }
 
-// lacksLogits reports whether the output format is unable to hold the predictions. A language model that is applied to
-// its job's records predicts logits, which only the JSON formats include.
+// lacksLogits reports whether the predictions are logits that the chosen output format cannot hold. A language model
+// predicts logits when it is applied to its job's records, and only JSON and JSON Lines can hold those.
 func (w *predictionWriter) lacksLogits() bool {
 	return w.model.Writes() && !w.request.New && w.format != formatLines && w.format != formatJSON
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 )
 
-// predictRequest is one line of input to `lockstep predict --repeat`, which the Python package's Model class runs to
-// keep a model loaded. Each field overrides the flag of the same name.
+// predictRequest is one line of input to `lockstep predict --repeat`. The Python package's Model class runs that
+// command to keep a model loaded between calls. Each field overrides the flag of the same name.
 type predictRequest struct {
 	Records string   `json:"records"`
 	Top     string   `json:"top"`

@@ -64,7 +64,8 @@ func (u *modelUse) openPublished(ctx context.Context) (*opened, error) {
 	}
 	m, err := model.OpenPretrained(ctx, use, u.options())
 	var problems job.Problems
-	// Drop the file positions, because they refer to a generated job that the user has never seen.
+	// Remove the line and column numbers from the errors, because they refer to a generated job file that the user has
+	// never seen.
 	if errors.As(err, &problems) {
 		err = nil
 		for _, p := range problems {

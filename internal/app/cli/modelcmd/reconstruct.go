@@ -19,7 +19,8 @@ func reconstruct(ctx context.Context, warn io.Writer, m *opened, path string, co
 	}
 	var c failures
 	var g *grid
-	// rowsPerBand is the number of grid rows per row of records, and done counts the records drawn so far.
+	// A band is a row of input images together with the rows below it that belong to the same records. The variable
+	// done counts the records drawn so far.
 	rowsPerBand, done := 2, 0
 	for r, err := range m.Reconstruct(ctx, records) {
 		var bad *model.RecordError

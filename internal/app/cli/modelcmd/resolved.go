@@ -9,7 +9,8 @@ import (
 // asTrained fills in a job file's unspecified settings with the values that were used when a model was trained.
 // Applying today's defaults instead could produce a different network or different columns.
 func asTrained(f jobfile.File, p *model.Provenance) *jobfile.File {
-	given, _, err := f.Decode() // If decoding fails, the caller's Read reports the error.
+	// If decoding fails, the file is returned unchanged, and the caller gets the error when it reads the file.
+	given, _, err := f.Decode()
 	if err != nil || p == nil || given.Pinned() {
 		return &f
 	}

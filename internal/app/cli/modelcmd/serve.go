@@ -47,7 +47,7 @@ be loaded, the old one stays. Ctrl-C and SIGTERM finish the requests in flight.
 An address other than loopback needs --token-file or --https-cert. docs/guides/serve.md
 describes the APIs and the limits.`
 
-// minTokenLength is the minimum length of the bearer token, which makes it hard to guess.
+// minTokenLength is the minimum length of the server's bearer token. Shorter tokens would be too easy to guess.
 const minTokenLength = 16
 
 // serveGCPercent is the GOGC value for serving a small model. With Go's default, a busy server would collect garbage

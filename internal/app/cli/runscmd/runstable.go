@@ -109,7 +109,8 @@ func ResultTexts(e *jobjson.Epoch) []string {
 	return splitTexts(split, runs.ResultsOf(e)[split])
 }
 
-// splitTexts formats the results on one split: "test loss 0.25", "accuracy 0.9".
+// splitTexts formats the loss and the metrics of one split. Only the first text includes the split's name, as in "test
+// loss 0.25", "accuracy 0.9".
 func splitTexts(split string, results jobjson.Metrics) (texts []string) {
 	for _, name := range lossFirst(results) {
 		texts = append(texts, name+" "+display.Number(float64(results[name])))

@@ -134,8 +134,9 @@ func (a *attachment) open(cmd *cobra.Command) (context.Context, context.CancelCa
 		return context.WithCancelCause(cmd.Context())
 	}
 
-	// A Python package up to release 0.8 signals Ctrl-C by closing the input and sending SIGTERM. We cannot distinguish
-	// that from detaching, so the cause is dropped and every ending cancels the job.
+	// There is no --pipe, so the parent is a Python package of release 0.8 or older. It signals Ctrl-C by closing our
+	// input and sending SIGTERM, which looks the same as detaching. The returned context therefore drops the cause of
+	// cancellation, so that the job is always cancelled.
 	a.pipe = pipe.Legacy(cmd.OutOrStdout())
 	ctx, cancel := context.WithCancel(context.WithoutCancel(cmd.Context()))
 	context.AfterFunc(cmd.Context(), cancel)

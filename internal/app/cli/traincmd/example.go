@@ -129,9 +129,9 @@ func (o exampleOptions) write(cmd *cobra.Command, e examples.Example, folder str
 	return err
 }
 
-// download fetches an example's public datasets into its folder, and reports whether all of them are now present. An
-// unavailable download is only a warning, because scripts on offline machines write an example and then train it with
-// --data-root.
+// download fetches an example's public datasets into its folder, and reports whether all of them are now present. If a
+// dataset cannot be downloaded, it only prints a warning, because scripts on offline machines write an example and then
+// train it with --data-root.
 func (o exampleOptions) download(ctx context.Context, log io.Writer, datasets []exampledata.Dataset, folder string) (bool, error) {
 	if o.noData {
 		fmt.Fprintln(log, strings.Join(exampledata.URLs(datasets), "\n"))

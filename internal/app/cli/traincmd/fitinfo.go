@@ -18,9 +18,9 @@ type fitInfo struct {
 	// disabled.
 	CheckpointDir string       `json:"checkpoint_dir"`
 	Interrupted   []resume.Fit `json:"interrupted,omitempty"`
-	// Precisions maps each precision, such as int8, to the extra fields that a new job needs for it. The job that
-	// Python writes is already complete, so no defaults are added later. The fields must not change, or trainings that
-	// were interrupted under release 0.8 could not be resumed.
+	// Precisions maps each precision, such as int8, to the extra job fields that Python must set for it. Python writes
+	// a complete job, so this program does not add those fields later. They must not change, or trainings that were
+	// interrupted under release 0.8 could not be resumed.
 	Precisions map[string]map[string]int `json:"precisions"`
 	// Follows is always true, and lets Python distinguish this program from release 0.9. That release lacks the flag
 	// --follows, the field start.epoch and scaled intervals.

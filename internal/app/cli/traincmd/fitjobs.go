@@ -20,9 +20,10 @@ import (
 const maxFitJobs = 16
 
 // fitJob describes a cluster job that trains a PyTorch module, so that a repeated Python call can find and continue it.
+// Seed and Draws have the same meaning as in resume.Fit.
 //
 // Draws is the number of epochs of data that were written in advance (see resume.PlannedDraws). It is 0 if the job can
-// no longer be continued, or if the Python call set draws explicitly.
+// no longer be continued, or if the Python call set the draws argument explicitly.
 type fitJob struct {
 	Job   string `json:"job"`
 	Seed  uint64 `json:"seed"`

@@ -105,8 +105,8 @@ func NewSubmit(r job.Reader) *cobra.Command {
 						return err
 					}
 				}
-				// Inside `lockstep run` without --out, the result does not count as delivered, because `lockstep run`
-				// still has to save the model.
+				// Tell the cluster that the user has received the result. Skip that inside `lockstep run` without
+				// --out, because `lockstep run` saves the undelivered models when its command ends.
 				if on.Launch == nil || model != "" {
 					c.Delivered(ctx, answer.GetJobId())
 				}

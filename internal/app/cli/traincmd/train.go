@@ -154,7 +154,8 @@ func (t *trainCommand) execute(ctx context.Context, stdout, stderr io.Writer) er
 	if t.asJSON {
 		t.Notes = stderr
 	}
-	// A Python script's data may be in temporary files, so it cannot be examined after the training.
+	// The recorded run normally lets the web UI examine the data after the training. That is not possible for a Python
+	// script, whose data may be in temporary files.
 	t.ExamineLater = !t.parent.attached
 	t.Resume.SaveLast = t.parent.attached
 	ctx = digest.With(ctx, t.File.Reader.Decoding.Cache)
@@ -247,8 +248,8 @@ func (t *trainCommand) printResult(ctx context.Context, r *training.Result, scor
 	if r.HeldOut != nil {
 		r.Warnings = runner.Shortfalls(r.Last, r.HeldOut)
 	}
-	// Skip these measurements when Python trains on a remote cluster. Python does not show them, and this machine may
-	// be too small to load the model.
+	// Skip the forecast and retrieval metrics when Python trains on a remote cluster. Python does not show them, and
+	// this machine may be too small to load the model.
 	if readable && (!t.On.Remote || t.On.Launch != nil) {
 		r.Series = t.measureSeries(ctx, spec, root)
 		r.Retrieval = t.measureRetrieval(ctx, spec, root)

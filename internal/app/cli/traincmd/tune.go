@@ -141,8 +141,8 @@ func (t *tuneCommand) execute(cmd *cobra.Command) error {
 // are ignored if the command line has a flag that only local searches use.
 func (t *tuneCommand) onCluster(flags *pflag.FlagSet) bool {
 	addresses := strings.Join(t.On.Session.Coordinators, ",")
-	// LOCKSTEP_COORDINATORS may hold a count that is intended for `lockstep train` or `lockstep up`, instead of
-	// addresses.
+	// For `lockstep train` and `lockstep up`, LOCKSTEP_COORDINATORS may be a number of coordinators. Such a value is
+	// not the address of a cluster.
 	_, notCount := strconv.Atoi(addresses)
 	if !flags.Changed("coordinators") || addresses == "" || notCount == nil {
 		return false

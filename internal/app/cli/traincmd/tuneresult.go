@@ -83,8 +83,9 @@ func (t *tuneCommand) printSummary(out io.Writer, r *tuning.Result) error {
 	return nil
 }
 
-// rootFlag returns the --data-root flag that is needed to train the best job file. It returns "" if that file is in the
-// same folder as the original job file, so that its relative paths still work.
+// rootFlag returns the --data-root flag that is needed to train the job file that the search has written. It returns ""
+// if no flag is needed, because the search had no --data-root and the new file is in the same folder as the original
+// one.
 func (t *tuneCommand) rootFlag() string {
 	if t.File.Path == "" { // With --attach we have no job file, so we do not know where the data is on this machine.
 		return " --data-root DIR"

@@ -11,11 +11,13 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
-// variable names the folder in which `lockstep run` describes its cluster. The Python package reads it too.
+// variable is the environment variable that points to the folder in which `lockstep run` describes its temporary
+// cluster. The Python package reads it too.
 const variable = "LOCKSTEP_RUN"
 
-// ReconnectTimeout is how long the commands inside a launch wait for a coordinator that has stopped answering. If the
-// first rank is killed, a process that its command has started would otherwise wait forever.
+// ReconnectTimeout is how long lockstep commands inside `lockstep run` wait for a coordinator that has stopped
+// answering. Without this limit, a process started by the user's command would wait forever after `lockstep run` is
+// killed.
 const ReconnectTimeout = 2 * time.Minute
 
 const clusterFile = "cluster.json"
@@ -33,8 +35,9 @@ type Cluster struct {
 // Security returns the configuration with which clients connect.
 func (c *Cluster) Security() secure.Config { return secure.Config{CA: c.CA, Cert: c.Cert, Key: c.Key} }
 
-// Publish describes the cluster in dir, and returns the variables that lead a command to it. Commands that always
-// use a running cluster, such as submit and jobs, need only the variables of their ordinary flags.
+// Publish writes a description of the cluster to dir, and returns the environment variables through which the user's
+// command finds the cluster. The variables include the ordinary connection settings, which is all that commands such as
+// `lockstep jobs` need.
 func (c *Cluster) Publish(dir string) (environ []string, err error) {
 	text, err := json.Marshal(c)
 	if err != nil {

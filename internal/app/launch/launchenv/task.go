@@ -1,8 +1,10 @@
-// Package launchenv reads what the environment says about how this process was started.
+// Package launchenv reads from the environment how this process was started.
 //
 // A launcher, such as Slurm's srun, torchrun, Open MPI's mpirun or an Indexed Job of Kubernetes, starts the same
-// command as several tasks, and tells each task its rank in environment variables. [Detect] reads those.
-// `lockstep run` in turn tells the command that it runs about its temporary cluster, which [Inside] reads.
+// command as several tasks, and passes each task its rank in environment variables. [Detect] reads those variables.
+//
+// `lockstep run` in turn uses environment variables to describe its temporary cluster to the user's command. [Inside]
+// reads that description.
 package launchenv
 
 import (
@@ -15,39 +17,44 @@ import (
 
 // Task describes one of the processes that a launcher has started together.
 type Task struct {
-	// Rank counts from 0. Ranks is the number of tasks, or 0 if the launcher does not say, as Kubernetes does not.
+	// Rank is this task's index, counting from 0. Ranks is the number of tasks, or 0 if the launcher does not provide
+	// it, as with Kubernetes.
 	Rank, Ranks int
-	// Launch is equal for all tasks of one launch, and differs between launches that run at the same time.
+	// Launch is an id that is the same for all tasks that were started together. It differs between launches that run
+	// at the same time.
 	Launch string
-	// Job is equal for a launch and for the one that replaces it when the scheduler restarts the job.
+	// Job is an id of the scheduler's job. Unlike Launch, it is guaranteed to stay the same when Slurm restarts the
+	// job.
 	Job string
 	// Requeued reports whether Slurm has restarted the job.
 	Requeued bool
-	// ArrayIndex is the index in a Slurm job array, or "". The same command does different work for each index.
+	// ArrayIndex is the task's index in a Slurm job array, or "" outside an array. The same command does different work
+	// for each index.
 	ArrayIndex string
 	// Host is the name of this machine.
 	Host string
 	// OneMachine reports whether all tasks run on this machine.
 	OneMachine bool
-	// Neighbor is a machine in the network that the launcher uses, or "". The route to it selects this machine's address.
+	// Neighbor is the address of some machine on the network that the launcher uses, or "" if none is known. The route
+	// to that machine determines which of our own IP addresses we advertise.
 	Neighbor string
 	// Restarts reports whether the launcher replaces a single task that has ended while the others keep running.
 	Restarts bool
-	// MoreCores says how to make the launcher give a task more than one core, or is "".
+	// MoreCores is advice for the user on making the launcher give each task more than one core. It may be empty.
 	MoreCores string
 }
 
-// Detect returns the task that the variables describe. getenv is os.Getenv except in tests, and host is the name of
-// this machine. Without a launcher, the result is the only task of its launch.
+// Detect returns the task that the launcher's environment variables describe. The getenv argument is os.Getenv except
+// in tests, and host is the name of this machine. Without a launcher, the result has rank 0 of 1.
 //
-// Launchers are often nested, as when srun starts torchrun on each node. The innermost one counts the processes,
-// so the cases are ordered from the inside out.
+// Launchers are often nested, as when srun starts torchrun on each node. Only the innermost launcher's rank is unique
+// to this process, so Detect checks the launchers from the inside out.
 func Detect(getenv func(string) string, host string) (Task, error) {
 	env := variables{getenv: getenv}
 	t := Task{Ranks: 1, OneMachine: true, Host: cmp.Or(getenv("SLURMD_NODENAME"), host), ArrayIndex: getenv("SLURM_ARRAY_TASK_ID")}
 
 	switch {
-	case env.has("RANK", "WORLD_SIZE"): // torchrun, and the operators that imitate it
+	case env.has("RANK", "WORLD_SIZE"): // These variables are set by torchrun, and by Kubernetes operators that imitate it.
 		t.Rank, t.Ranks = env.number("RANK"), env.number("WORLD_SIZE")
 		t.Launch = env.join("MASTER_ADDR", "MASTER_PORT", "TORCHELASTIC_RUN_ID", "SLURM_JOB_ID")
 		t.OneMachine = getenv("LOCAL_WORLD_SIZE") == getenv("WORLD_SIZE")
@@ -59,7 +66,8 @@ func Detect(getenv func(string) string, host string) (Task, error) {
 		t.OneMachine = getenv("OMPI_COMM_WORLD_LOCAL_SIZE") == getenv("OMPI_COMM_WORLD_SIZE")
 		t.MoreCores = "start mpirun with --bind-to none"
 
-	case env.has("SLURM_PROCID", "SLURM_STEP_NUM_TASKS"): // a batch script has a rank too, but it is not a step
+	// A Slurm batch script also has SLURM_PROCID, but only the tasks of srun have SLURM_STEP_NUM_TASKS.
+	case env.has("SLURM_PROCID", "SLURM_STEP_NUM_TASKS"):
 		t.Rank, t.Ranks = env.number("SLURM_PROCID"), env.number("SLURM_STEP_NUM_TASKS")
 		t.Launch = env.join("SLURM_CLUSTER_NAME", "SLURM_JOB_ID", "SLURM_STEP_ID")
 		t.OneMachine = getenv("SLURM_STEP_NUM_NODES") == "1"
@@ -68,14 +76,16 @@ func Detect(getenv func(string) string, host string) (Task, error) {
 
 	case env.has("JOB_COMPLETION_INDEX"):
 		t.Rank, t.Ranks = env.number("JOB_COMPLETION_INDEX"), 0
-		t.Launch = strings.TrimSuffix(host, "-"+getenv("JOB_COMPLETION_INDEX")) // the host name of a pod is JOB-INDEX
+		// A pod's host name has the form JOB-INDEX, so this leaves the name of the Job.
+		t.Launch = strings.TrimSuffix(host, "-"+getenv("JOB_COMPLETION_INDEX"))
 		t.OneMachine, t.Restarts = false, true
 		if getenv("WORLD_SIZE") != "" {
 			t.Ranks = env.number("WORLD_SIZE")
 		}
 	}
 
-	// Launches on different machines can have equal variables, such as torchrun's default address 127.0.0.1:29500.
+	// Single-machine launches on different machines can have identical variables, such as torchrun's default address
+	// 127.0.0.1:29500. Add the host name to distinguish them.
 	if t.OneMachine {
 		t.Launch += " on " + t.Host
 	}
@@ -83,8 +93,9 @@ func Detect(getenv func(string) string, host string) (Task, error) {
 	return t, env.err
 }
 
-// WithoutRank returns environ without the variables by which PyTorch, Accelerate and MPI recognize a distributed launch.
-// The command of `lockstep run` runs only once, so with them it would wait forever for its other ranks.
+// WithoutRank returns a copy of the environment without the variables by which PyTorch, Accelerate and MPI recognize a
+// distributed launch. `lockstep run` starts the user's command only once. If the command saw those variables, it would
+// wait forever for its other ranks.
 func WithoutRank(environ []string) []string {
 	names := []string{"RANK", "WORLD_SIZE", "LOCAL_RANK", "LOCAL_WORLD_SIZE", "GROUP_RANK", "GROUP_WORLD_SIZE", "ROLE_RANK", "ROLE_WORLD_SIZE"}
 	prefixes := []string{"TORCHELASTIC_", "OMPI_COMM_WORLD_", "PMI_"}
@@ -94,7 +105,7 @@ func WithoutRank(environ []string) []string {
 	})
 }
 
-// variables reads environment variables, and remembers the first that is invalid.
+// variables reads environment variables, and records an error for the first one that has an invalid value.
 type variables struct {
 	getenv func(string) string
 	err    error
