@@ -154,8 +154,8 @@ func (t *trainCommand) execute(ctx context.Context, stdout, stderr io.Writer) er
 	if t.asJSON {
 		t.Notes = stderr
 	}
-	// The recorded run normally lets the web UI examine the data after the training. That is not possible for a Python
-	// script, whose data may be in temporary files.
+	// The analysis of a large job's predictions is normally postponed until the run is opened in the web UI. That is
+	// not possible for a Python script, whose data may be in temporary files.
 	t.ExamineLater = !t.parent.attached
 	t.Resume.SaveLast = t.parent.attached
 	ctx = digest.With(ctx, t.File.Reader.Decoding.Cache)
