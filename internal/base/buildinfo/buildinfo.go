@@ -1,5 +1,6 @@
-// Package buildinfo identifies this program by the version of its source, and by the versions of the messages
-// that it exchanges. What a job computes depends on none of them: see package edition.
+// Package buildinfo holds the version numbers of this program: its release, its network protocol and its Raft log
+// format. None of them affects the result of a job. The numerics have a version of their own, which package edition
+// defines.
 package buildinfo
 
 import (
@@ -7,21 +8,26 @@ import (
 	"strings"
 )
 
-// Number is the release that this source is, or will be. deploy/version.sh reads it.
+// Number is the number of the release that this source tree is, or is going to become. The script deploy/version.sh
+// reads it from this file.
 const Number = "0.11"
 
-// Protocol is the version of the messages in a ring and in a worker's session, which includes the trials of
-// pkg/allreduce and internal/transport/overlap. Releases up to 0.7 call it the edition.
+// Protocol is the version of the messages that workers exchange with each other and with the coordinator. It also
+// covers the timing trials that workers run together in pkg/allreduce and internal/transport/overlap. Releases up to
+// 0.7 call this number the edition.
 //
-// Peers refuse another version, so raising it would end rolling upgrades. Instead, use a new message only in jobs of a
-// new edition, or with workers that announce it in their Hello, as they do tunnels.
+// Peers refuse to talk to any other protocol version, so raising it would make rolling upgrades impossible. Instead,
+// send a new message only in jobs that require a newer edition (numerics version), or only to workers that announce
+// support for it in their Hello message, as they do for tunnels.
 const Protocol = 9
 
-// LogVersion is the newest version of the Raft log that this program reads. Raise it, at most once per release, when
-// operations or their effects change. A cluster writes it once all coordinators read it: see pkg/cluster/logversion.go.
+// LogVersion is the newest version of the Raft log that this program can read. Raise it, at most once per release, when
+// log operations or their effects change. A cluster starts to write a new version only when all of its coordinators can
+// read it; see pkg/cluster/logversion.go.
 const LogVersion = 7
 
-// BaseLogVersion is the log version of release 0.7, which a cluster writes until it has raised its own.
+// BaseLogVersion is the Raft log version of release 0.7. A cluster writes this version until it has switched to a newer
+// one.
 const BaseLogVersion = 4
 
 // version is set by the linker (see the Makefile).
@@ -41,13 +47,14 @@ func Version() string {
 }
 
 func versionOf(info *debug.BuildInfo) string {
-	const digits = 12 // of a commit
+	const digits = 12 // Length of an abbreviated commit hash.
 	for _, s := range info.Settings {
 		if s.Key == "vcs.revision" && len(s.Value) >= digits {
 			return Number + "+" + s.Value[:digits]
 		}
 	}
-	// Without a clone, only a pseudo-version names a commit: v0.0.0-20260102150405-1a2b3c4d5e6f.
+	// A build outside a Git clone records no commit. The commit may still appear in the module's pseudo-version, as in
+	// v0.0.0-20260102150405-1a2b3c4d5e6f.
 	if parts := strings.Split(info.Main.Version, "-"); len(parts) > 2 {
 		return Number + "+" + parts[len(parts)-1]
 	}

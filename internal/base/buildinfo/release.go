@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// ReleaseOf returns the release in a Version of any build, such as 0.4 for 0.4+1a2b3c4d5e6f, or "" if it names none.
+// ReleaseOf extracts the release number from a version string, such as 0.4 from 0.4+1a2b3c4d5e6f. It returns "" if the
+// string contains no release number.
 func ReleaseOf(version string) string {
 	major, minor := parseRelease(version)
 	if major == 0 && minor == 0 {
@@ -15,7 +16,8 @@ func ReleaseOf(version string) string {
 	return fmt.Sprintf("%d.%d", major, minor)
 }
 
-// CompareReleases orders versions by their releases. Those that name none come first.
+// CompareReleases compares two version strings by their release numbers. A version without a release number sorts
+// first.
 func CompareReleases(a, b string) int {
 	majorA, minorA := parseRelease(a)
 	majorB, minorB := parseRelease(b)
