@@ -1,8 +1,8 @@
-// Package child runs a function in a child process of the same program, so that the function cannot
-// end its caller by exhausting memory, hanging or crashing. It contains accidents and bad input. It
-// is not a sandbox: the child has the rights of its parent.
+// Package child runs a function in a child process of the same program, so that the function cannot take down its
+// caller by exhausting memory, hanging or crashing. This protects against accidents and bad input. It is not a sandbox,
+// because the child has the same privileges as its parent.
 //
-// A program that starts children calls [Serve] at the top of main if [Is] says so.
+// A program that starts children must check [Is] at the top of main, and call [Serve] if it returns true.
 //
 //	parent                              child
 //	Task.Call --- request, on stdin --> Task.Do
@@ -10,13 +10,14 @@
 //	          <-- questions, answers -> Ask
 //	          <-- result or error -----
 //
-// The child exits when its standard input ends, so it does not outlive its parent. It measures its own
-// memory every few milliseconds, and may exceed the limit by what it allocates in that time. On Linux it
-// is also the first process that the kernel kills when the machine or the container runs out of memory.
-// If several children together exceed the limit, the largest is killed, and runs again after the others.
-// So a task must be repeatable, and is refused only for what it needs by itself.
+// The child exits when its standard input is closed, so it does not outlive its parent. It measures its own memory
+// every few milliseconds, and can exceed the limit by what it allocates between two measurements. On Linux it is also
+// the first process that the kernel kills when the machine or the container runs out of memory.
 //
-// A call costs the start of the program, and a copy of request and result in gob encoding.
+// If several children together exceed the memory limit, the largest is killed and runs again after the others have
+// finished. A task must therefore be repeatable. It fails for lack of memory only if it exceeds the limit on its own.
+//
+// A call costs one start of the program, and a gob-encoded copy of the request and the result.
 package child
 
 import (
@@ -40,17 +41,17 @@ import (
 var (
 	// ErrStart means that no child could be started. The request is not at fault: try again later.
 	ErrStart = errors.New("cannot start a child process")
-	// ErrMemory is the cause of a Failure whose child needed more memory than it may have.
+	// ErrMemory is the cause of a Failure if the child process exceeded its memory limit.
 	ErrMemory = errors.New("out of memory")
 )
 
-// Failure means that a task exceeded a limit or crashed: refuse its request.
+// Failure is the error of a task that exceeded a limit or crashed. The caller should reject the task's request.
 type Failure struct {
-	// Cause is ErrMemory, progress.ErrStalled, a *panics.Error, or says how the process ended.
+	// Cause is ErrMemory, progress.ErrStalled, a *panics.Error, or an error that describes how the process exited.
 	Cause error
 	// Doing is the last activity that the task reported; it may be empty.
 	Doing string
-	// Trace is the stack of a panic or the end of the child's output, for a log.
+	// Trace is the stack trace of a panic, or the end of the child's output. It is meant for the log.
 	Trace []byte
 }
 
@@ -64,10 +65,10 @@ func (f *Failure) Error() string {
 // DefaultParallel is the default of Config.Parallel.
 const DefaultParallel = 4
 
-// Config says how children are started.
+// Config configures how child processes are started and limited.
 type Config struct {
-	// Program is the path of this program, from Program. If it is empty, tasks run in the caller's
-	// process without limits, and only panics on their own goroutine become failures.
+	// Program is the path of this program, as returned by the function Program. If it is empty, tasks run in the
+	// caller's process without limits, and only a panic on the task's own goroutine becomes a Failure.
 	Program string
 	// Memory is the limit of all children together, in bytes. 0 means three quarters of the memory that this
 	// process may use, or 16 GiB if that is unknown.
@@ -84,7 +85,7 @@ type Runner struct {
 	pool  *pool
 }
 
-// NewRunner returns a runner whose children are killed when they report no progress for the duration stall.
+// NewRunner returns a runner that kills a child when it has reported no progress for the stall duration.
 func NewRunner(conf Config, stall time.Duration) *Runner {
 	if conf.Program == "" {
 		return nil
@@ -93,7 +94,8 @@ func NewRunner(conf Config, stall time.Duration) *Runner {
 	return &Runner{conf, stall, make(chan struct{}, cmp.Or(conf.Parallel, DefaultParallel)), &pool{limit: conf.Memory, members: map[*member]bool{}}}
 }
 
-// Sibling returns a runner that shares the memory of r, but whose calls do not wait for the slots of r.
+// Sibling returns a runner that shares r's memory limit but has a concurrency limit of its own, so its calls never
+// queue behind r's calls.
 func (r *Runner) Sibling() *Runner {
 	if r == nil {
 		return nil
@@ -101,8 +103,8 @@ func (r *Runner) Sibling() *Runner {
 	return &Runner{r.conf, r.stall, make(chan struct{}, cap(r.slots)), r.pool}
 }
 
-// Task is a function that can run in a child. Request and Result must survive gob encoding, and of an
-// error only the text does.
+// Task is a function that can run in a child process. Its Request and Result types must be gob-encodable. If the
+// function returns an error, only the error's text reaches the parent.
 type Task[Request, Result any] struct {
 	// Name is unique among the tasks of a program.
 	Name string
@@ -136,7 +138,7 @@ func (t Task[Request, Result]) Call(ctx context.Context, r *Runner, request Requ
 	return result, err
 }
 
-// catch runs the task here, and turns a panic into a Failure.
+// catch runs the task in the current process, and turns a panic into a Failure.
 func (t Task[Request, Result]) catch(ctx context.Context, request Request) (result Result, err error) {
 	defer func() {
 		if p, ok := errors.AsType[*panics.Error](err); ok {
@@ -147,7 +149,8 @@ func (t Task[Request, Result]) catch(ctx context.Context, request Request) (resu
 	return t.Do(ctx, request)
 }
 
-// Answerer answers the questions of a task in the parent. It is called concurrently.
+// Answerer is a callback in the parent process that answers the questions which a task sends with Ask. It is called
+// concurrently.
 type Answerer func(ctx context.Context, question []byte) ([]byte, error)
 
 type answererKey struct{}
@@ -157,7 +160,8 @@ func WithAnswerer(ctx context.Context, a Answerer) context.Context {
 	return context.WithValue(ctx, answererKey{}, a)
 }
 
-// Ask lets a task call the Answerer of its caller. It is safe for concurrent use.
+// Ask sends a question from a running task to the Answerer in the parent process, and returns the answer. It is safe
+// for concurrent use.
 func Ask(ctx context.Context, question []byte) ([]byte, error) {
 	if a, ok := ctx.Value(answererKey{}).(Answerer); ok {
 		return a(ctx, question)
@@ -168,15 +172,17 @@ func Ask(ctx context.Context, question []byte) ([]byte, error) {
 // message is what parent and child send each other.
 type message struct {
 	Kind kind
-	// Text is the name of the task, the activity of a report, the error of an answer or a result, or the value of a panic.
+	// Text depends on Kind. It is the task name in a request, the current activity in a progress report, the error text
+	// in an answer or a result, and the value of a panic.
 	Text string
-	// Body follows the gob encoding of the other fields, because gob would copy it three times.
+	// Body is the payload. It is written raw after the gob encoding of the other fields, because gob would copy it
+	// three times.
 	Body      []byte
 	BodyBytes int
 	// ID connects an answer with its question.
 	ID          int64
 	Done, Total int64
-	// Memory is the limit in a request, and otherwise what the child uses.
+	// Memory is a number of bytes: the memory limit in a request, and the child's current usage in other messages.
 	Memory int64
 }
 
@@ -215,7 +221,7 @@ func (s *sender) send(m message) {
 
 // receiver reads the messages of a sender.
 type receiver struct {
-	from  *bufio.Reader // gob would read ahead in another kind of reader
+	from  *bufio.Reader // With any other reader type, gob would read ahead into the message body.
 	heads *gob.Decoder
 }
 
@@ -230,7 +236,7 @@ func (r receiver) receive() (m message, err error) {
 	return m, err
 }
 
-// withError returns m with the text of err, if there is one.
+// withError returns the message with its body replaced by the error's text. If err is nil, the message is unchanged.
 func (m message) withError(err error) message {
 	const maxText = 1 << 20
 	if err != nil {

@@ -18,7 +18,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
 )
 
-// waiting is reported while a call waits for a free slot.
+// waiting is the progress message of a call that has to wait for other child processes to finish.
 const waiting = "waiting for other jobs to be prepared"
 
 // Program returns the path that starts this program again. On Linux that is the running binary, even
@@ -31,10 +31,11 @@ func Program() (string, error) {
 	if program, err := os.Executable(); err == nil {
 		return program, nil
 	}
-	return exec.LookPath(os.Args[0]) // Linux without /proc
+	return exec.LookPath(os.Args[0]) // This happens on Linux if /proc is not mounted.
 }
 
-// run returns the encoded result of a task.
+// run runs a task in a child process and returns its encoded result. If the child is killed to free memory for other
+// children, run waits for them and tries again.
 func (r *Runner) run(ctx context.Context, task string, request []byte) ([]byte, error) {
 	var background sync.WaitGroup
 	defer background.Wait()
@@ -61,7 +62,7 @@ func (r *Runner) run(ctx context.Context, task string, request []byte) ([]byte, 
 	}
 }
 
-// attempt runs a task in one child, and calls uses with the bytes of its memory.
+// attempt runs a task once, in a new child process. It passes the child's memory usage, in bytes, to the uses callback.
 func (r *Runner) attempt(ctx context.Context, task string, request []byte, uses func(int64)) ([]byte, error) {
 	var background sync.WaitGroup
 	defer background.Wait()
@@ -93,7 +94,8 @@ func (r *Runner) attempt(ctx context.Context, task string, request []byte, uses 
 	return nil, &Failure{Cause: crash(p.output.tail, ended), Trace: p.output.tail}
 }
 
-// keepAlive keeps stall timeouts of the caller from firing: the runner has its own, and knows more.
+// keepAlive reports progress regularly, so that the caller's own stall timeouts do not fire. The runner has a stall
+// timeout of its own, and can better judge whether a child is stuck.
 func (r *Runner) keepAlive(ctx context.Context) {
 	for tick := time.Tick(r.stall / 4); ; {
 		select {
@@ -105,7 +107,7 @@ func (r *Runner) keepAlive(ctx context.Context) {
 	}
 }
 
-// acquire takes a slot.
+// acquire waits until fewer than Config.Parallel children are running, and takes the free slot.
 func (r *Runner) acquire(ctx context.Context) error {
 	select {
 	case r.slots <- struct{}{}:
@@ -126,15 +128,16 @@ type process struct {
 	cmd    *exec.Cmd
 	in     *sender
 	out    io.Reader
-	output tailWriter // of its standard error
-	temp   string     // the directory of its temporary files; "" if none could be made
+	output tailWriter // the end of the child's standard error
+	temp   string     // the child's temporary directory, or "" if it could not be created
 }
 
 // start starts a child that is killed when ctx ends.
 func (r *Runner) start(ctx context.Context) (*process, error) {
 	p := &process{cmd: exec.CommandContext(ctx, r.conf.Program, argument)}
 	p.cmd.Args[0], p.cmd.Stderr, p.cmd.WaitDelay = os.Args[0], &p.output, time.Second
-	p.cmd.Env = append(os.Environ(), fmt.Sprint("GOMEMLIMIT=", r.conf.Memory/4*3)) // garbage must not reach the limit
+	// Set the garbage collector's target below the memory limit, so that garbage alone cannot exceed the limit.
+	p.cmd.Env = append(os.Environ(), fmt.Sprint("GOMEMLIMIT=", r.conf.Memory/4*3))
 	in, err := p.cmd.StdinPipe()
 	if err == nil {
 		p.out, err = p.cmd.StdoutPipe()
@@ -143,7 +146,8 @@ func (r *Runner) start(ctx context.Context) (*process, error) {
 		return nil, err
 	}
 	p.in = newSender(in)
-	if p.temp, err = os.MkdirTemp("", "lockstep-child-"); err == nil { // a killed child cannot delete its files
+	// The parent owns the child's temporary directory, because a killed child cannot delete its files.
+	if p.temp, err = os.MkdirTemp("", "lockstep-child-"); err == nil {
 		p.cmd.Env = append(p.cmd.Env, "TMPDIR="+p.temp, "TMP="+p.temp)
 		p.cmd.Args = append(p.cmd.Args, p.temp)
 	}
@@ -153,7 +157,8 @@ func (r *Runner) start(ctx context.Context) (*process, error) {
 	return p, nil
 }
 
-// follow handles the child's messages, and returns its last one.
+// follow handles the child's progress reports, memory reports and questions. It returns the child's final message,
+// which holds the result or a panic.
 func (p *process) follow(ctx context.Context, background *sync.WaitGroup, uses func(int64)) (message, error) {
 	out := bufio.NewReader(p.out)
 	if err := awaitGreeting(out); err != nil {
@@ -180,7 +185,8 @@ func (p *process) follow(ctx context.Context, background *sync.WaitGroup, uses f
 	}
 }
 
-// awaitGreeting skips what a program prints before it calls Serve.
+// awaitGreeting reads up to the greeting line with which Serve starts. It skips anything that the child printed
+// earlier.
 func awaitGreeting(out *bufio.Reader) error {
 	for {
 		line, err := out.ReadString('\n')
@@ -195,21 +201,22 @@ func awaitGreeting(out *bufio.Reader) error {
 	}
 }
 
-// close ends the child, and returns how it ended.
+// close kills the child, removes its temporary directory, and returns the error from waiting for the process.
 func (p *process) close() error {
-	_ = p.cmd.Process.Kill() // it may have exited
+	_ = p.cmd.Process.Kill() // Ignore the error: the child may already have exited.
 	err := p.cmd.Wait()
-	_ = os.RemoveAll(p.temp) // the result is good without that
+	_ = os.RemoveAll(p.temp) // Leftover files do not invalidate the result.
 	return err
 }
 
 var (
-	// outOfMemory matches what a child prints at its limit, and the Go runtime when the system refuses an allocation.
+	// outOfMemory matches the line that a child prints when it exceeds its memory limit. It also matches what the Go
+	// runtime prints when the system refuses an allocation.
 	outOfMemory = regexp.MustCompile(`(?m)^fatal error: (runtime: )?(out of memory|cannot allocate memory)`)
 	crashLine   = regexp.MustCompile(`(?m)^(?:panic|fatal error): (.+)`)
 )
 
-// crash returns why a child ended without a result.
+// crash returns an error that explains why a child exited without a result.
 func crash(output []byte, ended error) error {
 	if m := crashLine.FindSubmatch(output); m != nil {
 		return &panics.Error{Value: fmt.Sprintf("%.1000s", m[1])}

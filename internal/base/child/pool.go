@@ -5,8 +5,8 @@ import (
 	"sync"
 )
 
-// pool keeps the memory of all children together within the limit of one. Otherwise they could
-// exhaust a container, whose runtime may then kill all of its processes.
+// pool keeps the total memory of all child processes within the limit that applies to a single child. Otherwise they
+// could together exhaust a container, whose runtime may then kill all of its processes.
 type pool struct {
 	limit int64
 
@@ -17,10 +17,10 @@ type pool struct {
 // member is a running child.
 type member struct {
 	kill context.CancelFunc
-	done chan struct{} // closed when it has ended
-	// The pool's lock guards these.
+	done chan struct{} // closed when the child has exited
+	// The pool's lock guards the following fields.
 	bytes int64
-	after []*member // the children that it was killed for
+	after []*member // the children that were running when this child was killed to free memory
 }
 
 func (p *pool) join(kill context.CancelFunc) *member {
@@ -31,7 +31,8 @@ func (p *pool) join(kill context.CancelFunc) *member {
 	return m
 }
 
-// leave returns the children that must end before m is tried again; none unless it was killed for them.
+// leave removes a child that has exited from the pool. If the child was killed to free memory, leave returns the other
+// children, which must finish before its task is retried.
 func (p *pool) leave(m *member) []*member {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -40,8 +41,8 @@ func (p *pool) leave(m *member) []*member {
 	return m.after
 }
 
-// update notes the memory of a child, and kills the largest if all need too much. One that is
-// alone watches itself.
+// update records the memory usage of a child. If all children together exceed the limit, it kills the largest. A child
+// that runs alone is not killed here, because each child also enforces the limit on itself.
 func (p *pool) update(m *member, bytes int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

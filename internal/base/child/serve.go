@@ -22,25 +22,29 @@ import (
 )
 
 const (
-	// argument is the first argument of a child. The second is its temporary directory, if it has one.
+	// argument is the first command-line argument of a child process, and identifies it as a child. The second
+	// argument, if present, is the child's temporary directory.
 	argument = "--lockstep-child"
 	// memoryInterval is the time between two measurements of the child's memory.
 	memoryInterval = 5 * time.Millisecond
-	// residentInterval is the same for its resident size, which takes far longer to read.
+	// residentInterval is the time between two measurements of the child's resident set size, which takes far longer to
+	// read than the Go runtime's memory statistics.
 	residentInterval = 50 * time.Millisecond
 	// reportInterval is the minimum time between two reports of the same activity.
 	reportInterval = 50 * time.Millisecond
-	// maxResult bounds the bytes of a result, which the parent must hold.
+	// maxResult is the maximum size of a result in bytes. It is limited because the parent must hold the result in
+	// memory.
 	maxResult = 256 << 20
 )
 
-// greeting is the line that precedes a child's messages.
+// greeting returns the line that a child prints before its first message. It lets the parent check that both run the
+// same version.
 func greeting() string { return fmt.Sprintln(argument, buildinfo.Version(), buildinfo.Protocol) }
 
 // Is reports whether this process was started by a Runner.
 func Is() bool { return len(os.Args) > 1 && os.Args[1] == argument }
 
-// Handler is a Task of any types.
+// Handler is implemented by every Task, whatever its request and result types.
 type Handler interface {
 	name() string
 	handle(ctx context.Context, request []byte) ([]byte, error)
@@ -66,11 +70,13 @@ func (t Task[Request, Result]) handle(ctx context.Context, body []byte) (_ []byt
 
 // Serve runs the task that the parent asks for, and returns the exit code of the process.
 func Serve(tasks ...Handler) int {
-	signal.Ignore(os.Interrupt, syscall.SIGTERM, syscall.SIGPIPE)       // the parent decides when a child ends
-	_ = os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0o600) // only Linux has it
+	// Ignore signals, because the parent decides when a child ends.
+	signal.Ignore(os.Interrupt, syscall.SIGTERM, syscall.SIGPIPE)
+	// Ask the kernel to kill this process first when memory runs out. The write fails on systems other than Linux.
+	_ = os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0o600)
 	fmt.Print(greeting())
 	s := &server{out: newSender(os.Stdout)}
-	os.Stdout = os.Stderr // a task may print
+	os.Stdout = os.Stderr // Keep anything that a task prints out of the message stream.
 	in := newReceiver(bufio.NewReader(os.Stdin))
 	request, err := in.receive()
 	if err != nil {
@@ -98,7 +104,7 @@ func Serve(tasks ...Handler) int {
 // exit ends a child whose parent is gone.
 func exit() {
 	if hasOwnTempDir() {
-		_ = os.RemoveAll(os.TempDir()) // nobody is left to tell
+		_ = os.RemoveAll(os.TempDir()) // There is no parent left to report an error to.
 	}
 	os.Exit(1)
 }
@@ -120,15 +126,16 @@ func SharedTempDir() string {
 type server struct {
 	out       *sender
 	lastID    atomic.Int64
-	questions sync.Map // ID -> chan message, for the answer
+	questions sync.Map // maps the ID of a pending question to the chan message that receives its answer
 
 	mu       sync.Mutex
 	doing    string
-	reported time.Time // of the last report with an activity
-	advanced time.Time // of the last one without
+	reported time.Time // when the last progress report with an activity was sent
+	advanced time.Time // when the last progress report without an activity was sent
 }
 
-// listen delivers answers until the parent is gone.
+// listen passes the parent's answers to the goroutines that wait for them. It exits the process when the parent is
+// gone.
 func (s *server) listen(in receiver) {
 	for {
 		m, err := in.receive()
@@ -154,7 +161,8 @@ func (s *server) ask(ctx context.Context, question []byte) ([]byte, error) {
 	}
 }
 
-// report sends a new activity before it begins, so that the parent can name it after a crash.
+// report sends a progress report to the parent. Repeated reports are rate-limited, but a new activity is sent at once,
+// so that the parent can report it if the child then crashes.
 func (s *server) report(doing string, done, total int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -169,8 +177,9 @@ func (s *server) report(doing string, done, total int64) {
 	s.out.send(message{Kind: kindReport, Text: doing, Done: done, Total: total})
 }
 
-// watchMemory ends the process when it exceeds the limit. The runtime's own count includes an allocation
-// before its pages are touched; the resident size includes memory outside Go.
+// watchMemory exits the process when it exceeds the memory limit, and reports its usage to the parent. It takes the
+// larger of two measurements. The Go runtime's count includes an allocation before its pages are touched, while the
+// resident set size includes memory that was allocated outside Go.
 func (s *server) watchMemory(limit int64) {
 	samples := []metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
 	changed := make(chan int64)
@@ -188,7 +197,8 @@ func (s *server) watchMemory(limit int64) {
 		metrics.Read(samples)
 		used := max(int64(samples[0].Value.Uint64()-samples[1].Value.Uint64()), resident)
 		if used > limit {
-			fmt.Fprintln(os.Stderr, "\nfatal error: out of memory") // the pipe of the messages may be busy
+			// Write to standard error, because the message pipe may be busy.
+			fmt.Fprintln(os.Stderr, "\nfatal error: out of memory")
 			os.Exit(2)
 		}
 		if used>>20 != told>>20 {
