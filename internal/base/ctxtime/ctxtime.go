@@ -1,7 +1,7 @@
-// Package ctxtime waits in a way that a context can end.
+// Package ctxtime provides a sleep that a context can cancel.
 //
-// Loops that poll or back off use it instead of time.Sleep, so that they return as soon as their work is
-// cancelled. It uses the timers of package time, and therefore follows the fake clock of testing/synctest.
+// Loops that poll or back off use it instead of time.Sleep, so that they return as soon as their work is cancelled. It
+// uses the timers of package time, and therefore follows the fake clock of testing/synctest.
 package ctxtime
 
 import (
