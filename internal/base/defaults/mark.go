@@ -7,57 +7,63 @@ import (
 	"strconv"
 )
 
-// Mark says which defaults a job gets, and whether it has them already. An unmarked job has the zero value.
+// Mark records which version of the defaults applies to a job, and whether they have already been filled in (resolved).
+// A job file without a mark has the zero value.
 //
-// Users state the version in a field. Within a cluster it is a comment, which release 0.8 also wrote into users' files:
-// the workers and coordinators of that release refuse the field.
+// Users state the version in the job's version field. Within a cluster the mark is a YAML comment instead, because the
+// workers and coordinators of release 0.8 reject that field. Release 0.8 also wrote the comment into users' files.
 type Mark struct {
 	Version  Version
 	Resolved bool
 }
 
-// EndsDefaults reports whether the job gets no precision, calibration, rules or edition that it lacks. A job in
-// normal form needs no such mark, because resolving it again changes nothing, unless a later release has resolved it.
+// EndsDefaults reports whether the job is final, so that no default precision, calibration, data rules or edition may
+// be added to it. That is true for a job that was resolved without normalization, or by a later release. A normalized
+// job needs no such protection, because resolving it again changes nothing.
 func (m Mark) EndsDefaults() bool {
 	return m.Resolved && (m.Version > Newest || !m.Version.Table().NormalForm)
 }
 
-// DropField is the override that removes the field version from a job file that has got a mark instead.
+// DropField is the override that removes the version field from a job file. It is applied when the version has been
+// moved into a mark comment.
 const DropField = "version=null"
 
 const markPrefix = "# lockstep: "
 
 var markLine = regexp.MustCompile(`(?m)^` + markPrefix + `(resolved with )?defaults ([1-9]\d{0,3})[ \r]*$`)
 
-// MarkOf returns the first mark in a job file.
+// MarkOf parses the first mark comment in a job file, such as "# lockstep: defaults 3". It returns the zero Mark if
+// there is none.
 func MarkOf(text []byte) Mark {
-	if !bytes.Contains(text, []byte(markPrefix)) { // much faster than the pattern
+	if !bytes.Contains(text, []byte(markPrefix)) { // This check is much faster than the regular expression.
 		return Mark{}
 	}
 	found := markLine.FindSubmatch(text)
 	if found == nil {
 		return Mark{}
 	}
-	version, _ := strconv.Atoi(string(found[2])) // at most four digits
+	version, _ := strconv.Atoi(string(found[2])) // The pattern allows at most four digits, so this cannot fail.
 	return Mark{Version: Version(version), Resolved: found[1] != nil}
 }
 
-// Unmarked returns a job file without its marks. All lines keep their numbers.
+// Unmarked returns a job file without its mark comments. Line numbers are preserved.
 func Unmarked(text []byte) []byte { return markLine.ReplaceAll(text, nil) }
 
 var markLike = regexp.MustCompile(`#[ \t]*(?:[lL]ockstep|LOCKSTEP).{0,20}(?:[dD]ef|DEF)[a-zA-Z]*[ \t:=]*(\d{1,4})`)
 
-// MisspelledMark returns the line of a comment that resembles a mark, or 0, and the version that it seems to mean.
+// MisspelledMark looks for a comment that resembles the mark "# lockstep: defaults N". It returns the comment's line
+// number, or 0 if there is none, and the version that the comment seems to mean.
 func MisspelledMark(text []byte) (line int, meant Version) {
 	at := markLike.FindSubmatchIndex(text)
 	if at == nil {
 		return 0, 0
 	}
-	version, _ := strconv.Atoi(string(text[at[2]:at[3]])) // at most four digits
+	version, _ := strconv.Atoi(string(text[at[2]:at[3]])) // The pattern allows at most four digits, so this cannot fail.
 	return 1 + bytes.Count(text[:at[0]], []byte("\n")), Version(version)
 }
 
-// AddTo returns a job file with the mark, unless it has one. It comes last, so that all lines keep their numbers.
+// AddTo appends the mark to a job file as a comment, unless the file already has a mark. The comment goes at the end so
+// that line numbers are preserved.
 func (m Mark) AddTo(text []byte) []byte {
 	if m.Version == 0 || MarkOf(text).Version != 0 {
 		return text

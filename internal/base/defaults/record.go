@@ -1,21 +1,23 @@
 package defaults
 
-// Key is the path under which job.Spec.With stores a [Record], and job.Spec.Value returns it. It is not a field,
-// so the record is in no canonical form and in no hash.
+// Key is the pseudo-path under which job.Spec.With stores a [Record] and job.Spec.Value returns it. The path is not a
+// job field, so the record affects neither the job's canonical text nor its hash.
 const Key = "#defaults"
 
-// Record says what resolving has done to a job. Copies of a job share its maps and slices, so those never change.
+// Record describes how a job was resolved: which settings were filled in, and why. Copies of a job share the record's
+// maps and slices, so they must never be modified.
 type Record struct {
-	// Mark is the only part that a job file keeps.
+	// Mark is the only part of the record that is stored in a job file.
 	Mark
-	// Chosen has the settings that the user has not named, by path.
+	// Chosen holds the settings that were chosen automatically and not by the user, keyed by field path.
 	Chosen map[string]Setting
-	// Reasons are those that rules have given in the current stage, for a path and all below it. One without
-	// an origin gets that of the stage.
+	// Reasons holds the explanations that the current stage of resolution has given for its choices, keyed by field
+	// path. An entry also covers all fields below its path. An entry without an origin gets the origin of the stage.
 	Reasons map[string]Setting
-	// Settings has all settings of a job before it got its normal form, which leaves out defaults; otherwise it is nil.
+	// Settings lists all settings that the job had before normalization, which omits default values. It is nil if the
+	// job has not been normalized.
 	Settings []Setting
-	// Notes say what else has changed because of a setting that the user has named.
+	// Notes describe the side effects that the user's explicit settings had on other settings.
 	Notes []string
 }
 
@@ -25,7 +27,7 @@ func Of(spec interface{ Value(path string) any }) Record {
 	return r
 }
 
-// Setting is a field of a resolved job.
+// Setting is one field of a fully configured job, with the origin of its value and the reason for it.
 type Setting struct {
 	Path   string `json:"path"`
 	Value  string `json:"value"` // as YAML
@@ -33,10 +35,10 @@ type Setting struct {
 	Reason string `json:"reason,omitempty"`
 }
 
-// Origin says who has chosen a setting.
+// Origin identifies who or what chose the value of a setting.
 type Origin string
 
-// The origins.
+// These are the possible origins of a setting.
 const (
 	User       Origin = "user"
 	StartModel Origin = "start model"
