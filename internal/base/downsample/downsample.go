@@ -2,11 +2,11 @@
 // reports, logs and checkpoints would carry the results of all of them.
 package downsample
 
-// MaxEpochs is the number of epochs up to which all results stay.
+// MaxEpochs is the largest number of epochs for which a job's history keeps the result of every epoch.
 const MaxEpochs = 2000
 
-// Stride returns the distance between the epochs that stay of a job with this many. Their results
-// are in its history at any time.
+// Stride returns the interval between the epochs whose results are kept, for a job with the given number of epochs. The
+// results at that interval are in the job's history at every point of the training.
 func Stride(epochs int) int {
 	stride := 1
 	for epochs/stride > MaxEpochs {
@@ -15,10 +15,12 @@ func Stride(epochs int) int {
 	return stride
 }
 
-// Epochs returns the results that stay: all of a normal training, otherwise evenly spread ones, at
-// least MaxEpochs/2. The last always stays, and so does the last that is marked as kept, because it
-// belongs to the model. of returns the number of a result's epoch, from 0, and the mark. The epochs
-// must ascend. Epochs does not change history, but may return it.
+// Epochs thins out a history of per-epoch results. A history of up to MaxEpochs epochs is kept in full. Of a longer
+// history, at least MaxEpochs/2 evenly spaced results remain. The last result is always retained. So is the last result
+// that is marked as kept, because it describes the saved model.
+//
+// The callback returns the zero-based epoch of a result and its kept mark. The history must be in ascending order of
+// epochs. Epochs does not modify the history, but may return the same slice.
 func Epochs[E any](history []E, of func(E) (epoch int, kept bool)) []E {
 	if len(history) == 0 {
 		return history
