@@ -1,9 +1,10 @@
 package edition
 
-// Difference names a change in the results of resolved jobs. Its number is never stored.
+// Difference identifies one change to the numerics that alters the results of existing jobs. Its numeric value is never
+// stored.
 type Difference int
 
-// The differences, oldest first. The table describes them.
+// The differences are listed from oldest to newest. The function table describes each of them.
 const (
 	GradientScales Difference = iota
 	ConversationsAsInPython
@@ -22,10 +23,10 @@ const (
 
 // row describes a Difference.
 type row struct {
-	release string // the first with the new way
-	until   int    // the last edition whose models may have been computed in the old way
-	kept    bool   // jobs of those editions still get the old way
-	records bool   // it changes the encoded records, and not the arithmetic
+	release string // the first release with the new behavior
+	until   int    // the last edition whose models may have been computed with the old behavior
+	kept    bool   // whether jobs of editions up to until still get the old behavior
+	records bool   // whether the change affects the encoding of records rather than the arithmetic
 	change  string
 	touches func(Job) bool
 }

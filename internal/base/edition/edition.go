@@ -1,9 +1,11 @@
-// Package edition numbers the ways in which jobs are computed. The edition belongs to the job, as the go line
-// belongs to a module: a resolved job gives the same model file in every program that knows its edition.
+// Package edition defines the versions of the numerics, which are called editions. A job states its edition, much as a
+// Go module states its language version. A fully configured (resolved) job produces the same model file in every
+// release that supports its edition. Checkpoints record the edition that computed them, and a job runs only on workers
+// that support its edition.
 //
 //	edition  releases
 //	1 to 4   0.1 and 0.2, whose models do not record their job
-//	5 to 8   0.3 to 0.6; their jobs are computed as those of edition 9
+//	5 to 8   0.3 to 0.6; their jobs are now computed as in edition 9
 //	9        from 0.7 on
 //	10       from 0.8 on
 //	11       from 0.9 on: the numerics of 10, for jobs with fields that 0.8 lacks
@@ -11,24 +13,26 @@
 //
 // # Changing a result
 //
-// Every change gets a name, and a row in the table of differences.
+// Every change gets a [Difference] constant and a row in the table of differences.
 //
-// For better numerics, raise Newest, at most once per release, and mark the row as kept. The code asks
-// Difference.In with the edition of the job, and keeps both ways. Resolving writes the new edition only into new jobs
-// that the difference touches, so all others keep their files.
+// To improve the numerics, raise Newest, at most once per release, and mark the row as kept. The code keeps both
+// behaviors, and chooses between them by calling Difference.In with the job's edition. Only new jobs that the
+// difference affects are given the new edition, so all other jobs keep their model files.
 //
-// A wrong result is corrected for all editions. Its row is not kept, and ends at the newest released edition.
-// Verifying and continuing then tell the users of the jobs that it touches.
+// A wrong result is corrected in all editions. Its row is not marked as kept, and its until field is the newest
+// released edition. Users who verify or continue an affected job are then told about the change.
 package edition
 
 const (
-	// First is the oldest edition that this program computes, and the edition of a resolved job that names none.
+	// First is the oldest numerics edition that this program supports. It is also assumed for a resolved job that
+	// states no edition.
 	First = 9
-	// Newest is the newest edition that this program computes.
+	// Newest is the newest numerics edition that this program supports.
 	Newest = 12
 )
 
-// Numerics returns the edition whose numerics an edition has.
+// Numerics returns the oldest edition that computes the same results as the given edition. Editions 11 and 12 only
+// added job fields.
 func Numerics(edition int) int {
 	if edition == 11 || edition == 12 {
 		return 10
@@ -36,39 +40,41 @@ func Numerics(edition int) int {
 	return edition
 }
 
-// Job has the properties of a job that decide which differences touch it.
+// Job holds the properties of a job that determine which changes to the numerics affect it.
 type Job struct {
-	// Kinds has the kinds of its layers, operations, losses and optimizer.
+	// Kinds is the set of the layer, operation, loss and optimizer kinds that the job uses.
 	Kinds map[string]bool
-	// Format names the format of its data: csv for all tables.
+	// Format is the job's data format. It is "csv" for every kind of table.
 	Format string
 	Lanes  int
 
 	Mixed              bool
 	QuantizedGradients bool
 	LocalSteps         bool
-	// QuantizedStart means that it starts from given weights, and has the precision int8 or mixed.
+	// QuantizedStart is true if the job starts from existing weights and uses int8 or mixed precision.
 	QuantizedStart bool
 	// SingleRecordBatch means that some step may have only one record.
 	SingleRecordBatch bool
 }
 
-// In reports whether jobs of an edition are computed in the new way.
+// In reports whether jobs of the given edition get the new behavior that this difference introduced.
 func (d Difference) In(edition int) bool {
 	row := table()[d]
 	return !row.kept || edition > row.until
 }
 
-// Since returns the first edition that has only the new way.
+// Since returns the first edition in which all models were computed with the new behavior.
 func (d Difference) Since() int { return table()[d].until + 1 }
 
 // Touches reports whether the difference can change the result of a job.
 func (d Difference) Touches(j Job) bool { return table()[d].touches(j) }
 
-// Reasons returns why this program may give a job other tensors than an earlier release did in an edition.
+// Reasons explains why this program may compute different weights for a job than an earlier release did with the given
+// edition. It returns one sentence for each relevant change.
 func Reasons(edition int, j Job) []string { return reasons(edition, j, false) }
 
-// RecordReasons returns why this program may encode the same files as other records.
+// RecordReasons explains why this program may encode a job's data files into different records than an earlier release
+// did with the given edition.
 func RecordReasons(edition int, j Job) []string { return reasons(edition, j, true) }
 
 func reasons(edition int, j Job, records bool) (texts []string) {
