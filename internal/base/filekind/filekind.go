@@ -1,7 +1,9 @@
-// Package filekind says what a file is, by its name or by its first bytes. One table has the extensions, the magic
-// bytes and the compressions of all data files; internal/testing/arch keeps them out of other packages.
+// Package filekind detects the type of a file from its name or its first bytes. A single table holds the extensions,
+// magic bytes and compression formats of all data files, and a test in internal/testing/arch keeps them out of other
+// packages. Python and the web UI get their copies from internal/gen/kindgen.
 //
-// Job files name folders, so a wider class changes what they read. Give a new extension only to files that were refused before.
+// A job file can refer to a whole folder, so recognizing more files can change what an existing job reads. Add an
+// extension only for files that were rejected before.
 package filekind
 
 import (
@@ -16,10 +18,10 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/unicode15"
 )
 
-// Class is a set of kinds that are read alike. Combine classes with |.
+// Class is a bit set of file types. Types that are read in the same way share a bit. Combine classes with |.
 type Class uint32
 
-// The classes. Those from Zip on are not read as data.
+// These are the classes of files. Zip and the classes after it are recognized, but cannot be read as data.
 const (
 	CSV Class = 1 << iota
 	TSV
@@ -31,7 +33,7 @@ const (
 	Text
 	CoNLL
 	Image
-	Label // of an image in WebDataset
+	Label // the class label of an image in a WebDataset archive
 	Tar
 	Compressed
 	Zip
@@ -44,28 +46,32 @@ const (
 
 	Delimited = CSV | TSV
 	AnyJSON   = JSON | JSONLines
-	// Records are the files that always have records, never a running text.
+	// Records covers the files that always consist of records, and never of continuous text.
 	Records = AnyJSON | Parquet | Workbook
-	// Part is a file with many images.
+	// Part covers the container files that can hold many images.
 	Part = Tar | Parquet
 )
 
-// Kind is a row of the table. The zero value is an unknown file.
+// Kind describes one file type. The zero value stands for an unknown type.
 type Kind struct {
 	Class Class
-	// Name is the format of an image or a compression, and otherwise completes "the file is".
+	// Name is the name of the format for images and compressed files. For other types it is a phrase that completes
+	// "the file is".
 	Name string
-	// Extensions are in lower case. A final * stands for the rest of one.
+	// Extensions lists the file name extensions in lower case. A trailing * matches the rest of an extension.
 	Extensions []string
-	// Magic has the ways in which a file begins; ? stands for any byte.
+	// Magic lists the byte sequences with which such a file can begin. A ? matches any byte.
 	Magic []string
-	// Unpack, if not nil, turns a file of size bytes into what its readers get. It works in bounded memory, on the calling goroutine.
+	// Unpack, if not nil, returns a reader of the decompressed content, given the file and its size in bytes. It uses
+	// bounded memory and starts no goroutine.
 	Unpack func(file io.Reader, size int64) (io.Reader, error)
-	// Advice says what to do with a file where a text is expected. FILE stands for its quoted name, and OUT for that of a Parquet copy.
+	// Advice tells the user what to do if a file of this type is given where text is expected. The placeholder FILE
+	// stands for the quoted file name, and OUT for the quoted name of a Parquet copy.
 	Advice string
 }
 
-// Register adds a row to the table. It is for tests, which call it before they start any goroutine.
+// Register adds a file type to the table of known types. It is meant for tests, which must call it before they start
+// any goroutine.
 func Register(k Kind) { table = append(table, k) }
 
 // Is reports whether the kind is in a class.
@@ -84,7 +90,7 @@ func (c Class) Extensions() (all []string) {
 // Extension returns the usual extension of a class.
 func (c Class) Extension() string { return c.Extensions()[0] }
 
-// Of returns the kind that the end of a name or a pattern shows, in any case.
+// Of returns the file type that the extension of a file name or glob pattern indicates. Case is ignored.
 func Of(name string) Kind {
 	name = unicode15.ToLower(name)
 	last := path.Ext(name)
@@ -98,13 +104,13 @@ func Of(name string) Kind {
 	return Kind{}
 }
 
-// Is reports whether a name is that of a file of a class.
+// Is reports whether the extension of a file name belongs to the given class.
 func Is(name string, c Class) bool { return Of(name).Is(c) }
 
-// Holds is Is for a file that may be compressed.
+// Holds reports whether a file name belongs to the given class, ignoring a compression extension such as .gz.
 func Holds(name string, c Class) bool { return Is(Uncompressed(name), c) }
 
-// Uncompressed returns a name without the extension of its compression.
+// Uncompressed returns a file name without its compression extension, such as .gz.
 func Uncompressed(name string) string {
 	if extension := path.Ext(name); Is(extension, Compressed) {
 		return strings.TrimSuffix(name, extension)
@@ -112,7 +118,8 @@ func Uncompressed(name string) string {
 	return name
 }
 
-// Extension returns the end of a name that shows its kind and its compression, such as .csv.gz, or "".
+// Extension returns the extension of a file name together with any compression extension, as in .csv.gz. It returns ""
+// for an unknown file type.
 func Extension(name string) string {
 	plain := Uncompressed(name)
 	if Of(plain).Class == 0 {
@@ -121,13 +128,14 @@ func Extension(name string) string {
 	return name[len(plain)-len(path.Ext(plain)):]
 }
 
-// HeadBytes is the number of bytes that tell the kind of any file, and ImageBytes that for images and compressions.
+// HeadBytes is the number of leading bytes that suffice to detect any file type. ImageBytes suffices for images and
+// compressed files.
 const (
 	HeadBytes  = 512
 	ImageBytes = 16
 )
 
-// Sniff returns the kind among a class that a file begins as.
+// Sniff detects the type of a file from its first bytes. It considers only the types in the given class.
 func Sniff[Bytes string | []byte](head Bytes, among Class) Kind {
 	start := string(head[:min(len(head), HeadBytes)])
 	for i := range table {
@@ -139,7 +147,9 @@ func Sniff[Bytes string | []byte](head Bytes, among Class) Kind {
 	return Kind{}
 }
 
-// begins reports whether a file has some magic bytes. A text may begin with the same letters; only images are never expected to be one.
+// begins reports whether the head of a file matches a magic byte sequence. A text file could start with the same
+// letters by chance. A printable sequence therefore counts only if the head also has control characters, or if the type
+// is an image, where no text is expected.
 func (k *Kind) begins(head, magic string) bool {
 	if len(head) < len(magic) {
 		return false
@@ -156,7 +166,8 @@ func hasControls(head string) bool {
 	return strings.ContainsFunc(head, func(r rune) bool { return r < '\a' })
 }
 
-// Packing returns the kind of a file if that has Unpack.
+// Packing detects whether a file is compressed. It returns the file's Kind if that has an Unpack function, and the zero
+// Kind otherwise.
 func Packing(file io.ReaderAt) (Kind, error) {
 	var head [ImageBytes]byte
 	n, err := file.ReadAt(head[:], 0)
@@ -169,10 +180,12 @@ func Packing(file io.ReaderAt) (Kind, error) {
 	return Kind{}, nil
 }
 
-// CheckText returns an error, to follow the name, if a file that begins with head is binary.
+// CheckText returns an error if the first bytes of a file show that it is binary and not text. The caller should put
+// the file name in front of the message.
 func CheckText(name, head string) error {
 	k := Sniff(head, ^Class(0))
-	if named := Of(Uncompressed(name)); k.Is(Zip) && named.Advice != "" { // many formats are zip archives
+	// Many formats are zip archives, so the extension gives more specific advice.
+	if named := Of(Uncompressed(name)); k.Is(Zip) && named.Advice != "" {
 		k = named
 	}
 
@@ -189,14 +202,15 @@ func CheckText(name, head string) error {
 	return fmt.Errorf("is %s; %s", k.Name, k.AdviceFor(name))
 }
 
-// AdviceFor returns the Advice for a file.
+// AdviceFor returns the Advice with its placeholders filled in for the given file name.
 func (k Kind) AdviceFor(name string) string {
 	out := strings.TrimSuffix(name, Extension(name)) + Parquet.Extension()
 	return strings.NewReplacer("FILE", strconv.Quote(name), "OUT", strconv.Quote(out)).Replace(k.Advice)
 }
 
-// isBinary reports whether bytes have a NUL of UTF-16, and several other control characters. Texts have at most one of
-// these signs: that of UTF-16 has bytes of any value, and exports pad their fields with NULs or separate them with \x01.
+// isBinary reports whether the head of a file has both an aligned pair of NUL bytes and several other control
+// characters. A text file shows at most one of these signs. UTF-16 text can contain bytes of any value, and database
+// exports may pad their fields with NULs or separate them with \x01.
 func isBinary(head string) bool {
 	const minControls = 3
 	hasNUL, controls := false, map[byte]bool{}
@@ -209,13 +223,14 @@ func isBinary(head string) bool {
 	return hasNUL && len(controls) >= minControls
 }
 
-// TableGrowth returns how many times the size of a table its shards may take, or 0 if the estimates of room do not count its rows.
+// TableGrowth returns the factor by which a table file may grow when it is encoded into shards. It returns 0 for the
+// file types whose rows are left out of disk space estimates.
 func TableGrowth(name string) float64 {
 	switch {
 	case Is(name, Delimited):
-		return 4 // a cell takes at least 1 byte, and 4 in a shard
+		return 4 // A cell takes at least 1 byte in the file, and 4 bytes in a shard.
 	case Is(name, Parquet), Holds(name, Delimited):
-		return 99 // compressed cells have no such bound
+		return 99 // A compressed cell has no minimum size, so assume a large factor.
 	}
 	return 0
 }

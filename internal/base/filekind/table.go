@@ -13,7 +13,8 @@ type list = []string
 
 const recompress = "unpack it, or compress it with gzip or zstd"
 
-// table has all kinds. The first row that matches counts, and the first extension of a class is its usual one.
+// table lists all known file types. The first matching row wins, and the first extension of a class is its default
+// extension.
 var table = []Kind{
 	{Class: Tar, Name: "a tar archive", Extensions: list{".tar", ".tgz", ".tar.gz", ".tar.zst", ".tar.zstd"}, Magic: list{strings.Repeat("?", 257) + "ustar"}, Advice: "unpack it"},
 	{Class: Compressed, Name: "gzip", Extensions: list{".gz"}, Magic: list{"\x1f\x8b"}, Unpack: gunzip, Advice: "unpack it"},
@@ -73,12 +74,13 @@ var table = []Kind{
 	{Class: Job, Extensions: list{".yaml", ".yml"}},
 }
 
-// SystemNames lists what systems add to folders, besides names that begin with a dot.
+// SystemNames lists the files and folders that operating systems add to folders, other than names that begin with a
+// dot.
 func SystemNames() []string {
 	return []string{"__MACOSX", "@eaDir", "#recycle", "$RECYCLE.BIN", "Thumbs.db"}
 }
 
-// IsHidden reports whether a path with slashes is, or lies in, something that programs keep for themselves, such as .git or __MACOSX.
+// IsHidden reports whether any element of a slash-separated path is a hidden or system name, such as .git or __MACOSX.
 func IsHidden(name string) bool {
 	for part := range strings.SplitSeq(name, "/") {
 		if strings.HasPrefix(part, ".") && part != "." || slices.Contains(SystemNames(), part) {
@@ -90,16 +92,17 @@ func IsHidden(name string) bool {
 
 var hiddenAmongTables = regexp.MustCompile(`(?is)^(\..*|_[^=]*|~\$.*|.*~|@eaDir|Thumbs\.db|desktop\.ini)$`)
 
-// IsHiddenAmongTables is IsHidden for one element of a path in a folder of tables, where Spark leaves markers and
-// Office lock files. Among images, a name such as _background_ is a class.
+// IsHiddenAmongTables reports whether one path element should be skipped in a folder of tables, where Spark leaves
+// marker files and Office leaves lock files. The rule does not suit images, because there a folder such as _background_
+// is a class.
 func IsHiddenAmongTables(name string) bool { return hiddenAmongTables.MatchString(name) }
 
-// ImageSuffixes returns what may follow the id of an image in the name of its file, the likeliest first.
+// ImageSuffixes returns the extensions to try when looking for an image file by its id, the most likely first.
 func ImageSuffixes() []string {
 	return []string{".jpg", ".png", ".jpeg", ".tif", ".tiff", ".bmp", ".webp", ".JPG", ".JPEG"}
 }
 
-// IsImageOfFirstDecoder reports whether release 0.1 took a file for an image.
+// IsImageOfFirstDecoder reports whether the file name has one of the extensions that release 0.1 recognized as images.
 func IsImageOfFirstDecoder(name string) bool {
 	return slices.Contains(list{".jpg", ".jpeg", ".png"}, unicode15.ToLower(path.Ext(name)))
 }

@@ -10,15 +10,16 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// A zstd file may unpack to smallFile bytes, or to maxRatio times its size, which is the most
-// that gzip can reach. maxWindow is that of zstd --long.
+// These limits apply to zstd files. A file may decompress to smallFile bytes or to maxRatio times its size, whichever
+// is more. maxRatio is the highest ratio that gzip can reach. maxWindow is the window size of zstd --long.
 const (
 	smallFile = 256 << 20
 	maxRatio  = 1032
 	maxWindow = 128 << 20
 )
 
-// ErrTooLarge and ErrWindow mean that a file exceeds a limit, and need not be damaged: show the message after its name.
+// ErrTooLarge and ErrWindow mean that a compressed file exceeds a limit, although it may be intact. Show the message
+// after the file's name.
 var (
 	ErrTooLarge = fmt.Errorf("unpacks to more than %d times its size; unpack it first if that is right", maxRatio)
 	ErrWindow   = fmt.Errorf("needs a zstd window of more than %d MiB; compress it with --long=27 or less", maxWindow>>20)
@@ -31,16 +32,18 @@ func gunzip(file io.Reader, _ int64) (io.Reader, error) {
 func unzstd(file io.Reader, size int64) (io.Reader, error) {
 	raw := bufio.NewReaderSize(file, 1<<16)
 	limit := max(smallFile, maxRatio*size)
-	head, _ := raw.Peek(zstd.HeaderMaxSize) // what cannot be read is reported later
+	head, _ := raw.Peek(zstd.HeaderMaxSize) // A read error surfaces again during decompression.
 	var frame zstd.Header
 	if frame.Decode(head) == nil && frame.FrameContentSize > uint64(limit) {
 		return nil, ErrTooLarge
 	}
-	z, err := zstd.NewReader(raw, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxWindow)) // starts no goroutine
+	// With a concurrency of 1, the decoder starts no goroutine.
+	z, err := zstd.NewReader(raw, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxWindow))
 	return &limitedReader{z, limit}, err
 }
 
-// limitedReader enforces the limits of a zstd file.
+// limitedReader limits the decompressed size of a zstd file, and translates the decoder's window size errors into
+// ErrWindow.
 type limitedReader struct {
 	r    io.Reader
 	left int64
